@@ -71,8 +71,10 @@ export async function runProgram(program: string, args: readonly string[], optio
     watch.look();
   };
   for (const signal of options.signals) signal.addEventListener("abort", end, { once: true });
-  if (options.signals.some(({ aborted }) => aborted)) end();
   try {
+    guard.letRun();
+    if (options.signals.some(({ aborted }) => aborted)) end();
+    else watch.look();
     const { code, signal } = await child.status;
     if (guard.hasMissed()) throw missingError(program);
     const isCutShort = watch.hasAsked || (code !== 0 && isEnding(watch.lease));
@@ -104,10 +106,14 @@ function hasTerminal(): boolean {
 }
 
 /**
- * Becomes the program, which is in the arguments. Before, it leaves its process id as the name of a file, which a full disk allows:
- * so the guard knows it however soon this process dies.
+ * Becomes the program, which is in the arguments, once a file has its process id as its name. So the program never runs before the
+ * guard knows it, nor before this process listens for signals. If this process dies first, the guard removes the directory.
  */
-const startScript = `command -v "$1" >/dev/null || { : >"$0/missing"; exit 127; }; : >"$0/$$" && exec "$@"`;
+const startScript = `
+command -v "$1" >/dev/null || { : >"$0/missing"; exit 127; }
+until [ -e "$0/$$" ]; do [ -d "$0" ] || exit 1; sleep 0.01 2>/dev/null; done
+exec "$@"
+`;
 
 /**
  * Reads what to do, line by line: a signal to send, the seconds after which to kill the program, or `dismissed`. Its arguments are the
@@ -155,7 +161,7 @@ guard "$@" <&3 3<&- &
 
 /** What a guard needs: an image of a container may have no shell, and no place for a file. */
 interface GuardParts {
-  /** Has a file whose name is the program's process id, or `missing`. */
+  /** Has a file whose name is the program's process id, and `missing` if there is no such program. */
   readonly directory: string;
   readonly orders: WritableStreamDefaultWriter<Uint8Array>;
 }
@@ -172,7 +178,7 @@ class Guard {
     this.#parts = startGuard(hasGroup, lease);
   }
 
-  /** Starts the program. */
+  /** Starts the program's process. Under a guard, it waits for {@link letRun}. */
   start(program: string, args: readonly string[], { env, stdinIsFree }: RunOptions): Deno.ChildProcess {
     const [command, ...words] = this.#parts === null
       ? [program, ...args]
@@ -185,6 +191,11 @@ class Guard {
       if (error instanceof Deno.errors.NotFound) throw missingError(program);
       throw new CommandFailed(`Cannot run ${JSON.stringify(program)}: ${error}`);
     }
+  }
+
+  /** Tells the guard the program's process id, by an empty file, which a full disk allows. The program runs from then on. */
+  letRun(): void {
+    if (this.#parts !== null) Deno.writeTextFileSync(`${this.#parts.directory}/${this.#child?.pid}`, "");
   }
 
   /** Returns whether there was no such program. */
@@ -264,7 +275,6 @@ class LeaseWatch implements Disposable {
     this.#guard = guard;
     this.#killMs = killMsOf(lease);
     if (lease.durationMs > 0) this.#timer = setInterval(() => this.look(), this.#killMs);
-    this.look();
   }
 
   /** Does what is due. */

@@ -7,6 +7,14 @@ import { until } from "./until.ts";
 /** Long enough for a signal to arrive before it ends. */
 const leaseMs = 4_000;
 
+/** Holds balsa up before it listens for a signal, as a busy machine may. */
+const slowToListen = `
+const listen = Deno.addSignalListener;
+Deno.addSignalListener = (...args) => {
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 100);
+  listen(...args);
+};`;
+
 /** A store, and programs that run under a lock of it. */
 class Job implements AsyncDisposable {
   readonly machines: Machines;
@@ -46,9 +54,11 @@ class Job implements AsyncDisposable {
 
   /** Runs a line of `sh` under the lock, on a terminal where this is typed once the line has written "ready". */
   async type(line: string, typed: string): Promise<string> {
-    const words = [Deno.execPath(), ...this.#words, "sh", "-c", line].map((word) =>
-      `'${word.replaceAll("'", "'\\''")}'`
-    );
+    const preload = `${this.machines.directory}/slow_to_listen.js`;
+    await Deno.writeTextFile(preload, slowToListen);
+    const words = [Deno.execPath(), ...this.#words.toSpliced(1, 0, `--preload=${preload}`), "sh", "-c", line].map((
+      word,
+    ) => `'${word.replaceAll("'", "'\\''")}'`);
     const process = new Deno.Command("script", {
       // Some shells stay beside their last command, and end with 130 themselves after Ctrl-C.
       args: ["-qfec", `exec ${words.join(" ")}`, "/dev/null"],
@@ -165,7 +175,7 @@ Deno.test({
     await using job = await Job.make();
     assertMatch(await job.type('echo ready; read a < /dev/tty; echo "got $a"', "this\n"), /got this\r\nexit code 0$/);
     const counted =
-      'trap "n=x$n" INT; echo ready; for i in 1 2 3 4 5 6 7 8; do sleep 0.1; done; echo "got $n."; exit 7';
+      'trap "n=x$n" INT; echo ready; until [ -n "$n" ]; do sleep 0.1; done; sleep 0.8; echo "got $n."; exit 7';
     assertMatch(await job.type(counted, "\x03"), /got x\.\r\n.*exit code 7\r\nexit code 7$/s);
   },
 });
