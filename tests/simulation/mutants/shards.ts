@@ -192,7 +192,8 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     file: group,
     find: '    if (configuration === null || this.number < Math.max(since, name.frozenAt)) return "behind";\n' +
       "    const copy = lost.get(copyKey(name));\n",
-    replace: "    const early = this.#state.serving.get(name.shard);\n" +
+    replace: '    if (configuration === null) return "behind";\n' +
+      "    const early = this.#state.serving.get(name.shard);\n" +
       "    const copy = lost.get(copyKey(name)) ??\n" +
       "      (this.number < name.frozenAt && early !== undefined ? { ...name, to: 0, hosted: early } : undefined);\n",
     whyItMatters: "a replica that has not applied the configuration gives out a shard that still changes",
