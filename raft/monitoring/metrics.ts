@@ -252,7 +252,7 @@ export class RecentDurations {
     const recent = this.#slices.filter(({ number }) => number >= oldest);
     const totals = new Float64Array(bins);
     for (const { counts } of recent) {
-      for (const [bin, count] of counts.entries()) totals[bin] = (totals[bin] ?? 0) + count;
+      for (let bin = 0; bin < bins; bin++) totals[bin] = (totals[bin] ?? 0) + (counts[bin] ?? 0);
     }
     const count = totals.reduce((sum, one) => sum + one, 0);
     const recordedMaxMs = Math.max(0, ...recent.map(({ maxMs }) => maxMs));

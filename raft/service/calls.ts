@@ -245,7 +245,7 @@ export class ClientSession {
     if (rest.length > 0) this.#batches.splice(this.#batches.indexOf(batch), 1, ...rest);
     while (this.#batches[this.#first]?.hasEnded === true) this.#first++;
     // Batches that have ended hold their commands. Kept for long, they cost the garbage collector a fifth of all time.
-    if (this.#first < 4 || 2 * this.#first < this.#batches.length) return;
+    if (2 * this.#first < this.#batches.length) return;
     this.#batches = this.#batches.slice(this.#first);
     this.#first = 0;
   }

@@ -68,8 +68,8 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   /** Batches to send again, and batches that were never sent. */
   readonly #toRepeat = new LinkedList<Batch>();
   readonly #unsent = new LinkedList<Batch>();
-  /** The batch of each kind that takes further calls. */
-  readonly #collecting = new Map<BatchKind, Batch>();
+  /** The batch of each kind that takes further calls. Not a Map, for the reason given at {@link LinkedList}. */
+  readonly #collecting: { [Kind in BatchKind]?: Batch | undefined } = {};
   /** Writers of ended batches, for reuse. */
   readonly #writers: CborWriter[] = [];
   /** Calls without an outcome. */
@@ -177,7 +177,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
       const onAbort = signal === undefined ? null : (): void => {
         this.#giveUp(call, "aborted", "its signal was aborted", signal.reason);
       };
-      if (isLong) this.#collecting.delete(kind);
+      if (isLong) this.#collecting[kind] = undefined;
       const call = new Call(this.#collect(kind), item, sinceMs, timeoutMs, (outcome, isRepeated) => {
         if (onAbort !== null) signal?.removeEventListener("abort", onAbort);
         // The timer of a query that waits may have long to go.
@@ -193,7 +193,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
       call.batch.waitMs = options.waitMs ?? 0;
       const problem = call.batch.add(call, shape, item, maxCallBytes);
       if (problem !== null) return reject(this.#error("notDone", "invalid", problem, item));
-      if (isLong) this.#collecting.delete(kind);
+      if (isLong) this.#collecting[kind] = undefined;
       if (this.#pendingCalls++ === 0) this.#lastProgressMs = this.#turnMs;
       if (signal?.aborted) return onAbort?.();
       if (onAbort !== null) signal?.addEventListener("abort", onAbort, { once: true });
@@ -204,12 +204,12 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
 
   /** Returns the batch for the next call of a kind. */
   #collect(kind: BatchKind): Batch {
-    const current = this.#collecting.get(kind);
+    const current = this.#collecting[kind];
     if (current !== undefined && current.calls.length < callsPerBatch && current.writer.length < bytesPerBatch) {
       return current;
     }
     const batch = new Batch(kind, this.#writers.pop());
-    this.#collecting.set(kind, batch);
+    this.#collecting[kind] = batch;
     this.#unsent.add(batch);
     return batch;
   }
@@ -243,6 +243,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     // A server that may not be the leader gets a single batch until it has answered one.
     const isProving = !link.isConfirmed && link.inFlight.oldest !== null;
     for (const list of [this.#toRepeat, this.#unsent]) {
+      if (list.oldest === null) continue;
       for (const batch of list) {
         if (isProving && batch.kind !== "stale" && batch.kind !== "wait") continue;
         // The session has expired, and with it the knowledge whether the batch was executed.
@@ -254,7 +255,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
           return new Batch("open");
         }
         list.remove(batch);
-        if (this.#collecting.get(batch.kind) === batch) this.#collecting.delete(batch.kind);
+        if (this.#collecting[batch.kind] === batch) this.#collecting[batch.kind] = undefined;
         if (isWanted) return batch;
         this.#end(batch);
       }

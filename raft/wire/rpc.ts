@@ -344,22 +344,22 @@ interface WaitingReply {
   readonly reply: CborValue | BodyWriter;
 }
 
-/** Least number of correlation ids remembered for each connection. */
+/** Number of correlation ids remembered for each connection. */
 const rememberedIds = 256;
 
 /** The correlation ids of a connection's latest requests. */
 class RecentIds {
-  #older = new Set<number>();
-  #newer = new Set<number>();
+  /** A ring; the next id goes to #added modulo {@link rememberedIds}. */
+  readonly #ids: number[] = [];
+  #added = 0;
+  /** At least each of #ids. Clients count upwards, so the ring is seldom searched. */
+  #highest = -1;
 
   /** Adds an id. Returns false if it is known already. */
   add(id: number): boolean {
-    if (this.#newer.has(id) || this.#older.has(id)) return false;
-    this.#newer.add(id);
-    if (this.#newer.size >= rememberedIds) {
-      this.#older = this.#newer;
-      this.#newer = new Set();
-    }
+    if (id > this.#highest) this.#highest = id;
+    else if (this.#ids.includes(id)) return false;
+    this.#ids[this.#added++ % rememberedIds] = id;
     return true;
   }
 }

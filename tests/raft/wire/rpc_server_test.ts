@@ -98,6 +98,15 @@ Deno.test("rpc server: a copy of a request that was made on the way is neither e
   assertEquals(answers.length, 5_000, "when it has long been answered");
 });
 
+Deno.test("rpc server: requests may have their ids in any order, and a copy of any of the last 256 is dropped", () => {
+  const { socket, answers } = serve();
+  const ids = Array.from({ length: 300 }, (_, at) => at * 7 % 300);
+  for (const id of ids) socket.receive(encodeCall(id, null));
+  assertEquals(answers.length, 300);
+  for (const id of ids.slice(-256)) socket.receive(encodeCall(id, null));
+  assertEquals(answers.length, 300);
+});
+
 Deno.test("rpc server: requests that wait for an event do not stop it from reading; others do", () => {
   for (const isHeld of [true, false]) {
     const { socket, answers } = serve(isHeld);
