@@ -62,6 +62,7 @@ export const faultNames = [
   "node gone back to an older release",
   "cluster recovered from a directory",
   "cluster recovered twice",
+  "cluster recovered beside a living majority",
   "former node started beside the new cluster",
   "backup restored beside the former cluster",
   "disk lost after all others have moved",

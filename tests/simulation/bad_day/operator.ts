@@ -59,7 +59,7 @@ export class BadDayOperator {
   async meetDisaster(): Promise<void> {
     const { machines: { names } } = this.#context;
     const disasters = [() => this.#recover(), () => this.#recover(), () => this.#restore()];
-    if (names.length > 2) disasters.push(() => this.#loseDiskAfterMoves());
+    if (names.length > 2) disasters.push(() => this.#loseDiskAfterMoves(), () => this.#recoverByMistake());
     this.#looksUpAddresses = true;
     await this.#random.pick(disasters)();
   }
@@ -196,6 +196,18 @@ export class BadDayOperator {
       await this.#recoverFrom(other, formerId, this.#everywhere);
     }
     await this.#comeBack(names.filter((name) => name !== chosen), chosen);
+  }
+
+  /** One follower is silent, and the operator recovers the cluster from it. All others live and can be reached: nothing may be lost. */
+  async #recoverByMistake(): Promise<void> {
+    const { simulation, machines, counters } = this.#context;
+    const name = this.#random.pick(machines.names.filter((one) => machines.server(one)?.status().role !== "leader"));
+    const formerId = machines.server(name)?.status().clusterId ?? "";
+    machines.stop(name);
+    await simulation.sleep(this.#random.between(0, 3_000));
+    await this.#recoverFrom(name, formerId, Infinity);
+    counters.add("cluster recovered beside a living majority");
+    machines.start(name);
   }
 
   async #recoverFrom(name: string, formerId: string, keeps: number): Promise<void> {
