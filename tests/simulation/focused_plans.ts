@@ -26,7 +26,7 @@ import {
 /** What a run under faults can be focused on. */
 const plannedNames = [
   ...["coups", "elections", "absences", "stragglers", "disks", "room", "chunks", "members", "leases"] as const,
-  ...["features", "segments", "tails", "operator", "founding", "flaps", "upgrades", "lines"] as const,
+  ...["features", "segments", "tails", "operator", "founding", "flaps", "upgrades", "lines", "timeouts"] as const,
 ] as const;
 
 /** What a run can be focused on. `recoveries` is a bad day alone, which is a part of each run of all sorts; see `bad_day/`. */
@@ -41,8 +41,10 @@ export type PlannedFocus = typeof plannedNames[number];
 /** Those that came later have a draw of their own, so that the seeds of the others go on standing for the runs they stood for. */
 const laterNames: readonly PlannedFocus[] = ["segments", "tails", "operator", "founding", "flaps", "upgrades", "lines"];
 
-/** What a run is focused on unless it is told: runs of all sorts have features, too, and those here take long. */
-const drawnNames = plannedNames.filter((name) => name !== "features" && !laterNames.includes(name));
+/** What a run is focused on unless it is told: runs of all sorts have features and timeouts, too. */
+const drawnNames = plannedNames.filter((name) =>
+  name !== "features" && name !== "timeouts" && !laterNames.includes(name)
+);
 
 /** Share of the runs that are focused. Faults go on for so much of the mean time in them; the others make up for it. */
 const focused = { share: 0.2, time: 1 / 6 };
@@ -120,6 +122,13 @@ const focuses: Readonly<Record<PlannedFocus, Focus>> = {
       weather: [courseUnreliable, mergeFaults(courseUnreliable, { reply: { duplicate: 0.2 } })],
       ...{ slowDisks: 20, partitions: 4, partitionKinds: ["isolateLeader"], transfers: 8, absences: 6 },
     },
+  }),
+
+  // A leader gives up waiting for an entry, its client gives up before it has asked again with success, and then the entry is committed.
+  timeouts: (random, { workload }) => ({
+    serverTimeoutMs: random.pick([100, 200]),
+    workload: { ...workload, timeoutMs: random.pick([300, 500, 1_000]) },
+    faults: { ...noFaults, slowDisks: 120 },
   }),
 
   // A part of a batch is written when the disk is full, the batch is tried again, and nodes die before, between and after.

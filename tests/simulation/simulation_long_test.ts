@@ -63,6 +63,7 @@ Deno.test("a focused run inflicts what it is focused on, and passes", async () =
     flaps: "links flapping",
     upgrades: "newest operation used",
     lines: "snapshot taken",
+    timeouts: "disk in stalling phase",
     recoveries: "cluster recovered from a directory",
   };
   for (const focus of focusNames) {

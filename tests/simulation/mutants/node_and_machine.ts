@@ -137,6 +137,7 @@ export const nodeMutants: readonly Mutant[] = [
       );
     }`,
     whyItMatters: "a client is told that a write was not done that is done a moment later",
+    focus: "timeouts",
   },
   {
     name: "dials-broken-by-each-other",
