@@ -1,13 +1,12 @@
 /**
- * One group alone hears of the last configurations, is cut off, and the controller forgets them: it is restored from an older backup,
- * and changed. The group has joined with what was forgotten, or is given up. No shard may have two owners, whatever the group asks the
- * others for meanwhile, and it must find out when it is back; see rules 7 to 9 of `kv/shards/shard_group.ts`.
+ * The store goes on without a group that is cut off, and that still asks for its shards. No shard may have two owners; the rules are
+ * those of `kv/shards/shard_group.ts`. All other faults are over, and clients go on.
  *
  * @module
  */
 import type { ShardController } from "../../../kv/shards/controller.ts";
 import { type GroupId, groupsOf, type ShardConfiguration } from "../../../kv/shards/shard_config.ts";
-import { finalConfiguration, inOneStep, maxStepMs, type ShardHealingContext } from "./shard_healing.ts";
+import { comeToRest, finalConfiguration, inOneStep, maxStepMs, type ShardHealingContext } from "./shard_healing.ts";
 import type { ShardOperators } from "./shard_operators.ts";
 import { Violation } from "../violation.ts";
 
@@ -15,7 +14,52 @@ interface ForgetfulContext extends ShardHealingContext {
   readonly operators: ShardOperators;
 }
 
-/** See the module. All faults are over, and clients go on. */
+/** Time for a group to dial the others again and to fetch a shard, in milliseconds. */
+const fetchMs = 10_000;
+
+/**
+ * A group is given up before it has fetched anything. It does not hear of that, and reaches the former owners before those that take
+ * its place do. It must get nothing (rule 5), also if the shards had no owner just before (rule 7).
+ */
+export async function giveUpNewOwner(context: ForgetfulContext, controller: ShardController): Promise<void> {
+  const { simulation, world, operators } = context;
+  const random = simulation.random.stream("new owner");
+  const joined = groupsOf(await finalConfiguration(context, controller));
+  const group = random.pick(world.groupsInUse);
+  const others = world.groupsInUse.filter((other) => other !== group);
+  const join = (groups: GroupId[]) => inOneStep(simulation, "a join", controller.join(world.groups(...groups)));
+  const leave = (groups: GroupId[]) => inOneStep(simulation, "a leave", controller.leave(groups));
+  for (const other of others) if (!joined.includes(other)) await join([other]);
+  if (joined.includes(group)) await leave([group]);
+  await comeToRest(context, (await finalConfiguration(context, controller)).number);
+
+  const own = world.namesOf(group);
+  const reunite = world.separate(others);
+  const reconnect = world.cutOff(own, others.flatMap((other) => world.namesOf(other)));
+  const hasGap = random.chance(0.5);
+  if (hasGap) await leave(others);
+  await join([group]);
+  await take(context, controller, group);
+  const readmit = world.cutOff(own, [...world.controllerNames, ...world.clientNames]);
+  if (hasGap) await join(others);
+  await operators.giveUp(controller, group, new Set());
+  for (const other of others) await take(context, controller, other);
+
+  reconnect();
+  await simulation.sleep(fetchMs);
+  if (operators.shardsAt(group).size > 0) {
+    throw new Violation("convergence", `group ${group} has fetched shards after it was given up`);
+  }
+  reunite();
+  readmit();
+  world.turnOff(group);
+  world.replace(group);
+}
+
+/**
+ * One group alone hears of the last configurations, is cut off, and the controller forgets them: it is restored from an older backup,
+ * and changed. The group has joined with what was forgotten, or is given up. It must find out when it is back (rules 7 to 9).
+ */
 export async function forgetGroup(context: ForgetfulContext, controller: ShardController): Promise<void> {
   const { simulation, world, operators } = context;
   const random = simulation.random.stream("forgotten group");

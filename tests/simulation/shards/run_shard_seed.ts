@@ -8,7 +8,7 @@
 import { checkLinearizability, Simulation, SimulationError } from "../../../raft/testing/mod.ts";
 import type { RunOptions, SeedReport } from "../seed_report.ts";
 import { Violation } from "../violation.ts";
-import { forgetGroup } from "./forgotten_group.ts";
+import { forgetGroup, giveUpNewOwner } from "./forgotten_group.ts";
 import { checkOwnProtocol } from "./own_protocol.ts";
 import { ShardClients } from "./shard_clients.ts";
 import { comeToRest, finalConfiguration, inOneStep, maxStepMs, outliveDeadGroup } from "./shard_healing.ts";
@@ -72,6 +72,8 @@ class ShardRun {
     const controller = world.controller();
     if (plan.outlivesDeadGroup) await outliveDeadGroup(this, controller);
     if (plan.forgetsGroup) await forgetGroup(this, controller);
+    // A restored controller has lost the session of the former client.
+    if (plan.givesUpNewOwner) await giveUpNewOwner(this, world.controller());
     const configuration = await finalConfiguration(this, controller);
     const { number, shards } = configuration;
     // Groups that have left follow, too, and drop what others have.

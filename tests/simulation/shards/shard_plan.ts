@@ -41,6 +41,8 @@ export interface ShardPlan {
   readonly outlivesDeadGroup: boolean;
   /** Whether the controller then forgets what only one group knows. */
   readonly forgetsGroup: boolean;
+  /** Whether in the end a group is given up that has not fetched its shards yet. */
+  readonly givesUpNewOwner: boolean;
   /** Share of the operators' actions that are mistakes. */
   readonly clumsiness: number;
   /** Faults per minute. */
@@ -99,5 +101,7 @@ export function drawShardPlan(random: SeededRandom, chaosMs: number): ShardPlan 
   };
   // While the controller is lost, operators can do little else.
   const losesController = random.chance(plan.clumsiness === 0 ? 0.5 : 0.1);
-  return { ...plan, losesController, forgetsGroup: random.chance(0.3) };
+  const forgetsGroup = random.chance(0.3);
+  // With two groups, the former owner takes its copies back at once.
+  return { ...plan, losesController, forgetsGroup, givesUpNewOwner: plan.groups.length > 2 && random.chance(0.4) };
 }
