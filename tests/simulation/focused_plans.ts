@@ -125,9 +125,11 @@ const focuses: Readonly<Record<PlannedFocus, Focus>> = {
   }),
 
   // A leader gives up waiting for an entry, its client gives up before it has asked again with success, and then the entry is committed.
+  // Or a client without a session sends it again, and is refused because of its own first attempt.
   timeouts: (random, { workload }) => ({
     serverTimeoutMs: random.pick([100, 200]),
     workload: { ...workload, timeoutMs: random.pick([300, 500, 1_000]) },
+    features: { share: 1, names: ["versions"], most: 1 },
     faults: { ...noFaults, slowDisks: 120 },
   }),
 

@@ -102,6 +102,8 @@ export class LocksWorkload implements FeatureWorkload {
     for (let count = 1 + random.integer(3); count > 0 && !isLost(); count--) await this.#update(client, held);
     if (isLost()) {
       this.#context.counters.add("lock lost by its holder");
+      // A careless program gives it back all the same, when it may be another's.
+      await client.clerk.releaseLock(name, held.token);
       return;
     }
     await held.release();

@@ -165,6 +165,7 @@ export const electionMutants: readonly Mutant[] = [
     find: "return candidate.term > last.term || (candidate.term === last.term && candidate.index >= last.index);",
     replace: "return candidate.index >= last.index;",
     whyItMatters: "a long log of an old term beats a committed entry",
+    focus: "elections",
     provokes: ["leader-completeness"],
   },
   {

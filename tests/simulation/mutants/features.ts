@@ -27,6 +27,7 @@ export const featureMutants: readonly Mutant[] = [
     find: 'return isRepeated ? { kind: "maybe" } : outcome;',
     replace: "return outcome;",
     whyItMatters: "a client is told that its put was not done, which was done by the first sending",
+    focus: "timeouts",
   },
   {
     name: "transaction-half-done",
@@ -68,6 +69,7 @@ export const featureMutants: readonly Mutant[] = [
     find: "if (this.held(name, nowMs)?.token !== token) return notHeld;\n    this.#locks.delete(name);",
     replace: "if (this.held(name, nowMs) === null) return notHeld;\n    this.#locks.delete(name);",
     whyItMatters: "a late release gives the lock of another away",
+    focus: "features",
   },
   {
     name: "lock-renewed-by-anyone",

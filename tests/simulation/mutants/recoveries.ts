@@ -88,6 +88,11 @@ const mutants: readonly Mutant[] = [
         replace: "    if (names[0] !== name && found.length > 0) return",
       },
       { file: joining, find: `      if (way !== "") return way;\n`, replace: "" },
+      {
+        file: "raft/members/founding.ts",
+        find: `const own = await this.hold({ kind: "hold", draft });`,
+        replace: `const own = await file.update(() => ({ draft })).then(() => ({ kind: "done" }));`,
+      },
     ],
     whyItMatters: "a node whose disk is lost founds an empty cluster beside the living one",
     provokes: ["clusters"],
