@@ -64,6 +64,58 @@ function unref(handle: unknown): void {
   else (handle as { unref(): void }).unref();
 }
 
+/**
+ * One timer for all regular checks of the same period. Waking up is most of what an idle connection costs, and timers of their own
+ * would be a sixth of what a thousand busy clients cost.
+ */
+export class SharedTimer {
+  static readonly #all = new WeakMap<Clock, Map<string, SharedTimer>>();
+  readonly #clock: Clock;
+  readonly #periodMs: number;
+  readonly #keepsAlive: boolean;
+  readonly #checks = new Set<() => void>();
+  /** Null while there is nothing to check. */
+  #timer: Timer | null = null;
+
+  private constructor(clock: Clock, periodMs: number, keepsAlive: boolean) {
+    this.#clock = clock;
+    this.#periodMs = periodMs;
+    this.#keepsAlive = keepsAlive;
+  }
+
+  /** Returns the timer of a period. With "ref", the process does not end while there is a check. */
+  static of(clock: Clock, periodMs: number, kind: "ref" | "unref"): SharedTimer {
+    const timers = this.#all.get(clock) ?? new Map<string, SharedTimer>();
+    this.#all.set(clock, timers);
+    const key = `${kind} ${periodMs}`;
+    const timer = timers.get(key) ?? new SharedTimer(clock, periodMs, kind === "ref");
+    timers.set(key, timer);
+    return timer;
+  }
+
+  /** Calls `check` once in each period, from the one that has begun on. */
+  add(check: () => void): Timer {
+    this.#checks.add(check);
+    if (this.#timer === null) this.#wait();
+    return { cancel: () => this.#remove(check) };
+  }
+
+  #wait(): void {
+    this.#timer = this.#clock.after(this.#periodMs, () => {
+      this.#wait();
+      for (const check of this.#checks) check();
+    });
+    if (!this.#keepsAlive) this.#timer.unref?.();
+  }
+
+  #remove(check: () => void): void {
+    this.#checks.delete(check);
+    if (this.#checks.size > 0) return;
+    this.#timer?.cancel();
+    this.#timer = null;
+  }
+}
+
 /** A source of random numbers, real or seeded. */
 export interface Random {
   /** Uniform in [0, 1). */

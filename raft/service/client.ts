@@ -14,16 +14,26 @@
  * nothing. Such queries have connections of their own, which may be to any node, and count in no limit of calls. They end
  * when their node stops, and are then asked elsewhere.
  *
- * One timer serves all calls. It runs only while there are calls, and keeps the process alive for them: an idle client does not.
+ * Calls have no timers. While there are some, a *sweep* looks at them regularly and keeps the process alive: an idle client does not.
  *
  * @module
  */
 import type { CborWriter } from "../encoding/cbor_writer.ts";
 import type { Shape } from "../encoding/shape.ts";
 import { ShapeError } from "../encoding/fields.ts";
-import type { Clock, Timer } from "../ports/clock.ts";
+import type { Clock } from "../ports/clock.ts";
 import { expectAddresses } from "../ports/network.ts";
-import { Batch, type BatchKind, Call, CallError, ClientSession, LinkedList, timeoutProblem } from "./calls.ts";
+import {
+  Batch,
+  type BatchKind,
+  Call,
+  CallError,
+  ClientSession,
+  LinkedList,
+  sweepMs,
+  Sweeps,
+  timeoutProblem,
+} from "./calls.ts";
 import {
   clientLimits,
   type ClientSettings,
@@ -44,9 +54,6 @@ const { callsPerBatch, bytesPerBatch, maxCallBytes, maxInFlightCalls, maxInFligh
 /** How many buffers are kept for later batches. */
 const maxWriters = 16;
 
-/** The longest timer interval while calls are pending, in milliseconds. */
-const sweepMs = 100;
-
 /** The pause after a server reports overload, in milliseconds; between half and all of it, at random. */
 const overloadPauseMs = 50;
 
@@ -63,6 +70,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   readonly #readAnswers: BodyReader<Reply<readonly ReplyItem<Answer>[]>>;
   readonly #readAnswer: BodyReader<Reply<readonly ReplyItem<Answer>[]>>;
   readonly #link: LeaderLink;
+  readonly #sweeps: Sweeps;
   /** Makes the calls of {@link wait}; null before the first. */
   #waits: ServiceClient<Command, Result, Query, Answer> | null = null;
   /** Batches to send again, and batches that were never sent. */
@@ -81,9 +89,6 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   #isSendingDue = false;
   /** When this turn's first call was made, in monotonic milliseconds; valid while #isSendingDue. */
   #turnMs = 0;
-  #timer: Timer | null = null;
-  /** When the timer fires, in monotonic milliseconds. */
-  #timerAtMs = Infinity;
   /** No batch is sent before this time, in monotonic milliseconds; 0 for no pause. */
   #pausedUntilMs = 0;
   #lastProgressMs = 0;
@@ -99,6 +104,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     this.#protocol = protocol;
     this.#options = settingsOf(options);
     this.#clock = this.#options.clock;
+    this.#sweeps = new Sweeps(this.#clock, () => this.#sweep());
     this.#readResults = itemsReader(protocol.result);
     this.#readAnswers = itemsReader(protocol.answer);
     this.#readAnswer = itemReader(protocol.answer);
@@ -154,8 +160,8 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   /** Ends all calls and closes all connections. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#isClosed = true;
-    this.#stopTimer();
-    for (const call of [...this.#calls()]) this.#giveUp(call, "closed", "the client was closed");
+    this.#sweeps.close();
+    for (const call of this.#calls()) this.#giveUp(call, "closed", "the client was closed");
     await Promise.all([this.#link.close(), this.#waits?.[Symbol.asyncDispose]()]);
   }
 
@@ -181,7 +187,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
       const call = new Call(this.#collect(kind), item, sinceMs, timeoutMs, (outcome, isRepeated) => {
         if (onAbort !== null) signal?.removeEventListener("abort", onAbort);
         // The timer of a query that waits may have long to go.
-        if (--this.#pendingCalls === 0 && kind === "wait") this.#stopTimer();
+        if (--this.#pendingCalls === 0 && kind === "wait") this.#sweeps.stop();
         if (outcome instanceof CallError) return reject(this.#options.explain?.(outcome, item) ?? outcome);
         if (convert === undefined) return resolve(outcome);
         try {
@@ -198,7 +204,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
       if (signal?.aborted) return onAbort?.();
       if (onAbort !== null) signal?.addEventListener("abort", onAbort, { once: true });
       if (call.deadlineMs <= this.#turnMs) return this.#timeOut(call);
-      this.#setTimer(Math.min(call.deadlineMs, this.#turnMs + sweepMs));
+      this.#sweeps.repeat(this.#turnMs, call.deadlineMs);
     });
   }
 
@@ -394,7 +400,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   /** Gives the other servers time to answer a query that one has refused. */
   #limit(call: Call, fromMs: number): void {
     call.timeoutMs = fromMs - call.madeAtMs + this.#options.attemptTimeoutMs;
-    this.#setTimer(call.deadlineMs);
+    this.#sweeps.at(call.deadlineMs);
   }
 
   #refused(link: Link, batch: Batch, refusal: Refusal): void {
@@ -464,7 +470,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   #pauseSending(): void {
     const nowMs = this.#clock.monotonicMs();
     this.#pausedUntilMs = nowMs + overloadPauseMs * (0.5 + 0.5 * this.#options.random.next());
-    this.#setTimer(this.#pausedUntilMs);
+    this.#sweeps.at(this.#pausedUntilMs);
   }
 
   #isPaused(): boolean {
@@ -506,35 +512,22 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     this.#giveUp(call, "timeout", obstacle === "" ? within : `${within}; ${obstacle}`);
   }
 
-  /** Makes sure that the timer fires at `atMs` or earlier. */
-  #setTimer(atMs: number): void {
-    if (this.#timerAtMs <= atMs || this.#isClosed) return;
-    this.#timer?.cancel();
-    this.#timerAtMs = atMs;
-    const delayMs = Math.max(0, atMs - this.#clock.monotonicMs());
-    this.#timer = this.#clock.after(delayMs, () => this.#sweep());
-  }
-
-  #stopTimer(): void {
-    this.#timer?.cancel();
-    this.#timer = null;
-    this.#timerAtMs = Infinity;
-  }
-
-  /** All calls without an outcome. */
-  *#calls(): Generator<Call> {
-    const lists = [this.#toRepeat, this.#unsent, ...this.#link.links.map(({ inFlight }) => inFlight)];
-    for (const list of lists) {
-      for (const batch of list) {
-        for (const call of batch.calls) if (!call.isOver) yield call;
+  /** Returns all calls without an outcome. Without iterators, since a thousand clients do this ten times a second. */
+  #calls(): Call[] {
+    const calls: Call[] = [];
+    const collect = ({ oldest }: LinkedList<Batch>): void => {
+      for (let batch = oldest; batch !== null; batch = batch.later) {
+        for (const call of batch.calls) if (!call.isOver) calls.push(call);
       }
-    }
+    };
+    collect(this.#toRepeat);
+    collect(this.#unsent);
+    for (const { inFlight } of this.#link.links) collect(inFlight);
+    return calls;
   }
 
   /** Ends calls whose time is up, and leaves servers that are silent. */
   #sweep(): void {
-    this.#timer = null;
-    this.#timerAtMs = Infinity;
     const nowMs = this.#clock.monotonicMs();
     let nextMs = Infinity;
     let oldestMs = Infinity;
@@ -549,6 +542,8 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     if (oldestMs < nowMs) this.#link.notify(nowMs, oldestMs, Math.max(oldestMs, this.#lastProgressMs));
     this.#scheduleSending();
     if (this.#pausedUntilMs > nowMs && this.#pausedUntilMs < nextMs) nextMs = this.#pausedUntilMs;
-    if (this.#pendingCalls > 0) this.#setTimer(nextMs);
+    if (this.#pendingCalls === 0) this.#sweeps.stop();
+    else if (oldestMs === Infinity) this.#sweeps.restUntil(nextMs);
+    else this.#sweeps.repeat(nowMs, nextMs);
   }
 }

@@ -131,7 +131,8 @@ export class LeaderLink {
 
   /** All connections that may have unanswered calls, including the current one. */
   get links(): readonly Link[] {
-    return this.#current === null ? [...this.#aside] : [this.#current, ...this.#aside];
+    const current = this.#current === null ? [] : [this.#current];
+    return this.#aside.size === 0 ? current : [...current, ...this.#aside];
   }
 
   /** Connects, unless there is a connection or one is being made. */

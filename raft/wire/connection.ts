@@ -12,7 +12,7 @@
  */
 import { firstVersion } from "../core/version.ts";
 import { CborError } from "../encoding/cbor.ts";
-import type { Clock, Timer } from "../ports/clock.ts";
+import { type Clock, SharedTimer, type Timer } from "../ports/clock.ts";
 import { ConnectionRefusedError, isLoopback, type Network, parseAddress, type Socket } from "../ports/network.ts";
 import { describeFrameProblem, FrameAssembler, frameHeaderBytes, isPing, pingFrame } from "./frame.ts";
 import { decodeHelloReply, encodeHello, type Hello, type HelloReply } from "./hello.ts";
@@ -45,53 +45,6 @@ export interface ConnectionTerms {
 
 /** Checks per keepalive interval. Timeouts are accurate to a quarter of it. */
 const checksPerKeepalive = 4;
-
-/** Does the checks of all connections that are due as often. Waking up is most of what idle connections cost. */
-class SharedTimer {
-  static readonly #all = new WeakMap<Clock, Map<number, SharedTimer>>();
-  readonly #clock: Clock;
-  readonly #periodMs: number;
-  readonly #checks = new Set<() => void>();
-  /** Null while there is nothing to check. */
-  #timer: Timer | null = null;
-
-  private constructor(clock: Clock, periodMs: number) {
-    this.#clock = clock;
-    this.#periodMs = periodMs;
-  }
-
-  /** Returns the timer of a period. */
-  static of(clock: Clock, periodMs: number): SharedTimer {
-    const timers = this.#all.get(clock) ?? new Map<number, SharedTimer>();
-    this.#all.set(clock, timers);
-    const timer = timers.get(periodMs) ?? new SharedTimer(clock, periodMs);
-    timers.set(periodMs, timer);
-    return timer;
-  }
-
-  /** Calls `check` once in each period, from the one that has begun on. */
-  add(check: () => void): Timer {
-    this.#checks.add(check);
-    if (this.#timer === null) this.#wait();
-    return { cancel: () => this.#remove(check) };
-  }
-
-  #wait(): void {
-    this.#timer = this.#clock.after(this.#periodMs, () => {
-      this.#wait();
-      for (const check of this.#checks) check();
-    });
-    // The sockets decide whether the process may end.
-    this.#timer.unref?.();
-  }
-
-  #remove(check: () => void): void {
-    this.#checks.delete(check);
-    if (this.#checks.size > 0) return;
-    this.#timer?.cancel();
-    this.#timer = null;
-  }
-}
 
 /** One end of a connection. Its first handler does the handshake. */
 export class Connection {
@@ -165,7 +118,8 @@ export class Connection {
     this.#assembler.maxFrameBytes = terms.maxFrameBytes;
     this.#timer.cancel();
     const checkMs = terms.keepaliveMs / checksPerKeepalive;
-    this.#timer = SharedTimer.of(this.#clock, checkMs).add(() => this.#check(terms, checkMs));
+    // The sockets decide whether the process may end.
+    this.#timer = SharedTimer.of(this.#clock, checkMs, "unref").add(() => this.#check(terms, checkMs));
   }
 
   /** Lets the process end while the connection is open. Who waits for something that comes on it has a timer. */

@@ -9,6 +9,7 @@ import { ServiceClient } from "../../../raft/service/client.ts";
 import { Service } from "../../../raft/service/server.ts";
 import { Simulation } from "../../../raft/testing/simulation.ts";
 import { ChangingCluster } from "../../kv/changing_cluster.ts";
+import { ManualClock } from "../../manual_clock.ts";
 import { Line, LineCluster, names, peers, protocol } from "./line_cluster.ts";
 
 const addresses = Object.values(peers);
@@ -150,4 +151,22 @@ Deno.test("service client: reports each second what calls wait for", async () =>
     await assertRejects(() => client.execute("three", { timeoutMs: 1_500 }), CallError);
     assertEquals(told.length, 6);
   });
+});
+
+Deno.test("service client: many clients share one timer, each call ends at its own time, and then no timer is left", async () => {
+  const clock = new ManualClock();
+  const connect = (): Promise<never> => new Promise(() => {});
+  const options = { network: new MemoryPlatform().network, clock, random: { next: () => 0 }, connect };
+  const timeouts = Array.from({ length: 50 }, (_, at) => 150 + 7 * at);
+  const took: number[] = [];
+  for (const timeoutMs of timeouts) {
+    const startMs = clock.monotonicMs();
+    new ServiceClient(addresses, protocol, options).execute("one", { timeoutMs })
+      .catch(() => took.push(clock.monotonicMs() - startMs));
+    await clock.advance(1);
+  }
+  assertEquals(clock.pendingTimers, 1);
+  await clock.advance(1_000);
+  assertEquals(took, timeouts);
+  assertEquals(clock.pendingTimers, 0);
 });
