@@ -9,7 +9,7 @@ import type { SnapshotSend } from "../core/ready.ts";
 import { isSameEntry, type LogIndex, type NodeId, type SnapshotMeta } from "../core/types.ts";
 import type { LogQuota, MachineContext, NodeContext } from "./options.ts";
 import type { SnapshotSource } from "./state_machine.ts";
-import { sleep, type Timer } from "../ports/clock.ts";
+import { Backoff, sleep, type Timer } from "../ports/clock.ts";
 import { DiskFullError } from "../storage/storage.ts";
 
 /** A snapshot to be streamed. */
@@ -71,7 +71,7 @@ export class Snapshotter {
   #pause: Timer | null = null;
   /** Set while waiting to retry. */
   #retry: Timer | null = null;
-  #retryMs = retryMs;
+  readonly #retryPauses = new Backoff(retryMs, maxRetryMs);
 
   /** Makes a snapshotter that has not taken a snapshot yet. */
   constructor(machine: MachineContext, state: SnapshottedState) {
@@ -158,7 +158,7 @@ export class Snapshotter {
       if (!isSaved) return this.#retryLater();
       this.#olderIndex = this.#savedIndex;
       this.#savedIndex = view.snapshot.last.index;
-      this.#retryMs = retryMs;
+      this.#retryPauses.reset();
       this.check();
     }).catch(onFailed);
   }
@@ -166,9 +166,8 @@ export class Snapshotter {
   /** Needs a timer: commands may be waiting for this snapshot, so no entry would call check(). */
   #retryLater(): void {
     if (this.#isStopped) return;
-    const pauseMs = this.#isLogLong() ? retryMs : this.#retryMs;
-    this.#retryMs = Math.min(2 * pauseMs, maxRetryMs);
-    this.#retry = this.#machine.clock.after(pauseMs, () => {
+    if (this.#isLogLong()) this.#retryPauses.reset();
+    this.#retry = this.#machine.clock.after(this.#retryPauses.next(), () => {
       this.#retry = null;
       this.check();
     });
