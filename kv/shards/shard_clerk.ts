@@ -42,6 +42,7 @@ import { integerProblem, maxCounter } from "../../raft/encoding/fields.ts";
 import { realPlatform } from "../../raft/open.ts";
 import { type Clock, type Random, realClock, realRandom } from "../../raft/ports/clock.ts";
 import { networkWith } from "../../raft/ports/tls_network.ts";
+import { tellWaiting } from "../../raft/service/client_options.ts";
 
 /** Shards that a call for all shards asks at a time. */
 const shardsAtOnce = 32;
@@ -87,7 +88,11 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
     this.#controllerClerk = new Clerk(controllers, { ...ports, attemptTimeoutMs, sessions: false });
     this.#connections = new Connections({ network, clock, connectTimeoutMs: attemptTimeoutMs, token: rest.token });
     const [configurations, connections] = [this.#configurations, this.#connections];
-    this.#router = new ShardRouter({ configurations, connections, clock, random, refreshTimeoutMs: attemptTimeoutMs });
+    this.#router = new ShardRouter({
+      ...{ configurations, connections, clock, random, refreshTimeoutMs: attemptTimeoutMs },
+      onEmpty: (detail, sinceMs) =>
+        tellWaiting(options, { reason: "unavailable", server: controllers.join(), detail, attempts: 0, sinceMs }),
+    });
     this.#signal = signal;
     if (signal?.aborted) this.#onSignal();
     signal?.addEventListener("abort", this.#onSignal, { once: true });

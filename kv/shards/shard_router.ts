@@ -18,7 +18,7 @@ import { forShard } from "./shard_protocol.ts";
 import { CborError, type CborValue } from "../../raft/encoding/cbor.ts";
 import { ShapeError } from "../../raft/encoding/fields.ts";
 import type { Clock, Random } from "../../raft/ports/clock.ts";
-import type { Connect, ServerConnection } from "../../raft/service/client_options.ts";
+import { type Connect, noticeMs, type ServerConnection } from "../../raft/service/client_options.ts";
 import type { Reply } from "../../raft/service/replies.ts";
 import { type BodyReader, type BodyWriter, readAnyBody, type RpcOutcome } from "../../raft/wire/rpc.ts";
 
@@ -31,6 +31,8 @@ interface ShardRouterOptions {
   readonly random: Random;
   /** Timeout of reading the newest configuration, in milliseconds; after it, calls use the known one. */
   readonly refreshTimeoutMs: number;
+  /** Called about once a second while the controller answers that it has no configuration, with the reason for people. */
+  readonly onEmpty: (obstacle: string, waitedMs: number) => void;
 }
 
 /** Minimum time between two reads of the newest configuration, in milliseconds. */
@@ -44,6 +46,8 @@ export class ShardRouter {
   #freshness: "fresh" | "suspect" | "stale" = "stale";
   #refreshing: Promise<void> | null = null;
   #refreshedMs = -Infinity;
+  /** When `onEmpty` was last called. */
+  #noticedMs = -Infinity;
   /** The probable leader of each group: it acted as leader, or another server named it. */
   readonly #leaders = new Map<GroupId, string>();
   /** Number of attempts for each group without a known leader; selects the next server. */
@@ -61,9 +65,17 @@ export class ShardRouter {
   /** Reads the newest configuration; waits until there is one. */
   async latest(options: CallOptions): Promise<ShardConfiguration> {
     const attempt = "find out who has the shards";
-    const obstacle = "the controller has no configuration yet";
+    const obstacle = "the controller has no configuration yet; let a group join: balsa shards join GROUP ADDRESSES";
+    const { clock, onEmpty } = this.#options;
     return await poll(this.#options, { ...options, attempt, obstacle }, async (limits) => {
-      return await this.#read(limits) ?? undefined;
+      const found = await this.#read(limits);
+      if (found !== null) return found;
+      const nowMs = clock.monotonicMs();
+      if (nowMs - Math.max(limits.sinceMs, this.#noticedMs) >= noticeMs) {
+        this.#noticedMs = nowMs;
+        onEmpty(obstacle, nowMs - limits.sinceMs);
+      }
+      return undefined;
     });
   }
 

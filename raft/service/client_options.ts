@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { callListener } from "../monitoring/events.ts";
 import type { Consistency } from "../node/rsm.ts";
 import { type Clock, type Random, realClock, realRandom } from "../ports/clock.ts";
 import type { Network } from "../ports/network.ts";
@@ -88,6 +89,9 @@ export type WaitingReason =
   /** The server cannot serve the call at the moment, for example because it is stopping. */
   | "unavailable";
 
+/** After this long without an answer, and at this interval from then on, the program is told why. In milliseconds. */
+export const noticeMs = 1000;
+
 /** What a client waits for, after about a second without an answer. */
 export interface ClientWaiting {
   /** Why the calls wait. */
@@ -100,6 +104,12 @@ export interface ClientWaiting {
   readonly attempts: number;
   /** How long the oldest call has waited, in milliseconds. */
   readonly sinceMs: number;
+}
+
+/** Tells the program why its calls wait, if it wants to know. A listener that throws ends nothing. */
+export function tellWaiting({ onWaiting }: Pick<ServiceClientOptions, "onWaiting">, state: ClientWaiting): void {
+  const { reason, server, detail } = state;
+  callListener("onWaiting", () => onWaiting?.(state), () => `A call waits for ${server}: ${reason} ${detail}`.trim());
 }
 
 /** Options of a {@link ServiceClient}. */

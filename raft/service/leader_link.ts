@@ -15,12 +15,19 @@
  * @module
  */
 import { nameOf } from "../core/types.ts";
-import { callListener } from "../monitoring/events.ts";
 import { Backoff, type Timer } from "../ports/clock.ts";
 import type { Network } from "../ports/network.ts";
 import { networkWith } from "../ports/tls_network.ts";
 import { type Batch, LinkedList } from "./calls.ts";
-import type { ClientSettings, ClientWaiting, Connect, ServerConnection, WaitingReason } from "./client_options.ts";
+import {
+  type ClientSettings,
+  type ClientWaiting,
+  type Connect,
+  noticeMs,
+  type ServerConnection,
+  tellWaiting,
+  type WaitingReason,
+} from "./client_options.ts";
 import { statusRequest } from "./protocol.ts";
 import { AdaptiveTimeout, ServerList } from "./server_choice.ts";
 import { askStatus, readStatus } from "./status.ts";
@@ -40,9 +47,6 @@ const refreshMs = 5_000;
  * How long another server may take to connect, and again to name the leader, in milliseconds. It waits for an election.
  */
 const askTimeoutMs = 600;
-
-/** After this long without an answer, and at this interval from then on, the program is told why. In milliseconds. */
-const noticeMs = 1000;
 
 /** A connection and its unanswered requests. */
 export interface Link {
@@ -242,15 +246,7 @@ export class LeaderLink {
     if (this.#current !== null && asked !== null && nowMs - asked.dueMs >= noticeMs / 2) {
       this.hindered("noReply", this.#current.address, "");
     }
-    const { onWaiting } = this.#settings;
-    if (onWaiting === undefined) return;
-    const { reason, server, detail } = this.obstacle;
-    const state: ClientWaiting = {
-      ...{ reason, server, detail },
-      attempts: this.#tries,
-      sinceMs: nowMs - waitingSinceMs,
-    };
-    callListener("onWaiting", () => onWaiting(state), () => `A call waits for ${server}: ${reason} ${detail}`.trim());
+    tellWaiting(this.#settings, { ...this.obstacle, attempts: this.#tries, sinceMs: nowMs - waitingSinceMs });
   }
 
   /** Closes everything. */
