@@ -82,6 +82,7 @@ export type { ShardLoss } from "./shards/group_reports.ts";
 export type { GroupStatus, ShardStatus } from "./shards/shard_protocol.ts";
 export {
   contentsOfShards,
+  entriesOfShards,
   isOfShards,
   openShardsBackup,
   restoreShardsBackup,

@@ -192,7 +192,9 @@ export async function openBackup(path: string): Promise<Backup> {
     new BackupError(`Cannot use ${path}: ${reason}`, { cause });
   const damaged = "it is damaged, or an incomplete copy; copy it again, or use another backup";
   try {
-    const { size } = await stat(path);
+    const stats = await stat(path);
+    if (stats.isDirectory()) throw fail("it is a directory; give one of the backups in it");
+    const { size } = stats;
     const [first = new Uint8Array()] = await Array.fromAsync(read(path, 0, Math.min(size, lengthBytes + maxHeadBytes)));
     const headEnd = lengthBytes +
       (first.length < lengthBytes ? 0 : new DataView(first.buffer, first.byteOffset).getUint32(0));

@@ -6,6 +6,7 @@
 import type { KvMachine } from "../server/machine.ts";
 import type { Connections } from "./connections.ts";
 import {
+  backupGroup,
   clusterNameOf,
   copyAfter,
   type GroupId,
@@ -141,7 +142,8 @@ export function waitText({ group, for: other, shards, reason }: GroupWait): stri
   const which = shards.length === 1
     ? `shard ${first}`
     : `${shards.length} shards (${first}, ${second}${shards.length > 2 ? ", …" : ""})`;
-  return `group ${group} waits for ${which} of group ${other}${reason === "" ? "" : `: ${reason}`}`;
+  const owner = other === backupGroup ? "the backup" : `group ${other}`;
+  return `group ${group} waits for ${which} of ${owner}${reason === "" ? "" : `: ${reason}`}`;
 }
 
 function gainingOf(status: GroupStatus | null): GroupStatus["shards"] {

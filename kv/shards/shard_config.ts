@@ -46,6 +46,9 @@ export const noGroup: GroupId = 0;
 /** The largest number of a group. */
 export const maxGroupId = 2 ** 31;
 
+/** The number of the group that a backup is while its shards move to the groups of a new store; see `shards_backup.ts`. */
+export const backupGroup: GroupId = maxGroupId;
+
 /** Default number of shards. */
 export const defaultShardCount = 256;
 

@@ -17,20 +17,22 @@
  * @module
  */
 import { Clerk } from "../client/clerk.ts";
-import type { CallOptions } from "../client/options.ts";
+import type { CallOptions, SnapshotOptions } from "../client/options.ts";
+import type { RangeEntry } from "../operations/answers.ts";
 import type { BackupContents } from "../server/machine.ts";
+import { endOfPrefix } from "../values.ts";
 import { ShardController } from "./controller.ts";
 import { writeOf } from "./configurations.ts";
 import { indexOfSnapshot, MergedSnapshot, shardFromSnapshot } from "./group_snapshot.ts";
 import { type GroupWait, waitFor, waitsOf, waitText } from "./group_reports.ts";
 import {
+  backupGroup,
   clusterNameOf,
   controllerClusterName,
   firstConfiguration,
   type GroupId,
   type Groups,
   isGivenUp,
-  maxGroupId,
   noGroup,
   type ShardChange,
   type ShardConfiguration,
@@ -59,9 +61,6 @@ import { refusalToCbor } from "../../raft/service/replies.ts";
 import { skippedNumbers } from "../../raft/service/sessions.ts";
 import { FetchError, fetchView } from "../../raft/service/views.ts";
 import type { Caller } from "../../raft/wire/rpc.ts";
-
-/** The number of the group that a backup is while its shards move to the new store's groups. */
-const backupGroup: GroupId = maxGroupId;
 
 /** How long to wait for shards that move, while none arrives, in milliseconds; and between two looks. */
 const patienceMs = 30_000;
@@ -191,6 +190,22 @@ export async function contentsOfShards({ offsets, chunks }: ShardsBackup): Promi
     sum.leases += leases.size;
   }
   return sum;
+}
+
+/**
+ * Yields the keys of a backup that begin with `prefix`, with their values: shard by shard, and in order within each. Only one shard is
+ * in memory at a time.
+ */
+export async function* entriesOfShards(
+  { offsets, chunks }: ShardsBackup,
+  { prefix = "" }: Pick<SnapshotOptions, "prefix"> = {},
+): AsyncGenerator<RangeEntry> {
+  for (const offset of offsets.values()) {
+    const { store } = (await shardFromSnapshot(chunks(offset))).store.state;
+    for (const [key, { value, version }] of store.view().range(prefix, endOfPrefix(prefix))) {
+      yield { key, value, version };
+    }
+  }
 }
 
 /** Options of {@link restoreShardsBackup}. */

@@ -8,12 +8,15 @@ import {
   contentsOf,
   contentsOfShards,
   entriesOf,
+  entriesOfShards,
   isOfShards,
   type OpenKvEntry,
   openShardsBackup,
+  type RangeEntry,
   restoreShardsBackup,
   saveShardsBackup,
   type ShardsBackup,
+  type SnapshotOptions,
 } from "../../kv/mod.ts";
 import { type Backup, type BackupInfo, openBackup, restoreBackup, saveBackup } from "../../raft/mod.ts";
 import { readPeers, readServers } from "../addresses.ts";
@@ -30,6 +33,8 @@ const controllerOption: Option = [
   "--servers <addresses:string>",
   `Addresses of the controller's servers: HOST:PORT,HOST:PORT,…; ${localShards} unless given`,
 ];
+
+const prefixOption: Option = ["--prefix <prefix:string>", "Only keys that begin with this"];
 
 /** The commands. */
 export const snapshotCommands: readonly Command<Output>[] = [
@@ -52,7 +57,7 @@ export const snapshotCommands: readonly Command<Output>[] = [
     name: "snapshot export",
     arguments: "<file:string>",
     description: "Print the keys of a backup as JSON Lines, which balsa import puts into a running cluster.",
-    options: [["--prefix <prefix:string>", "Only keys that begin with this"]],
+    options: [prefixOption],
     run: exportKeys,
   },
   {
@@ -95,6 +100,13 @@ export const shardSnapshotCommands: readonly Command<Output>[] = [
     description: "Check every byte of a backup, and load each shard into memory; exit with 1 if it is damaged.",
     options: [jsonOption],
     run: verifyShards,
+  },
+  {
+    name: "shards snapshot export",
+    arguments: "<file:string>",
+    description: "Print the keys of a backup as JSON Lines, which balsa shards import puts into a running store.",
+    options: [prefixOption],
+    run: exportShards,
   },
   {
     name: "shards snapshot restore",
@@ -163,8 +175,18 @@ function describeContents({ keys, leases, locks, openKvKeys }: BackupContents): 
 }
 
 async function exportKeys(output: Output, flags: Flags, [file = ""]: readonly string[]): Promise<void> {
-  const prefix = flags.text("prefix") ?? "";
   const backup = await openOfCluster(file);
+  await printKeys(output, flags, file, (options) => entriesOf(backup, options));
+}
+
+/** Prints those keys of a backup that the flags ask for. */
+async function printKeys(
+  output: Output,
+  flags: Flags,
+  file: string,
+  entries: (options: SnapshotOptions) => AsyncIterable<RangeEntry>,
+): Promise<void> {
+  const prefix = flags.text("prefix") ?? "";
   let keys = 0;
   const print = (line: string): void => {
     output.result(line);
@@ -173,7 +195,7 @@ async function exportKeys(output: Output, flags: Flags, [file = ""]: readonly st
   // Keys of Deno.openKv have no prefix that could be typed.
   const onOpenKvEntry = (entry: OpenKvEntry): void => prefix === "" ? print(openKvLine(entry)) : undefined;
   try {
-    for await (const entry of entriesOf(backup, { prefix, onOpenKvEntry })) {
+    for await (const entry of entries({ prefix, onOpenKvEntry })) {
       if (output.isClosed) return;
       print(keyLine(entry));
     }
@@ -226,6 +248,11 @@ async function verifyShards(output: Output, flags: Flags, [file = ""]: readonly 
   output.result(`${file} is whole: ${describeShards(backup)}, with ${describeContents(contents)}`);
 }
 
+async function exportShards(output: Output, flags: Flags, [file = ""]: readonly string[]): Promise<void> {
+  const backup = await openShardsBackup(file);
+  await printKeys(output, flags, file, (options) => entriesOfShards(backup, options));
+}
+
 async function restoreShards(output: Output, flags: Flags, [file = ""]: readonly string[]): Promise<void> {
   const groups: Record<string, readonly string[]> = {};
   for (const [group, addresses] of flags.texts("group").map(readGroup)) {
@@ -245,7 +272,8 @@ async function restoreShards(output: Output, flags: Flags, [file = ""]: readonly
       notice.show({ kind, text: waitingText(waits).replaceAll("\n", "; ") }, performance.now() - startedMs);
     },
   }).finally(() => notice.clear());
-  output.result(`${new Set(shards).size} groups have ${describeShards(backup)}`);
+  const { size } = new Set(shards);
+  output.result(`${size === 1 ? "1 group has" : `${size} groups have`} ${describeShards(backup)}`);
 }
 
 /** Reads `NUMBER=HOST:PORT,HOST:PORT,…`. */

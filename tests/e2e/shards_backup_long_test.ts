@@ -63,7 +63,7 @@ class Store implements AsyncDisposable {
 /** Starts `balsa shards …`. */
 function start(store: Store, ...words: readonly string[]): Deno.ChildProcess {
   const [name = "", ...rest] = words;
-  const to = rest[0] === "verify" ? [] : ["--servers", store.controllers.join()];
+  const to = rest[0] === "verify" || rest[0] === "export" ? [] : ["--servers", store.controllers.join()];
   return new Deno.Command(Deno.execPath(), {
     args: [...balsa, "shards", name, ...rest, ...to],
     env: { NO_COLOR: "1" },
@@ -163,6 +163,21 @@ async function saveUnderLoad(
   return new Map(keys.map((key) => [key, [atBegin.get(key) ?? 0, written.get(key) ?? 0]]));
 }
 
+/** Exports a backup that has `keys` and two more, and brings one of those back into the running store. */
+async function undoDeletion(store: Store, clerk: ShardClerk, file: string, keys: readonly string[]): Promise<void> {
+  const all = (await run(store, "snapshot", "export", file)).out.split("\n");
+  assertEquals(all.map((line) => JSON.parse(line).key).toSorted(), [...keys, "bytes", "patient"].toSorted());
+  assert(all.includes('{"key":"bytes","bytes":"0102"}'));
+  await clerk.delete("patient");
+  await Deno.writeTextFile(`${file}.jsonl`, (await run(store, "snapshot", "export", file, "--prefix", "pat")).out);
+  assertEquals(await Deno.readTextFile(`${file}.jsonl`), '{"key":"patient","value":"once"}');
+  assertEquals((await run(store, "import", `${file}.jsonl`)).code, 0);
+  assertEquals(await clerk.get("patient"), "once");
+  const folder = await run(store, "snapshot", "export", ".");
+  assertEquals(folder.code, 1);
+  assertStringIncludes(folder.err, "it is a directory; give one of the backups in it");
+}
+
 Deno.test("shards snapshot: a store of three groups, saved while shards move and clients write, comes back with two", async () => {
   const directory = await Deno.makeTempDir({ prefix: "balsa-shards-backup-" });
   const file = `${directory}/backup`;
@@ -177,6 +192,9 @@ Deno.test("shards snapshot: a store of three groups, saved while shards move and
       const nothing = await run(store, "snapshot", "save", file);
       assertEquals([nothing.code, nothing.out], [1, ""]);
       assertMatch(nothing.err, /Cannot save .*backup: no group is there to have the shards/);
+      const early = await run(store, "put", "key", "value", "--timeout", "5s");
+      assertEquals(early.code, 1);
+      assertMatch(early.err, /Cannot put "key": no answer .*no configuration yet; let a group join: balsa shards join/);
       await using controller = new ShardController(store.controllers, { shardCount: 64, timeoutMs: 60_000 });
       await controller.join(store.of(1, 2));
       await Promise.all(keys.map((key) => patient.put(key, "")));
@@ -194,6 +212,7 @@ Deno.test("shards snapshot: a store of three groups, saved while shards move and
       );
       const verified = await run(store, "snapshot", "verify", file);
       assertMatch(verified.out, /backup is whole: the 64 shards .*, with 402 keys, 0 leases, 1 locks$/, verified.err);
+      await undoDeletion(store, patient, file, keys);
       const into = await run(store, "snapshot", "restore", file, "--group", `9=${store.groups[3]}`);
       assertEquals(into.code, 1);
       assertStringIncludes(into.err, "Cannot restore into this sharded store: it has begun already");
