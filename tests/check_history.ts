@@ -26,7 +26,6 @@ const unreadableStatus = 3;
 
 /** A mistake of the command line or of the file system, to be shown without a stack. */
 class CommandError extends Error {
-  /** The class name, for logs. */
   override readonly name = "CommandError";
 }
 

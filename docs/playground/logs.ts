@@ -16,7 +16,6 @@ interface Row {
   readonly log: HTMLElement;
 }
 
-/** See the module. */
 export class Logs {
   readonly #tape: Tape;
   readonly #indexes = html("div", { class: "cells" });

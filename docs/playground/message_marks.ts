@@ -47,7 +47,6 @@ interface Mark {
   flight: Flight;
 }
 
-/** See the module. */
 export class MessageMarks {
   /** All marks. */
   readonly group: SVGGElement = svg("g");

@@ -36,7 +36,6 @@ const longestFrameMs = 50;
 /** Notes that are listed; older ones stay on the line. */
 const listedNotes = 60;
 
-/** See the module. */
 export class Player {
   readonly #source: Source;
   readonly #stage: Stage;

@@ -6,7 +6,6 @@
  */
 import type { World, WorldOptions } from "./world.ts";
 
-/** See the module. */
 export interface Scene {
   /** Its name in the page's address. */
   readonly id: string;

@@ -37,7 +37,6 @@ export function termClass(term: number): string {
   return `term-${term % 6}`;
 }
 
-/** See the module. */
 export class Stage {
   readonly #svg: SVGSVGElement;
   readonly #tape: Tape;

@@ -71,7 +71,6 @@ export interface CutFrame {
   readonly links: readonly string[];
 }
 
-/** See the module. */
 export interface Tape {
   /** The nodes' names, in the order in which they stand. */
   readonly nodes: readonly string[];

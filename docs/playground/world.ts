@@ -42,7 +42,6 @@ interface Launched {
   timer: Timer;
 }
 
-/** See the module. */
 export class World implements Disposable {
   /** What has happened. */
   readonly tape: Tape;

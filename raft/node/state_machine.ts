@@ -160,7 +160,6 @@ export interface SnapshotHeader {
 
 /** The bytes are not a valid snapshot. */
 export class SnapshotFormatError extends Error {
-  /** The class name, for logs. */
   override readonly name = "SnapshotFormatError";
 }
 

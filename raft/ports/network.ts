@@ -58,7 +58,6 @@ export type Refuse = (remoteAddress: string, reason: string) => Uint8Array;
 
 /** Nothing listens at an address, as its machine has answered. */
 export class ConnectionRefusedError extends Error {
-  /** The class name, for logs. */
   override readonly name = "ConnectionRefusedError";
 }
 
@@ -83,7 +82,6 @@ export interface Address {
 
 /** A text that is not an address. */
 export class AddressError extends Error {
-  /** The class name, for logs. */
   override readonly name = "AddressError";
 }
 

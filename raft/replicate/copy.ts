@@ -19,7 +19,6 @@ export class StateError extends Error {
  * executed it. The node must stop. After a restart it executes the command again.
  */
 export class StateBrokenError extends Error {
-  /** The class name, for logs. */
   override readonly name = "StateBrokenError";
 }
 

@@ -15,7 +15,6 @@ const texts: Readonly<Record<Trouble, string>> = {
   ENOSPC: "No space left on device (os error 28)",
 };
 
-/** See the module. */
 export class FaultyFileSystem implements FileSystem {
   /** See {@link FileSystem.directory}. */
   readonly directory: string;

@@ -32,7 +32,6 @@ type NameChange =
   | { readonly kind: "rename"; readonly from: string; readonly to: string; readonly content: Content }
   | { readonly kind: "remove"; readonly name: string };
 
-/** See the module. */
 export class UnsyncedFileSystem implements FileSystem {
   /** See {@link FileSystem.directory}. */
   readonly directory: string;

@@ -11,7 +11,7 @@ interface Server {
   status(): { readonly role: string };
 }
 
-/** See the module. The first servers are n1, n2 and n3. */
+/** The first servers are n1, n2 and n3. */
 export class ChangingCluster {
   readonly simulation = new Simulation({ seed: 1 });
   /** Addresses of the members, by name. */

@@ -71,7 +71,6 @@ export function serialIn({ request }: Seen): number {
   return request.kind === "execute" && request.command.kind === "batch" ? request.command.firstSerial : 0;
 }
 
-/** See the module. */
 export class FakeCluster implements AsyncDisposable {
   readonly clock = new ManualClock();
   readonly network = new WatchedNetwork();

@@ -6,7 +6,6 @@
 import { MemoryNetwork } from "../../raft/ports/memory.ts";
 import type { Socket } from "../../raft/ports/network.ts";
 
-/** See the module. */
 export class WatchedNetwork extends MemoryNetwork {
   /** Addresses that never answer an attempt to connect. */
   readonly silent = new Set<string>();

@@ -7,7 +7,6 @@
 /** The limit of a worker's resident memory, for any job: a quarter of a GiB. */
 export const workerMemoryLimitBytes = 256 * 1024 * 1024;
 
-/** See the module. */
 export class PeakMemory {
   /** The largest resident memory of a process so far, in bytes; 0 if the system does not provide it. */
   bytes = 0;

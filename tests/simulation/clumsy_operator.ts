@@ -50,7 +50,6 @@ export interface OperatorContext {
   readonly onViolation: (violation: Violation) => void;
 }
 
-/** See the module. */
 export class ClumsyOperator {
   readonly #context: OperatorContext;
   readonly #random: SeededRandom;

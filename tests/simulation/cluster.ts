@@ -38,7 +38,6 @@ export type Crash =
   | { readonly kind: "process" }
   | { readonly kind: "power"; readonly disk: CrashPolicy };
 
-/** See the module. */
 export class SimulatedCluster {
   /** Names of all nodes. */
   readonly ids: readonly NodeId[];

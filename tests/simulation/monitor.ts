@@ -68,7 +68,6 @@ export interface Operated {
 /** Called when a store has executed an operation. */
 export type OperationListener = (operated: Operated) => void;
 
-/** See the module. */
 export class Monitor implements Observer {
   /** What the cluster has agreed on. */
   readonly committed = new CommittedLog();

@@ -22,7 +22,6 @@ interface Action {
   readonly run: () => void;
 }
 
-/** See the module. */
 export class Nemesis implements Recovery {
   readonly #context: NemesisContext;
   readonly #actions: readonly Action[];

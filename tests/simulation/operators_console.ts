@@ -12,7 +12,6 @@ import type { SimulatedCluster } from "./cluster.ts";
 /** How long a node may take to be reached, in milliseconds. */
 const askTimeoutMs = 1_000;
 
-/** See the module. */
 export class OperatorsConsole {
   readonly #cluster: SimulatedCluster;
   readonly #platform: Platform;

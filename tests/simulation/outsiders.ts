@@ -37,7 +37,6 @@ interface Outsider {
   server: KvServer | null;
 }
 
-/** See the module. */
 export class Outsiders {
   readonly #simulation: Simulation;
   readonly #plan: SwarmPlan;

@@ -15,7 +15,6 @@ import type { CoreEvent } from "./observation.ts";
 /** Distinguishes entries of the same index and term; indexes of a simulation stay far below. */
 const indexBound = 2 ** 24;
 
-/** See the module. */
 export class RareEvents {
   readonly #counters: Counters;
   readonly #committed: CommittedLog;

@@ -34,7 +34,6 @@ export interface ReadersContext {
   readonly workload: Workload;
 }
 
-/** See the module. */
 export class Readers {
   readonly #context: ReadersContext;
   readonly #random: SeededRandom;

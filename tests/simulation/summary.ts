@@ -28,7 +28,6 @@ export interface Counted {
   readonly rare: readonly string[];
 }
 
-/** See the module. */
 export class SwarmSummary {
   /** Seeds at which something did not hold. */
   readonly failed: FailedSeed[] = [];

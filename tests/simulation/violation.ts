@@ -25,7 +25,6 @@ export type EndCheckName =
 
 /** Thrown, or passed to the scheduler, when a check has found something. */
 export class Violation extends Error {
-  /** The class name, for logs. */
   override readonly name = "Violation";
   /** The check. */
   readonly check: string;

@@ -18,7 +18,6 @@ import { Violation } from "./violation.ts";
 /** What no correct Clerk is told: it waits for the results of all serials from its lowest one on, which are kept. */
 export const neverTold = /no longer has its result/;
 
-/** See the module. */
 export class Workload {
   /** What the clients saw. */
   readonly recorder: HistoryRecorder;

@@ -25,7 +25,6 @@ async function series(name: string, seconds: number, operation: Operation): Prom
   return { name, measurements };
 }
 
-/** See the module. */
 export async function concurrency({ seconds }: Sizes): Promise<Findings> {
   const all: Series[] = [];
   {

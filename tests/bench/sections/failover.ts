@@ -134,7 +134,6 @@ const kinds: readonly Kind[] = [
   },
 ];
 
-/** See the module. */
 export async function failover({ trials }: Sizes): Promise<Findings> {
   const rows: (string | number)[][] = [];
   for (const { name, hasProxies = false, inflict, undo } of kinds) {

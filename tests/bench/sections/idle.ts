@@ -17,7 +17,6 @@ const patience = 10;
 /** The same for the time before it: V8 compiles what runs often, for two minutes, and that costs as much as the nodes do later. */
 const settling = 40;
 
-/** See the module. */
 export async function idle({ seconds }: Sizes): Promise<Findings> {
   await using bare = await PeerProcesses.create();
   const script = new URL("../bare_heartbeat.ts", import.meta.url).href;

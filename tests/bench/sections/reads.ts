@@ -12,7 +12,6 @@ import type { Sizes } from "../sizes.ts";
 const many = 256;
 const keys = 1000;
 
-/** See the module. */
 export async function reads({ seconds }: Sizes): Promise<Findings> {
   await using cluster = await LoadedCluster.start();
   for (let key = 0; key < keys; key += 100) {

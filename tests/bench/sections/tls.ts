@@ -13,7 +13,6 @@ const keys = 10_000;
 /** Each figure is the best of so many: what else the machine does only ever slows it. */
 const rounds = 3;
 
-/** See the module. */
 export async function tls({ seconds }: Sizes): Promise<Findings> {
   const directory = await Deno.makeTempDir({ prefix: "balsa-bench-tls-" });
   try {

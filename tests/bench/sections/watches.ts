@@ -10,7 +10,6 @@ import type { Sizes } from "../sizes.ts";
 const watchCount = 1_000;
 const changes = 30;
 
-/** See the module. */
 export async function watches({ seconds }: Sizes): Promise<Findings> {
   await using cluster = await LoadedCluster.start();
   /** The share of a processor that all processes take while nothing happens, in percent. */

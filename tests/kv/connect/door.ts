@@ -16,7 +16,6 @@ const nodeProcess = new URL("../../../shell/node_process.ts", import.meta.url).h
 /** The environment variables that a program needs for access. */
 export const environment = { DENO_KV_ACCESS_TOKEN: "any", NO_COLOR: "1" };
 
-/** See the module. */
 export class Door implements AsyncDisposable {
   /** The nodes. */
   readonly nodes: NodeProcesses;

@@ -110,7 +110,6 @@ class Wire implements Disposable {
   }
 }
 
-/** See the module. */
 export class TinyClient {
   readonly #controller: string;
   /** Session and last serial number at each shard. */

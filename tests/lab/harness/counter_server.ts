@@ -78,7 +78,6 @@ export interface CounterServerOptions {
   readonly onState?: (state: { readonly term: number; readonly isLeader: boolean }) => void;
 }
 
-/** See the module. */
 export class CounterServer implements CounterLife {
   readonly #world: ServerHost;
   readonly #name: string;

@@ -41,7 +41,6 @@ export interface ClientMachine {
   readonly addresses: readonly string[];
 }
 
-/** See the module. */
 export class KvCluster extends LabCluster<KvLife> {
   /** Bytes of Raft state beyond which a snapshot is taken, -1 for never. */
   readonly maxRaftState: number;

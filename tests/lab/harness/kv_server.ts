@@ -35,7 +35,6 @@ export function addressesOf(world: ServerHost, name: string, servers?: readonly 
   return Object.fromEntries(all.filter(([server]) => servers === undefined || servers.includes(server)));
 }
 
-/** See the module. */
 export class KvLocal implements KvLife {
   readonly #world: ServerHost;
   readonly #server: KvServer;

@@ -22,7 +22,6 @@ export interface ServerLife {
   crash(): Promise<void>;
 }
 
-/** See the module. */
 export abstract class LabCluster<Life extends ServerLife> {
   /** Number of servers. */
   readonly size: number;

@@ -26,7 +26,6 @@ export interface RaftClusterOptions extends WorldProfile {
   readonly isReliable?: boolean;
 }
 
-/** See the module. */
 export class RaftCluster extends LabCluster<RaftLife> {
   readonly #agreed = new AgreedLog();
   readonly #takesSnapshots: boolean;

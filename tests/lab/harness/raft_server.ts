@@ -56,7 +56,6 @@ export interface RaftLife extends ServerLife {
   start(command: string): Promise<Started | null>;
 }
 
-/** See the module. */
 export class RaftServer implements Applier, RaftLife {
   /** The commands applied, the first at 0: index 1 of the course. */
   commands: string[] = [];

@@ -30,7 +30,6 @@ export interface RealNetwork {
   bytes: number;
 }
 
-/** See the module. */
 export class RealLink {
   readonly #shared: RealNetwork;
   readonly #target: string;

@@ -13,7 +13,7 @@ import { freePorts } from "../../e2e/free_ports.ts";
 import { RealLink, type RealNetwork } from "./real_link.ts";
 import type { LabWorld, Traffic } from "./world.ts";
 
-/** See the module. Dispose of it to stop what runs and to remove all files. */
+/** Dispose of it to stop what runs and to remove all files. */
 export class RealWorld implements LabWorld, AsyncDisposable {
   readonly usesProcesses: boolean;
   readonly seed: number;

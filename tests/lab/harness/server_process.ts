@@ -19,7 +19,6 @@ type Asked = ServerRequest extends infer Request ? Request extends ServerRequest
 
 const program = new URL("./server_process_main.ts", import.meta.url).href;
 
-/** See the module. */
 export abstract class ServerProcess implements ServerLife {
   /** Resolves when the server runs, or has ended before. */
   readonly ready: Promise<void>;

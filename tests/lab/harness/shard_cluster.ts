@@ -126,7 +126,6 @@ class ControllerCluster extends LabCluster<KvLocal> {
   }
 }
 
-/** See the module. */
 export class ShardLab {
   /** Where all live. */
   readonly world: LabWorld;

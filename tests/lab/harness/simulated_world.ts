@@ -17,7 +17,6 @@ import type { LabWorld, Traffic, WorldProfile } from "./world.ts";
 /** The port of every simulated server. */
 const port = 7000;
 
-/** See the module. */
 export class SimulatedWorld implements LabWorld, Disposable {
   readonly usesProcesses = false;
   readonly seed: number;

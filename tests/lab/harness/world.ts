@@ -80,7 +80,6 @@ export interface LabWorld extends ServerHost {
 
 /** What the scenario demands does not hold. */
 export class LabFailure extends Error {
-  /** The class name, for logs. */
   override readonly name = "LabFailure";
 }
 

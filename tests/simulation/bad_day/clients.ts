@@ -47,7 +47,6 @@ export interface ClientsOptions {
   readonly clusterOf: (nodeId: string) => string;
 }
 
-/** See the module. */
 export class Clients {
   /** Calls that were answered. */
   answered = 0;

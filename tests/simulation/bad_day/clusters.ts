@@ -23,7 +23,6 @@ interface Cluster {
   hasServed: boolean;
 }
 
-/** See the module. */
 export class Clusters {
   readonly #simulation: Simulation;
   readonly #known = new Map<string, Cluster>();

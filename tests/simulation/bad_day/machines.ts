@@ -15,7 +15,6 @@ import { Violation } from "../violation.ts";
 /** The data directory of every node, on the disk of its own machine. */
 export const dataDir = "data";
 
-/** See the module. */
 export class Machines {
   /** Names of all nodes. */
   readonly names: readonly string[];

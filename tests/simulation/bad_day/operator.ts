@@ -38,7 +38,6 @@ export interface OperatorContext {
   readonly counters: Counters;
 }
 
-/** See the module. */
 export class BadDayOperator {
   readonly #context: OperatorContext;
   readonly #random: SeededRandom;

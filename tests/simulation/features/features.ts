@@ -57,7 +57,6 @@ const workloads: Readonly<Record<FeatureName, new (context: FeatureContext) => F
   leases: LeasesWorkload,
 };
 
-/** See the module. */
 export class Features {
   readonly #context: FeaturesContext;
   readonly #random: SeededRandom;

@@ -29,7 +29,7 @@ type Expected = Outcome | null;
 
 const unknownLease: Outcome = { kind: "failed", reason: "unknownLease" };
 
-/** See the module. Each command is looked at where it is executed first. */
+/** Each command is looked at where it is executed first. */
 export class LeaseTruth {
   readonly #prefix: string;
   readonly #leases = new Map<number, TrueLease>();

@@ -41,7 +41,7 @@ interface KnownLease {
   isRevoked: boolean;
 }
 
-/** See the module. A value begins with the lease that it was put with, 0 for none: `12:3;`. */
+/** A value begins with the lease that it was put with, 0 for none: `12:3;`. */
 export class LeasesWorkload implements FeatureWorkload {
   readonly #context: FeatureContext;
   readonly #truth = new LeaseTruth(prefix);

@@ -73,7 +73,6 @@ class RecordingClerk extends Clerk {
   }
 }
 
-/** See the module. */
 export class LocksWorkload implements FeatureWorkload {
   readonly #context: FeatureContext;
   readonly #history: FeatureHistory;

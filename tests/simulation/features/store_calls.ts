@@ -28,7 +28,6 @@ type PlainComparison = { readonly key: string; readonly version: number } | {
   readonly value: string;
 };
 
-/** See the module. */
 export class StoreCallsWorkload implements FeatureWorkload {
   readonly #context: FeatureContext;
   readonly #history: FeatureHistory;

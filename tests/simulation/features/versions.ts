@@ -18,7 +18,6 @@ import {
 
 const epochMs = 20_000;
 
-/** See the module. */
 export class VersionsWorkload implements FeatureWorkload {
   readonly #context: FeatureContext;
   readonly #history: FeatureHistory;

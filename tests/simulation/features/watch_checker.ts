@@ -7,7 +7,6 @@
 import type { WatchEvent } from "../../../kv/client/watch.ts";
 import type { TrueChange, WatchTruth } from "./watch_truth.ts";
 
-/** See the module. */
 export class WatchChecker {
   /** Everything up to here, this entry excluded, was told; null before the watch has begun. */
   position: number | null = null;

@@ -15,7 +15,7 @@ export interface TrueChange {
   readonly version: number;
 }
 
-/** See the module. Each command is looked at where it is executed first. */
+/** Each command is looked at where it is executed first. */
 export class WatchTruth {
   readonly #prefix: string;
   /** By index, ascending; only commands that have changed something. */

@@ -21,7 +21,6 @@ const auditMs = 20_000;
 /** What the clients that watch look at; the first client writes. */
 const targets = [{ prefix }, { prefix: `${prefix}a` }, { key: `${prefix}b` }] as const;
 
-/** See the module. */
 export class WatchesWorkload implements FeatureWorkload {
   readonly #context: FeatureContext;
   readonly #truth = new WatchTruth(prefix);

@@ -6,7 +6,6 @@
 import type { CommittedLog } from "../committed_log.ts";
 import type { Invariant } from "./invariant.ts";
 
-/** See the module. */
 export function commitAgreement(committed: CommittedLog): Invariant {
   return {
     name: "commit-agreement",

@@ -7,7 +7,6 @@ import type { EntryId } from "../../../raft/core/types.ts";
 import type { NodeView } from "../node_view.ts";
 import type { Invariant } from "./invariant.ts";
 
-/** See the module. */
 export function durableLog(): Invariant {
   return {
     name: "durable-log",

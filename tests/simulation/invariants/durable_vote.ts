@@ -5,7 +5,6 @@
  */
 import type { Invariant } from "./invariant.ts";
 
-/** See the module. */
 export function durableVote(): Invariant {
   return {
     name: "durable-vote",

@@ -6,7 +6,6 @@
 import type { NodeId, Term } from "../../../raft/core/types.ts";
 import type { Invariant } from "./invariant.ts";
 
-/** See the module. */
 export function electionSafety(): Invariant {
   const leaders = new Map<Term, NodeId>();
   return {

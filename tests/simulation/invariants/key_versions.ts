@@ -21,7 +21,6 @@ function versionedKeyOf(operation: Operation): string | null {
   }
 }
 
-/** See the module. */
 export function keyVersions(): Invariant {
   /** The highest version that each key has had. */
   const highest = new Map<string, number>();

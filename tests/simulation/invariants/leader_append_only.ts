@@ -5,7 +5,6 @@
  */
 import type { Invariant } from "./invariant.ts";
 
-/** See the module. */
 export function leaderAppendOnly(): Invariant {
   return {
     name: "leader-append-only",

@@ -7,7 +7,6 @@
 import type { CommittedLog } from "../committed_log.ts";
 import type { Invariant } from "./invariant.ts";
 
-/** See the module. */
 export function leaderCompleteness(committed: CommittedLog): Invariant {
   return {
     name: "leader-completeness",

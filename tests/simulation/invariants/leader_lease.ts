@@ -19,7 +19,6 @@ export interface LeaseContext {
   readonly leaseHolders: () => readonly NodeView[];
 }
 
-/** See the module. */
 export function leaderLease({ committed, holdsLease, leaseHolders }: LeaseContext): Invariant {
   return {
     name: "leader-lease",

@@ -8,7 +8,7 @@ import { entryBytes, entryOverheadBytes } from "../../../raft/core/log.ts";
 import { logBoundBytes } from "../../../raft/node/snapshots.ts";
 import type { Invariant } from "./invariant.ts";
 
-/** See the module. `maxRaftState` is that of all nodes. */
+/** `maxRaftState` is that of all nodes. */
 export function logBound(maxRaftState: number): Invariant {
   return {
     name: "log-bound",

@@ -16,7 +16,6 @@ interface Known {
 /** Distinguishes entries of the same index and term; indexes of a simulation stay far below. */
 const indexBound = 2 ** 24;
 
-/** See the module. */
 export function logMatching(): Invariant {
   const entries = new Map<number, Known>();
   return {

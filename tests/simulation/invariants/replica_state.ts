@@ -5,7 +5,6 @@
  */
 import type { Invariant } from "./invariant.ts";
 
-/** See the module. */
 export function replicaState(): Invariant {
   const states = new Map<number, string>();
   return {

@@ -6,7 +6,6 @@
  */
 import type { Invariant } from "./invariant.ts";
 
-/** See the module. */
 export function stateMachineSafety(): Invariant {
   const applied = new Map<number, string>();
   return {

@@ -22,7 +22,6 @@ import { storageMutants } from "./storage.ts";
 import { upgradeMutants } from "./upgrades.ts";
 import { watchMutants } from "./watches.ts";
 
-/** See the module. */
 export const catalogue: readonly Mutant[] = [
   ...electionMutants,
   ...failoverMutants,

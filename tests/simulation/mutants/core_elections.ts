@@ -12,7 +12,6 @@ const follower = "raft/core/follower.ts";
 const leader = "raft/core/leader.ts";
 const log = "raft/core/log.ts";
 
-/** See the module. */
 export const electionMutants: readonly Mutant[] = [
   {
     name: "stale-term-accepted",

@@ -9,7 +9,6 @@ const log = "raft/core/log.ts";
 const follower = "raft/core/follower.ts";
 const leader = "raft/core/leader.ts";
 
-/** See the module. */
 export const logMutants: readonly Mutant[] = [
   {
     name: "commit-of-an-earlier-term",

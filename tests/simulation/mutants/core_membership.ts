@@ -8,7 +8,6 @@ import type { Mutant } from "./mutant.ts";
 const log = "raft/core/log.ts";
 const leader = "raft/core/leader.ts";
 
-/** See the module. */
 export const membershipMutants: readonly Mutant[] = [
   {
     name: "change-without-joint-consensus",

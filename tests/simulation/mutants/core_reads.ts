@@ -10,7 +10,6 @@ const lease = "raft/core/lease.ts";
 const follower = "raft/core/follower.ts";
 const reads = "raft/node/reads.ts";
 
-/** See the module. */
 export const readMutants: readonly Mutant[] = [
   {
     name: "read-without-quorum",

@@ -9,7 +9,6 @@ const leader = "raft/core/leader.ts";
 const log = "raft/core/log.ts";
 const follower = "raft/core/follower.ts";
 
-/** See the module. */
 export const replicationMutants: readonly Mutant[] = [
   {
     name: "lost-entries-not-noticed",

@@ -8,7 +8,6 @@ import type { Mutant } from "./mutant.ts";
 const check = "raft/node/replica_check.ts";
 const driver = "raft/node/state_machine_driver.ts";
 
-/** See the module. */
 export const divergenceMutants: readonly Mutant[] = [
   {
     name: "digests-not-compared",

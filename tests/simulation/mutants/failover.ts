@@ -8,7 +8,7 @@ import type { Mutant } from "./mutant.ts";
 const follower = "raft/core/follower.ts";
 const transport = "raft/wire/tcp_transport.ts";
 
-/** See the module. All of them show where links flap. */
+/** All of them show where links flap. */
 export const failoverMutants: readonly Mutant[] = [
   {
     name: "early-vote-under-a-lease",

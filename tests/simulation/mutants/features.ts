@@ -10,7 +10,6 @@ const transaction = "kv/operations/transaction.ts";
 const locks = "kv/machine/locks.ts";
 const machine = "kv/server/machine.ts";
 
-/** See the module. */
 export const featureMutants: readonly Mutant[] = [
   {
     name: "version-not-compared",

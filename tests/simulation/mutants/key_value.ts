@@ -11,7 +11,6 @@ const client = "raft/service/client.ts";
 const calls = "raft/service/calls.ts";
 const store = "kv/machine/store.ts";
 
-/** See the module. */
 export const keyValueMutants: readonly Mutant[] = [
   {
     name: "new-key-counts-from-one",

@@ -8,7 +8,7 @@ import type { Mutant } from "./mutant.ts";
 const leases = "kv/machine/leases.ts";
 const machine = "kv/server/machine.ts";
 
-/** See the module. All of them show where clients of single features are. */
+/** All of them show where clients of single features are. */
 export const leaseMutants: readonly Mutant[] = [
   {
     name: "lease-ends-without-its-keys",

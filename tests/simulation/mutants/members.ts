@@ -139,5 +139,5 @@ const mutants: readonly Mutant[] = [
   },
 ];
 
-/** See the module. Unless they say otherwise they show where an operator makes mistakes. */
+/** Unless they say otherwise they show where an operator makes mistakes. */
 export const memberMutants: readonly Mutant[] = mutants.map((mutant) => ({ focus: "operator", ...mutant }));

@@ -11,7 +11,6 @@ const driver = "raft/node/state_machine_driver.ts";
 const commands = "raft/node/commands.ts";
 const sessions = "raft/service/sessions.ts";
 
-/** See the module. */
 export const nodeMutants: readonly Mutant[] = [
   {
     name: "promises-leave-before-the-write",

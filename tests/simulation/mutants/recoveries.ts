@@ -99,5 +99,5 @@ const mutants: readonly Mutant[] = [
   },
 ];
 
-/** See the module. All of them show on a bad day. */
+/** All of them show on a bad day. */
 export const recoveryMutants: readonly Mutant[] = mutants.map((mutant) => ({ ...mutant, focus: "recoveries" }));

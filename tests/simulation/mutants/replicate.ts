@@ -10,7 +10,7 @@ const entry = "raft/service/changes_entry.ts";
 const sessions = "raft/service/sessions.ts";
 const machine = "raft/replicate/object_machine.ts";
 
-/** See the module. Each breaks another rule. */
+/** Each breaks another rule. */
 export const replicateMutants: readonly Mutant[] = [
   {
     name: "commands-run-on-the-state-itself",

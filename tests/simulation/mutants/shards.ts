@@ -396,5 +396,4 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
   },
 ];
 
-/** See the module. */
 export const shardMutants: readonly Mutant[] = mutants.map((mutant) => ({ ...mutant, swarm: "shards" }));

@@ -10,7 +10,6 @@ const recovery = "raft/storage/wal_recovery.ts";
 const snapshots = "raft/storage/snapshot_store.ts";
 const directory = "raft/storage/directory.ts";
 
-/** See the module. */
 export const storageMutants: readonly Mutant[] = [
   {
     name: "log-not-synced",

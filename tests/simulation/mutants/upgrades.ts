@@ -7,7 +7,6 @@ import type { Mutant } from "./mutant.ts";
 
 const decision = "raft/members/next_membership.ts";
 
-/** See the module. */
 export const upgradeMutants: readonly Mutant[] = [
   {
     name: "one-old-member-overlooked",

@@ -7,7 +7,6 @@ import type { Mutant } from "./mutant.ts";
 
 const history = "kv/machine/watches.ts";
 
-/** See the module. */
 export const watchMutants: readonly Mutant[] = [
   {
     name: "watch-skips-an-entry",

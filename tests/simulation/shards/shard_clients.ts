@@ -27,7 +27,6 @@ function isPutTo(key: string): boolean {
   return Number(key.at(-1)) % 2 === 1;
 }
 
-/** See the module. */
 export class ShardClients {
   /** What they saw. */
   readonly recorder: HistoryRecorder;

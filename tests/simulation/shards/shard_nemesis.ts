@@ -26,7 +26,6 @@ export const shardCounted: Counted = {
 
 const crashPolicies: readonly CrashPolicy[] = ["random", "none", "all"];
 
-/** See the module. */
 export class ShardNemesis {
   /** Counts of faults. */
   readonly counts = { kills: 0, partitions: 0, pauses: 0, blackouts: 0, rifts: 0 };

@@ -31,7 +31,6 @@ const comebackMs = 2_000;
 /** Another number than any group has. */
 const strangeGroup = 1_000;
 
-/** See the module. */
 export class ShardOperators {
   /** What was done. */
   readonly counts = {

@@ -11,7 +11,6 @@ import {
   type SeededRandom,
 } from "../../../raft/testing/mod.ts";
 
-/** See the module. */
 export interface ShardPlan {
   /** Groups by number. */
   readonly groups: readonly GroupId[];

@@ -30,7 +30,6 @@ export interface ShardedWorldOptions {
   readonly onStopped?: (name: string, reason: Error) => void;
 }
 
-/** See the module. */
 export class ShardedWorld {
   /** Names of the controller's servers. */
   readonly controllerNames: readonly string[];

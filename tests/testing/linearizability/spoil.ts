@@ -9,7 +9,6 @@ import { pick } from "./random.ts";
 /** The history as it is written down; as it was when there is nothing to spoil. */
 export type Spoil = (events: readonly HistoryEvent[], random: () => number) => HistoryEvent[];
 
-/** See the module. */
 export const spoils: Readonly<Record<string, Spoil>> = {
   "answer-of-another-call": (events, random) => {
     const calls = answered(events);
