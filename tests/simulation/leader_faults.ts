@@ -47,7 +47,8 @@ export function deposeUnawares(context: NemesisContext, recovery: Recovery): voi
 
 /**
  * The leader is cut off with its latest commands. The next candidate falls silent in that moment, and speaks again a
- * little later, to no avail: terms grow, and no log does.
+ * little later, to no avail: terms grow, and no log does. A candidate two terms ahead of the leader stays silent until the fault ends:
+ * from then on even the leader's PreVote is out of date, and only a refusal tells it so.
  */
 export function spoilElections(context: NemesisContext, recovery: Recovery): void {
   const { simulation: { network }, plan, cluster, monitor, counters } = context;
@@ -56,23 +57,28 @@ export function spoilElections(context: NemesisContext, recovery: Recovery): voi
   const others = cluster.ids.filter((id) => id !== leader);
   const timeoutMs = electionTimeoutMs(plan.timing);
   const setLeaderCut = (isCut: boolean): void => setCutOff(context, leader, others, isCut);
-  const silence = (id: NodeId): void => {
-    const audience = others.filter((other) => other !== id);
-    for (const other of audience) network.block(id, other);
-    recovery.later(timeoutMs / 4, 2 * timeoutMs, () => {
-      for (const other of audience) network.unblock(id, other);
-    });
+  const term = monitor.viewOf(leader)?.state.currentTerm ?? 0;
+  const setSilent = (id: NodeId, isSilent: boolean): void => {
+    for (const other of others.filter((other) => other !== id)) {
+      if (isSilent) network.block(id, other);
+      else network.unblock(id, other);
+    }
   };
+  // A candidate repeats its request, so only a silence that outlasts its candidacy is sure to spoil it.
+  const shortestMs = context.random.pick([timeoutMs / 4, 2 * timeoutMs]);
   const listener: StepListener = ({ name, state, before }) => {
     if (name === leader || state.role !== "candidate" || before.role === "candidate") return;
     counters.add("election spoilt");
-    silence(name);
+    setSilent(name, true);
+    if (state.currentTerm >= term + 2) return;
+    recovery.later(shortestMs, 2 * timeoutMs, () => setSilent(name, false));
   };
   monitor.stepListener = listener;
   setLeaderCut(true);
   recovery.later(8 * timeoutMs, 60 * timeoutMs, () => {
     forget(context, listener);
     setLeaderCut(false);
+    for (const other of others) setSilent(other, false);
   });
 }
 

@@ -145,7 +145,7 @@ export const nodeMutants: readonly Mutant[] = [
     find: "      this.#staleness.next();\n",
     replace: "",
     whyItMatters: "nodes far from each other that dial at the same time never connect",
-    focus: "elections",
+    focus: "lines",
   },
   {
     name: "entry-left-out-by-followers",
