@@ -6,6 +6,7 @@ import { KvServer, type KvServerOptions } from "../../kv/server/server.ts";
 import { type CborValue, realClock, realPlatform } from "../../raft/mod.ts";
 import { replyReader } from "../../raft/service/replies.ts";
 import { RpcClient } from "../../raft/wire/rpc.ts";
+import { freePorts } from "../e2e/free_ports.ts";
 
 /** Resolves when the condition holds; rejects if it does not hold in time. */
 async function until(what: string, holds: () => boolean): Promise<void> {
@@ -18,12 +19,7 @@ async function until(what: string, holds: () => boolean): Promise<void> {
 
 /** Addresses on this machine without a listener. */
 function freeAddresses(count: number): string[] {
-  const listeners = Array.from({ length: count }, () => Deno.listen({ hostname: "127.0.0.1", port: 0 }));
-  return listeners.map((listener) => {
-    const { port } = listener.addr;
-    listener.close();
-    return `127.0.0.1:${port}`;
-  });
+  return freePorts(count).map((port) => `127.0.0.1:${port}`);
 }
 
 /** Servers in this process, on TCP and in a temporary directory. */

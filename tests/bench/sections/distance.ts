@@ -7,6 +7,7 @@ import { Clerk, KvServer } from "../../../kv/mod.ts";
 import type { Findings } from "../report.ts";
 import type { Sizes } from "../sizes.ts";
 import { type LineProfile, SlowLine } from "../slow_line.ts";
+import { freePorts } from "../../e2e/free_ports.ts";
 
 const names = ["n1", "n2", "n3"] as const;
 
@@ -35,10 +36,7 @@ class DistantServers implements AsyncDisposable {
   }
 
   static async start(profile: LineProfile): Promise<DistantServers> {
-    const ports = new Map(names.map((name) => {
-      using placeholder = Deno.listen({ hostname: "127.0.0.1", port: 0 });
-      return [name, placeholder.addr.port] as const;
-    }));
+    const ports = new Map(names.map((name) => [name, freePorts(1)[0] ?? 0]));
     const all = new DistantServers(ports);
     await Promise.all(names.map(async (id) => {
       const peers: Record<string, string> = { [id]: `127.0.0.1:${ports.get(id)}` };

@@ -13,6 +13,7 @@ import { TcpTransport } from "../../../raft/wire/tcp_transport.ts";
 import { readToEnd } from "./echo_server.ts";
 import { encodeFrame } from "./encode_frame.ts";
 import { until } from "./until.ts";
+import { freePorts } from "../../e2e/free_ports.ts";
 
 /** What may differ from a plain {@link TalkingNode}. */
 interface TalkingNodeOptions {
@@ -63,7 +64,7 @@ class TalkingNode implements AsyncDisposable {
   }
 
   /** Opens the port. */
-  async listen(address = "127.0.0.1:0"): Promise<string> {
+  async listen(address = deadAddress()): Promise<string> {
     this.#listener = await WireListener.listen(new DenoNetwork(), address, {
       clusterName: "balsa",
       nodeId: this.id,
@@ -113,8 +114,7 @@ async function pair(): Promise<{ a: TalkingNode; b: TalkingNode; addressOfB: str
 
 /** An address at which nothing listens. */
 function deadAddress(): string {
-  using placeholder = Deno.listen({ hostname: "127.0.0.1", port: 0 });
-  return `127.0.0.1:${placeholder.addr.port}`;
+  return `127.0.0.1:${freePorts(1)}`;
 }
 
 Deno.test("tcp transport: messages arrive both ways, in order, as they were sent", async () => {
