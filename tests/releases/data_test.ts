@@ -14,7 +14,7 @@ import {
   ShardClerk,
   ShardServer,
 } from "../../mod.ts";
-import { ConnectDoor } from "../../kv/mod.ts";
+import { ConnectDoor, entriesOfShards, openShardsBackup } from "../../kv/mod.ts";
 import { adoptDataDirectory, type Listener, type Network, openBackup, restoreBackup } from "../../raft/mod.ts";
 import { until } from "../e2e/until.ts";
 import { program } from "./program.ts";
@@ -212,5 +212,27 @@ for (const { name: release } of releases) {
     await using clerk = new Clerk([node.peers.n1], data.client);
     await checkStore(clerk, data);
     assertEquals(await recreated(clerk, "count"), 3, "a new cluster keeps versions from the start");
+  });
+}
+
+// What the first release could not store.
+for (const { name: release } of releases.slice(1)) {
+  Deno.test(`data of ${release}: the versions of deleted keys`, async () => {
+    await using data = await StoredData.of(release);
+    const node = { id: "n1", peers: { n1: address(1) }, dataDir: `${data.directory}/restored` };
+    await restoreBackup(await openBackup(`${data.directory}/store.backup`), node);
+    await using _node = await KvServer.start({ ...data.node, ...node, listen: node.peers.n1 });
+    await using clerk = new Clerk([node.peers.n1], data.client);
+    await clerk.put("key/00007", "anew");
+    assertEquals(await clerk.getWithVersion("key/00007"), { value: "anew", version: 2 });
+  });
+
+  Deno.test(`data of ${release}: a backup of a sharded store`, async () => {
+    await using data = await StoredData.of(release);
+    const entries = await Array.fromAsync(entriesOfShards(await openShardsBackup(`${data.directory}/shards.backup`)));
+    assertEquals(
+      new Map(entries.map(({ key, value }) => [key, value])),
+      new Map(Array.from({ length: 200 }, (_, i) => [`k${i}`, i === 5 ? "v5+" : `v${i}`])),
+    );
   });
 }

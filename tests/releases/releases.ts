@@ -27,4 +27,5 @@ export interface Release {
 /** All releases that count as published, the oldest first. */
 export const releases: readonly Release[] = [
   { name: "88bbc65", namesHash: "6d41da8f6d5c16791660b8d8a6a1cf48447af2b773b9718bc407eb78f6467626" },
+  { name: "d314ab5", namesHash: "73bf470959bd29004a4f998c37d528f87fdf46bd02eeb8789026548a838e0d5c" },
 ];

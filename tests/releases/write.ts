@@ -15,7 +15,7 @@ if (checkout === undefined || out === undefined) {
 const root = `file://${await Deno.realPath(checkout)}`;
 const balsa: typeof import("../../mod.ts") = await import(`${root}/mod.ts`);
 const { saveBackup }: typeof import("../../raft/mod.ts") = await import(`${root}/raft/mod.ts`);
-const { ConnectDoor }: typeof import("../../kv/mod.ts") = await import(`${root}/kv/mod.ts`);
+const { ConnectDoor, saveShardsBackup }: typeof import("../../kv/mod.ts") = await import(`${root}/kv/mod.ts`);
 const {
   Clerk,
   KvServer,
@@ -120,6 +120,8 @@ async function writeShards(): Promise<void> {
   await using clerk = new ShardClerk([controllers.c1]);
   for (let i = 0; i < 200; i++) await clerk.put(`k${i}`, `v${i}`);
   await clerk.append("k5", "+");
+  // The first release has no such backups.
+  await saveShardsBackup?.(`${out}/shards.backup`, [controllers.c1]);
 }
 
 await Deno.mkdir(out, { recursive: true });
