@@ -512,7 +512,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     this.#giveUp(call, "timeout", obstacle === "" ? within : `${within}; ${obstacle}`);
   }
 
-  /** Returns all calls without an outcome. Without iterators, since a thousand clients do this ten times a second. */
+  /** Returns all calls without an outcome. Without generators, since a thousand clients do this ten times a second. */
   #calls(): Call[] {
     const calls: Call[] = [];
     const collect = ({ oldest }: LinkedList<Batch>): void => {

@@ -41,3 +41,8 @@ export function freePorts(count: number): number[] {
     for (const listener of held) listener.close();
   }
 }
+
+/** Returns an address on this machine with such a port. */
+export function freeAddress(): string {
+  return `127.0.0.1:${freePorts(1)}`;
+}

@@ -6,7 +6,7 @@ import { KvServer, type KvServerOptions } from "../../kv/server/server.ts";
 import { type CborValue, realClock, realPlatform } from "../../raft/mod.ts";
 import { replyReader } from "../../raft/service/replies.ts";
 import { RpcClient } from "../../raft/wire/rpc.ts";
-import { freePorts } from "../e2e/free_ports.ts";
+import { freeAddress } from "../e2e/free_ports.ts";
 
 /** Resolves when the condition holds; rejects if it does not hold in time. */
 async function until(what: string, holds: () => boolean): Promise<void> {
@@ -17,11 +17,6 @@ async function until(what: string, holds: () => boolean): Promise<void> {
   }
 }
 
-/** Addresses on this machine without a listener. */
-function freeAddresses(count: number): string[] {
-  return freePorts(count).map((port) => `127.0.0.1:${port}`);
-}
-
 /** Servers in this process, on TCP and in a temporary directory. */
 class LocalCluster implements AsyncDisposable {
   readonly #dir = Deno.makeTempDirSync({ prefix: "balsa-kv-test-" });
@@ -29,7 +24,9 @@ class LocalCluster implements AsyncDisposable {
   readonly running = new Map<string, KvServer>();
 
   constructor(count: number) {
-    this.peers = Object.fromEntries(freeAddresses(count).map((address, at) => [`n${at + 1}`, address]));
+    this.peers = Object.fromEntries(
+      Array.from({ length: count }, freeAddress).map((address, at) => [`n${at + 1}`, address]),
+    );
   }
 
   static async start(count: number, options: Partial<KvServerOptions> = {}): Promise<LocalCluster> {
@@ -235,7 +232,7 @@ Deno.test("KvServer: status", async () => {
   assertEquals(leader.connections, 2, "the Clerk's calls, and the question itself");
   assertEquals(leader.peers.length, 2);
   assert(leader.commitIndex >= 3 && leader.logBytes > 0 && leader.syncMs > 0);
-  const unused = freeAddresses(1)[0] ?? "";
+  const unused = freeAddress();
   await assertRejects(() => clerk.status(unused), ClerkError, unused);
 });
 

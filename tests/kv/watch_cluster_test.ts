@@ -4,7 +4,7 @@ import { Clerk, KvServer, type Value, type WatchEvent } from "../../kv/mod.ts";
 import { type Clock, realClock, realPlatform, type Timer } from "../../raft/mod.ts";
 import { courseUnreliable, Simulation } from "../../raft/testing/mod.ts";
 import { SimulatedCluster } from "../testing/cluster_scenario.ts";
-import { freePorts } from "../e2e/free_ports.ts";
+import { freeAddress } from "../e2e/free_ports.ts";
 
 /** A copy of the watched keys that checks the order of the events. */
 class Follower {
@@ -159,7 +159,7 @@ Deno.test("watches: a waiting one does not delay a server's stop, and goes on af
   const start = (listen: string): Promise<KvServer> =>
     KvServer.start({ id: "n1", listen, peers: { n1: "127.0.0.1:0" }, dataDir, platform });
   try {
-    let server = await start(`127.0.0.1:${freePorts(1)}`);
+    let server = await start(freeAddress());
     const { address } = server;
     await using clerk = new Clerk([address]);
     await using watch = clerk.watch({ prefix: "" });

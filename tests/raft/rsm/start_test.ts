@@ -9,11 +9,7 @@ import type { NodeStatus } from "../../../raft/node/options.ts";
 import { ReplicatedStateMachine } from "../../../raft/node/rsm.ts";
 import { type NodeOptions, NodeOptionsError, openRaft } from "../../../raft/open.ts";
 import { Journal } from "../node/support/journal.ts";
-import { freePorts } from "../../e2e/free_ports.ts";
-
-function freeAddress(): string {
-  return `127.0.0.1:${freePorts(1)}`;
-}
+import { freeAddress } from "../../e2e/free_ports.ts";
 
 /** Calls back on every change of status, so that a test can wait for one. */
 class StatusWatch {

@@ -13,7 +13,7 @@ import { TcpTransport } from "../../../raft/wire/tcp_transport.ts";
 import { readToEnd } from "./echo_server.ts";
 import { encodeFrame } from "./encode_frame.ts";
 import { until } from "./until.ts";
-import { freePorts } from "../../e2e/free_ports.ts";
+import { freeAddress } from "../../e2e/free_ports.ts";
 
 /** What may differ from a plain {@link TalkingNode}. */
 interface TalkingNodeOptions {
@@ -64,7 +64,7 @@ class TalkingNode implements AsyncDisposable {
   }
 
   /** Opens the port. */
-  async listen(address = deadAddress()): Promise<string> {
+  async listen(address = freeAddress()): Promise<string> {
     this.#listener = await WireListener.listen(new DenoNetwork(), address, {
       clusterName: "balsa",
       nodeId: this.id,
@@ -110,11 +110,6 @@ async function pair(): Promise<{ a: TalkingNode; b: TalkingNode; addressOfB: str
   b.addresses.set("a", await a.listen());
   a.addresses.set("b", addressOfB);
   return { a, b, addressOfB };
-}
-
-/** An address at which nothing listens. */
-function deadAddress(): string {
-  return `127.0.0.1:${freePorts(1)}`;
 }
 
 Deno.test("tcp transport: messages arrive both ways, in order, as they were sent", async () => {
@@ -264,7 +259,7 @@ Deno.test("tcp transport: a member that it has never heard of is answered where 
 Deno.test("tcp transport: a member that comes from a new address is answered there", async () => {
   await using a = new TalkingNode("a");
   await using b = new TalkingNode("b");
-  a.addresses.set("b", deadAddress());
+  a.addresses.set("b", freeAddress());
   a.say("b", 1);
   await until(() => a.problems.length === 1);
   b.addresses.set("a", await a.listen());
@@ -307,7 +302,7 @@ Deno.test("tcp transport: refreshed it lets go of a former member once that has 
   await until(() => a.received.length === 1 && b.received.length === 1);
   a.transport.refresh(["a"]);
   assertEquals(a.transport.reachedAt("b"), addressOfB, "it must be able to hear that it was left out");
-  b.addresses.set("a", deadAddress());
+  b.addresses.set("a", freeAddress());
   b.transport.refresh(["a"]);
   await until(() => a.transport.connected("b") === undefined);
   a.transport.refresh(["a"]);
@@ -354,7 +349,7 @@ Deno.test("tcp transport: a peer that shows up is answered at once, however long
   await using a = new TalkingNode("a", { limits: { minReconnectMs: pauseMs, maxReconnectMs: pauseMs } });
   await using b = new TalkingNode("b");
   b.addresses.set("a", await a.listen());
-  const addressOfB = deadAddress();
+  const addressOfB = freeAddress();
   a.addresses.set("b", addressOfB);
   a.say("b", 1);
   await until(() => a.problems.length > 0);
@@ -431,7 +426,7 @@ Deno.test("tcp transport: a process has ended that has finished its connection a
 Deno.test("tcp transport: a process that comes back is never taken for dead again; the next one of that member is", async () => {
   await using watch = new Watch();
   const { a } = watch;
-  const address = deadAddress();
+  const address = freeAddress();
   const told: number[] = [];
   for (const run of [1, 1, 2]) {
     const b = await watch.meet(run, address);
@@ -449,7 +444,7 @@ Deno.test("tcp transport: a process that comes back is never taken for dead agai
 Deno.test("tcp transport: a port that refuses says nothing of a process that says it is elsewhere", async () => {
   await using watch = new Watch();
   const { a } = watch;
-  const address = deadAddress();
+  const address = freeAddress();
   // As it would be with a proxy in between, which has ended.
   a.addresses.set("b", address.replace("127.0.0.1", "localhost"));
   const b = await watch.meet(1, address);
