@@ -10,6 +10,7 @@
 import { JobError } from "./errors.ts";
 import type { CombineFunction, JobContext, PartitionFunction } from "./job.ts";
 import type { Group } from "./run_file.ts";
+import { truncate } from "../raft/encoding/truncate.ts";
 
 /** Most characters of a text that fits into a slot; each must have a code from 1 to 255. */
 const mostPacked = 12;
@@ -236,7 +237,7 @@ export function combineGroup(combine: CombineFunction, { key, values, times }: G
     const value: unknown = combine(key, batch, context);
     if (typeof value !== "string") {
       throw new JobError(
-        `Cannot combine the values of ${JSON.stringify(key.slice(0, 40))}: combine returned something of type ` +
+        `Cannot combine the values of ${JSON.stringify(truncate(key, 40))}: combine returned something of type ` +
           `${typeof value}; it must return a string`,
       );
     }
@@ -271,7 +272,7 @@ export function checkedPartition(partition: PartitionFunction | null): Partition
     const index = partition(key, reduces);
     if (Number.isInteger(index) && index >= 0 && index < reduces) return index;
     throw new JobError(
-      `Cannot place the key ${JSON.stringify(key.slice(0, 40))}: the job's partition function returned ` +
+      `Cannot place the key ${JSON.stringify(truncate(key, 40))}: the job's partition function returned ` +
         `${String(index)}; it must return an integer from 0 to ${reduces - 1}`,
     );
   };

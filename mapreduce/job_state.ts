@@ -25,6 +25,7 @@ import {
 import type { JobPhase, JobStatus, RunningTask } from "./status.ts";
 import type { CborValue } from "../raft/encoding/cbor.ts";
 import { integerFrom, ShapeError } from "../raft/encoding/fields.ts";
+import { truncate } from "../raft/encoding/truncate.ts";
 
 /**
  * One task: whether it is idle, leased or done, and its attempts.
@@ -235,7 +236,7 @@ export class JobState {
   /** Ends the job as failed. */
   fail(message: string): void {
     if (this.isOver) return;
-    this.#failure = message.slice(0, maxMessageCharacters);
+    this.#failure = truncate(message, maxMessageCharacters);
     for (const state of Object.values(this.#tasks).flat()) state.release();
   }
 
@@ -334,7 +335,7 @@ export class JobState {
   }
 
   #note(problem: string): void {
-    this.#problem = problem.slice(0, maxMessageCharacters);
+    this.#problem = truncate(problem, maxMessageCharacters);
   }
 
   #count(counters: Counters): void {

@@ -16,6 +16,7 @@ import type { Job, KeyValue, KeyValues, PartitionFunction } from "./job.ts";
 import { fewerRuns, mergeRuns } from "./merge.ts";
 import type { TaskGrant } from "./protocol.ts";
 import { type Group, RunWriter } from "./run_file.ts";
+import { truncate } from "../raft/encoding/truncate.ts";
 
 /** What a task is executed with. */
 export interface TaskTools {
@@ -113,7 +114,7 @@ function checkPair(pair: KeyValue): void {
     return;
   }
   throw new JobError(
-    `Cannot use a pair that map has made: it is ${Deno.inspect(pair, { depth: 1 }).slice(0, 200)}; it must be ` +
+    `Cannot use a pair that map has made: it is ${truncate(Deno.inspect(pair, { depth: 1 }), 200)}; it must be ` +
       `{ key, value }, both strings`,
   );
 }

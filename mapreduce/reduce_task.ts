@@ -16,6 +16,7 @@ import { mapFile, type TaskTools } from "./map_task.ts";
 import { fewerRuns, mergeRuns } from "./merge.ts";
 import type { TaskGrant } from "./protocol.ts";
 import { ByteBuffer, eachValue, type Group } from "./run_file.ts";
+import { truncate } from "../raft/encoding/truncate.ts";
 
 /** How many characters to collect before writing them. */
 const writeCharacters = 64 * 1024;
@@ -78,7 +79,7 @@ function checked(key: string, result: unknown): string {
   if (typeof result === "string") return result;
   throw new JobError(
     `Cannot use the result of ${
-      JSON.stringify(key.slice(0, 40))
+      JSON.stringify(truncate(key, 40))
     }: reduce returned something of type ${typeof result}; ` +
       "it must return a string",
   );

@@ -16,6 +16,7 @@ import { type AttemptId, type TaskGrant, taskName } from "./protocol.ts";
 import { runReduceTask } from "./reduce_task.ts";
 import { Console } from "node:console";
 import { Writable } from "node:stream";
+import { truncate } from "../raft/encoding/truncate.ts";
 
 /** Executes tasks of one job, one at a time. */
 class TaskThread {
@@ -50,7 +51,7 @@ class TaskThread {
     } catch (error) {
       if (error instanceof StoppedError) return { kind: "stopped" };
       const place = placeName(context.file, context.line);
-      const message = `${place === "" ? "" : `in ${place}: `}${errorText(error)}`.slice(0, maxMessageCharacters);
+      const message = truncate(`${place === "" ? "" : `in ${place}: `}${errorText(error)}`, maxMessageCharacters);
       const lost = error instanceof MissingRunError ? sourceOf(grant, error.path) : null;
       return lost === null ? { kind: "fail", message } : { kind: "missing", ...lost, message };
     }
@@ -92,11 +93,11 @@ function serve(thread: TaskThread): void {
   // Unhandled rejections and errors in the job's timers.
   globalThis.addEventListener("unhandledrejection", (event) => {
     event.preventDefault();
-    thread.report({ kind: "fail", message: errorText(event.reason).slice(0, maxMessageCharacters) });
+    thread.report({ kind: "fail", message: truncate(errorText(event.reason), maxMessageCharacters) });
   });
   globalThis.addEventListener("error", (event) => {
     event.preventDefault();
-    thread.report({ kind: "fail", message: errorText(event.error).slice(0, maxMessageCharacters) });
+    thread.report({ kind: "fail", message: truncate(errorText(event.error), maxMessageCharacters) });
   });
 }
 

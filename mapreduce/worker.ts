@@ -14,6 +14,7 @@ import { JobThread, type ThreadReport } from "./job_thread.ts";
 import { defaultBufferBytes, idlePollMs, maxMessageCharacters, stuckLeases } from "./limits.ts";
 import { type TaskGrant, taskName } from "./protocol.ts";
 import { type Clock, realClock, sleep, type Timer } from "../raft/ports/clock.ts";
+import { truncate } from "../raft/encoding/truncate.ts";
 
 /**
  * Executes the publish task: moves the outputs that count into one directory, and renames it to its final name. It can be restarted
@@ -154,7 +155,7 @@ class Tasks implements AsyncDisposable {
       await runPublishTask(grant);
       return { kind: "complete", counters: [] };
     } catch (error) {
-      return { kind: "fail", message: errorText(error).slice(0, maxMessageCharacters) };
+      return { kind: "fail", message: truncate(errorText(error), maxMessageCharacters) };
     }
   }
 

@@ -5,6 +5,7 @@
  * @module
  */
 import { UsageError } from "./failure.ts";
+import { truncate } from "../raft/encoding/truncate.ts";
 
 /** The two parts of `HOST:PORT`. */
 interface HostAndPort {
@@ -79,7 +80,7 @@ export function readPeers(text: string): Record<string, string> {
     }
     if (equals === -1) complain(`"${part.trim()}" has no id`, `ID=HOST:PORT, such as n1=${part.trim()}`);
     if (id === "") complain(`"${part.trim()}" has no id before the =`, `ID=HOST:PORT, such as n1=${address}`);
-    if (id.length > 64) complain(`the id "${id.slice(0, 16)}…" is ${id.length} characters long`, "at most 64");
+    if (id.length > 64) complain(`the id "${truncate(id, 16)}…" is ${id.length} characters long`, "at most 64");
     const parts = splitAddress(address);
     if ("problem" in parts) complain(parts.problem, `${id}=HOST:PORT, such as ${id}=127.0.0.1:7001`);
     else if (parts.port === 0) complain(`port 0 of ${id} cannot be dialled`, "the port it listens on");

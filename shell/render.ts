@@ -13,6 +13,7 @@ import {
   waitsOf,
   waitText,
 } from "../kv/mod.ts";
+import { truncate } from "../raft/encoding/truncate.ts";
 
 /** Colours by meaning. */
 export interface Palette {
@@ -145,7 +146,7 @@ export function renderStatus(reports: readonly ServerReport[], colors: Palette, 
 
 /** Cuts a line without colours to this width, and shows that it did. */
 export function cut(line: string, columns: number): string {
-  return line.length <= columns ? line : `${line.slice(0, columns - 1)}…`;
+  return line.length <= columns ? line : `${truncate(line, columns - 1)}…`;
 }
 
 /** Divides a text into lines of at most `columns` characters, where it has spaces. */

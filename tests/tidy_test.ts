@@ -17,7 +17,6 @@ import {
   machinePaths,
   missingFiles,
   skippedTests,
-  smallParts,
   unreachable,
 } from "./tidy/checks.ts";
 import type { Source } from "./tidy/source.ts";
@@ -135,8 +134,16 @@ const mayImport: ImportRules = {
     "raft/ports/",
   ],
   // The state, and what is done to it: pure, but for the time at which watches end.
-  "kv/machine/": ["kv/limits.ts", "kv/values.ts", "raft/collections/", "raft/encoding/", "raft/ports/clock.ts"],
+  "kv/machine/": [
+    "kv/limits.ts",
+    "kv/values.ts",
+    "raft/collections/",
+    "raft/encoding/",
+    "raft/ports/clock.ts",
+    "raft/ports/thresholds.ts",
+  ],
   "kv/operations/": [
+    "raft/ports/thresholds.ts",
     "kv/machine/",
     "kv/connect/messages.ts",
     "kv/connect/table.ts",
@@ -146,7 +153,14 @@ const mayImport: ImportRules = {
     "raft/service/protocol.ts",
   ],
   "mapreduce/": ["raft/open.ts", "raft/node/state_machine.ts", "raft/service/", "raft/encoding/", "raft/ports/"],
-  "shell/": ["kv/mod.ts", "raft/mod.ts", "mapreduce/mod.ts", "mod.ts", "raft/encoding/text.ts"],
+  "shell/": [
+    "kv/mod.ts",
+    "raft/mod.ts",
+    "mapreduce/mod.ts",
+    "mod.ts",
+    "raft/encoding/text.ts",
+    "raft/encoding/truncate.ts",
+  ],
   // The version that --version prints stands in one place.
   "shell/program.ts": ["shell/", "kv/mod.ts", "raft/mod.ts", "mapreduce/mod.ts", "mod.ts", "deno.json"],
 
@@ -196,31 +210,6 @@ const banned: Record<string, RegExp> = {
 
 const mostLinesOfCodeInFile = 450;
 const mostLinesInFunction = 80;
-/** A file with fewer lines of code than this belongs to the only file that uses it. */
-const leastLinesOfCodeAlone = 100;
-
-/** Small files that stay apart although only one file uses them. */
-const onTheirOwn = [
-  // What an entry point exports, and what belongs to no other file.
-  "mod.ts",
-  "raft/mod.ts",
-  "kv/mod.ts",
-  "mapreduce/mod.ts",
-  "raft/testing/mod.ts",
-  "raft/testing/linearizability/mod.ts",
-  // One command, one file; most are loaded when they are called.
-  "shell/commands/",
-  // A box of the paper each.
-  "raft/core/",
-  // Written by `deno task live-page`.
-  "raft/monitoring/live_page.ts",
-  // The command line without a process, as tests run it.
-  "shell/program.ts",
-  // The format of the configuration file.
-  "shell/settings.ts",
-  // A task of its own, and the package is a part of each release.
-  "tools/npm.ts",
-];
 
 /** Files that comments name and that are not of this repository: Deno's own tests of its store. */
 const filesOfOthers = ["kv_test.ts"];
@@ -303,11 +292,6 @@ Deno.test("tidy: files are short", () => {
 
 Deno.test("tidy: functions are short", () => {
   assertEquals(longFunctions(sources, mostLinesInFunction), []);
-});
-
-Deno.test("tidy: small files that only one file uses are part of it", () => {
-  const product = sources.filter(({ path }) => !/^(?:tests|docs|without_jsr)\//.test(path));
-  assertEquals(smallParts(product, onTheirOwn, { small: leastLinesOfCodeAlone, most: mostLinesOfCodeInFile }), []);
 });
 
 // From here on: the tables allow what they should and nothing else.

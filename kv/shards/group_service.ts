@@ -34,6 +34,7 @@ import { type ServiceStatus, statusToCbor } from "../../raft/service/status.ts";
 import { TokenTable } from "../../raft/service/tokens.ts";
 import { Views } from "../../raft/service/views.ts";
 import type { BodyWriter, Caller, RpcServerConnection } from "../../raft/wire/rpc.ts";
+import { truncate } from "../../raft/encoding/truncate.ts";
 
 /** The replicated state machine of a group. */
 export type GroupReplica = ReplicatedStateMachine<GroupCommand, GroupResult, GroupQuery, GroupAnswer>;
@@ -273,7 +274,7 @@ function misplacedIn(
   if (configuration === null) return null;
   for (const key of keysOf(request)) {
     const right = shardOf(key, configuration.shards.length);
-    if (right !== shard) return `${JSON.stringify(key.slice(0, 40))} belongs to shard ${right}, not ${shard}`;
+    if (right !== shard) return `${JSON.stringify(truncate(key, 40))} belongs to shard ${right}, not ${shard}`;
   }
   return null;
 }

@@ -5,6 +5,7 @@
  * @module
  */
 import type { CborValue } from "./cbor_value.ts";
+import { truncate } from "./truncate.ts";
 
 /** Limits of a text, or of bytes. */
 export interface TextLimits {
@@ -146,6 +147,6 @@ export function textFrom(value: CborValue | undefined, what: string): string {
 /** Returns a received value as a short text, for a message. */
 export function shown(value: unknown): string {
   if (typeof value === "number" || typeof value === "boolean" || value === null) return String(value);
-  if (typeof value === "string") return JSON.stringify(value.slice(0, 40));
+  if (typeof value === "string") return JSON.stringify(truncate(value, 40));
   return value === undefined ? "nothing" : "an object or array";
 }

@@ -29,6 +29,7 @@ import type {
   Running,
   ServedMachine,
 } from "../service/protocol.ts";
+import { truncate } from "../encoding/truncate.ts";
 
 /** What a command gets besides the state and its argument. */
 export interface ReplicatedContext {
@@ -333,7 +334,7 @@ function write(to: CborWriter, kind: number, ...fields: readonly (string | numbe
 function messageOf(error: unknown): string {
   try {
     const text = String(error instanceof Error ? error.message : error);
-    return text.toWellFormed().slice(0, maxMessageLength).toWellFormed();
+    return truncate(text, maxMessageLength);
   } catch {
     return "The command threw a value that cannot be converted to text";
   }
@@ -343,7 +344,7 @@ function messageOf(error: unknown): string {
 function codeOf(error: unknown): string | number | undefined {
   try {
     const code = typeof error === "object" && error !== null ? Reflect.get(error, "code") : undefined;
-    if (typeof code === "string") return code.toWellFormed().slice(0, maxCodeLength).toWellFormed();
+    if (typeof code === "string") return truncate(code, maxCodeLength);
     return typeof code === "number" && Number.isFinite(code) ? code : undefined;
   } catch {
     return undefined;

@@ -17,6 +17,7 @@
  */
 import type { OpenKvEntry, RangeEntry } from "../../kv/mod.ts";
 import { CommandFailed, didYouMean } from "../failure.ts";
+import { truncate } from "../../raft/encoding/truncate.ts";
 
 /** Files that are no text, by their first bytes, and what to do with them. */
 const notText: readonly (readonly [start: RegExp, what: string])[] = [
@@ -440,7 +441,7 @@ class CsvReader implements ImportReader {
     this.#isSpaced = isHeader(cellsOf(row, this.#delimiter || ",") ?? []) && row.includes(`${this.#delimiter} `);
     if (this.#delimiter !== "") return;
     const [delimiter, other] = delimiters.filter((delimiter) => cellsOf(row, delimiter)?.length === 2);
-    const shown = JSON.stringify(row.length > 60 ? `${row.slice(0, 60)}…` : row);
+    const shown = JSON.stringify(row.length > 60 ? `${truncate(row, 60)}…` : row);
     const most = Math.max(...delimiters.map((delimiter) => cellsOf(row, delimiter)?.length ?? 0));
     if (delimiter === undefined && most > 2) {
       throw refusal(this.#firstLine, `it has ${most} columns: ${shown}; keep two, the key and the value`);

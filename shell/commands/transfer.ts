@@ -11,6 +11,7 @@ import { type Flags, inputWord } from "../command.ts";
 import { renderBar } from "../render.ts";
 import { eachLine, TextError } from "../../raft/encoding/text.ts";
 import { call, type CallOptions, type ShellCommand, type ShellContext } from "../session.ts";
+import { truncate } from "../../raft/encoding/truncate.ts";
 
 /** The commands. */
 export const transferCommands: readonly ShellCommand[] = [
@@ -223,7 +224,7 @@ const clearLine = "\r\x1b[K";
 
 function showProgress({ output }: ShellContext, share: number, text: string): void {
   // Only the current line can be cleared.
-  output.control(clearLine + renderBar(share, text).slice(0, output.columns - 1));
+  output.control(clearLine + truncate(renderBar(share, text), output.columns - 1));
 }
 
 /** Shows the progress of an import on a terminal: a bar if the size of the input is known. */

@@ -190,22 +190,3 @@ export function longFunctions(sources: Source[], mostLines: number): string[] {
 function linesOfCode(text: string): number {
   return codeOf(text).split("\n").filter((line) => line.trim() !== "").length;
 }
-
-/**
- * Small files that only one other file uses, and that have room there. `onTheirOwn` are the files and folders that stay
- * apart for another reason.
- */
-export function smallParts(sources: Source[], onTheirOwn: string[], sizes: { small: number; most: number }): string[] {
-  const lines = new Map(sources.map(({ path, text }) => [path, linesOfCode(text)]));
-  const users = new Map<string, string[]>();
-  for (const [path, targets] of graphOf(sources, { named: true })) {
-    for (const target of new Set(targets)) users.set(target, [...users.get(target) ?? [], path]);
-  }
-  return sources.flatMap(({ path }) => {
-    const [user, ...others] = users.get(path) ?? [];
-    const [own, its] = [lines.get(path) ?? 0, lines.get(user ?? "") ?? 0];
-    if (user === undefined || others.length > 0 || own >= sizes.small || own + its > sizes.most) return [];
-    if (onTheirOwn.some((entry) => covers(entry, path) || covers(entry, user))) return [];
-    return [`${path}: Cannot stand alone with ${own} lines of code: only ${user} uses it, so it belongs there.`];
-  });
-}

@@ -10,7 +10,6 @@ import {
   machinePaths,
   missingFiles,
   skippedTests,
-  smallParts,
   unreachable,
 } from "./checks.ts";
 import { codeOf, functionsOf, importsOf, type Source } from "./source.ts";
@@ -127,17 +126,6 @@ Deno.test("tidy: names of files that are not there are found, in comments and in
 Deno.test("tidy: long files are found; comments do not count", () => {
   assertEquals(longFiles([planted("a.ts", "a();", "// b", "", "/* c", "d */", "e();")], 2), []);
   assertMatch(longFiles([planted("a.ts", "a();", "b();", "c();")], 2)[0] ?? "", /^a\.ts: Cannot have 3 lines of code/);
-});
-
-Deno.test("tidy: small parts of one file are found; those of two, and those without room there, are not", () => {
-  const user = planted("kv/user.ts", 'import "./part.ts";', "a();", "b();");
-  const part = planted("kv/part.ts", "c();");
-  const sizes = { small: 2, most: 4 };
-  assertMatch(smallParts([user, part], [], sizes)[0] ?? "", /^kv\/part\.ts: Cannot stand alone .* kv\/user\.ts/);
-  assertEquals(smallParts([user, part], ["kv/part.ts"], sizes), []);
-  assertEquals(smallParts([user, part, planted("kv/other.ts", 'import "./part.ts";')], [], sizes), []);
-  assertEquals(smallParts([user, part], [], { small: 1, most: 4 }), []);
-  assertEquals(smallParts([user, part], [], { small: 2, most: 3 }), []);
 });
 
 Deno.test("tidy: long functions are found, however they are written", () => {

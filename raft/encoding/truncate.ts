@@ -1,0 +1,14 @@
+/**
+ * Shortens strings for messages. `slice` alone can split a surrogate pair, and CBOR cannot encode half of one.
+ *
+ * @module
+ */
+
+/**
+ * Returns the longest prefix of `text` that has at most `maxLength` UTF-16 code units and ends on a code point boundary.
+ * Lone surrogates become U+FFFD, so the result can always be encoded.
+ */
+export function truncate(text: string, maxLength: number): string {
+  const splitsPair = (text.codePointAt(maxLength - 1) ?? 0) > 0xffff;
+  return text.slice(0, Math.max(0, splitsPair ? maxLength - 1 : maxLength)).toWellFormed();
+}
