@@ -297,13 +297,13 @@ function sizesOf({ store }: ReadableState, { prefix, separators, cursor }: Sizes
   const [first, until] = boundsOf({ prefix, from: "", to: null });
   const groups = new Map<string, { prefix: string; keys: number; bytes: number }>();
   let [seen, answerBytes, last] = [0, 0, cursor];
-  for (const [key, entry] of store.entries.range(cursor === null ? first : `${cursor}\0`, until)) {
+  // Access is checked by the prefix, so a cursor must not lead outside it.
+  const from = cursor === null || cursor < first ? first : `${cursor}\0`;
+  for (const [key, entry] of store.entries.range(from, until)) {
     if (seen++ === maxSizedKeys || answerBytes > maxSizedBytes) {
       return { kind: "sizes", sizes: [...groups.values()], cursor: last };
     }
-    let end = prefix.length;
-    while (end < key.length && !separators.includes(key.charAt(end))) end++;
-    const name = end === key.length ? prefix : key.slice(0, end + 1);
+    const name = groupOf(key, prefix, separators);
     let group = groups.get(name);
     if (group === undefined) {
       groups.set(name, group = { prefix: name, keys: 0, bytes: 0 });
@@ -314,6 +314,16 @@ function sizesOf({ store }: ReadableState, { prefix, separators, cursor }: Sizes
     last = key;
   }
   return { kind: "sizes", sizes: [...groups.values()], cursor: null };
+}
+
+/** Returns `key` up to and including the first separator after `prefix`, or `prefix` if there is none. Compares code points. */
+function groupOf(key: string, prefix: string, separators: string): string {
+  let end = prefix.length;
+  for (const character of key.slice(end)) {
+    end += character.length;
+    if (separators.includes(character)) return key.slice(0, end);
+  }
+  return prefix;
 }
 
 function stateOf({ id, ttlMs, expiresAtMs, keyCount }: Lease, nowMs: number): LeaseState {
