@@ -93,7 +93,7 @@ export class BackupKeeper {
     const found = (await readdir(directory)).filter((name) => isBackupOf(cluster, name));
     await this.#findNewest(found.sort(newestFirst));
     if (rank(this.#newest?.name ?? "") < due) {
-      const partial = `${directory}/saving-${encodeURIComponent(this.#options.id)}`;
+      const partial = `${directory}/saving-${cluster}-${encodeURIComponent(this.#options.id)}`;
       await this.#save(partial);
       await rename(partial, `${directory}/${due}`);
       this.#newest = { name: due, savedMs: clock.wallMs() };
