@@ -19,10 +19,19 @@ export const Buffer = { prototype: { latin1Slice } };
 // node:process
 
 /** The page, as far as it is a process. */
-const page: { readonly pid: number; readonly platform: string; readonly versions: Readonly<Record<string, string>> } = {
+const page: {
+  readonly pid: number;
+  readonly platform: string;
+  readonly versions: Readonly<Record<string, string>>;
+  cpuUsage(): { readonly user: number; readonly system: number };
+  memoryUsage(): { readonly rss: number };
+} = {
   pid: 1,
   platform: "browser",
   versions: {},
+  // A page cannot measure these, but every node reads them for its metrics.
+  cpuUsage: () => ({ user: 0, system: 0 }),
+  memoryUsage: () => ({ rss: 0 }),
 };
 export default page;
 
