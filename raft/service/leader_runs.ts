@@ -16,24 +16,27 @@ import type { SubmitOutcome } from "../node/errors.ts";
 import type { ReplicatedStateMachine } from "../node/rsm.ts";
 import type { OpenedRaft } from "../open.ts";
 import type { Clock, Random } from "../ports/clock.ts";
+import { defineThresholds } from "../ports/thresholds.ts";
 import { changesVersion, hasRun, isAccepted, type LogCommand, type RanBatch } from "./changes_entry.ts";
 import type { Running, SessionCommand, SessionResult } from "./protocol.ts";
 import type { Sessions } from "./sessions.ts";
 
-/** An entry takes no more commands after this many, or bytes of changes and results, or milliseconds. */
-const maxCommands = 1024;
-const maxBytes = 256 * 1024;
-const maxMs = 5;
+const thresholds = defineThresholds("leaderRuns", {
+  /** An entry takes no more commands after this many commands, or this many bytes of changes and results. */
+  maxCommands: { normal: 1024, tiny: 1 },
+  maxBytes: { normal: 256 * 1024, tiny: 32 },
+  /** Maximum number of entries in flight. With one, each waits until the previous one is committed. */
+  maxEntries: { normal: 16, tiny: 1 },
+  /** How often the copy is compared with the state, and made anew so that both share their memory; in milliseconds. */
+  renewMs: { normal: 10_000, tiny: 50 },
+});
 
-/** Most entries under way. With one, each would wait until the one before is committed. */
-const maxEntries = 16;
+/** An entry takes no more commands after this many milliseconds. */
+const maxMs = 5;
 
 /** Requests whose entries did not count so many times run alone; after the second number they are refused. */
 const runsAlone = 2;
 const maxRuns = 8;
-
-/** How often the copy is compared with the state, and made anew so that both share their memory; in milliseconds. */
-const renewMs = 10_000;
 
 /** How often to look whether the replicas have compared their states, in milliseconds. */
 const agreementMs = 5;
@@ -99,7 +102,7 @@ export class LeaderRuns<Command, Result, Query, Answer> {
   #isBeginning = false;
   /** The last index at which replicas had to compare their states, and have. */
   #agreedIndex = 0;
-  /** Entries under way; at most {@link maxEntries}. */
+  /** Entries under way; at most `thresholds.maxEntries`. */
   #entries = 0;
   /** Requests under way, by session. */
   readonly #underWay = new Map<number, Set<Request<Command, Result>>>();
@@ -160,7 +163,7 @@ export class LeaderRuns<Command, Result, Query, Answer> {
     const ahead = this.#ahead;
     // Another node may have led in between.
     if (ahead === null || ahead.term !== node.readableState.currentTerm) return this.#begin();
-    if (this.#entries >= maxEntries || !this.#isAgreed()) return;
+    if (this.#entries >= thresholds.maxEntries || !this.#isAgreed()) return;
     if (clock.monotonicMs() >= ahead.renewAtMs && !this.#renew(ahead)) return;
     try {
       this.#run(ahead);
@@ -182,7 +185,7 @@ export class LeaderRuns<Command, Result, Query, Answer> {
       this.#isBeginning = false;
       const state = outcome.kind === "done" ? sessions.inner.running?.(sessions.hasOldState) : undefined;
       if (state !== undefined) {
-        this.#ahead = { state, term, last: begin.id, timeMs: 0, renewAtMs: clock.monotonicMs() + renewMs };
+        this.#ahead = { state, term, last: begin.id, timeMs: 0, renewAtMs: clock.monotonicMs() + thresholds.renewMs };
         // Entries before this one are decided by now, so their requests are back.
         this.#waiting = [...this.#returned.splice(0), ...this.#waiting];
       } else if (outcome.kind === "notDone") this.#refuseAll(outcome);
@@ -220,7 +223,7 @@ export class LeaderRuns<Command, Result, Query, Answer> {
       );
     }
     ahead.state = inner.running?.(false) ?? ahead.state;
-    ahead.renewAtMs = clock.monotonicMs() + renewMs;
+    ahead.renewAtMs = clock.monotonicMs() + thresholds.renewMs;
     return true;
   }
 
@@ -236,7 +239,8 @@ export class LeaderRuns<Command, Result, Query, Answer> {
     let isFull = false;
     for (const request of this.#waiting) {
       const { place, command: { commands }, callback } = request;
-      const isLarge = size.commands + commands.length > maxCommands || size.bytes + size.changes.length > maxBytes;
+      const isLarge = size.commands + commands.length > thresholds.maxCommands ||
+        size.bytes + size.changes.length > thresholds.maxBytes;
       isFull ||= size.commands > 0 && (isLarge || request.runs >= runsAlone || clock.monotonicMs() - startedMs > maxMs);
       // A client that has lost its connection sends its commands again, and they may be under way.
       if (isFull || this.#isUnderWay(place)) later.push(request);
@@ -245,7 +249,15 @@ export class LeaderRuns<Command, Result, Query, Answer> {
         // Only the log can tell for sure that a session has expired: this leader may be replaced, and not know it.
         const results = isAccepted(known, place) ? this.#runAll(ahead, request, size) : [];
         const rest = results.length === 0 ? null : restOf(request, results.length);
-        const ran = rest === null ? request : { ...request, place: { ...place, endSerial: rest.place.firstSerial } };
+        const ran = rest === null ? request : {
+          ...request,
+          place: { ...place, endSerial: rest.place.firstSerial },
+          command: { ...request.command, commands: commands.slice(0, results.length) } as ClientCommand<Command>,
+          callback: (outcome: Outcome<Result>) =>
+            callback(
+              outcome.kind === "notDone" && place.session > 0 ? { kind: "unknown", reason: "timeout" } : outcome,
+            ),
+        };
         isFull ||= rest !== null || request.runs >= runsAlone;
         // Before anything else of this client, which then asks for the results.
         if (rest !== null && place.session > 0) later.push(rest);
@@ -269,7 +281,7 @@ export class LeaderRuns<Command, Result, Query, Answer> {
     const { inner, known } = this.#options.sessions;
     const results: (Result | null)[] = [];
     for (const [at, command] of commands.entries()) {
-      if (at > 0 && size.bytes + size.changes.length > maxBytes) break;
+      if (at > 0 && size.bytes + size.changes.length > thresholds.maxBytes) break;
       const isDone = command === null || this.#isGivenUp(place, at) ||
         hasRun(known, place.session, place.firstSerial + at);
       const result = isDone ? null : ahead.state.run(command, { clusterTimeMs: ahead.timeMs }, size.changes);

@@ -98,8 +98,8 @@ export const replicateMutants: readonly Mutant[] = [
     name: "rest-of-a-large-batch-forgotten",
     origin: "a batch with too many changes is answered in parts",
     file: runs,
-    find: "if (at > 0 && size.bytes + size.changes.length > maxBytes) break;",
-    replace: "if (at > 0 && size.bytes + size.changes.length > maxBytes) { results.push(null); continue; }",
+    find: "if (at > 0 && size.bytes + size.changes.length > thresholds.maxBytes) break;",
+    replace: "if (at > 0 && size.bytes + size.changes.length > thresholds.maxBytes) { results.push(null); continue; }",
     whyItMatters: "a call is answered that has never run",
   },
   {
@@ -109,7 +109,11 @@ export const replicateMutants: readonly Mutant[] = [
     find: "if (isKept ? !Object.is(kept[at], key) : hasKey(old, key)) return null;",
     replace: "",
     // These clusters seldom have a leader for ten seconds, after which it compares its copy with the state.
-    also: [{ file: runs, find: "const renewMs = 10_000;", replace: "const renewMs = 100;" }],
+    also: [{
+      file: runs,
+      find: "renewMs: { normal: 10_000, tiny: 50 }",
+      replace: "renewMs: { normal: 100, tiny: 100 }",
+    }],
     whyItMatters: "the next leader's commands see another order than the last one's",
   },
   {
