@@ -29,10 +29,13 @@
  */
 
 /** What this program understands. */
-export const currentVersion = 6;
+export const currentVersion = 7;
 
 /** From this version on, peers understand numbered pings and messages in parts; see `wire/frame.ts`. */
 export const partsVersion = 5;
+
+/** From this version on, a new or recovered state derives the ids that it issues from the time. */
+export const scopedIdsVersion = 7;
 
 /** The first version that can be in one cluster with {@link currentVersion}. */
 export const firstVersion = 3;

@@ -29,8 +29,16 @@ const plannedNames = [
   ...["features", "segments", "tails", "operator", "founding", "flaps", "upgrades", "lines", "timeouts"] as const,
 ] as const;
 
-/** What a run can be focused on. `recoveries` is a bad day alone, which is a part of each run of all sorts; see `bad_day/`. */
-export const focusNames = [...plannedNames, "recoveries"] as const;
+/** The scenarios that each seed runs after its cluster under faults; see `scenario.ts`. */
+export const scenarioNames = [
+  "recoveries",
+] as const;
+
+/** The name of a scenario. */
+export type ScenarioName = typeof scenarioNames[number];
+
+/** What a run can be focused on. The name of a scenario runs that scenario alone. */
+export const focusNames = [...plannedNames, ...scenarioNames] as const;
 
 /** The name of a focus. */
 export type FocusName = typeof focusNames[number];

@@ -11,7 +11,7 @@ import { ClumsyOperator } from "./clumsy_operator.ts";
 import { SimulatedCluster } from "./cluster.ts";
 import { Counters } from "./counters.ts";
 import { Features } from "./features/features.ts";
-import { drawRun, type PlannedFocus } from "./focused_plans.ts";
+import { drawRun, type FocusName, type PlannedFocus, type ScenarioName, scenarioNames } from "./focused_plans.ts";
 import { healAndCheck, type Healing, truce } from "./healing.ts";
 import { Monitor } from "./monitor.ts";
 import { Nemesis } from "./nemesis.ts";
@@ -121,25 +121,40 @@ class Run {
   }
 }
 
+const scenarios: Readonly<Record<ScenarioName, (seed: number, options: RunOptions) => Promise<SeedReport>>> = {
+  recoveries: runBadDay,
+};
+
+function isScenario(focus: FocusName): focus is ScenarioName {
+  return focus in scenarios;
+}
+
 /** Runs a seed; never rejects for what the system under test does. */
 export async function runSeed(seed: number, options: RunOptions = {}): Promise<SeedReport> {
   const { focus, ...others } = options;
-  if (focus === "recoveries") return await runBadDay(seed, others);
-  const report = await runUnderFaults(seed, focus === undefined ? others : { ...others, focus });
-  if (report.violation !== null || focus !== undefined) return report;
-  const badDay = await runBadDay(seed, others);
+  if (focus !== undefined) {
+    return await (isScenario(focus) ? scenarios[focus](seed, others) : runUnderFaults(seed, { ...others, focus }));
+  }
+  let report = await runUnderFaults(seed, others);
+  for (const name of scenarioNames) {
+    if (report.violation === null) report = combined(report, await scenarios[name](seed, others));
+  }
+  return report;
+}
+
+function combined(first: SeedReport, next: SeedReport): SeedReport {
   return {
-    ...report,
-    violation: badDay.violation,
-    traceHash: `${report.traceHash}-${badDay.traceHash}`,
-    simulatedMs: report.simulatedMs + badDay.simulatedMs,
-    realMs: report.realMs + badDay.realMs,
-    events: report.events + badDay.events,
-    answered: report.answered + badDay.answered,
+    ...first,
+    violation: next.violation,
+    traceHash: `${first.traceHash}-${next.traceHash}`,
+    simulatedMs: first.simulatedMs + next.simulatedMs,
+    realMs: first.realMs + next.realMs,
+    events: first.events + next.events,
+    answered: first.answered + next.answered,
     counts: Object.fromEntries(
-      Object.entries(report.counts).map(([name, count]) => [name, count + (badDay.counts[name] ?? 0)]),
+      Object.entries(first.counts).map(([name, count]) => [name, count + (next.counts[name] ?? 0)]),
     ),
-    trace: [...report.trace, ...badDay.trace],
+    trace: [...first.trace, ...next.trace],
   };
 }
 

@@ -9,20 +9,17 @@
  */
 import { type SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import { Counters } from "../counters.ts";
+import { runScenario, type Scenario } from "../scenario.ts";
 import type { RunOptions, SeedReport } from "../seed_report.ts";
-import { type Violation, violationOf } from "../violation.ts";
 import { Clients } from "./clients.ts";
 import { Clusters } from "./clusters.ts";
 import { Machines } from "./machines.ts";
 import { BadDayOperator } from "./operator.ts";
 
-/** Ends a day that does not end by itself, in milliseconds. */
-const endlessMs = 3_600_000;
-
 /** Pause between two looks at who leads, in milliseconds. */
 const lookMs = 50;
 
-class BadDay {
+class BadDay implements Scenario {
   readonly simulation: Simulation;
   readonly counters = new Counters();
   readonly clusters: Clusters;
@@ -48,6 +45,14 @@ class BadDay {
         machines.servers.find(({ service }) => service.node.id === nodeId)?.status().clusterId ?? "",
     });
     this.operator = new BadDayOperator({ simulation, machines, clusters, clients: this.clients, counters });
+  }
+
+  get names(): readonly string[] {
+    return this.machines.names;
+  }
+
+  get answered(): number {
+    return this.clients.answered;
   }
 
   async live(): Promise<void> {
@@ -95,35 +100,6 @@ class BadDay {
 }
 
 /** Runs the bad day of a seed; never rejects for what the system under test does. */
-export async function runBadDay(seed: number, options: RunOptions = {}): Promise<SeedReport> {
-  const startedMs = performance.now();
-  const day = new BadDay(seed, options);
-  const { simulation, machines, clients, counters } = day;
-  let violation: Violation | null = null;
-  {
-    using _world = simulation;
-    using _watch = options.watch?.(simulation, machines.names);
-    try {
-      await simulation.run(() => day.live(), { timeoutMs: endlessMs });
-    } catch (error) {
-      const found = violationOf(error);
-      if (options.only?.has(found.check) !== false) {
-        violation = found;
-        simulation.trace.line(simulation.nowMs, `VIOLATION of ${found.check}: ${found.message}`);
-      }
-    }
-  }
-  return {
-    seed,
-    violation: violation === null ? null : { check: violation.check, message: violation.message },
-    traceHash: simulation.trace.hash,
-    nodes: machines.names.length,
-    simulatedMs: simulation.nowMs,
-    realMs: performance.now() - startedMs,
-    events: simulation.scheduler.eventsRun,
-    answered: clients.answered,
-    recoveryTimeouts: null,
-    counts: counters.toRecord(),
-    trace: simulation.trace.lines,
-  };
+export function runBadDay(seed: number, options: RunOptions = {}): Promise<SeedReport> {
+  return runScenario(seed, options, new BadDay(seed, options));
 }

@@ -1,0 +1,57 @@
+/**
+ * A scenario is a simulated world of its own that each seed runs after its cluster under faults. `--focus NAME` runs it alone.
+ *
+ * @module
+ */
+import type { Simulation } from "../../raft/testing/mod.ts";
+import type { Counters } from "./counters.ts";
+import type { RunOptions, SeedReport } from "./seed_report.ts";
+import { type Violation, violationOf } from "./violation.ts";
+
+/** The world of one seed. */
+export interface Scenario {
+  readonly simulation: Simulation;
+  readonly counters: Counters;
+  /** The names of the nodes. */
+  readonly names: readonly string[];
+  /** The number of calls that were answered so far. */
+  readonly answered: number;
+  /** Runs the scenario. Throws a `Violation`, or passes one to `simulation.scheduler.fail`. */
+  live(): Promise<void>;
+}
+
+/** Ends a scenario that does not end by itself, in milliseconds of virtual time. */
+const endlessMs = 3_600_000;
+
+/** Runs a scenario and disposes of its simulation. Never rejects for what the system under test does. */
+export async function runScenario(seed: number, options: RunOptions, scenario: Scenario): Promise<SeedReport> {
+  const startedMs = performance.now();
+  const { simulation, counters, names } = scenario;
+  let violation: Violation | null = null;
+  {
+    using _world = simulation;
+    using _watch = options.watch?.(simulation, names);
+    try {
+      await simulation.run(() => scenario.live(), { timeoutMs: endlessMs });
+    } catch (error) {
+      const found = violationOf(error);
+      if (options.only?.has(found.check) !== false) {
+        violation = found;
+        simulation.trace.line(simulation.nowMs, `VIOLATION of ${found.check}: ${found.message}`);
+      }
+    }
+  }
+  return {
+    seed,
+    violation: violation === null ? null : { check: violation.check, message: violation.message },
+    traceHash: simulation.trace.hash,
+    nodes: names.length,
+    simulatedMs: simulation.nowMs,
+    realMs: performance.now() - startedMs,
+    events: simulation.scheduler.eventsRun,
+    answered: scenario.answered,
+    recoveryTimeouts: null,
+    counts: counters.toRecord(),
+    trace: simulation.trace.lines,
+  };
+}
