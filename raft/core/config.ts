@@ -7,7 +7,8 @@
  *
  * - A PreVote shows how long a quorum takes to answer. The candidate gives the RequestVote twice that time on top of its election
  *   timeout, and draws from a range that is as much wider: otherwise candidates would overtake each other for ever. It counts no
- *   more for the answer than the votes of an earlier election took: voters may have been out of reach for part of the time.
+ *   more for the answer than the votes of an earlier election took: voters may have been out of reach for part of the time. It
+ *   forgets that limit when an election times out: the near voters that elected it then may be gone.
  * - The votes show how long the first answers to the new leader will take. It does not step down for lack of them before.
  *
  * So electionTimeoutTicks is the same number on all nodes, always. Leader leases rely on the shortest silence that any voter keeps,

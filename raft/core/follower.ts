@@ -57,6 +57,18 @@ function canVoteFor(state: RaftState, request: PreVote | RequestVote): boolean {
   return isFree && state.log.isUpToDate(request.lastLog);
 }
 
+/**
+ * Whether a pre-candidate that grants a rival's PreVote abandons its own. Otherwise two whose timeouts are less than a one-way
+ * delay apart grant each other, and split the vote. The shorter log yields; between equal logs, the greater id. A node yields
+ * once a term, so a rival that cannot reach a quorum delays the election by one timeout at most.
+ */
+function mustYield(state: RaftState, request: PreVote): boolean {
+  if (state.role !== "preCandidate" || state.yieldedInTerm === request.term) return false;
+  const { last } = state.log;
+  const isSameLog = request.lastLog.term === last.term && request.lastLog.index === last.index;
+  return !isSameLog || request.from < state.config.id;
+}
+
 /** Answers a PreVote; changes neither term nor vote. */
 export function handlePreVote(state: RaftState, request: PreVote): void {
   const isSilent = hasLiveLeader(state);
@@ -68,6 +80,10 @@ export function handlePreVote(state: RaftState, request: PreVote): void {
   const voteGranted = !isSilent && canVoteFor(state, request);
   // The candidate goes first: this node campaigns after an election timeout at the earliest.
   if (voteGranted && state.electionDeadlineTicks < state.config.electionTimeoutTicks) state.resetElectionTimer();
+  if (voteGranted && mustYield(state, request)) {
+    state.yieldedInTerm = request.term;
+    state.becomeFollower(state.currentTerm, null);
+  }
   state.effects.send({
     ...state.headerTo(request.from),
     type: "PreVoteReply",

@@ -101,11 +101,14 @@ export class RaftState {
    * sooner when the leader's process has ended; later while it is a candidate far from the others, see `config.ts`.
    */
   electionDeadlineTicks = 0;
+  /** The latest term for which this node abandoned its PreVote in favour of a rival; 0 for none. */
+  yieldedInTerm: Term = 0;
   /** Whether the current campaign was requested by a leader that hands over. */
   isSuccessor = false;
   /**
    * The fewest ticks in which other voters have elected this process. A PreVote that took longer says less about the distance than about
-   * voters that could not be reached, or had just heard from a leader.
+   * voters that could not be reached, or had just heard from a leader. Infinity before the first victory, and after an election
+   * that timed out.
    */
   #leastVoteTicks = Infinity;
   /** Votes in the current campaign, this node's own included. */
@@ -180,6 +183,8 @@ export class RaftState {
   /** Starts a PreVote: term and vote stay as they are (thesis section 9.6). */
   becomePreCandidate(): void {
     invariant(this.role !== "leader", "a leader does not campaign");
+    // The election timed out. Even if some voters answered, the rest of a quorum may be farther away than in earlier elections.
+    if (this.role === "candidate") this.#leastVoteTicks = Infinity;
     this.role = "preCandidate";
     this.leader = null;
     this.votes.clear();

@@ -1,0 +1,86 @@
+/**
+ * The rules that make elections converge: the tie-break between pre-candidates, and how long a candidate waits for distant votes.
+ *
+ * @module
+ */
+import { assertEquals } from "@std/assert";
+import type { EntryId, NodeId } from "../../../raft/core/types.ts";
+import type { TestNode } from "./cluster.ts";
+import { answer, appendFrom, collect, makeLeader, startNode } from "./single.ts";
+
+/** Sorts before `a`, the node under test; `b` sorts after it. */
+const earlier = "A";
+const ownLast: EntryId = { index: 2, term: 1 };
+
+function tick(node: TestNode, count = 1): void {
+  for (let ticks = 0; ticks < count; ticks++) node.step({ type: "tick", nowMs: 0 });
+  collect(node);
+}
+
+/** Ticks until the node is a pre-candidate; returns the number of ticks. */
+function timeOut(node: TestNode): number {
+  let ticks = 0;
+  for (; node.raft.role !== "preCandidate" && ticks < 1_000; ticks++) tick(node);
+  return ticks;
+}
+
+function preCandidate(): TestNode {
+  const node = startNode({ others: [earlier, "b"], currentTerm: 1, log: [1, 1] });
+  timeOut(node);
+  return node;
+}
+
+/** Returns whether the node grants a PreVote for the next term, and its role afterwards. */
+function ask(node: TestNode, from: NodeId, lastLog: EntryId): [boolean, string] {
+  const [reply] = answer(node, { type: "PreVote", from, to: "a", term: node.raft.currentTerm + 1, lastLog });
+  return [reply?.type === "PreVoteReply" && reply.voteGranted, node.raft.role];
+}
+
+function grantPreVote(node: TestNode, from: NodeId): void {
+  answer(node, { type: "PreVoteReply", from, to: "a", term: node.raft.currentTerm + 1, voteGranted: true });
+}
+
+Deno.test("of two pre-candidates with equal logs, the one with the greater id yields", () => {
+  assertEquals(ask(preCandidate(), "b", ownLast), [true, "preCandidate"]);
+  const node = preCandidate();
+  assertEquals(ask(node, earlier, ownLast), [true, "follower"]);
+  grantPreVote(node, earlier);
+  assertEquals([node.raft.role, node.raft.currentTerm, node.raft.votedFor], ["follower", 1, null]);
+});
+
+Deno.test("of two pre-candidates with different logs, the one that is behind yields, whatever its id", () => {
+  assertEquals(ask(preCandidate(), "b", { index: 3, term: 1 }), [true, "follower"]);
+  assertEquals(ask(preCandidate(), earlier, { index: 1, term: 1 }), [false, "preCandidate"]);
+});
+
+Deno.test("a pre-candidate yields once a term, so a rival without a quorum does not block it", () => {
+  const node = preCandidate();
+  assertEquals(ask(node, earlier, ownLast), [true, "follower"]);
+  timeOut(node);
+  assertEquals(ask(node, earlier, ownLast), [true, "preCandidate"]);
+  grantPreVote(node, "b");
+  assertEquals([node.raft.role, node.raft.currentTerm], ["candidate", 2]);
+  timeOut(node);
+  assertEquals(ask(node, earlier, ownLast), [true, "follower"], "the next term");
+});
+
+for (const { near, far } of [{ near: [], far: "c" }, { near: ["b"], far: "e" }]) {
+  const others = near.length === 0 ? ["b", "c"] : ["b", "c", "d", "e"];
+  Deno.test(`a former leader among ${others.length + 1} voters waits for a distant vote after one timeout`, () => {
+    const node = startNode({ others, config: { random: () => 0 } });
+    const { electionTimeoutTicks } = node.config;
+    makeLeader(node);
+    answer(node, appendFrom(2));
+    timeOut(node);
+    const roundTripTicks = electionTimeoutTicks - 1;
+    const waitedTicks = [1, 2].map(() => {
+      for (const from of near) grantPreVote(node, from);
+      tick(node, roundTripTicks);
+      grantPreVote(node, far);
+      const { currentTerm: term } = node.raft;
+      for (const from of near) answer(node, { type: "RequestVoteReply", from, to: "a", term, voteGranted: true });
+      return timeOut(node);
+    });
+    assertEquals(waitedTicks, [electionTimeoutTicks, electionTimeoutTicks + 2 * roundTripTicks]);
+  });
+}
