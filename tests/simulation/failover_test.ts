@@ -98,7 +98,6 @@ Deno.test("when the leader falls silent without a word, writes go on as soon as 
 });
 
 Deno.test("a write that comes to a follower during an election is answered when there is a leader", async () => {
-  let slowElections = 0;
   for (let seed = 1; seed <= 10; seed++) {
     await Trio.run(seed, async (trio) => {
       const { simulation, leader } = trio;
@@ -108,19 +107,14 @@ Deno.test("a write that comes to a follower during an election is answered when 
       simulation.process(leader).pause();
       // By now the followers miss heartbeats.
       await simulation.sleep(250);
-      const askedMs = clock.monotonicMs();
       const outcome = await new Promise<RpcOutcome>((resolve) => {
         client.call(executeRequest("plain", 0, new Uint8Array()), resolve);
       });
       const [kind, name] = outcome.kind === "reply" && Array.isArray(outcome.body) ? outcome.body : [];
-      // A caller waits 400 ms for a new leader (`raft/node/leader_contact.ts`); few elections take longer.
-      if (trio.leader === leader) {
-        assert(clock.monotonicMs() - askedMs >= 150, `seed ${seed}: it has not waited`);
-        slowElections += 1;
-      } else assertEquals(kind === 0 ? follower : name, trio.leader, `seed ${seed}`);
+      assert(trio.leader !== leader, `seed ${seed}: it has not waited`);
+      assertEquals(kind === 0 ? follower : name, trio.leader, `seed ${seed}`);
     });
   }
-  assert(slowElections <= 1, `${slowElections} of 10 elections took too long`);
 });
 
 /** Cuts links of the leader for 50 ms, thirteen times; returns how many elections there were. */

@@ -72,13 +72,7 @@ export async function probe(
   const isFounded = cluster.ids.some((id) => (context.monitor.viewOf(id)?.state.log.last.index ?? 0) > 0);
   // An election takes three answers if no other node stands; then there may be other writes before this one.
   const limitMs = maxRecoveryTimeouts * timeoutMs + 20 * answerMs + backlogMs + (isFounded ? 0 : maxFoundingMs);
-  const splitBefore = context.monitor.splitVotes;
-  let isInTime = await settlesWithin(simulation, written, limitMs);
-  // Random timeouts make a leader likely, not certain (paper, section 5.2): on long wires two candidates often split the
-  // votes. A run with three of those in a row gets the time once more. One in which they never end still fails.
-  if (!isInTime && context.monitor.splitVotes - splitBefore >= 3) {
-    isInTime = await settlesWithin(simulation, written, limitMs);
-  }
+  const isInTime = await settlesWithin(simulation, written, limitMs);
   if (!isInTime) {
     throw new Violation(
       "liveness",

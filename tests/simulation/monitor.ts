@@ -151,11 +151,6 @@ export class Monitor implements Observer {
     this.#disregarded.add(id);
   }
 
-  /** Terms so far with several candidates and no leader. */
-  get splitVotes(): number {
-    return this.#rare.splitVotes;
-  }
-
   /** Counts what can be told only at the end. */
   finish(): void {
     this.#rare.finish();

@@ -109,14 +109,11 @@ export class RareEvents {
     this.#counters.add("session expired");
   }
 
-  /** Terms so far with several candidates and no leader. */
-  get splitVotes(): number {
-    return [...this.#candidates].filter(([term, count]) => count >= 2 && !this.#ledTerms.has(term)).length;
-  }
-
   /** The run is over. */
   finish(): void {
-    this.#counters.add("split vote", this.splitVotes);
+    for (const [term, count] of this.#candidates) {
+      if (count >= 2 && !this.#ledTerms.has(term)) this.#counters.add("split vote");
+    }
   }
 
   #roleChanged({ state, before, hadReads }: NodeView, event: CoreEvent): void {
