@@ -1,9 +1,11 @@
 /**
  * The limits of the key/value layer. Those marked *replicated* decide what a command does, so all nodes of a cluster must
- * have the same value: to change one is to change the state machine's version.
+ * have the same value: to change one is to change the state machine's version. Internal thresholds, which no client can
+ * rely on, are defined where they are used (`raft/ports/thresholds.ts`).
  *
  * @module
  */
+import { defineThresholds } from "../raft/ports/thresholds.ts";
 
 /** Longest key in bytes of UTF-8; the shortest has 1. Replicated. */
 export const maxKeyBytes = 4 * 1024;
@@ -39,17 +41,8 @@ export const maxLeaseMs = 60 * 60 * 1000;
 /** Locks held at a time. Replicated. */
 export const maxLocks = 100_000;
 
-/** Changes that a node keeps for watches; a power of two. Not replicated: nodes may differ. */
-export const maxWatchHistoryEvents = 65_536;
-
-/** The same on a node that has not served a watch yet; a power of two. */
-export const idleWatchHistoryEvents = 1_024;
-
-/** Bytes of those changes, whole values included. */
-export const maxWatchHistoryBytes = 32 * 1024 * 1024;
-
-/** The same on a node that has not served a watch yet. */
-export const idleWatchHistoryBytes = 1024 * 1024;
+/** Changes in one answer to a watch. Each is five CBOR items, and a reply has at most 65,536. */
+export const maxAnswerChanges = 8_192;
 
 /** Watches that wait on a node at a time. */
 export const maxWaitingWatches = 10_000;
@@ -82,9 +75,17 @@ export const maxPageKeys = 10_000;
 /** Bytes of keys and values in a page of a range; `maxPageBytes > maxKeyBytes + maxValueBytes`, so that every entry fits. */
 export const maxPageBytes = 4 * 1024 * 1024;
 
-/** Keys that a query of sizes looks at, and bytes of the prefixes in its answer, so that it takes only some milliseconds. */
+/** Keys that one query of sizes visits, so that it takes only some milliseconds. */
 export const maxSizedKeys = 10_000;
-export const maxSizedBytes = 1024 * 1024;
 
-/** Target size of a slice of a snapshot, in bytes; a single large value may exceed it. */
-export const snapshotSliceBytes = 64 * 1024;
+/** Thresholds of a store's snapshot. A frame is one CBOR value, so it must stay below 65,536 items. */
+export const snapshotThresholds = defineThresholds("kvSnapshot", {
+  /** Target size of a frame, in bytes; a single large value may exceed it. */
+  frameBytes: { normal: 64 * 1024, tiny: 16 },
+  /** Entries in a frame, three items each. */
+  frameEntries: { normal: 4096, tiny: 1 },
+  /** Locks in a frame, which then has at most about 512 KiB. */
+  frameLocks: { normal: 128, tiny: 1 },
+  /** Leases in a frame, three items each. */
+  frameLeases: { normal: 4096, tiny: 1 },
+});

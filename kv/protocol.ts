@@ -62,7 +62,7 @@
  * | connect | `[8, [range, …], [[key, version], …]]` | `[7, [[[entry, …]], …]]` |
  *
  * The table of `Deno.openKv` is separate from the keys. `kv/connect/messages.ts` defines its mutations, ranges and entries,
- * `kv/operations/connect.ts` the order of their fields.
+ * `kv/operations/connect.ts` the order of their fields. The limits of a query's ranges add up to at most 1,000.
  *
  * A range holds the keys that begin with `prefix`, are >= `from`, and < `to` unless that is null, ordered by UTF-16 code
  * units. With `keysOnly` each value is "". To get the next page, send the `cursor` of the last one. `index` is the number of commands that the state has
@@ -70,7 +70,7 @@
  *
  * A client watches by sending the same query repeatedly, each time with the `index` and `offset` of the last answer; the
  * server may let it wait. Start with 0 and 0 to see changes from now on. A deleted key has version 0 and value "". An answer
- * completes the changes of all commands below `index`. `[6, firstIndex]`: this server has forgotten the changes before
+ * has at most 8,192 changes, and completes those of all commands below `index`. `[6, firstIndex]`: this server has forgotten the changes before
  * `firstIndex`; other servers may still have them.
  *
  * @module

@@ -35,6 +35,7 @@ import {
   type WriteResult,
   writeStatuses,
 } from "./messages.ts";
+import { keySuffixBytes, maxQueryEntries, maxWatchedKeys } from "./table.ts";
 import type { Outcome } from "../machine/store.ts";
 import type { KvAnswer } from "../operations/answers.ts";
 import type { Operation } from "../operations/mod.ts";
@@ -43,6 +44,7 @@ import { kvProtocol } from "../protocol.ts";
 import { ShapeError } from "../../raft/encoding/fields.ts";
 import { CallError } from "../../raft/mod.ts";
 import { realPlatform } from "../../raft/open.ts";
+import { defineThresholds } from "../../raft/ports/thresholds.ts";
 import { ServiceClient } from "../../raft/service/client.ts";
 import type { ServiceClientOptions } from "../../raft/service/client_options.ts";
 
@@ -56,11 +58,6 @@ const maxChecks = 100;
 const maxMutations = 1000;
 const maxWriteBytes = 800 * 1024;
 const maxRanges = 10;
-const maxEntries = 1000;
-const maxWatchedKeys = 10;
-
-/** Bytes that a versionstamp adds to a key. */
-const keySuffixBytes = 22;
 
 const keyTooLong = "A key exceeds the key size limit.";
 
@@ -95,7 +92,7 @@ export function readProblem({ ranges }: SnapshotRead): string | null {
   if (ranges.length > maxRanges) return "Too many read ranges requested in one read request.";
   if (ranges.some(({ limit }) => limit < 1)) return "The read range limit of the snapshot read request is invalid.";
   if (ranges.some(({ start, end }) => Math.max(start.length, end.length) > maxRangeKeyBytes)) return keyTooLong;
-  if (ranges.reduce((sum, { limit }) => sum + limit, 0) <= maxEntries) return null;
+  if (ranges.reduce((sum, { limit }) => sum + limit, 0) <= maxQueryEntries) return null;
   return "The total number of entries requested across read ranges in the read request is too large.";
 }
 
@@ -129,8 +126,10 @@ export interface WatchStep {
   readonly seen: readonly Check[];
 }
 
-/** Keys whose values are read together; even the longest values fit into one answer. */
-const keysPerFetch = 32;
+const thresholds = defineThresholds("connectGateway", {
+  /** Keys whose values are read together; even the longest values fit into one answer. */
+  keysPerFetch: { normal: 32, tiny: 1 },
+});
 
 /** Answers a call, `atomic_write` or `snapshot_read`. */
 export async function answer(store: ConnectStore, call: string, body: Uint8Array): Promise<Reply> {
@@ -197,8 +196,8 @@ async function readRanges(store: ConnectStore, ranges: readonly ReadRange[]): Pr
     if (cut.length === 0) return found;
     note(found);
     const unknown = cut.filter((entry) => !known.has(idOf(entry)));
-    for (let at = 0; at < unknown.length; at += keysPerFetch) {
-      const keys = unknown.slice(at, at + keysPerFetch);
+    for (let at = 0; at < unknown.length; at += thresholds.keysPerFetch) {
+      const keys = unknown.slice(at, at + thresholds.keysPerFetch);
       note((await store.read({ ranges: keys.map(({ key }) => rangeOf(key)), unless: [] })).ranges);
     }
     if (cut.every((entry) => known.has(idOf(entry)))) {

@@ -27,7 +27,7 @@ import {
   type WriteResult,
   writeStatuses,
 } from "./messages.ts";
-import { snapshotSliceBytes } from "../limits.ts";
+import { snapshotThresholds } from "../limits.ts";
 import { Buffer } from "node:buffer";
 import { OrderedMap, type OrderedMapView } from "../../raft/collections/ordered_map.ts";
 import type { CborValue } from "../../raft/encoding/cbor.ts";
@@ -35,6 +35,7 @@ import { CborWriter } from "../../raft/encoding/cbor_writer.ts";
 import { crc32, finishMix, mixWord } from "../../raft/encoding/checksums.ts";
 import { integerFrom, ShapeError } from "../../raft/encoding/fields.ts";
 import { endFrame, frameOf, FrameReader } from "../../raft/encoding/snapshot_frames.ts";
+import { defineThresholds } from "../../raft/ports/thresholds.ts";
 import type { CommandContext } from "../../raft/service/protocol.ts";
 
 /** A key's value. Immutable, so that views may share it. */
@@ -45,11 +46,21 @@ export interface TableEntry extends KvValue {
   readonly expiresAtMs: number;
 }
 
-/** Expired keys that one write deletes at most, so that it does not take long. */
-const maxExpiredKeys = 1000;
+const thresholds = defineThresholds("connectTable", {
+  /** Expired keys that one write deletes at most, so that it does not take long. Replicated. */
+  expiredKeys: { normal: 1000, tiny: 1 },
+  /** Bytes of values in one answer; may be exceeded by one value, or by the first {@link maxWatchedKeys}. */
+  answerBytes: { normal: 2 * 1024 * 1024, tiny: 16 },
+});
 
-/** Bytes of values in one answer; may be exceeded by one value. */
-const maxAnswerBytes = 2 * 1024 * 1024;
+/** Keys of one watch. An answer always has this many values, so a watch needs a single query. */
+export const maxWatchedKeys = 10;
+
+/** Entries that one query may request, over all its ranges. Bounds the keys and the CBOR items of an answer. */
+export const maxQueryEntries = 1000;
+
+/** Bytes that a versionstamp adds to a key. */
+export const keySuffixBytes = 22;
 
 /** Bytes of all entries; writes that would exceed it fail. Replicated: all nodes must have the same value. */
 const maxTableBytes = 2 * 1024 ** 3;
@@ -142,10 +153,10 @@ export class ConnectTable {
     return (this.#entries.get(key)?.version ?? 0) === version;
   }
 
-  /** Deletes expired keys, at most `maxExpiredKeys`, and returns their number. */
+  /** Deletes expired keys, a batch at most, and returns their number. */
   deleteExpired(nowMs: number): number {
     if (this.nextExpiryMs > nowMs) return 0;
-    const ended = Iterator.from(this.#ending.range("", timeText(nowMs + 1))).take(maxExpiredKeys).toArray();
+    const ended = Iterator.from(this.#ending.range("", timeText(nowMs + 1))).take(thresholds.expiredKeys).toArray();
     for (const [, key] of ended) this.set(key, null);
     return ended.length;
   }
@@ -199,7 +210,7 @@ function newestThatFit(entries: readonly KvEntry[]): ReadonlySet<KvEntry> {
   const fitting = new Set<KvEntry>();
   let bytes = 0;
   for (const entry of entries.toSorted((a, b) => b.version - a.version)) {
-    if (bytes > maxAnswerBytes) break;
+    if (bytes > thresholds.answerBytes && fitting.size >= maxWatchedKeys) break;
     bytes += entry.value.length;
     fitting.add(entry);
   }
@@ -380,14 +391,14 @@ export function encodeV8Number(value: number | bigint): Uint8Array {
 export function tableSlices(table: ConnectTable): IterableIterator<Uint8Array> {
   const view = table.view();
   const end = { keys: table.size, digest: table.digest };
-  const writer = new CborWriter(2 * snapshotSliceBytes);
+  const writer = new CborWriter(2 * snapshotThresholds.frameBytes);
   return (function* () {
     let fields: CborValue[] = [];
     let bytes = 0;
     for (const [key, { data, encoding, version, expiresAtMs }] of view.range()) {
       fields.push(Buffer.from(key, "latin1"), data, encoding, version, expiresAtMs);
       bytes += key.length + data.length + 20;
-      if (bytes < snapshotSliceBytes) continue;
+      if (bytes < snapshotThresholds.frameBytes) continue;
       yield frameOf(writer, () => writer.value(fields));
       fields = [];
       bytes = 0;

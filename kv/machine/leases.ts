@@ -13,6 +13,12 @@
  */
 import { maxDeletedKeys, maxLeases } from "../limits.ts";
 import { OrderedMap, type OrderedMapView } from "../../raft/collections/ordered_map.ts";
+import { defineThresholds } from "../../raft/ports/thresholds.ts";
+
+const thresholds = defineThresholds("kvLeases", {
+  /** Leases and keys that one command expires; only the first lease may exceed this. Replicated. */
+  expiryBatch: { normal: maxDeletedKeys, tiny: 1 },
+});
 
 /** Settings of a {@link LeaseTable}; only tests change the defaults. */
 export interface LeaseTableOptions {
@@ -155,7 +161,7 @@ export class LeaseTable {
     let cost = 0;
     for (const lease of expired) {
       cost += lease.keys.size + 1;
-      if (lease !== expired[0] && cost > this.#maxKeys) break;
+      if (lease !== expired[0] && cost > Math.min(this.#maxKeys, thresholds.expiryBatch)) break;
       keys.push(...this.#remove(lease));
     }
     return keys;

@@ -13,6 +13,12 @@
 import { maxLocks } from "../limits.ts";
 import type { Outcome } from "./store.ts";
 import { OrderedMap, type OrderedMapView } from "../../raft/collections/ordered_map.ts";
+import { defineThresholds } from "../../raft/ports/thresholds.ts";
+
+const thresholds = defineThresholds("kvLocks", {
+  /** Expired locks are removed when the table has this many more than twice the locks that the last sweep left. */
+  sweepSlack: { normal: 64, tiny: 1 },
+});
 
 /** Settings of a {@link LockTable}; only tests change the defaults. */
 export interface LockTableOptions {
@@ -40,7 +46,7 @@ export class LockTable {
   readonly #maxLocks: number;
   readonly #locks = new OrderedMap<LockEntry>();
   /** Size of the table at which expired locks are removed. */
-  #sweepAt = 64;
+  #sweepAt = thresholds.sweepSlack;
   /** No lease in the table expires before this cluster time. */
   #firstExpiryMs = Infinity;
 
@@ -105,7 +111,7 @@ export class LockTable {
       else this.#firstExpiryMs = Math.min(this.#firstExpiryMs, expiresAtMs);
     }
     for (const name of expired) this.#locks.delete(name);
-    this.#sweepAt = 2 * this.#locks.size + 64;
+    this.#sweepAt = 2 * this.#locks.size + thresholds.sweepSlack;
   }
 }
 

@@ -22,6 +22,7 @@ import { OrderedMap, type OrderedMapView } from "../../raft/collections/ordered_
 import { finishMix, mixWord } from "../../raft/encoding/checksums.ts";
 import { type Definition, OneOf, type Shape } from "../../raft/encoding/shape.ts";
 import { type IntegerLimits, maxCounter, utf8Bytes } from "../../raft/encoding/fields.ts";
+import { defineThresholds } from "../../raft/ports/thresholds.ts";
 
 // The outcome of an operation: a number if it was done, a failure if not. It is sent to the client, and kept in the client's
 // session in case the client sends the operation again.
@@ -114,8 +115,10 @@ function failure(reason: WriteFailure): Outcome {
 /** A whole number as {@link Store.increment} accepts it; with more digits it would be out of range anyway. */
 const wholeNumber = /^-?\d{1,40}$/;
 
-/** Most pieces in a text's rope: it is flattened after this number of appends. */
-const piecesPerRope = 1024;
+const thresholds = defineThresholds("kvStore", {
+  /** A string's rope is flattened after this number of appends. */
+  ropeAppends: { normal: 1024, tiny: 1 },
+});
 
 /** Keeps the character that is read to flatten a rope. If it were dropped, the optimizer would remove the read. */
 const lastRead = { codeUnit: 0 };
@@ -228,7 +231,7 @@ export class Store {
       if (previous.bytes + added > maxValueBytes) return valueTooLarge;
       grown = value + suffix;
       // Reading one character makes the engine flatten the rope.
-      if ((previous.version + 1) % piecesPerRope === 0) lastRead.codeUnit = grown.charCodeAt(0);
+      if ((previous.version + 1) % thresholds.ropeAppends === 0) lastRead.codeUnit = grown.charCodeAt(0);
     } else if (typeof value !== "string" && typeof suffix !== "string") {
       added = suffix.length;
       if (previous.bytes + added > maxValueBytes) return valueTooLarge;

@@ -8,21 +8,31 @@
  * A transaction changes a key at most once, even if it writes it several times. Every write adds a change, watched or not,
  * so that must be cheap: it takes one place in a ring, which refers to a key and an entry that exist anyway. Old values are
  * not free, though: many of them cost the garbage collector a tenth of the time of a put, and large ones take memory. So a
- * node keeps a small history, {@link idleWatchHistoryEvents} and {@link idleWatchHistoryBytes}, until it serves its first
- * watch.
+ * node keeps a small history until it serves its first watch.
  *
  * @module
  */
-import {
-  idleWatchHistoryBytes,
-  idleWatchHistoryEvents,
-  maxWaitingWatches,
-  maxWatchHistoryBytes,
-  maxWatchHistoryEvents,
-} from "../limits.ts";
+import { maxAnswerChanges, maxWaitingWatches } from "../limits.ts";
 import type { StoreChanges, StoreEntry } from "./store.ts";
 import type { Value } from "../values.ts";
+import { utf8Bytes } from "../../raft/encoding/fields.ts";
 import type { Clock, Timer } from "../../raft/ports/clock.ts";
+import { defineThresholds } from "../../raft/ports/thresholds.ts";
+
+/** Not replicated: nodes may differ. */
+const thresholds = defineThresholds("kvWatches", {
+  /** Changes that a node keeps; the ring rounds this up to a power of two. */
+  historyChanges: { normal: 65_536, tiny: 4 },
+  /** Bytes of those changes, whole values included. */
+  historyBytes: { normal: 32 * 1024 * 1024, tiny: 512 },
+  /** The same two on a node that has not served a watch yet. */
+  idleChanges: { normal: 1_024, tiny: 1 },
+  idleBytes: { normal: 1024 * 1024, tiny: 128 },
+  /** Changes that the ring holds before it first grows. */
+  firstCapacity: { normal: 256, tiny: 1 },
+  /** Changes in one answer. */
+  answerChanges: { normal: maxAnswerChanges, tiny: 1 },
+});
 
 /** The keys of a watch: one, or all that begin with a prefix. */
 export interface WatchSelection {
@@ -69,16 +79,14 @@ interface WatchListener {
 
 /** Settings of a {@link WatchHistory}; only tests change the defaults. */
 export interface WatchHistoryOptions {
-  /** See `maxWatchHistoryEvents` in limits; a power of two. */
+  /** Changes that the history keeps; a power of two. */
   readonly maxEvents?: number;
-  /** See `maxWatchHistoryBytes` in limits. */
+  /** Bytes of those changes. */
   readonly maxHistoryBytes?: number;
 }
 
 /** Bytes that a change counts in addition to its key and value. */
 const changeOverheadBytes = 64;
-
-const firstCapacity = 256;
 
 /** The latest changes. */
 export class WatchHistory implements StoreChanges {
@@ -109,11 +117,12 @@ export class WatchHistory implements StoreChanges {
 
   /** An empty history. */
   constructor(options: WatchHistoryOptions = {}) {
-    this.#maxEvents = options.maxEvents ?? maxWatchHistoryEvents;
-    this.#maxBytes = options.maxHistoryBytes ?? maxWatchHistoryBytes;
-    this.#mostEvents = Math.min(idleWatchHistoryEvents, this.#maxEvents);
-    this.#mostBytes = Math.min(idleWatchHistoryBytes, this.#maxBytes);
-    this.#capacity = Math.min(firstCapacity, this.#maxEvents);
+    this.#maxEvents = options.maxEvents ?? thresholds.historyChanges;
+    this.#maxBytes = options.maxHistoryBytes ?? thresholds.historyBytes;
+    this.#mostEvents = Math.min(thresholds.idleChanges, this.#maxEvents);
+    this.#mostBytes = Math.min(thresholds.idleBytes, this.#maxBytes);
+    this.#capacity = 1;
+    while (this.#capacity < Math.min(thresholds.firstCapacity, this.#maxEvents)) this.#capacity *= 2;
     this.#indexes = new Float64Array(this.#capacity);
     this.#keys = new Array(this.#capacity).fill("");
     this.#entries = new Array(this.#capacity).fill(undefined);
@@ -185,8 +194,8 @@ export class WatchHistory implements StoreChanges {
       if (selection.isPrefix ? !key.startsWith(selection.key) : key !== selection.key) continue;
       const index = this.#indexes[place] ?? 0;
       const entry = this.#entries[place];
-      bytes += changeBytes(key, entry);
-      if (bytes > maxBytes && changes.length > 0) {
+      bytes += utf8Bytes(key) + (entry?.bytes ?? 0) + changeOverheadBytes;
+      if (changes.length === thresholds.answerChanges || (bytes > maxBytes && changes.length > 0)) {
         return { kind: "changes", changes, index, offset: at - this.#firstOf(index), isAll: false };
       }
       changes.push({ index, key, version: entry?.version ?? 0, value: entry?.value ?? "" });
@@ -208,7 +217,10 @@ export class WatchHistory implements StoreChanges {
 
   /** Drops the oldest change; the changes of its command are then incomplete. */
   #drop(): void {
+    const isOfPresentCommand = this.#first >= this.#mark;
     const place = this.#first++ & (this.#capacity - 1);
+    // A command may change more than the history holds. `end` no longer sees this key, and its watches would miss the change.
+    if (isOfPresentCommand) this.listener?.changed(this.#keys[place] ?? "", this.#index);
     this.#floor = this.#indexes[place] ?? 0;
     this.#bytes -= changeBytes(this.#keys[place] ?? "", this.#entries[place]);
     this.#forget(place);
@@ -236,7 +248,7 @@ export class WatchHistory implements StoreChanges {
   }
 }
 
-/** Returns the bytes that a change counts. A key counts its UTF-16 units, whose number is known without a pass over it. */
+/** Returns the bytes that a change counts in the history. A key counts its UTF-16 units, whose number is known without a pass over it. */
 function changeBytes(key: string, entry: StoreEntry | undefined): number {
   return key.length + (entry?.bytes ?? 0) + changeOverheadBytes;
 }

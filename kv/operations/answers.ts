@@ -3,11 +3,12 @@
  *
  * @module
  */
-import { maxPageKeys, maxPageLeases, maxSizedBytes, maxSizedKeys, maxWatchHistoryEvents } from "../limits.ts";
+import { maxPageKeys, maxPageLeases, maxSizedKeys } from "../limits.ts";
 import type { ReadResult } from "../machine/store.ts";
 import type { KeyChange, WatchPosition } from "../machine/watches.ts";
 import { connectAnswer } from "./connect.ts";
 import { key, prefix, value } from "./operation.ts";
+import { maxItems } from "../../raft/encoding/cbor.ts";
 import { type Definition, type ItemOf, type ListLimits, OneOf, record, type Shape } from "../../raft/encoding/shape.ts";
 import { type IntegerLimits, maxCounter, ShapeError } from "../../raft/encoding/fields.ts";
 
@@ -178,7 +179,8 @@ const change = record<KeyChange>((io, it) => ({
   version: io.integer(it.version, version),
   value: io.value(it.value, value),
 }));
-const changeList = listOf("change", maxWatchHistoryEvents);
+/** Servers of earlier releases send more than `maxAnswerChanges`. */
+const changeList = listOf("change", maxItems);
 const changes: Definition<ChangesAnswer> = {
   kind: "changes",
   code: 5,
@@ -229,11 +231,21 @@ export const answerShape: Shape<KvAnswer> = {
   },
   bytesOf(answer) {
     if (!("kind" in answer)) return answer.value.length;
-    if (answer.kind === "range") return sizeOf(answer.entries);
-    if (answer.kind === "changes") return sizeOf(answer.changes);
-    if (answer.kind === "connect") return sizeOf(answer.ranges.flatMap(({ values }) => values));
-    if (answer.kind === "sizes") return maxSizedBytes;
-    return answer.kind === "leases" ? numbersBytes * answer.leases.length : numbersBytes;
+    switch (answer.kind) {
+      case "range":
+        return sizeOf(answer.entries, 4, charactersOf);
+      case "changes":
+        return sizeOf(answer.changes, 5, charactersOf);
+      case "connect":
+        return sizeOf(answer.ranges.flatMap(({ values }) => values), 5, charactersOf) +
+          2 * itemBytes * answer.ranges.length;
+      case "sizes":
+        return sizeOf(answer.sizes, 4, ({ prefix }) => prefix.length);
+      case "leases":
+        return sizeOf(answer.leases, 5, () => 0);
+      default:
+        return numbersBytes;
+    }
   },
 };
 
@@ -252,8 +264,19 @@ export function mergedSizes(lists: Iterable<readonly PrefixSize[]>): PrefixSize[
 /** Most bytes of the numbers in an entry, a change or a lease. */
 const numbersBytes = 32;
 
-function sizeOf(items: readonly Pick<RangeEntry, "key" | "value">[]): number {
+/**
+ * A CBOR item counts as at least this many bytes. So the bytes after which a reply ends also bound its items: those of the
+ * earlier answers and of the largest last one stay below 65,536, and a client can skip the reply to a cancelled call.
+ */
+const itemBytes = 64;
+
+/** Returns the size of a list whose elements have `itemsEach` CBOR items. A character counts as one byte. */
+function sizeOf<Element>(list: readonly Element[], itemsEach: number, lengthOf: (element: Element) => number): number {
   let bytes = numbersBytes;
-  for (const { key, value } of items) bytes += key.length + value.length + numbersBytes;
-  return bytes;
+  for (const element of list) bytes += lengthOf(element) + numbersBytes;
+  return Math.max(bytes, itemBytes * itemsEach * (list.length + 1));
+}
+
+function charactersOf({ key, value }: Pick<RangeEntry, "key" | "value">): number {
+  return key.length + value.length;
 }

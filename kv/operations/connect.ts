@@ -15,9 +15,10 @@ import {
   type TableQuery,
   writeStatuses,
 } from "../connect/messages.ts";
+import { keySuffixBytes, maxQueryEntries } from "../connect/table.ts";
 import type { OperationDefinition } from "./operation.ts";
 import { type Definition, type ListLimits, record } from "../../raft/encoding/shape.ts";
-import { type IntegerLimits, maxCounter, type TextLimits } from "../../raft/encoding/fields.ts";
+import { type IntegerLimits, maxCounter, ShapeError, type TextLimits } from "../../raft/encoding/fields.ts";
 
 const number = (name: string, least = 0, most = Number.MAX_SAFE_INTEGER): IntegerLimits => ({ name, least, most });
 const bytes = (name: string, most: number): TextLimits => ({ name, least: 0, most });
@@ -31,7 +32,7 @@ const encoding = number("the encoding", 0, 3);
 const checks = list("check", 100);
 const mutations = list("mutation", 1_000);
 const ranges = list("range", 32);
-const entries = list("entry", 1_000);
+const entries = list("entry", maxQueryEntries);
 
 const check = record<Check>((io, it) => ({ key: io.binary(it.key, key), version: io.integer(it.version, version) }));
 
@@ -91,15 +92,21 @@ export interface ConnectQuery extends TableQuery {
 export const connectQuery: Definition<ConnectQuery> = {
   kind: "connect",
   code: 8,
-  fields: (io, it) => ({
-    kind: "connect",
-    ranges: io.list(it.ranges, readRange, ranges),
-    unless: io.list(it.unless, check, checks),
-  }),
+  fields(io, it) {
+    const wanted = io.list(it.ranges, readRange, ranges);
+    const total = wanted.reduce((sum, { limit }) => sum + limit, 0);
+    if (total > maxQueryEntries) {
+      throw new ShapeError(`the limits of the ranges add up to ${total}; use at most ${maxQueryEntries}`);
+    }
+    return { kind: "connect", ranges: wanted, unless: io.list(it.unless, check, checks) };
+  },
 };
 
+/** A write may append a versionstamp to the longest key. */
+const storedKey = bytes("the key", key.most + keySuffixBytes);
+
 const entry = record<KvEntry>((io, it) => ({
-  key: io.binary(it.key, key),
+  key: io.binary(it.key, storedKey),
   value: io.bytes(it.value, value),
   encoding: io.integer(it.encoding, encoding),
   version: io.integer(it.version, version),

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { keyOverheadBytes, maxPageBytes, maxPageKeys, maxPageLeases, maxSizedBytes, maxSizedKeys } from "../limits.ts";
+import { keyOverheadBytes, maxPageBytes, maxPageKeys, maxPageLeases, maxSizedKeys } from "../limits.ts";
 import type { Lease } from "../machine/leases.ts";
 import type { WatchHistory, WatchPosition, WatchSelection } from "../machine/watches.ts";
 import type { KvAnswer, LeaseState, RangeEntry } from "./answers.ts";
@@ -13,6 +13,16 @@ import { describe, type Described, key, type KvState, lease as leaseId, lockName
 import { endOfPrefix } from "../values.ts";
 import { type Definition, type ItemOf, OneOf } from "../../raft/encoding/shape.ts";
 import { type IntegerLimits, maxCounter, utf8Bytes } from "../../raft/encoding/fields.ts";
+import { defineThresholds } from "../../raft/ports/thresholds.ts";
+
+const thresholds = defineThresholds("kvQueries", {
+  /** Bytes of keys and values in a page of a range; only its first entry may exceed them. */
+  pageBytes: { normal: maxPageBytes, tiny: 32 },
+  /** Keys that one query of sizes visits. */
+  sizedKeys: { normal: maxSizedKeys, tiny: 1 },
+  /** Bytes of the prefixes after which an answer of sizes ends. */
+  sizedBytes: { normal: 1024 * 1024, tiny: 16 },
+});
 
 /** The state that queries read. */
 export interface ReadableState extends KvState {
@@ -278,7 +288,7 @@ function pageOf({ store, history }: ReadableState, query: RangeQuery): KvAnswer 
   let bytes = 0;
   for (const [key, entry] of reverse ? store.entries.rangeBack(from, until) : store.entries.range(from, until)) {
     bytes += utf8Bytes(key) + (keysOnly ? 0 : entry.bytes) + entryOverheadBytes;
-    if (entries.length === limit || bytes > maxPageBytes) {
+    if (entries.length === limit || (bytes > thresholds.pageBytes && entries.length > 0)) {
       return { kind: "range", entries, cursor: entries.at(-1)?.key ?? null, index };
     }
     entries.push({ key, version: entry.version, value: keysOnly ? "" : entry.value });
@@ -300,7 +310,7 @@ function sizesOf({ store }: ReadableState, { prefix, separators, cursor }: Sizes
   // Access is checked by the prefix, so a cursor must not lead outside it.
   const from = cursor === null || cursor < first ? first : `${cursor}\0`;
   for (const [key, entry] of store.entries.range(from, until)) {
-    if (seen++ === maxSizedKeys || answerBytes > maxSizedBytes) {
+    if (seen++ === thresholds.sizedKeys || answerBytes > thresholds.sizedBytes) {
       return { kind: "sizes", sizes: [...groups.values()], cursor: last };
     }
     const name = groupOf(key, prefix, separators);

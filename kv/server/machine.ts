@@ -18,6 +18,7 @@ import { kvProtocol } from "../protocol.ts";
 import { entriesIn, excerptSlices, ForeignStateError, SnapshotReader, snapshotSlices } from "./snapshot.ts";
 import { mixWord } from "../../raft/encoding/checksums.ts";
 import { type Clock, realClock } from "../../raft/ports/clock.ts";
+import { defineThresholds } from "../../raft/ports/thresholds.ts";
 import type { CommandContext, Restoring, ServedMachine, Waiter, Waiting } from "../../raft/service/protocol.ts";
 import { innerSlices, Sessions, skippedNumbers } from "../../raft/service/sessions.ts";
 
@@ -29,12 +30,15 @@ export type KvMachineOptions = StoreOptions & LockTableOptions & LeaseTableOptio
   readonly fitBytes?: number;
 };
 
-/**
- * Keys that each checkpoint, every 256 entries, checks for memory errors: all keys of a store with up to 192 are checked
- * within 1,000 entries. And bytes of their values, so that a check takes 0.1 ms unless a single value is larger.
- */
-const scrubEntries = 64;
-const scrubBytes = 64 * 1024;
+const thresholds = defineThresholds("kvScrub", {
+  /**
+   * Keys that each checkpoint, every 256 entries, checks for memory errors: all keys of a store with up to 192 are checked
+   * within 1,000 entries.
+   */
+  keys: { normal: 64, tiny: 1 },
+  /** Bytes of their values, so that a check takes 0.1 ms unless a single value is larger. */
+  bytes: { normal: 64 * 1024, tiny: 16 },
+});
 
 /** The replicated state of a store. */
 export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvAnswer> {
@@ -95,7 +99,7 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
    */
   digest(): number {
     const { store, table } = this.#state;
-    store.scrub(scrubEntries, scrubBytes);
+    store.scrub(thresholds.keys, thresholds.bytes);
     return table.size === 0 ? store.digest() : mixWord(store.digest(), table.digest);
   }
 

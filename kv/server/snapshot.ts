@@ -17,7 +17,7 @@
  * A text value is a CBOR text, a value of bytes a byte string. `hash` is `Store.hash()`; `index` and `clusterTimeMs` are
  * those of the last command, 0 if there was none. `quota` is `Store.quotaBytes`; `deletedVersion` is there if the store keeps
  * versions, and if it does not, a quota of `maxStoreBytes` is omitted, too. Releases before cluster version 6 ignore
- * `deletedVersion`, so they can open new backups. Frames have about `snapshotSliceBytes`.
+ * `deletedVersion`, so they can open new backups. Frames have about 64 KiB.
  *
  * The reader accepts the bytes in chunks of any size. It rejects everything that the writer would not have written, except
  * other frame sizes. The storage layer detects damaged bytes by checksums; the hash detects wrong contents in intact bytes.
@@ -25,7 +25,7 @@
  * @module
  */
 import { type OpenKvEntry, OpenKvEntryReader } from "../connect/table.ts";
-import { maxStoreBytes, snapshotSliceBytes } from "../limits.ts";
+import { maxStoreBytes, snapshotThresholds as thresholds } from "../limits.ts";
 import { type FrozenLeases, LeaseTable, type LeaseTableOptions } from "../machine/leases.ts";
 import { type LockEntry, LockTable, type LockTableOptions } from "../machine/locks.ts";
 import { Store, type StoreEntry, type StoreOptions } from "../machine/store.ts";
@@ -54,15 +54,6 @@ const lastFrame = 3;
 const locksFrame = 4;
 const leasesFrame = 5;
 const tiesFrame = 6;
-
-/** Most entries in a frame, so that its items stay far below the codec's limit of 65,536. */
-const maxEntriesPerFrame = 4096;
-
-/** Most locks in a frame, which then has at most about 512 KiB. */
-const locksPerFrame = 128;
-
-/** Most leases in a frame. */
-const leasesPerFrame = 4096;
 
 /** The state to write into a snapshot, as of one moment. */
 interface FrozenState {
@@ -100,7 +91,7 @@ interface RestoredState {
 
 /** Yields the frames of a snapshot; each takes about a millisecond to make. */
 export function* snapshotSlices(state: FrozenState): IterableIterator<Uint8Array> {
-  const writer = new CborWriter(2 * snapshotSliceBytes);
+  const writer = new CborWriter(2 * thresholds.frameBytes);
   const frame = (item: CborValue): Uint8Array => frameOf(writer, () => writer.value(item));
   yield frame([magic, formatVersion]);
   yield* entrySlices(writer, state.entries);
@@ -127,7 +118,7 @@ type SomeEntries = Pick<OrderedMapView<StoreEntry>, "size" | "range">;
 
 /** Yields the first frames of a snapshot, and as the last one `[3, keys]`: what {@link entriesIn} reads. */
 export function* excerptSlices(entries: SomeEntries): IterableIterator<Uint8Array> {
-  const writer = new CborWriter(2 * snapshotSliceBytes);
+  const writer = new CborWriter(2 * thresholds.frameBytes);
   yield frameOf(writer, () => writer.value([magic, formatVersion]));
   yield* entrySlices(writer, entries);
   yield frameOf(writer, () => writer.value([lastFrame, entries.size]));
@@ -146,10 +137,10 @@ function* entrySlices(writer: CborWriter, entries: SomeEntries): IterableIterato
   for (const pair of entries.range()) {
     const bytes = pair[0].length + pair[1].bytes + 10;
     // Start a new frame for a large value instead of appending it to many small ones.
-    if (batchBytes > 0 && batchBytes + bytes > snapshotSliceBytes) yield flush();
+    if (batchBytes > 0 && batchBytes + bytes > thresholds.frameBytes) yield flush();
     batch.push(pair);
     batchBytes += bytes;
-    if (batch.length === maxEntriesPerFrame) yield flush();
+    if (batch.length === thresholds.frameEntries) yield flush();
   }
   if (batch.length > 0) yield flush();
 }
@@ -174,7 +165,7 @@ function* lockSlices(frame: FrameOf, locks: Iterable<LockEntry>): Generator<Uint
   let fields: CborValue[] = [];
   for (const { name, token, leaseMs, expiresAtMs } of locks) {
     fields.push(name, token, leaseMs, expiresAtMs);
-    if (++count % locksPerFrame !== 0) continue;
+    if (++count % thresholds.frameLocks !== 0) continue;
     yield frame([locksFrame, fields]);
     fields = [];
   }
@@ -183,15 +174,15 @@ function* lockSlices(frame: FrameOf, locks: Iterable<LockEntry>): Generator<Uint
 }
 
 function* leaseSlices(frame: FrameOf, { numbers, byKey }: FrozenLeases): IterableIterator<Uint8Array> {
-  for (let from = 0; from < numbers.length; from += 3 * leasesPerFrame) {
-    yield frame([leasesFrame, [...numbers.subarray(from, from + 3 * leasesPerFrame)]]);
+  for (let from = 0; from < numbers.length; from += 3 * thresholds.frameLeases) {
+    yield frame([leasesFrame, [...numbers.subarray(from, from + 3 * thresholds.frameLeases)]]);
   }
   let fields: CborValue[] = [];
   let bytes = 0;
   for (const [key, lease] of byKey.range()) {
     fields.push(key, lease);
     bytes += key.length + 10;
-    if (bytes < snapshotSliceBytes) continue;
+    if (bytes < thresholds.frameBytes) continue;
     yield frame([tiesFrame, fields]);
     fields = [];
     bytes = 0;

@@ -16,8 +16,8 @@ Deno.test("limits: they are consistent with each other", () => {
     3 * replyBytes + largestPage < wireLimits.maxReplyFrameBytes,
     "a page fits a reply, also after the largest answers",
   );
-  assert(4 * limits.maxPageKeys < maxItems, "a page is one item that can be passed over");
-  assert(limits.maxPageBytes / 64 <= limits.maxWatchHistoryEvents, "as many changes as are read at a time can be told");
+  const items = [4 * limits.maxPageKeys, 4 * limits.maxSizedKeys, 5 * limits.maxAnswerChanges];
+  assert(Math.max(...items) < maxItems, "an answer is one value that can be skipped");
   assert(limits.clerkWatchBytes <= limits.maxPageBytes && limits.clerkWatchWaitMs <= maxWaitMs);
   assert(2 * limits.largestNumber <= Number.MAX_SAFE_INTEGER, "sums are exact");
   assert(limits.deletedKeysPerCommand <= limits.maxDeletedKeys && limits.defaultPageKeys <= limits.maxPageKeys);

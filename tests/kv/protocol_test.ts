@@ -5,7 +5,7 @@ import type { KvAnswer } from "../../kv/operations/answers.ts";
 import { type Operation, operations } from "../../kv/operations/mod.ts";
 import { type KvQuery, queries } from "../../kv/operations/queries.ts";
 import { kvProtocol } from "../../kv/protocol.ts";
-import { CborError, type CborValue, encodeCbor } from "../../raft/encoding/cbor.ts";
+import { CborError, type CborValue, decodeCbor, encodeCbor } from "../../raft/encoding/cbor.ts";
 import type { OneOf, Shape } from "../../raft/encoding/shape.ts";
 import { ShapeError } from "../../raft/encoding/fields.ts";
 import { SeededRandom } from "../../raft/testing/seeded_random.ts";
@@ -224,6 +224,8 @@ Deno.test("protocol: random operations and queries of every kind survive encodin
     for (const definition of shape.definitions) {
       for (let round = 0; round < 400; round++) {
         const bytes = randomBytesOf(definition, random);
+        // Each field is valid, but the limits of this query's ranges may add up to too much.
+        if (definition.kind === "connect" && !isTaken(shape, bytes)) continue;
         const item = itemFrom(shape, bytes);
         assertEquals(item.kind, definition.kind);
         assertEquals(bytesOf(shape, item).toHex(), bytes.toHex());
@@ -248,6 +250,8 @@ Deno.test("protocol: damaged results and answers are rejected or decode to valid
 
 Deno.test("protocol: answers estimate their size, so that a reply with many of them does not become too large", () => {
   const many = <Item>(count: number, item: Item): Item[] => new Array(count).fill(item);
+  const itemsOf = (value: unknown): number =>
+    Array.isArray(value) ? value.reduce((sum, item) => sum + itemsOf(item), 1) : 1;
   const text = { key: "k".repeat(40), version: 7, value: "v".repeat(100) };
   const large: readonly KvAnswer[] = [
     { value: "v".repeat(2000), version: 1 },
@@ -258,7 +262,9 @@ Deno.test("protocol: answers estimate their size, so that a reply with many of t
     { kind: "leases", leases: many(1000, { id: most, ttlMs: 9e9, remainingMs: 9e9, keys: 10_000 }) },
   ];
   for (const answer of large) {
-    const { length } = bytesOf(kvProtocol.answer, answer);
+    const encoded = bytesOf(kvProtocol.answer, answer);
+    // A CBOR item counts as 64 bytes, so that the size of a reply also bounds its items.
+    const length = Math.max(encoded.length, 64 * itemsOf(decodeCbor(encoded)));
     const told = kvProtocol.answer.bytesOf?.(answer) ?? 0;
     assert(
       told > 0.9 * length && told < 10 * length,

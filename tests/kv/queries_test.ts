@@ -4,6 +4,7 @@ import { mergedSizes, type PrefixSize, type RangeAnswer } from "../../kv/operati
 import type { RangeQuery } from "../../kv/operations/queries.ts";
 import { KvMachine } from "../../kv/server/machine.ts";
 import { endOfPrefix, type Value } from "../../kv/values.ts";
+import { setThresholds } from "../simulation/thresholds.ts";
 import { seededRandom } from "./seeded_random.ts";
 
 const everything: RangeQuery = {
@@ -19,6 +20,15 @@ function answerIn(machine: KvMachine, query: Partial<RangeQuery>): RangeAnswer {
 function pageIn(machine: KvMachine, query: Partial<RangeQuery>): { keys: string[]; cursor: string | null } {
   const { entries, cursor } = answerIn(machine, query);
   return { keys: entries.map(({ key }) => key), cursor };
+}
+
+function sizesIn(
+  machine: KvMachine,
+  query: { prefix?: string; separators?: string; cursor?: string },
+): { groups: Record<string, number>; cursor: string | null } {
+  const answer = machine.query({ kind: "sizes", prefix: "", separators: "/", cursor: null, ...query });
+  assert("kind" in answer && answer.kind === "sizes");
+  return { groups: Object.fromEntries(answer.sizes.map(({ prefix, keys }) => [prefix, keys])), cursor: answer.cursor };
 }
 
 function put(machine: KvMachine, key: string, value: Value): void {
@@ -143,6 +153,29 @@ Deno.test("sizes: keys and bytes by what follows the prefix, in as many answers 
   const merged = mergedSizes([sizes]);
   assertEquals([answers, merged[0]?.prefix, merged[0]?.keys], [2, "many/", maxSizedKeys]);
   assertEquals(merged.reduce((sum, { bytes }) => sum + bytes, 0), machine.state.store.bytes);
+});
+
+Deno.test("sizes: a separator is a code point, never half of a surrogate pair", () => {
+  // Both emoji have the same high surrogate.
+  const machine = machineWith("team📁ann", "team📂bob", "📁");
+  assertEquals(sizesIn(machine, { separators: "📁" }).groups, { "team📁": 1, "": 1, "📁": 1 });
+  assertEquals(sizesIn(machine, { prefix: "team📂", separators: "📂o" }).groups, { "team📂bo": 1 });
+});
+
+Deno.test("sizes: no cursor leads outside the prefix", () => {
+  const machine = machineWith("admin/secret/x", "users/", "users/ann/name", "zebra/x");
+  for (const cursor of ["", "admin/", "users"]) {
+    assertEquals(sizesIn(machine, { prefix: "users/", cursor }).groups, { "users/": 1, "users/ann/": 1 });
+  }
+  assertEquals(sizesIn(machine, { prefix: "users/", cursor: "users/" }).groups, { "users/ann/": 1 });
+  assertEquals(sizesIn(machine, { prefix: "users/", cursor: "v" }), { groups: {}, cursor: null });
+});
+
+Deno.test("sizes: an answer ends at the bytes of its prefixes, and a page has an entry however small it is", () => {
+  using _thresholds = setThresholds({ "kvQueries.sizedBytes": 16, "kvQueries.pageBytes": 1 });
+  const machine = machineWith("first/1", "second/1", "third/1");
+  assertEquals(sizesIn(machine, {}), { groups: { "first/": 1 }, cursor: "first/1" });
+  assertEquals(pageIn(machine, { cursor: "first/1" }), { keys: ["second/1"], cursor: "second/1" });
 });
 
 Deno.test("values: the end of a prefix is greater than all keys that begin with it, and than no key after them", () => {

@@ -173,5 +173,6 @@ Deno.test("WatchHistory: a node keeps few changes before its first watch", () =>
   note(1, 10_000);
   assertEquals(history.read(everything, { index: 8976, offset: 0 }, 1e9), { kind: "compacted", firstIndex: 8977 });
   note(10_001, 20_000);
-  assertEquals(changesOf(history.read(everything, { index: 8977, offset: 0 }, 1e9)).length, 11_024);
+  const countFrom = (index: number): number => changesOf(history.read(everything, { index, offset: 0 }, 1e9)).length;
+  assertEquals([countFrom(8977), countFrom(8977 + 8_192)], [8_192, 11_024 - 8_192]);
 });

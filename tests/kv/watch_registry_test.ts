@@ -114,6 +114,14 @@ Deno.test("WatchRegistry: close answers all watches with their changes and posit
   assertEquals([told("1"), told("2"), clock.pendingTimers], ["a@2 then 3", " then 3", 0]);
 });
 
+Deno.test("WatchRegistry: a watch whose change does not fit into the history is answered with compacted", async () => {
+  const { wait, change, told } = registryWith(100, 2);
+  for (const name of ["a", "other"]) wait(name, key(name));
+  change("a", "b", "c");
+  await settle();
+  assertEquals(["a", "other"].map(told), ["compacted", "waits"]);
+});
+
 Deno.test("KvMachine: a watch from index 0 waits for new changes; others get known changes at once", async () => {
   const clock = new ManualClock();
   const machine = new KvMachine({ clock, maxEvents: 4 });
