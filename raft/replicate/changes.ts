@@ -28,6 +28,7 @@
  */
 import { CborReader } from "../encoding/cbor_reader.ts";
 import type { CborWriter } from "../encoding/cbor_writer.ts";
+import { defineThresholds } from "../ports/thresholds.ts";
 import { PlainReader, PlainWriter } from "./codec.ts";
 import { allOf, type Container, hasKey, putKey, readKey, removeKey, restore } from "./container.ts";
 import {
@@ -250,17 +251,19 @@ function misfit(code: number, target: unknown): StateError {
 // What is new when a command replaces a whole object by a changed copy, as in `todos = todos.filter(…)` or
 // `accounts = { ...accounts, ann: 5 }`. The log then gets the difference, not the copy.
 
-/** Smaller objects are written as a whole. */
-const leastCompared = 8;
+const thresholds = defineThresholds("changes", {
+  /** Objects with fewer entries are written as a whole. */
+  minCompared: { normal: 8, tiny: 1 },
+});
 
 /** Returns writes that have the same effect as the replacement of an object; null if that is simpler. */
 function differences({ keys, first: key, second: value, old }: Change): Change[] | null {
   if (!isContainer(old) || !isContainer(value) || typeOf(old) !== typeOf(value)) return null;
   const inner = [...keys, key];
   if (Array.isArray(old) && Array.isArray(value)) {
-    return old.length < leastCompared ? null : differentItems(inner, old, value);
+    return old.length < thresholds.minCompared ? null : differentItems(inner, old, value);
   }
-  return sizeOf(old) < leastCompared ? null : differentKeys(inner, old as Container, value as Container);
+  return sizeOf(old) < thresholds.minCompared ? null : differentKeys(inner, old as Container, value as Container);
 }
 
 function differentItems(keys: readonly unknown[], old: readonly unknown[], value: readonly unknown[]): Change[] | null {

@@ -1,130 +1,38 @@
 /**
- * What a node tells about its state: to followers in its own process, and to processes that are no members and hold a copy
- * of the state (`connect.ts`).
+ * Publishes the changes of a node's state: to followers in its own process, and to `connect()` clients
+ * (`feed_protocol.ts`).
  *
- * ```text
- * query  = [0, id]                             what has changed since the state of `id`? Such a query may wait
- *        | [1, copy, at]                       the next piece of a copy
- * answer = [0, isLast, [id, changes, …]]       each leads to the state of its id
- *        | [1, id, copy, at, isLast, bytes]    the whole state of `id`, piece by piece
- *        | [2]                                 there is no state yet, or the copy is gone: ask again
- * ```
- *
- * An id is that of the log entry with the last changes (`raft/service/changes_entry.ts`): a random number, so it names the
- * same state on every node, and also when clusters are confused. 0 names no state: it follows a command that all
- * nodes ran.
+ * - The history is a gapless sequence of changes that ends at the current state. It is bounded in bytes and in items, and
+ *   so is each answer. The cost of an answer does not depend on the length of the history.
+ * - A query that may wait gets "none" only after the node has confirmed that it is up to date. So a lagging follower does
+ *   not make a client reload.
+ * - Only a query for id 0 starts a transfer of the whole state; see `transfers.ts`.
  *
  * @module
  */
-import { CborWriter, Pool } from "../encoding/cbor_writer.ts";
-import type { Shape } from "../encoding/shape.ts";
-import { ShapeError } from "../encoding/fields.ts";
-import type { Clock, Timer } from "../ports/clock.ts";
+import { Pool } from "../encoding/cbor_writer.ts";
+import type { Clock, Random, Timer } from "../ports/clock.ts";
+import { defineThresholds } from "../ports/thresholds.ts";
 import type { Waiter, Waiting } from "../service/protocol.ts";
+import { bytesOfChanges, type FeedAnswer, type FeedQuery, type KeptChanges } from "./feed_protocol.ts";
+import type { FrozenState } from "./state.ts";
+import { Transfers } from "./transfers.ts";
 
-/**
- * Most bytes of changes that are kept for those who ask, and how many are left when the oldest are dropped: many at once, since an
- * array of 100,000 small changes is slow to shift. And most bytes of one answer.
- */
-const maxKeptBytes = 4 * 1024 * 1024;
-const leftBytes = 3 * 1024 * 1024;
-const answerBytes = 512 * 1024;
+const thresholds = defineThresholds("feed", {
+  /** Maximum size of the history, in bytes and in changes. The newest changes are kept whatever their size. */
+  historyBytes: { normal: 4 * 1024 * 1024, tiny: 256 },
+  historyItems: { normal: 65_536, tiny: 2 },
+  /** An answer ends after this many bytes or changes. Each has two CBOR items, and an array at most 65,536. */
+  answerBytes: { normal: 512 * 1024, tiny: 32 },
+  answerItems: { normal: 8192, tiny: 1 },
+  /** Maximum number of waiting queries. */
+  maxWaiting: { normal: 10_000, tiny: 2 },
+});
 
-/** Most copies that are being sent; a further one ends the oldest. */
-const maxCopies = 8;
+/** The share of its limits to which a full history is cut. Many changes go at once, because a long array is slow to shift. */
+const keptShare = 0.75;
 
-/** Most queries that wait. */
-const maxWaiting = 10_000;
-
-/** A question about the state. */
-export type FeedQuery =
-  | { readonly kind: "since"; readonly id: number }
-  | { readonly kind: "piece"; readonly copy: number; readonly at: number };
-
-/** Its answer. */
-export type FeedAnswer =
-  | { readonly kind: "changes"; readonly isLast: boolean; readonly changes: readonly KeptChanges[] }
-  | {
-    readonly kind: "piece";
-    readonly id: number;
-    readonly copy: number;
-    readonly at: number;
-    readonly isLast: boolean;
-    readonly bytes: Uint8Array;
-  }
-  | { readonly kind: "none" };
-
-/** Changes that lead to the state of `id`. */
-export interface KeptChanges {
-  /** Names the state. */
-  readonly id: number;
-  /** See `changes.ts`. */
-  readonly changes: Uint8Array;
-}
-
-/** Encodes queries. */
-export const feedQueries: Shape<FeedQuery> = {
-  write(to, query) {
-    const fields = query.kind === "since" ? [0, query.id] : [1, query.copy, query.at];
-    to.array(fields.length);
-    for (const field of fields) to.integer(field);
-  },
-  read(from) {
-    const [fields, kind] = [from.array(), from.unsigned()];
-    if (kind === 0 && fields === 2) return { kind: "since", id: from.unsigned() };
-    if (kind === 1 && fields === 3) return { kind: "piece", copy: from.unsigned(), at: from.unsigned() };
-    throw new ShapeError(`no query of kind ${kind} has ${fields} fields`);
-  },
-};
-
-/** Encodes answers. */
-export const feedAnswers: Shape<FeedAnswer> = {
-  write(to, answer) {
-    if (answer.kind === "none") {
-      to.array(1);
-      return to.integer(2);
-    }
-    if (answer.kind === "changes") {
-      to.array(3);
-      to.integer(0);
-      to.boolean(answer.isLast);
-      to.array(2 * answer.changes.length);
-      for (const { id, changes } of answer.changes) {
-        to.integer(id);
-        to.bytes(changes);
-      }
-    } else {
-      to.array(6);
-      for (const field of [1, answer.id, answer.copy, answer.at]) to.integer(field);
-      to.boolean(answer.isLast);
-      to.bytes(answer.bytes);
-    }
-  },
-  read(from) {
-    from.array();
-    const kind = from.unsigned();
-    if (kind === 2) return { kind: "none" };
-    if (kind === 0) {
-      const [isLast, items] = [from.boolean(), from.array()];
-      const changes = Array.from({ length: items / 2 }, () => ({ id: from.unsigned(), changes: from.bytes() }));
-      return { kind: "changes", isLast, changes };
-    }
-    const [id, copy, at] = [from.unsigned(), from.unsigned(), from.unsigned()];
-    return { kind: "piece", id, copy, at, isLast: from.boolean(), bytes: from.bytes() };
-  },
-  bytesOf(answer) {
-    if (answer.kind === "changes") return answer.changes.reduce((sum, { changes }) => sum + changes.length, 0);
-    return answer.kind === "piece" ? answer.bytes.length : 0;
-  },
-};
-
-/** A copy of the state that is being sent. Equal states have equal pieces, so any node that has begun one may go on. */
-interface SentCopy {
-  readonly id: number;
-  readonly slices: Iterator<Uint8Array>;
-  /** The last piece, which may have to be sent again. */
-  last: Extract<FeedAnswer, { readonly kind: "piece" }> | null;
-}
+const none = { kind: "none" } as const;
 
 interface WaitingQuery {
   readonly query: FeedQuery;
@@ -135,26 +43,27 @@ interface WaitingQuery {
 /** Remembers the last changes, and answers queries about the state. */
 export class Feed implements Waiting<FeedQuery, FeedAnswer> {
   readonly #clock: Clock;
-  /** Returns the encoded state, or null before there is one. */
-  readonly #slices: () => Iterable<Uint8Array> | null;
+  readonly #transfers: Transfers;
   /** The id of the state. */
   #id = 0;
-  /** The id of the state before {@link #kept}. */
+  /** The id of the state before {@link #history}. */
   #baseId = 0;
   /** The last changes, oldest first. */
-  #kept: KeptChanges[] = [];
-  #keptBytes = 0;
+  #history: KeptChanges[] = [];
+  #historyBytes = 0;
+  /** How many changes were dropped from the history. */
+  #dropped = 0;
+  /** For {@link #baseId} and each id in the history: the index of the changes that follow it, plus {@link #dropped}. */
+  readonly #positions = new Map<number, number>();
   readonly #pool = new Pool();
-  readonly #copies = new Map<number, SentCopy>();
-  #copyCount = 0;
   readonly #waiting = new Set<WaitingQuery>();
   /** Set while something waits for the next change in this process. */
   #change: PromiseWithResolvers<void> | null = null;
 
-  /** Tells nothing yet. */
-  constructor(clock: Clock, slices: () => Iterable<Uint8Array> | null) {
+  /** `freeze` returns the current state, or null before there is one. */
+  constructor(clock: Clock, random: Random, freeze: () => FrozenState | null) {
     this.#clock = clock;
-    this.#slices = slices;
+    this.#transfers = new Transfers(clock, random, freeze);
   }
 
   /** Resolves when the state has changed. */
@@ -163,80 +72,78 @@ export class Feed implements Waiting<FeedQuery, FeedAnswer> {
   }
 
   /** The state has changed, and is that of `id` now. Without `changes` it was replaced. */
-  tell(id: number, changes: Uint8Array | null): void {
+  publish(id: number, changes: Uint8Array | null): void {
     if (changes === null || id === 0) {
-      this.#kept = [];
-      this.#keptBytes = 0;
+      this.#history = [];
+      this.#historyBytes = this.#dropped = 0;
+      this.#positions.clear();
       this.#baseId = id;
     } else {
       // A copy: the changes are a part of the log entry, and would keep all of it in memory.
-      this.#kept.push({ id, changes: this.#pool.copy(changes, 0, changes.length) });
-      this.#keptBytes += changes.length;
-      if (this.#keptBytes > maxKeptBytes) this.#dropOldest();
+      this.#history.push({ id, changes: this.#pool.copy(changes, 0, changes.length) });
+      this.#historyBytes += changes.length;
+      if (this.#exceeds(1, 0)) this.#dropOldest();
     }
+    if (id > 0) this.#positions.set(id, this.#dropped + this.#history.length);
     this.#id = id;
+    this.#transfers.advance(id);
     this.#change?.resolve();
     this.#change = null;
     if (this.#waiting.size === 0) return;
     for (const waiting of [...this.#waiting]) this.#answer(waiting, this.answer(waiting.query));
   }
 
+  /** Whether the history without its first `count` changes exceeds that share of its limits. */
+  #exceeds(share: number, count: number): boolean {
+    return this.#historyBytes > share * thresholds.historyBytes ||
+      this.#history.length - count > share * thresholds.historyItems;
+  }
+
   #dropOldest(): void {
     let count = 0;
-    for (; this.#keptBytes > leftBytes; count++) this.#keptBytes -= this.#kept[count]?.changes.length ?? 0;
-    this.#baseId = this.#kept[count - 1]?.id ?? 0;
-    this.#kept.splice(0, count);
+    for (const { id, changes } of this.#history) {
+      if (count === this.#history.length - 1 || !this.#exceeds(keptShare, count)) break;
+      this.#positions.delete(this.#baseId);
+      this.#baseId = id;
+      this.#historyBytes -= changes.length;
+      count++;
+    }
+    this.#history.splice(0, count);
+    this.#dropped += count;
   }
 
   /** Answers a query. */
   answer(query: FeedQuery): FeedAnswer {
-    if (query.kind === "piece") return this.#piece(query.copy, query.at);
-    const { id } = query;
-    const from = id === this.#baseId ? 0 : 1 + this.#kept.findIndex((one) => one.id === id);
-    if (id === 0 || (from === 0 && id !== this.#baseId)) return this.#newCopy();
-    let [bytes, end] = [0, from];
-    for (; end < this.#kept.length && (end === from || bytes < answerBytes); end++) {
-      bytes += this.#kept[end]?.changes.length ?? 0;
+    if (query.kind === "chunk") return this.#transfers.chunk(query.transfer, query.at) ?? none;
+    if (query.id === 0) return this.#transfers.start() ?? none;
+    const position = this.#positions.get(query.id);
+    if (position === undefined) return none;
+    const changes: KeptChanges[] = [];
+    let [at, bytes] = [position - this.#dropped, 0];
+    while (bytes < thresholds.answerBytes && changes.length < thresholds.answerItems) {
+      const next = this.#history[at];
+      if (next === undefined) break;
+      changes.push(next);
+      bytes += bytesOfChanges(next);
+      at++;
     }
-    return { kind: "changes", isLast: end === this.#kept.length, changes: this.#kept.slice(from, end) };
+    return { kind: "changes", isLast: at === this.#history.length, changes };
   }
 
-  #newCopy(): FeedAnswer {
-    const slices = this.#slices()?.[Symbol.iterator]();
-    if (slices === undefined) return { kind: "none" };
-    const copy = ++this.#copyCount;
-    this.#copies.set(copy, { id: this.#id, slices, last: null });
-    for (const oldest of this.#copies.keys()) if (this.#copies.size > maxCopies) this.#copies.delete(oldest);
-    return this.#piece(copy, 0);
-  }
-
-  #piece(copy: number, at: number): FeedAnswer {
-    const sent = this.#copies.get(copy);
-    if (sent === undefined) return { kind: "none" };
-    if (sent.last?.at === at) return sent.last;
-    if (at !== (sent.last?.at ?? -1) + 1) return { kind: "none" };
-    const bytes = new CborWriter();
-    let isLast = false;
-    while (bytes.length < answerBytes && !isLast) {
-      const { done = false, value } = sent.slices.next();
-      if (done) isLast = true;
-      else bytes.raw(value);
-    }
-    return sent.last = { kind: "piece", id: sent.id, copy, at, isLast, bytes: bytes.finish() };
-  }
-
-  /** See {@link Waiting}. */
+  /** See {@link Waiting}. An unknown id has no answer yet, because this node may be behind the client. */
   look(query: FeedQuery): FeedAnswer | null {
-    return query.kind === "since" && query.id === this.#id && query.id > 0 ? null : this.answer(query);
+    if (query.kind !== "since" || query.id === 0) return this.answer(query);
+    return query.id === this.#id || !this.#positions.has(query.id) ? null : this.answer(query);
   }
 
-  /** See {@link Waiting}. */
+  /** See {@link Waiting}. The node is up to date by now, so an unknown id is answered without delay. */
   wait(query: FeedQuery, waiter: Waiter<FeedAnswer>): boolean {
-    if (this.#waiting.size >= maxWaiting) {
+    if (this.#waiting.size >= thresholds.maxWaiting) {
       for (const one of this.#waiting) if (!one.waiter.isWanted()) this.#answer(one, null);
-      if (this.#waiting.size >= maxWaiting) return false;
+      if (this.#waiting.size >= thresholds.maxWaiting) return false;
     }
-    const timer = this.#clock.after(waiter.waitMs, () => this.#answer(waiting, this.answer(query)));
+    const waitMs = query.kind === "since" && query.id === this.#id ? waiter.waitMs : 0;
+    const timer = this.#clock.after(waitMs, () => this.#answer(waiting, this.answer(query)));
     const waiting: WaitingQuery = { query, waiter, timer };
     this.#waiting.add(waiting);
     return true;

@@ -16,11 +16,12 @@ import { CborWriter } from "../encoding/cbor_writer.ts";
 import { ShapeError } from "../encoding/fields.ts";
 import { digestOf } from "../node/value_digest.ts";
 import { writeCheck, writeInitial } from "./changes.ts";
-import { Feed, type FeedAnswer, feedAnswers, feedQueries, type FeedQuery } from "./feed.ts";
+import { Feed } from "./feed.ts";
+import { type FeedAnswer, feedAnswers, feedQueries, type FeedQuery } from "./feed_protocol.ts";
 import { type CommandSources, deterministic, randomFrom, sourcesOf } from "./old_commands.ts";
 import { type ChangeRecorder, decodePlain, encodePlain, PlainState, StateReader } from "./state.ts";
 import { StateBrokenError, StateError } from "./copy.ts";
-import { type Clock, realClock } from "../ports/clock.ts";
+import { type Clock, type Random, realClock, realRandom } from "../ports/clock.ts";
 import type {
   CommandContext,
   Protocol,
@@ -107,10 +108,11 @@ export class ObjectMachine<State extends object>
     initial: State,
     commands: Readonly<Record<string, ReplicatedCommand<State>>>,
     clock: Clock = realClock,
+    random: Random = realRandom,
   ) {
     this.state = new PlainState(initial);
     this.#commands = commands;
-    this.waiting = new Feed(clock, () => this.#isInitialized ? this.state.slices() : null);
+    this.waiting = new Feed(clock, random, () => this.#isInitialized ? this.state.freeze() : null);
     this.sources = sourcesOf(commands);
   }
 
@@ -124,7 +126,7 @@ export class ObjectMachine<State extends object>
     if (command.kind === "initialize") {
       if (!this.#isInitialized) this.state.decode(command.state);
       this.#isInitialized = true;
-      this.waiting.tell(0, null);
+      this.waiting.publish(0, null);
       return { kind: "done", value: encodedUndefined };
     }
     if (!this.#isInitialized) return { kind: "threw", message: "The initial state is not set yet" };
@@ -146,7 +148,7 @@ export class ObjectMachine<State extends object>
         if (returned instanceof Promise) return returned as never;
         return encodeResult(returned);
       });
-      this.waiting.tell(0, null);
+      this.waiting.publish(0, null);
       return { kind: "done", value };
     } catch (error) {
       if (error instanceof StateBrokenError) throw error;
@@ -239,7 +241,7 @@ export class ObjectMachine<State extends object>
   repeat(changes: Uint8Array, { id }: RepeatContext): boolean {
     if (!this.state.repeat(changes)) return false;
     this.#isInitialized = true;
-    this.waiting.tell(id, changes);
+    this.waiting.publish(id, changes);
     return true;
   }
 
@@ -275,7 +277,7 @@ export class ObjectMachine<State extends object>
       end: (_sequence, id = 0) => {
         if (reader !== null) this.state.restore(reader);
         this.#isInitialized = reader !== null;
-        this.waiting.tell(id, null);
+        this.waiting.publish(id, null);
       },
     };
   }

@@ -195,7 +195,7 @@ export async function replicate<
     );
   }
   const functions = commands as Record<string, ReplicatedCommand<State>>;
-  const machine = new ObjectMachine((state as () => State)(), functions, platform?.clock);
+  const machine = new ObjectMachine((state as () => State)(), functions, platform?.clock, platform?.random);
   for (const [name, command] of Object.entries(commands)) {
     const variable = assignedVariable(String(command));
     if (variable === null) continue;

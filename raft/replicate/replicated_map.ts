@@ -66,8 +66,8 @@ const maxRecorded = 30_000;
 
 type AnyMap = ReplicatedMap<string | number, unknown>;
 
-/** Yields the current entries for a snapshot: texts of keys, ascending, and encoded values. */
-export let encodedEntries: (map: AnyMap) => IterableIterator<readonly [text: string, value: string]>;
+/** Yields the current entries for a snapshot, beginning at the encoded key `from`: encoded keys, ascending, and values. */
+export let encodedEntries: (map: AnyMap, from: string) => IterableIterator<readonly [text: string, value: string]>;
 
 /** Sets an entry of {@link encodedEntries}. */
 export let putEncoded: (map: AnyMap, text: string, value: string) => void;
@@ -268,7 +268,7 @@ export class ReplicatedMap<Key extends string | number, Value> extends LargeColl
   }
 
   static {
-    encodedEntries = (map) => map.#range();
+    encodedEntries = (map, from) => map.#entries.snapshotView().range(from, undefined);
     putEncoded = (map, text, value) => map.#put(text, value);
   }
 }

@@ -34,6 +34,7 @@ import { CborError, type CborValue } from "../encoding/cbor.ts";
 import { CborWriter } from "../encoding/cbor_writer.ts";
 import { mixWord } from "../encoding/checksums.ts";
 import { endFrame, frameOf, FrameReader } from "../encoding/snapshot_frames.ts";
+import { defineThresholds } from "../ports/thresholds.ts";
 import { type ChangeWriter, repeatChanges, type Repeating, writeChanges } from "./changes.ts";
 import { bytesOfText, decodePlain, encodeCopy, textOfBytes } from "./codec.ts";
 import { allOf } from "./container.ts";
@@ -55,43 +56,91 @@ import { Transaction } from "./transaction.ts";
 // their history; the order of keys is part of the state.
 //
 // The ReplicatedMaps come first, in the order in which the state contains them: frames (`raft/encoding/snapshot_frames.ts`) of
-// `[key, value, key, value, …]`, keys ascending. An empty frame `[]` ends each map. The rest follows in one piece
+// `[key, value, key, value, …]`, keys ascending. An empty frame `[]` ends each map. The rest follows as one value
 // (`codec.ts`), because it has only some thousand entries.
 
-type Entries = IterableIterator<readonly [string, string]>;
+const thresholds = defineThresholds("stateSlices", {
+  /** A frame ends after this many bytes or entries. The rest of the state is cut into slices of the same size. */
+  bytes: { normal: 64 * 1024, tiny: 64 },
+  entries: { normal: 4096, tiny: 1 },
+});
 
-/** A frame ends after this many bytes or entries. */
-const frameBytes = 64 * 1024;
-const frameEntries = 4096;
-
-/** Returns the current state: `root` and everything in it. */
-export function stateSlices(root: object): Iterable<Uint8Array> {
-  const maps: LargeCollection[] = [];
-  const plain = encodeCopy(root, maps);
-  return slicesOf(maps.map((map) => encodedEntries(map as ReplicatedMap<string, unknown>)), plain);
+/** Where a slice of a {@link FrozenState} begins. */
+export interface SlicePosition {
+  /** The index of a ReplicatedMap; their count for the rest of the state. */
+  readonly map: number;
+  /** The first encoded key in that map. */
+  readonly key: string;
+  /** The byte offset in the rest of the state. */
+  readonly offset: number;
 }
 
-function* slicesOf(maps: readonly Entries[], plain: Uint8Array): IterableIterator<Uint8Array> {
-  const writer = new CborWriter(2 * frameBytes);
-  for (const entries of maps) {
-    let batch: (readonly [string, string])[] = [];
-    let bytes = 0;
-    for (const entry of entries) {
-      batch.push(entry);
-      bytes += entry[0].length + entry[1].length;
-      if (bytes < frameBytes && batch.length < frameEntries) continue;
-      yield frameOf(writer, () => writeEntries(writer, batch));
-      batch = [];
-      bytes = 0;
-    }
-    if (batch.length > 0) yield frameOf(writer, () => writeEntries(writer, batch));
-    yield frameOf(writer, () => writeEntries(writer, []));
+/** The position of the first slice. */
+export const firstSlice: SlicePosition = { map: 0, key: "", offset: 0 };
+
+/** A state as it was at one moment. It shares the entries of its ReplicatedMaps with the live state until those change. */
+export class FrozenState {
+  readonly #maps: readonly ReplicatedMap<string, unknown>[];
+  readonly #plain: Uint8Array;
+
+  /** Freezes `root` and everything in it. */
+  constructor(root: object) {
+    const maps: LargeCollection[] = [];
+    this.#plain = encodeCopy(root, maps);
+    this.#maps = maps.map((map) => (map as ReplicatedMap<string, unknown>).copy());
   }
-  yield endFrame;
-  yield plain;
+
+  /** Yields the slices from a position on, each with the position of the next one; null after the last. */
+  *slices(from: SlicePosition): IterableIterator<readonly [bytes: Uint8Array, next: SlicePosition | null]> {
+    const writer = new CborWriter();
+    for (const [map, entries] of this.#maps.entries()) {
+      if (map < from.map) continue;
+      for (const batch of batchesOf(encodedEntries(entries, map === from.map ? from.key : ""))) {
+        const last = batch.at(-1);
+        const next = last === undefined ? { ...firstSlice, map: map + 1 } : { map, key: `${last[0]}\0`, offset: 0 };
+        yield [frameOf(writer, () => writeEntries(writer, batch)), next];
+      }
+    }
+    const plain = this.#plain;
+    for (let offset = from.offset; offset < plain.length;) {
+      const next = { map: this.#maps.length, key: "", offset: offset + thresholds.bytes };
+      // The end of the frames and the first bytes after it have one position, so they are one slice.
+      const bytes = plain.subarray(offset, next.offset);
+      yield [offset === 0 ? afterEndFrame(bytes) : bytes, next.offset < plain.length ? next : null];
+      offset = next.offset;
+    }
+  }
 }
 
-function writeEntries(writer: CborWriter, batch: readonly (readonly [string, string])[]): void {
+function afterEndFrame(bytes: Uint8Array): Uint8Array {
+  const slice = new Uint8Array(endFrame.length + bytes.length);
+  slice.set(bytes, endFrame.length);
+  return slice;
+}
+
+type EncodedEntry = readonly [key: string, value: string];
+
+/** Yields the entries of each frame of a map; the last frame is empty. */
+function* batchesOf(entries: Iterable<EncodedEntry>): IterableIterator<readonly EncodedEntry[]> {
+  let batch: EncodedEntry[] = [];
+  let bytes = 0;
+  for (const entry of entries) {
+    batch.push(entry);
+    bytes += entry[0].length + entry[1].length;
+    if (bytes < thresholds.bytes && batch.length < thresholds.entries) continue;
+    yield batch;
+    batch = [];
+    bytes = 0;
+  }
+  if (batch.length > 0) yield batch;
+  yield [];
+}
+
+function* bytesOf(state: FrozenState): IterableIterator<Uint8Array> {
+  for (const [bytes] of state.slices(firstSlice)) yield bytes;
+}
+
+function writeEntries(writer: CborWriter, batch: readonly EncodedEntry[]): void {
   writer.array(2 * batch.length);
   for (const [key, value] of batch) {
     writer.text(key);
@@ -137,10 +186,10 @@ export class StateReader {
   }
 }
 
-/** Returns {@link stateSlices} as one array. Throws a {@link StateError} if it would have more than `maxBytes`. */
+/** Returns the slices of a state as one array. Throws a {@link StateError} if it would have more than `maxBytes`. */
 function encodeState(root: object, maxBytes = Infinity): Uint8Array {
   const bytes = new CborWriter();
-  for (const slice of stateSlices(root)) {
+  for (const slice of bytesOf(new FrozenState(root))) {
     bytes.raw(slice);
     if (bytes.length > maxBytes) {
       throw new StateError(
@@ -297,8 +346,13 @@ export class PlainState<State extends object> {
 
   /** Returns the current state as bytes. */
   slices(): Iterable<Uint8Array> {
+    return bytesOf(this.freeze());
+  }
+
+  /** Returns the current state for encoding it later, from any position and repeatedly. */
+  freeze(): FrozenState {
     invariant(!this.#isRunning, "cannot take a snapshot during a command");
-    return stateSlices(this.#root);
+    return new FrozenState(this.#root);
   }
 
   /** Returns {@link slices} as one array. */

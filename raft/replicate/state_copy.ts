@@ -1,0 +1,326 @@
+/**
+ * The copy of the state that a `connect()` client holds.
+ *
+ * - The copy is always a state that the cluster had. It changes only by the changes that follow its id, or by a complete
+ *   load whose chunks have one id and the right checksum. Within one cluster it never goes back.
+ * - {@link StateCopy.update} resolves only on a complete answer to a query that was sent after the call.
+ * - A caller's signal and timeout end that caller only. One caller at a time drives the load; when it leaves, the next one
+ *   continues at the same chunk. So a load may take longer than any timeout.
+ * - Only a linearizable read can make the copy reload: its id is older than the history, or from another cluster.
+ * - Followers fail when no node has answered for `timeoutMs`.
+ *
+ * One case cannot be checked: nodes of release 13b5482 in a cluster before version 4 send neither an id nor a checksum.
+ *
+ * @module
+ */
+import { crc32 } from "../encoding/checksums.ts";
+import { Backoff, sleep, type Timer } from "../ports/clock.ts";
+import { defineThresholds } from "../ports/thresholds.ts";
+import { CallError, timeoutProblem } from "../service/calls.ts";
+import type { ServiceClient } from "../service/client.ts";
+import type { ClientSettings, ServiceCallOptions } from "../service/client_options.ts";
+import { withPrototypes } from "./copy.ts";
+import type { FeedAnswer, FeedQuery, StateChunk } from "./feed_protocol.ts";
+import { LostContact } from "./follow.ts";
+import type { ReadFunction } from "./replicate.ts";
+import { PlainState, StateReader } from "./state.ts";
+
+const thresholds = defineThresholds("stateCopy", {
+  /** How long a node may hold a query for changes, in milliseconds; at most a quarter of `timeoutMs`. */
+  waitMs: { normal: 10_000, tiny: 100 },
+  /** How often followers fetch the whole state while it has no id, in milliseconds. */
+  pollMs: { normal: 1_000, tiny: 100 },
+});
+
+/** The range of pauses before a query is repeated that a node could not answer, in milliseconds. */
+const minPauseMs = 20;
+const maxPauseMs = 500;
+
+type FeedClient = Pick<ServiceClient<unknown, unknown, FeedQuery, FeedAnswer>, "read" | "wait">;
+type Settings = Pick<ClientSettings, "clock" | "random" | "timeoutMs">;
+
+/** The signal and the deadline of one caller. */
+type Caller = ServiceCallOptions & Required<Pick<ServiceCallOptions, "sinceMs" | "timeoutMs">>;
+
+/** Where the copy was when a query was sent. */
+interface Origin {
+  readonly id: number;
+  readonly epoch: number;
+  readonly applied: number;
+}
+
+/** An unfinished load. */
+interface Load {
+  /** Loads are numbered from 1, in the order of their first queries. */
+  readonly number: number;
+  readonly reader: StateReader;
+  /** The last chunk so far; null before the first. */
+  last: Pick<StateChunk, "id" | "transfer" | "at"> | null;
+  /** The CRC-32 of the chunks so far. */
+  checksum: number;
+}
+
+/** A copy of the state, updated on demand and while anything follows it. */
+export class StateCopy {
+  readonly #client: FeedClient;
+  readonly #settings: Settings;
+  readonly #closing = new AbortController();
+  readonly #state = new PlainState<object>({});
+  /** The id of the state; 0 if it must be loaded. */
+  #id = 0;
+  /** Incremented when the id is discarded, which invalidates the answers in flight. */
+  #epoch = 0;
+  /** How many changes were applied. Concurrent answers overlap, and this says by how much. */
+  #applied = 0;
+  #load: Load | null = null;
+  /** The numbers of the last load that was started, and of the last that was completed. */
+  #started = 0;
+  #completed = 0;
+  /** Whether a caller drives the load. */
+  #isLoading = false;
+  /** Wakes the callers that pause or wait for the load. */
+  readonly #paused = new Set<() => void>();
+  #change = Promise.withResolvers<void>();
+  readonly #contact: LostContact;
+  /** Ends the wait for changes; null while nothing follows. */
+  #following: AbortController | null = null;
+  /** When a node last answered, in monotonic milliseconds. */
+  #answeredMs = 0;
+
+  /** Loads nothing before the first {@link update}. */
+  constructor(client: FeedClient, settings: Settings) {
+    this.#client = client;
+    this.#settings = settings;
+    const { clock, timeoutMs } = settings;
+    this.#contact = new LostContact({
+      clock,
+      limitMs: 0,
+      isLost: () => clock.monotonicMs() - this.#answeredMs >= timeoutMs,
+      error: () => new CallError("notDone", "timeout", "no node answers, so the state may be out of date"),
+    });
+  }
+
+  /** Whether a state was loaded. */
+  get hasState(): boolean {
+    return this.#completed > 0;
+  }
+
+  /** Aborted by {@link close}. */
+  get closed(): AbortSignal {
+    return this.#closing.signal;
+  }
+
+  /** Runs a read on the copy as it is. */
+  read<Answer>(look: ReadFunction<never, Answer>): Answer {
+    return withPrototypes(this.#state.read(look as (state: object) => Answer));
+  }
+
+  /** Ends followers and pauses. Closing the client then fails the callers. */
+  close(): void {
+    this.#closing.abort(new Error("the client was closed"));
+    this.#wake();
+  }
+
+  /** Resolves when the copy has everything that was acknowledged before the call. Rejects with a {@link CallError}. */
+  async update({ signal, timeoutMs = this.#settings.timeoutMs }: ServiceCallOptions = {}): Promise<void> {
+    const problem = timeoutProblem(timeoutMs);
+    if (problem !== null) throw new CallError("notDone", "invalid", problem);
+    const caller = { signal, timeoutMs, sinceMs: this.#settings.clock.monotonicMs() };
+    // A load that started before this call may lack what was acknowledged since.
+    const started = this.#started;
+    while (this.#completed <= started) {
+      if (this.#id > 0) {
+        const origin = this.#origin();
+        const answer = await this.#ask({ kind: "since", id: origin.id }, caller);
+        if (this.#apply(origin, answer)) return;
+        if (answer.kind !== "changes" && this.#isAt(origin)) this.#discardId();
+      } else if (this.#isLoading) await this.#pause(caller, Infinity);
+      else await this.#drive(caller);
+    }
+  }
+
+  async #ask(query: FeedQuery, caller: Caller): Promise<FeedAnswer> {
+    const answer = await this.#client.read(query, caller);
+    this.#answeredMs = this.#settings.clock.monotonicMs();
+    return answer;
+  }
+
+  #origin(): Origin {
+    return { id: this.#id, epoch: this.#epoch, applied: this.#applied };
+  }
+
+  #isAt({ epoch, applied }: Origin): boolean {
+    return epoch === this.#epoch && applied === this.#applied;
+  }
+
+  #discardId(): void {
+    this.#id = 0;
+    this.#epoch++;
+  }
+
+  /** Applies the changes of an answer. Returns whether the copy is now as new as the node's state was. */
+  #apply(origin: Origin, answer: FeedAnswer): boolean {
+    if (answer.kind !== "changes" || origin.epoch !== this.#epoch) return false;
+    // Other answers may have brought some or all of these changes.
+    const known = this.#applied - origin.applied;
+    if (known > answer.changes.length) return answer.isLast;
+    // The two answers came from clusters that were restored from one backup.
+    if ((answer.changes[known - 1]?.id ?? origin.id) !== this.#id) return false;
+    for (const { id, changes } of answer.changes.slice(known)) {
+      if (!this.#repeat(changes)) {
+        this.#discardId();
+        return false;
+      }
+      this.#applied++;
+      this.#changeTo(id);
+    }
+    return answer.isLast;
+  }
+
+  #repeat(changes: Uint8Array): boolean {
+    try {
+      return this.#state.repeat(changes);
+    } catch {
+      // The state differs from the one that the changes need.
+      return false;
+    }
+  }
+
+  #changeTo(id: number): void {
+    this.#id = id;
+    this.#change.resolve();
+    this.#change = Promise.withResolvers();
+  }
+
+  /** Continues the load until it is complete, or the caller leaves. */
+  async #drive(caller: Caller): Promise<void> {
+    const pauses = new Backoff(minPauseMs, maxPauseMs, this.#settings.random);
+    const completed = this.#completed;
+    this.#isLoading = true;
+    try {
+      while (this.#completed === completed) {
+        const load = this.#load ??= { number: ++this.#started, reader: new StateReader(), last: null, checksum: 0 };
+        const query: FeedQuery = load.last === null
+          ? { kind: "since", id: 0 }
+          : { kind: "chunk", transfer: load.last.transfer, at: load.last.at + 1 };
+        if (this.#receive(load, await this.#ask(query, caller))) continue;
+        // There is no state yet, the node has too many transfers, or another node answers that lacks this one.
+        this.#load = null;
+        await this.#pause(caller, pauses.next());
+      }
+    } finally {
+      this.#isLoading = false;
+      this.#wake();
+    }
+  }
+
+  /** Adds a chunk to the load, and completes it with the last one. Returns false if the load must start again. */
+  #receive(load: Load, answer: FeedAnswer): boolean {
+    if (answer.kind !== "chunk" || answer.id !== (load.last ?? answer).id) return false;
+    const { id, transfer, at, isLast, checksum, bytes } = answer;
+    load.last = { id, transfer, at };
+    load.checksum = crc32(bytes, load.checksum);
+    if (checksum !== null && checksum !== load.checksum) return false;
+    try {
+      load.reader.push(bytes);
+      if (!isLast) return true;
+      this.#state.restore(load.reader);
+    } catch {
+      // The chunks do not fit together, which the checksum would show only at the end.
+      return false;
+    }
+    this.#load = null;
+    this.#completed = load.number;
+    this.#changeTo(id);
+    return true;
+  }
+
+  /** Resolves after `delayMs`, or at {@link #wake}. Rejects when the caller's signal is aborted or its time is up. */
+  async #pause({ signal, sinceMs, timeoutMs }: Caller, delayMs: number): Promise<void> {
+    const { clock } = this.#settings;
+    const leftMs = sinceMs + timeoutMs - clock.monotonicMs();
+    if (leftMs <= 0) {
+      throw new CallError(
+        "notDone",
+        "timeout",
+        `no answer within ${Math.round(timeoutMs)} ms; the state is not loaded yet, and the next read continues`,
+      );
+    }
+    if (signal?.aborted) throw new CallError("notDone", "aborted", "its signal was aborted", { cause: signal.reason });
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const wake = (): void => resolve();
+    const pauseMs = Math.min(delayMs, leftMs);
+    const timer = pauseMs < Infinity ? clock.after(pauseMs, wake) : null;
+    signal?.addEventListener("abort", wake);
+    this.#paused.add(wake);
+    await promise;
+    this.#paused.delete(wake);
+    signal?.removeEventListener("abort", wake);
+    timer?.cancel();
+  }
+
+  #wake(): void {
+    for (const wake of this.#paused) wake();
+  }
+
+  /** See `Followed.nextChange`. */
+  nextChange(signal: AbortSignal): Promise<void> {
+    // The time in which nothing followed does not count as silence.
+    if (this.#following === null) this.#answeredMs = this.#settings.clock.monotonicMs();
+    const change = this.#contact.during(this.#change.promise, signal);
+    change.catch(() => {
+      if (this.#contact.isAwaited) return;
+      // The answer is not needed any more, and waiting for it would keep the process alive.
+      this.#following?.abort();
+      this.#following = null;
+    });
+    if (this.#following === null) {
+      const following = this.#following = new AbortController();
+      this.#follow(following).catch((error) => following.signal.aborted || this.#contact.end(error));
+    }
+    return change;
+  }
+
+  /** Waits for changes as long as anything follows. Has no timeout of its own: see {@link #contact}. */
+  async #follow(following: AbortController): Promise<void> {
+    const { clock, random, timeoutMs } = this.#settings;
+    const signal = AbortSignal.any([following.signal, this.closed]);
+    const waitMs = Math.min(thresholds.waitMs, Math.ceil(timeoutMs / 4));
+    const pauses = new Backoff(minPauseMs, maxPauseMs, random);
+    try {
+      while (this.#contact.isAwaited && !following.signal.aborted) {
+        const origin = this.#origin();
+        const answer = origin.id > 0 ? await this.#waitForChanges(origin.id, waitMs, signal) : null;
+        if (answer?.kind === "changes") {
+          this.#apply(origin, answer);
+          pauses.reset();
+          continue;
+        }
+        // A node may lack an id that the leader has, as after a snapshot. Before cluster version 4 there are no ids.
+        await sleep(clock, Math.min(waitMs, answer === null ? thresholds.pollMs : pauses.next()), signal);
+        await this.update({ signal, timeoutMs: Infinity });
+      }
+    } finally {
+      if (this.#following === following) this.#following = null;
+    }
+  }
+
+  /** Asks any node for changes. While its answer is overdue, polls the leader, so that one dead node fails no follower. */
+  async #waitForChanges(id: number, waitMs: number, signal: AbortSignal): Promise<FeedAnswer> {
+    const { clock } = this.#settings;
+    let timer: Timer;
+    const poll = (): void => {
+      // A failure shows as lost contact.
+      this.update({ signal }).catch(() => {});
+      timer = clock.after(waitMs, poll);
+    };
+    timer = clock.after(1.5 * waitMs, poll);
+    try {
+      const answer = await this.#client.wait({ kind: "since", id }, { waitMs, signal });
+      this.#answeredMs = clock.monotonicMs();
+      return answer;
+    } finally {
+      timer.cancel();
+    }
+  }
+}

@@ -1,0 +1,116 @@
+/**
+ * Sends the whole state to `connect()` clients, in chunks.
+ *
+ * - A transfer is addressed by the id of its state, or by a random number if that is 0. So a client that changes nodes
+ *   gets further chunks of the same state, or none.
+ * - A transfer starts from the current state, so a load is linearizable.
+ * - All clients of one state share a transfer. It holds the frozen state and the position of each chunk, not the chunks.
+ * - The number of transfers is bounded. A new one never displaces one that is in use: its client is refused and retries.
+ * - A chunk exceeds `chunkBytes` by at most one slice, whatever the size of the state.
+ *
+ * @module
+ */
+import { CborWriter } from "../encoding/cbor_writer.ts";
+import { crc32 } from "../encoding/checksums.ts";
+import type { Clock, Random } from "../ports/clock.ts";
+import { defineThresholds } from "../ports/thresholds.ts";
+import type { StateChunk } from "./feed_protocol.ts";
+import { firstSlice, type FrozenState, type SlicePosition } from "./state.ts";
+
+const thresholds = defineThresholds("transfers", {
+  /** A chunk ends after this many bytes. */
+  chunkBytes: { normal: 512 * 1024, tiny: 256 },
+  /** Maximum number of frozen states. */
+  maxTransfers: { normal: 8, tiny: 1 },
+  /**
+   * A transfer without a request for this long makes way for a new one, in milliseconds. Below the default timeout, so
+   * that abandoned transfers do not fail a read.
+   */
+  idleMs: { normal: 8_000, tiny: 500 },
+  /** A transfer without a request for this long is dropped, in milliseconds. */
+  expiryMs: { normal: 60_000, tiny: 2_000 },
+});
+
+interface Transfer {
+  readonly id: number;
+  readonly state: FrozenState;
+  /** For each chunk that can be requested: where it begins, and the checksum of those before it. */
+  readonly chunks: { readonly from: SlicePosition; readonly checksum: number }[];
+  /** Clients that have started and not finished. An estimate, because requests are repeated and clients give up. */
+  clients: number;
+  /** The time of the last request, in monotonic milliseconds. */
+  usedMs: number;
+}
+
+/** The transfers of one node. */
+export class Transfers {
+  readonly #clock: Clock;
+  readonly #random: Random;
+  readonly #freeze: () => FrozenState | null;
+  readonly #transfers = new Map<number, Transfer>();
+  /** The id of the current state. */
+  #id = 0;
+  /** The address of the current state's transfer; 0 until it is needed. */
+  #current = 0;
+
+  /** `freeze` returns the current state, or null before there is one. */
+  constructor(clock: Clock, random: Random, freeze: () => FrozenState | null) {
+    this.#clock = clock;
+    this.#random = random;
+    this.#freeze = freeze;
+  }
+
+  /** Called when the state has changed. Drops expired transfers, which would retain ever more of what is replaced. */
+  advance(id: number): void {
+    this.#id = this.#current = id;
+    for (const [address, { usedMs }] of this.#transfers) {
+      if (this.#clock.monotonicMs() - usedMs > thresholds.expiryMs) this.#transfers.delete(address);
+    }
+  }
+
+  /** Returns the first chunk of the current state; null if there is no state, or no capacity for another transfer. */
+  start(): StateChunk | null {
+    const address = this.#current ||= 1 + Math.floor(this.#random.next() * 2 ** 52);
+    let transfer = this.#transfers.get(address);
+    if (transfer === undefined) {
+      const state = this.#makeSpace() ? this.#freeze() : null;
+      if (state === null) return null;
+      transfer = { id: this.#id, state, chunks: [{ from: firstSlice, checksum: 0 }], clients: 0, usedMs: 0 };
+      this.#transfers.set(address, transfer);
+    }
+    transfer.clients++;
+    return this.chunk(address, 0);
+  }
+
+  /** Returns a chunk; null if this node has no such transfer, or has not sent the chunk before that one. */
+  chunk(address: number, at: number): StateChunk | null {
+    const transfer = this.#transfers.get(address);
+    const begin = transfer?.chunks[at];
+    if (transfer === undefined || begin === undefined) return null;
+    transfer.usedMs = this.#clock.monotonicMs();
+    const writer = new CborWriter();
+    let from: SlicePosition | null = null;
+    for (const [slice, next] of transfer.state.slices(begin.from)) {
+      writer.raw(slice);
+      from = next;
+      if (writer.length >= thresholds.chunkBytes) break;
+    }
+    const bytes = writer.finish();
+    const checksum = crc32(bytes, begin.checksum);
+    const isLast = from === null;
+    // A finished transfer stays until its space is needed, because the reply may be lost.
+    if (from === null) transfer.clients = Math.max(0, transfer.clients - 1);
+    else transfer.chunks[at + 1] = { from, checksum };
+    return { kind: "chunk", id: transfer.id, transfer: address, at, isLast, checksum: isLast ? checksum : null, bytes };
+  }
+
+  /** Returns whether another transfer fits, after dropping a finished or idle one if necessary. */
+  #makeSpace(): boolean {
+    if (this.#transfers.size < thresholds.maxTransfers) return true;
+    const nowMs = this.#clock.monotonicMs();
+    for (const [address, { clients, usedMs }] of this.#transfers) {
+      if (clients === 0 || nowMs - usedMs > thresholds.idleMs) return this.#transfers.delete(address);
+    }
+    return false;
+  }
+}
