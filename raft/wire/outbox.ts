@@ -12,6 +12,9 @@
  * idea is that of congestion control by delay (RFC 6817, BBR). The window never falls below {@link minWindowBytes}, because a
  * busy process answers late, too.
  *
+ * On a long link most of the window is in transit, not queued. Sent at once after a pause, it would queue for a whole round trip,
+ * which may exceed an election timeout. So such a link is paced, in bursts of {@link burstMs} with heartbeats in between.
+ *
  * **A heartbeat says two things**: "I lead", which may go ahead, and "my log was sent up to here", which may not: a follower
  * that lacks the entries before would refuse it, and they would be sent again. So while entries wait, a copy goes ahead that
  * names no entry, like the heartbeats during a snapshot, and the heartbeat itself stays behind the entries.
@@ -37,6 +40,11 @@ const maxWindowBytes = 8 * 1024 * 1024;
  */
 const growthMs = 100;
 const maxChange = 4;
+
+/** The longest burst on a link whose round trip is longer than this, in milliseconds: two default heartbeat intervals. */
+const burstMs = 100;
+/** Windows that pacing releases per round trip: more than one, so that the window can grow fast. */
+const pacingGain = 2;
 
 /** Windows have so many parts, and parts at least so many bytes. */
 const partsPerWindow = 4;
@@ -85,6 +93,9 @@ export class Outbox {
   #pingedBytes = 0;
   /** The shortest time of an answer: that of the line without what this side sends. */
   #leastMs = Infinity;
+  /** Bytes of the current burst that pacing has not yet released, as of #pacedAtMs (a leaky bucket). */
+  #burstBytes = 0;
+  #pacedAtMs = 0;
 
   /** `write` sends a frame. */
   constructor(write: (frame: Uint8Array) => void, clock: Clock) {
@@ -107,7 +118,11 @@ export class Outbox {
     // A ping with each heartbeat, in case the one that would open the window was lost, or its answer.
     const isPingDue = message.type === "AppendEntries" && message.entries.length === 0 && this.#waiting.length > 0;
     if (isPingDue) this.#ping();
-    if (key === null) return this.#send(frame);
+    if (key === null) {
+      this.#send(frame);
+      // Pacing has no timer: heartbeats and answers release the next burst.
+      return this.#fillWindow();
+    }
     if (key === heartbeatKey && this.#waiting.length > 0) {
       this.#send(encodeMessageFrame(aheadOfEntries(message as AppendEntries)));
       if (this.#waiting.at(-1)?.key === heartbeatKey) this.#waitingBytes -= this.#waiting.pop()?.frame.length ?? 0;
@@ -149,11 +164,13 @@ export class Outbox {
     this.#waitingBytes = 0;
   }
 
-  /** Sends what waits, as far as the window allows. */
+  /** Sends what waits, as far as the window and pacing allow. */
   #fillWindow(): void {
-    const partBytes = Math.max(minPartBytes, Math.floor(this.#windowBytes / partsPerWindow));
+    if (this.#waiting.length === 0) return;
+    const maxBurstBytes = this.#pace();
+    const partBytes = Math.max(minPartBytes, Math.floor(Math.min(this.#windowBytes / partsPerWindow, maxBurstBytes)));
     for (let next = this.#waiting[0]; next !== undefined; next = this.#waiting[0]) {
-      if (this.#sentBytes - this.#arrivedBytes >= this.#windowBytes) return;
+      if (this.#sentBytes - this.#arrivedBytes >= this.#windowBytes || this.#burstBytes >= maxBurstBytes) return;
       const item = next.frame.subarray(frameHeaderBytes);
       const isWhole = next.sentBytes === 0 && item.length <= partBytes;
       const end = isWhole ? item.length : Math.min(item.length, next.sentBytes + partBytes);
@@ -163,8 +180,22 @@ export class Outbox {
         this.#waiting.shift();
         this.#waitingBytes -= next.frame.length;
       }
+      this.#burstBytes += frame.length;
       this.#send(frame);
     }
+  }
+
+  /** Drains the current burst by the time that has passed. Returns the maximum bytes of a burst; Infinity on a short link. */
+  #pace(): number {
+    if (this.#leastMs <= burstMs || this.#leastMs === Infinity) {
+      this.#burstBytes = 0;
+      return Infinity;
+    }
+    const nowMs = this.#clock.monotonicMs();
+    const bytesPerMs = this.#windowBytes / this.#leastMs;
+    this.#burstBytes = Math.max(0, this.#burstBytes - pacingGain * bytesPerMs * (nowMs - this.#pacedAtMs));
+    this.#pacedAtMs = nowMs;
+    return Math.max(minWindowBytes, bytesPerMs * burstMs);
   }
 
   #send(frame: Uint8Array): void {
