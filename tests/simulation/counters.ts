@@ -116,6 +116,7 @@ export const rareNames = [
   "node stopped by a failing disk",
   "restart of the whole cluster",
   "write after healing with a minority down",
+  "run between distant nodes",
   "replica found to differ",
   "empty directory taken in",
   "newest operation used",

@@ -31,6 +31,7 @@ const plannedNames = [
 
 /** The scenarios that each seed runs after its cluster under faults; see `scenario.ts`. */
 export const scenarioNames = [
+  "distances",
   "recoveries",
 ] as const;
 

@@ -10,6 +10,7 @@ import { simpleConfiguration } from "../../raft/core/configuration.ts";
 import type { Message } from "../../raft/core/message.ts";
 import type { Entry } from "../../raft/core/types.ts";
 import { TestCluster } from "../raft/core/cluster.ts";
+import { appendFrom } from "../raft/core/single.ts";
 import { CommittedLog } from "./committed_log.ts";
 import { capture } from "./core_invariants.ts";
 import { allInvariants } from "./invariants/all.ts";
@@ -135,6 +136,20 @@ Deno.test("leader-completeness: a leader lacks what was committed before its ter
   assertEquals(check("leader-completeness").stepped?.(node, before), null);
   committed.add({ index: 3, term: 1 }, 1);
   assertMatch(check("leader-completeness").stepped?.(node, before) ?? "", /without entry 3 of term 1/);
+});
+
+Deno.test("lease-promise: a follower that receives a round of the lease without a promise", () => {
+  const { view, check } = scene();
+  const [{ state: { leadership } }, follower] = [view("a"), view("b")];
+  const received = (readRound: number): string | null | undefined =>
+    check("lease-promise").received?.(follower, appendFrom(1, { from: "a", to: "b", readRound }));
+  assertEquals(received(6), null, "there is no lease");
+  assert(leadership !== null && follower.state.ticksSincePromise > 0);
+  leadership.lease = { afterRound: 5, idleTicks: 0 };
+  assertEquals(received(5), null, "the round began before the lease");
+  assertEquals(received(6), "b#1 answers round 6 without a promise, and a#1 counts it for its lease");
+  follower.state.ticksSincePromise = 0;
+  assertEquals(received(6), null);
 });
 
 Deno.test("leader-lease: an election during a leader's lease, and an answer by lease that lacks something committed", () => {

@@ -80,6 +80,7 @@ export class Monitor implements Observer {
   readonly #storm: StormGuard;
   readonly #invariants: readonly Invariant[];
   readonly #stepped: readonly Invariant[];
+  readonly #received: readonly Invariant[];
   readonly #logChanged: readonly Invariant[];
   readonly #onViolation: (violation: Violation) => void;
   readonly #viewOfRaft = new WeakMap<Raft, NodeView>();
@@ -118,6 +119,7 @@ export class Monitor implements Observer {
       onRepeat: () => counters.add("repeated write answered from the session table"),
     });
     this.#stepped = this.#invariants.filter((one) => one.stepped !== undefined);
+    this.#received = this.#invariants.filter((one) => one.received !== undefined);
     this.#logChanged = this.#invariants.filter((one) => one.logChanged !== undefined);
   }
 
@@ -174,6 +176,12 @@ export class Monitor implements Observer {
     for (const invariant of this.#stepped) {
       const problem = invariant.stepped?.(view, before) ?? null;
       if (problem !== null) this.#violated(invariant, problem);
+    }
+    if (event.type === "message") {
+      for (const invariant of this.#received) {
+        const problem = invariant.received?.(view, event.message) ?? null;
+        if (problem !== null) this.#violated(invariant, problem);
+      }
     }
     if (state.log.commitIndex > before.committed.index) this.#noteCommitted(view);
     this.#rare.stepped(view, event);

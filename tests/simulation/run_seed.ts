@@ -10,6 +10,7 @@ import { loadBallast } from "./ballast.ts";
 import { ClumsyOperator } from "./clumsy_operator.ts";
 import { SimulatedCluster } from "./cluster.ts";
 import { Counters } from "./counters.ts";
+import { runDistances } from "./distances/distances.ts";
 import { Features } from "./features/features.ts";
 import { drawRun, type FocusName, type PlannedFocus, type ScenarioName, scenarioNames } from "./focused_plans.ts";
 import { healAndCheck, type Healing, truce } from "./healing.ts";
@@ -122,6 +123,7 @@ class Run {
 }
 
 const scenarios: Readonly<Record<ScenarioName, (seed: number, options: RunOptions) => Promise<SeedReport>>> = {
+  distances: runDistances,
   recoveries: runBadDay,
 };
 

@@ -64,6 +64,7 @@ Deno.test("a focused run inflicts what it is focused on, and passes", async () =
     upgrades: "newest operation used",
     lines: "snapshot taken",
     timeouts: "disk in stalling phase",
+    distances: "run between distant nodes",
     recoveries: "cluster recovered from a directory",
   };
   for (const focus of focusNames) {

@@ -122,6 +122,18 @@ Deno.test("outbox: a chunk that still waits is not sent twice, and nothing of an
   assertEquals(line.arrived.slice(2).map(({ message }) => message.term), [3, 3]);
 });
 
+Deno.test("outbox: a heartbeat that goes ahead keeps its round and its request for a lease", async () => {
+  for (const usesLease of [true, false]) {
+    const line = new Line(250);
+    const heartbeat = { ...append(8, 0), usesLease };
+    line.send(append(7, 1_000_000));
+    line.send(heartbeat);
+    await line.pass(200);
+    const ahead = { ...heartbeat, prevLog: { index: 0, term: 0 }, leaderCommit: 0 };
+    assertEquals(line.arrived.map(({ message }) => message), [ahead]);
+  }
+});
+
 Deno.test("outbox: after lost frames the next heartbeat opens the window, also during a snapshot", async () => {
   for (const heartbeat of [append(8, 0), { ...append(8, 0), prevLog: { index: 0, term: 0 } }]) {
     const line = new Line(100_000);

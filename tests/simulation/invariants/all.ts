@@ -17,10 +17,12 @@ import { keyVersions } from "./key_versions.ts";
 import { leaderAppendOnly } from "./leader_append_only.ts";
 import { leaderCompleteness } from "./leader_completeness.ts";
 import { leaderLease } from "./leader_lease.ts";
+import { leasePromise } from "./lease_promise.ts";
 import { logBound } from "./log_bound.ts";
 import { logMatching } from "./log_matching.ts";
 import { monotonicCommit } from "./monotonic_commit.ts";
 import { nodeState, nodeStep } from "./node_consistency.ts";
+import { randomTimeouts } from "./random_timeouts.ts";
 import { replicaState } from "./replica_state.ts";
 import { stateMachineSafety } from "./state_machine_safety.ts";
 import { versions } from "./versions.ts";
@@ -51,6 +53,7 @@ export function allInvariants(context: InvariantContext): Invariant[] {
   return [
     electionSafety(),
     leaderLease(context),
+    leasePromise(viewOf),
     leaderCompleteness(committed),
     leaderAppendOnly(),
     logMatching(),
@@ -59,6 +62,7 @@ export function allInvariants(context: InvariantContext): Invariant[] {
     monotonicCommit(),
     configurationMatchesLog(committed),
     candidateIsVoter(),
+    randomTimeouts(),
     durableVote(),
     durableLog(),
     stateMachineSafety(),

@@ -203,5 +203,25 @@ export const electionMutants: readonly Mutant[] = [
     replace: "this.electionDeadlineTicks = leastTicks + Math.floor(random() * 0);",
     whyItMatters: "votes are split again and again",
     focus: "elections",
+    provokes: ["random-timeouts"],
+  },
+  {
+    name: "pre-candidates-never-yield",
+    origin: "thesis 9.6 has no tie-break between pre-candidates; Balsa's own",
+    file: follower,
+    find: "if (voteGranted && mustYield(state, request)) {",
+    replace: "if (voteGranted && mustYield(state, request) && request.term < 0) {",
+    whyItMatters: "half of all elections between distant nodes take a second term",
+    focus: "distances",
+  },
+  {
+    name: "fastest-victory-never-forgotten",
+    origin: "a candidate must wait for the most distant voter of its quorum; Balsa's own",
+    file: state,
+    find: `    if (this.role === "candidate") this.#leastVoteTicks = Infinity;\n`,
+    replace: "",
+    whyItMatters:
+      "a former leader always gives up before a distant vote arrives, and a connected majority has no leader",
+    focus: "distances",
   },
 ];

@@ -1,0 +1,114 @@
+/**
+ * A scenario with long links. Most elections between nodes that are equally far apart take one term; a former leader wins with a
+ * distant vote after its neighbour is gone; and a leader keeps its term while large values cross slow links.
+ *
+ * @module
+ */
+import { Clerk } from "../../../kv/mod.ts";
+import { currentVersion } from "../../../raft/core/version.ts";
+import { MembersClient } from "../../../raft/mod.ts";
+import { Simulation } from "../../../raft/testing/mod.ts";
+import { Counters } from "../counters.ts";
+import { Monitor } from "../monitor.ts";
+import { observe } from "../observation.ts";
+import { runScenario } from "../scenario.ts";
+import type { RunOptions, SeedReport } from "../seed_report.ts";
+import { Violation } from "../violation.ts";
+import { repeatFailovers } from "./election_times.ts";
+import { Voters } from "./voters.ts";
+
+/** Under 1 % of elections take a second term, so a correct core exceeds this limit in fewer than one of a million runs. */
+const series = { elections: 8, maxRepeated: 3 };
+
+/** The one-way delay of the distant voters, in milliseconds: a round trip just within the 600 ms that the defaults allow. */
+const farMs = 296;
+
+/** Elections among three voters that are equally far apart. */
+async function electAtEqualDistances(simulation: Simulation, voters: Voters): Promise<void> {
+  const delayMs = simulation.random.stream("delay").between(20, 55);
+  const elections = await repeatFailovers(simulation, voters, delayMs, series.elections);
+  const repeated = elections.filter(({ terms }) => terms > 1).length;
+  if (repeated > series.maxRepeated) {
+    throw new Violation("liveness", `${repeated} of ${series.elections} elections took more than one term`);
+  }
+}
+
+/**
+ * A bare majority is in one place, and the others are far away. n1 wins an election with the near votes. Then n2 leads, commits a
+ * write that the distant voters miss, and loses power: only a near node can win, and it needs a distant vote.
+ */
+export async function electWithDistantVote(simulation: Simulation, voters: Voters): Promise<void> {
+  const near = voters.names.slice(0, (voters.names.length + 1) / 2);
+  const far = voters.names.slice(near.length);
+  await voters.startAll();
+  for (const one of near) for (const other of far) voters.setDelay(one, other, farMs, 0.005);
+  const { network, clock, random } = simulation.process("client").start();
+  const addresses = near.map((name) => voters.peers[name] ?? "");
+  const members = new MembersClient(addresses, { network, clock });
+  for (const name of [...near, "n2"]) {
+    await simulation.sleep(1_000);
+    await members.lead(name);
+  }
+  await using clerk = new Clerk(addresses, { network, clock, random });
+  for (const name of far) simulation.network.disconnect(name);
+  await clerk.put("missed", "by the distant voters");
+  await simulation.sleep(200);
+  const elected = voters.failOver();
+  for (const name of far) simulation.network.reconnect(name);
+  await elected;
+}
+
+/**
+ * Large values cross long, slow links with a pause between them, while the leader is asked for reads by lease. The heartbeats
+ * overtake the values, so the leader stays.
+ */
+export async function leadOverSlowLinks(simulation: Simulation, voters: Voters): Promise<void> {
+  const delayMs = simulation.random.stream("delay").between(200, 290);
+  for (const one of voters.names) {
+    for (const other of voters.names.filter((name) => name !== one)) {
+      voters.setDelay(one, other, delayMs, 0.01);
+      simulation.network.setLinkBandwidth(one, other, 250_000);
+    }
+  }
+  await voters.startAll();
+  const { leader, term } = voters;
+  const { network, clock, random } = simulation.process("client").start();
+  await using clerk = new Clerk([voters.peers[leader] ?? ""], { network, clock, random, timeoutMs: 60_000 });
+  for (const bytes of [1_000_000, 300_000]) {
+    await clerk.get("small", { consistency: "lease" });
+    await clerk.put("large", "x".repeat(bytes));
+    if (voters.term !== term) throw new Violation("liveness", `${leader} lost term ${term} to a put of ${bytes} bytes`);
+    await simulation.sleep(1_000);
+  }
+}
+
+/** Seeds take turns with these. */
+const cases = [
+  { voterCount: 3, run: electWithDistantVote },
+  { voterCount: 3, run: electAtEqualDistances },
+  { voterCount: 3, run: leadOverSlowLinks },
+  { voterCount: 5, run: electWithDistantVote },
+] as const;
+
+/** Runs the scenario of a seed, with all invariants. */
+export async function runDistances(seed: number, options: RunOptions): Promise<SeedReport> {
+  const simulation = new Simulation({ seed: `distances ${seed}`, record: options.record === true });
+  const { voterCount, run } = cases[seed % cases.length] ?? cases[0];
+  const voters = new Voters(simulation, voterCount);
+  const counters = new Counters();
+  const onViolation = (violation: Violation): void => {
+    if (options.only?.has(violation.check) !== false) simulation.scheduler.fail(violation);
+  };
+  const monitorOptions = { hasLeases: true, maxRaftState: -1, versionOf: () => currentVersion, goesBack: false };
+  using _observation = observe(new Monitor(simulation, counters, onViolation, monitorOptions));
+  return await runScenario(seed, options, {
+    simulation,
+    counters,
+    names: voters.names,
+    answered: 0,
+    async live(): Promise<void> {
+      await run(simulation, voters);
+      counters.add("run between distant nodes");
+    },
+  });
+}

@@ -1,0 +1,88 @@
+/**
+ * Production servers with the default timing in a simulation, and a timed election after their leader loses power.
+ *
+ * @module
+ */
+import { KvServer } from "../../../kv/mod.ts";
+import type { Simulation } from "../../../raft/testing/mod.ts";
+import { Violation } from "../violation.ts";
+
+/** Resolution of the measured times, in milliseconds. */
+const pollMs = 5;
+/** Time limit of anything that a connected majority must achieve, in milliseconds. */
+const timeoutMs = 60_000;
+
+/** One election. */
+export interface Election {
+  /** Terms that it took; 1 if the first candidate won. */
+  readonly terms: number;
+  /** From the loss of the old leader to the victory of the new one, in milliseconds. */
+  readonly tookMs: number;
+}
+
+/** A cluster of the voters n1, n2, … */
+export class Voters {
+  readonly names: readonly string[];
+  readonly peers: Readonly<Record<string, string>>;
+  readonly #simulation: Simulation;
+  readonly #servers = new Map<string, KvServer>();
+
+  constructor(simulation: Simulation, count: number) {
+    this.#simulation = simulation;
+    this.names = Array.from({ length: count }, (_, index) => `n${index + 1}`);
+    this.peers = Object.fromEntries(this.names.map((name, index) => [name, `127.0.0.1:${7001 + index}`]));
+  }
+
+  /** The running node that leads; "" for none. */
+  get leader(): string {
+    return [...this.#servers].find(([, { service }]) => service.node.status().role === "leader")?.[0] ?? "";
+  }
+
+  /** The highest term of a running node. */
+  get term(): number {
+    return Math.max(...[...this.#servers.values()].map(({ service }) => service.node.status().currentTerm));
+  }
+
+  /** Sets the one-way delay between two nodes, in both directions. `jitter` is a share of the delay. */
+  setDelay(one: string, other: string, delayMs: number, jitter: number): void {
+    const latency = { minMs: (1 - jitter) * delayMs, maxMs: (1 + jitter) * delayMs };
+    this.#simulation.network.setLinkLatency(one, other, latency);
+    this.#simulation.network.setLinkLatency(other, one, latency);
+  }
+
+  /** Starts the nodes that are down, and waits until all follow one leader and have committed its whole log. */
+  async startAll(): Promise<void> {
+    const { peers } = this;
+    await Promise.all(
+      this.names.filter((id) => !this.#servers.has(id)).map(async (id) => {
+        const platform = this.#simulation.process(id).start();
+        this.#servers.set(id, await KvServer.start({ id, listen: peers[id] ?? "", peers, dataDir: "data", platform }));
+      }),
+    );
+    await this.#until("all nodes to follow one leader", 10 * pollMs, () => {
+      const statuses = [...this.#servers.values()].map(({ service }) => service.node.status());
+      const leader = statuses.find(({ role }) => role === "leader");
+      return statuses.every((one) => one.leader === leader?.id && one.commitIndex === leader.last.index);
+    });
+  }
+
+  /** Cuts the leader's power, and waits for the next leader. */
+  async failOver(): Promise<Election> {
+    const { leader, term } = this;
+    const lostMs = this.#simulation.nowMs;
+    this.#simulation.process(leader).kill({ kind: "power" });
+    this.#servers.delete(leader);
+    await this.#until(`a successor of ${leader}, which led term ${term}`, pollMs, () => this.leader !== "");
+    return { terms: this.term - term, tookMs: this.#simulation.nowMs - lostMs };
+  }
+
+  async #until(what: string, intervalMs: number, condition: () => boolean): Promise<void> {
+    const deadlineMs = this.#simulation.nowMs + timeoutMs;
+    while (!condition()) {
+      if (this.#simulation.nowMs > deadlineMs) {
+        throw new Violation("liveness", `waited ${timeoutMs} ms for ${what}; the term is ${this.term}`);
+      }
+      await this.#simulation.sleep(intervalMs);
+    }
+  }
+}

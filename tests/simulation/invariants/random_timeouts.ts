@@ -1,0 +1,23 @@
+/**
+ * Election timeouts are random (paper section 5.2). The tie-break between pre-candidates resolves most collisions, so equal
+ * timeouts would rarely show as a missing leader. But a node yields only once a term, and then only chance separates candidates.
+ *
+ * @module
+ */
+import type { Invariant } from "./invariant.ts";
+
+/** A timeout has at least three possible values, so this many equal draws have a probability below 1e-9. */
+const draws = 20;
+
+export function randomTimeouts(): Invariant {
+  const deadlines: number[] = [];
+  return {
+    name: "random-timeouts",
+    stepped({ state }, before) {
+      if (deadlines.length === draws || state.role !== "preCandidate" || before.role === "preCandidate") return null;
+      deadlines.push(state.electionDeadlineTicks);
+      if (deadlines.length < draws || new Set(deadlines).size > 1) return null;
+      return `the first ${draws} campaigns all have a timeout of ${state.electionDeadlineTicks} ticks`;
+    },
+  };
+}
