@@ -195,10 +195,7 @@ export async function openBackup(path: string): Promise<Backup> {
     const stats = await stat(path);
     if (stats.isDirectory()) throw fail("it is a directory; give one of the backups in it");
     const { size } = stats;
-    const [first = new Uint8Array()] = await Array.fromAsync(read(path, 0, Math.min(size, lengthBytes + maxHeadBytes)));
-    const headEnd = lengthBytes +
-      (first.length < lengthBytes ? 0 : new DataView(first.buffer, first.byteOffset).getUint32(0));
-    const head = headEnd > first.length ? null : decodeHead(first.subarray(lengthBytes, headEnd));
+    const { head, headEnd } = await readHead(path);
     if (head === null) throw fail("it is not a backup of Balsa; make one with: balsa snapshot save FILE");
     const [found, version, clusterName, clusterId] = head;
     if (found !== magic || typeof clusterName !== "string" || typeof clusterId !== "string") throw fail(damaged);
@@ -217,6 +214,19 @@ export async function openBackup(path: string): Promise<Backup> {
     if (error instanceof BackupError) throw error;
     throw fail(error instanceof SnapshotFormatError ? `${damaged} (${error.message})` : messageOf(error), error);
   }
+}
+
+/** Returns the cluster id in the head of a file, which may be incomplete; null if it does not begin like a backup. */
+export async function clusterIdOfBackup(path: string): Promise<string | null> {
+  const clusterId = (await readHead(path)).head?.[3];
+  return typeof clusterId === "string" ? clusterId : null;
+}
+
+async function readHead(path: string): Promise<{ head: readonly CborValue[] | null; headEnd: number }> {
+  const [first = new Uint8Array()] = await Array.fromAsync(read(path, 0, lengthBytes + maxHeadBytes));
+  const headEnd = lengthBytes +
+    (first.length < lengthBytes ? 0 : new DataView(first.buffer, first.byteOffset).getUint32(0));
+  return { head: headEnd > first.length ? null : decodeHead(first.subarray(lengthBytes, headEnd)), headEnd };
 }
 
 /** Returns the fields of the head; null if the file is not a backup. */
