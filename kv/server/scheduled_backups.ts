@@ -2,10 +2,13 @@
  * Scheduled backups. A backup is named after the cluster and the time when it was due, which is a multiple of the interval: the
  * same on all servers. So servers that share a directory save each of them once, and one that starts again saves none that there is.
  *
+ * Several clusters may share a directory, too. The cluster id in a file's head decides whose it is, never its name alone: no file
+ * gets the name of one cluster with the state of another, and no file of another cluster is deleted.
+ *
  * @module
  */
 import { mkdir, readdir, rename, rm, stat } from "node:fs/promises";
-import { openBackup, saveBackup } from "../../raft/mod.ts";
+import { BackupError, clusterIdOfBackup, openBackup, saveBackup } from "../../raft/backup.ts";
 import { NodeOptionsError, realPlatform } from "../../raft/open.ts";
 import type { Clock, Random, Timer } from "../../raft/ports/clock.ts";
 import type { Service, ServiceOptions } from "../../raft/service/server.ts";
@@ -90,11 +93,14 @@ export class BackupKeeper {
     const rank = (name: string): string => name > next ? "" : name;
     const newestFirst = (a: string, b: string): number => rank(a) < rank(b) ? 1 : rank(a) > rank(b) ? -1 : 0;
     await mkdir(directory, { recursive: true, mode: 0o700 });
-    const found = (await readdir(directory)).filter((name) => isBackupOf(cluster, name));
+    const node = encodeURIComponent(this.#options.id);
+    const partial = `${directory}/saving-${cluster}-${node}`;
+    // Earlier releases left the cluster id out of the name.
+    for (const path of [partial, `${directory}/saving-${node}`]) await deletePartial(path, cluster);
+    const found = await this.#ownBackups(cluster);
     await this.#findNewest(found.sort(newestFirst));
     if (rank(this.#newest?.name ?? "") < due) {
-      const partial = `${directory}/saving-${cluster}-${encodeURIComponent(this.#options.id)}`;
-      await this.#save(partial);
+      await this.#save(partial, cluster);
       await rename(partial, `${directory}/${due}`);
       this.#newest = { name: due, savedMs: clock.wallMs() };
       this.#service.tell?.("backupSaved", `saved ${directory}/${due}`);
@@ -106,18 +112,48 @@ export class BackupKeeper {
   }
 
   /** Saves a backup. The state comes from this server, or from another one while it leads. */
-  async #save(path: string): Promise<void> {
+  async #save(path: string, cluster: string): Promise<void> {
     const { id, peers, clusterName = "balsa", tls, token } = this.#options;
     const { signal } = this.#closing;
     const settings = { clusterName, tls, token, signal };
     const own = peers?.[id] ?? "";
     const address = /:0*$/.test(own) || own === "" ? this.#service.address : own;
-    await saveBackup(path, [address], settings).catch(async (error) => {
+    const saveFrom = async (addresses: readonly string[]): Promise<void> => {
+      const { clusterId, node } = await saveBackup(path, addresses, settings);
+      if (clusterId === cluster) return;
+      await rm(path, { force: true });
+      throw new BackupError(
+        `Cannot save a backup of cluster ${cluster}: it came from ${node} of cluster ${clusterId}; check the members' addresses`,
+      );
+    };
+    await saveFrom([address]).catch(async (error) => {
       // Its address may be one that only others can use.
       const others = this.#service.status().peers.map(({ address }) => address);
       if (signal.aborted || others.length === 0) throw error;
-      await saveBackup(path, others, settings);
+      await saveFrom(others);
     });
+  }
+
+  /**
+   * Returns the names of this cluster's backups. Earlier releases could save another cluster's state under such a name; that file
+   * is renamed, so that it neither counts nor is deleted or restored by mistake.
+   */
+  async #ownBackups(cluster: string): Promise<string[]> {
+    const { directory } = this.#schedule;
+    const own: string[] = [];
+    for (const name of (await readdir(directory)).filter((name) => isBackupOf(cluster, name))) {
+      const path = `${directory}/${name}`;
+      // A file that cannot be read is reported when it is opened.
+      const holder = await clusterIdOfBackup(path).catch(() => null) ?? cluster;
+      if (holder === cluster) {
+        own.push(name);
+        continue;
+      }
+      const renamed = `${path}.holds-${encodeURIComponent(holder)}`;
+      await rename(path, renamed);
+      this.#service.tell?.("backupFailed", `${path} holds the state of cluster ${holder}; renamed it to ${renamed}`);
+    }
+    return own;
   }
 
   /** Finds the newest backup that is whole. It may be another server's. */
@@ -151,6 +187,13 @@ export function validateSchedule({ directory, everyMs = 1_000, keep = 1 }: Backu
   if (directory === "") fail("`backups.directory` is empty; give one");
   if (!(everyMs >= 1_000 && everyMs < Infinity)) fail(`\`backups.everyMs\` is ${everyMs}; it must be 1000 or more`);
   if (!(Number.isInteger(keep) && keep >= 1)) fail(`\`backups.keep\` is ${keep}; it must be a whole number from 1 on`);
+}
+
+/** Deletes what an interrupted save to `path` has left of this cluster's state. */
+async function deletePartial(path: string, cluster: string): Promise<void> {
+  for (const file of [path, `${path}.tmp`]) {
+    if (await clusterIdOfBackup(file).catch(() => null) === cluster) await rm(file, { force: true });
+  }
 }
 
 function isBackupOf(clusterId: string, name: string): boolean {

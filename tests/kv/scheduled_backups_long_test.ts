@@ -78,7 +78,8 @@ Deno.test("scheduled backups: a failure is told and tried again, ends nothing an
   await using saving = await place.start({ keep: 1 });
   await until("a backup", () => saving.said("backupSaved").length > 0);
   // Where the next one is written is a directory.
-  await Deno.mkdir(`${place.directory}/saving-n1`);
+  const partial = `${place.directory}/saving-${saving.server.status().clusterId}-n1`;
+  await Deno.mkdir(partial);
   await until("a failure", () => saving.said("backupFailed").length > 0);
   assertMatch(saving.said("backupFailed")[0] ?? "", /Cannot save .*: it is not a file.*The next attempt is in 1 s/);
   const [left = "", ...more] = place.backups();
@@ -87,7 +88,7 @@ Deno.test("scheduled backups: a failure is told and tried again, ends nothing an
   await using clerk = saving.server.clerk();
   await clerk.put("color", "blue");
   const saved = saving.said("backupSaved").length;
-  await Deno.remove(`${place.directory}/saving-n1`);
+  await Deno.remove(partial);
   await until("another one", () => saving.said("backupSaved").length > saved);
 });
 
