@@ -29,8 +29,8 @@ export class Leading {
   #latestTerm = { term: -1, sinceMs: 0 };
 
   #versionProblem = "";
-  /** Since when all members were found to understand the version that {@link raiseVersion} was last asked for. */
-  #understoodSinceMs = Infinity;
+  /** For each version that {@link raiseVersion} was asked for: since when all members have supported it. */
+  readonly #supportedSinceMs = new Map<number, number>();
 
   /** The node need not be the leader yet. */
   constructor(cluster: KnownCluster, node: ManagedNode, transport: TcpTransport) {
@@ -50,7 +50,7 @@ export class Leading {
     const node = this.#node;
     const status = node.status();
     this.#isNewTerm(status);
-    if (status.role !== "leader") this.#understoodSinceMs = Infinity;
+    if (status.role !== "leader") this.#supportedSinceMs.clear();
     if (status.role === "leader" && status.configuration.version > version) this.#transferToNewer(status);
     const next = isSettled(status) ? nextMembership(this.#view(status)) : null;
     this.#formerLastIndex = status.role === "leader" ? status.last.index : Infinity;
@@ -115,10 +115,11 @@ export class Leading {
       if (status.configuration.version >= version) return null;
       if (isSettled(status)) {
         const next = withVersion(this.#view(status), version);
-        if ("refused" in next) this.#understoodSinceMs = Infinity;
+        if ("refused" in next) this.#supportedSinceMs.delete(version);
         else {
-          this.#understoodSinceMs = Math.min(this.#understoodSinceMs, clock.monotonicMs());
-          if (clock.monotonicMs() - this.#understoodSinceMs < understoodForMs) return "notUnderstood";
+          const sinceMs = this.#supportedSinceMs.get(version) ?? clock.monotonicMs();
+          this.#supportedSinceMs.set(version, sinceMs);
+          if (clock.monotonicMs() - sinceMs < understoodForMs) return "notUnderstood";
         }
         if (!("refused" in next)) {
           const { membership, reason } = next;
