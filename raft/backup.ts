@@ -43,7 +43,8 @@ import { messageOf, StorageError } from "./ports/file_system.ts";
 import { folderOf, NoDirectorySyncError } from "./ports/real_file_system.ts";
 import { networkWith } from "./ports/tls_network.ts";
 import type { ServiceClientOptions } from "./service/client_options.ts";
-import { skippingNumbers } from "./service/sessions.ts";
+import { skippedAfterLoss } from "./service/sequence.ts";
+import { skippingNumbers } from "./service/session_snapshot.ts";
 import { FetchError, fetchView } from "./service/views.ts";
 import { finishRestoring, restoringName } from "./storage/directory.ts";
 import { FileStorage } from "./storage/file_storage.ts";
@@ -310,7 +311,7 @@ export async function restoreBackup({ info, chunks }: Backup, options: RestoreOp
     });
     await storage.meta.update(() => ({ clusterId: mintClusterId(random), origin: originFrom([info.clusterId]) }));
     await storage.write({ hardState, logStart: null, entries: [] });
-    await storage.saveSnapshot(snapshot, forNewCluster(chunks()));
+    await storage.saveSnapshot(snapshot, forNewCluster(chunks(), clock.wallMs()));
     await storage.write({ hardState: null, logStart: snapshot, entries: [] });
     await finishRestoring(fileSystem);
   } catch (error) {
@@ -326,8 +327,8 @@ export async function restoreBackup({ info, chunks }: Backup, options: RestoreOp
 }
 
 /** Returns the bytes of a snapshot as a new cluster needs them. */
-async function* forNewCluster(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+async function* forNewCluster(chunks: AsyncIterable<Uint8Array>, nowMs: number): AsyncGenerator<Uint8Array> {
   const { header, chunks: machine } = await openSnapshot(chunks);
   yield encodeSnapshotHeader(header);
-  yield* skippingNumbers(machine);
+  yield* skippingNumbers(machine, skippedAfterLoss(Math.abs(nowMs - header.clusterTimeMs)));
 }

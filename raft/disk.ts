@@ -144,7 +144,8 @@ export async function recoverDataDirectory(
   if (storage.decided.lastIndex === 0) {
     throw new StorageError("io", `Cannot recover data directory ${directory}: it has never been in a cluster.`);
   }
-  await beginAlone(storage.opened, platform.random, { isRecovery: true });
+  const recoveredAtMs = Math.max(0, Math.floor(platform.clock.wallMs()));
+  await beginAlone(storage.opened, platform.random, { isRecovery: true, recoveredAtMs });
   return storage.decided;
 }
 
@@ -152,7 +153,7 @@ export async function recoverDataDirectory(
 async function beginAlone(
   storage: FileStorage,
   random: Random,
-  recovery: Pick<ConfigurationEntry, "isRecovery"> = {},
+  recovery: Pick<ConfigurationEntry, "isRecovery" | "recoveredAtMs"> = {},
 ): Promise<void> {
   const { initial, meta } = storage;
   const { memberId } = meta.meta;

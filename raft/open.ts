@@ -7,16 +7,18 @@
  * @module
  */
 import { currentVersion } from "./core/version.ts";
+import type { CborValue } from "./encoding/cbor_value.ts";
 import { ClusterClock } from "./members/clocks.ts";
 import { mintMemberId } from "./members/founding.ts";
 import type { OperatorRefusal } from "./members/known_cluster.ts";
 import { Members } from "./members/members.ts";
 import { openStorage } from "./members/open_storage.ts";
 import { type ClusterStatusSource, Monitor } from "./monitor.ts";
+import type { Tell } from "./monitoring/events.ts";
 import { defaultTiming, electionTimeoutMs, type NodePorts } from "./node/options.ts";
 import { contactsOf, type NodeOptions, validateNodeOptions } from "./open_options.ts";
 import type { Platform } from "./platform.ts";
-import { realClock, realRandom } from "./ports/clock.ts";
+import { type Clock, realClock, realRandom } from "./ports/clock.ts";
 import { isDenoBefore, realNetwork } from "./ports/real_network.ts";
 import { isUnspecified, type Network, parseAddress } from "./ports/network.ts";
 import { RealFileSystem } from "./ports/real_file_system.ts";
@@ -26,7 +28,7 @@ import type { FileStorage } from "./storage/file_storage.ts";
 import type { Caller } from "./wire/hello.ts";
 import { type WireLimits, wireLimits } from "./wire/limits.ts";
 import { WireListener } from "./wire/listener.ts";
-import { type BodyReader, type RpcHandler, RpcServer } from "./wire/rpc.ts";
+import { type BodyReader, type RequestFailure, type RpcHandler, RpcServer } from "./wire/rpc.ts";
 import { TcpTransport } from "./wire/tcp_transport.ts";
 
 export {
@@ -82,6 +84,8 @@ export interface ClientService<Request> {
   readonly readRequest: BodyReader<Request>;
   /** Handles a request. */
   readonly onRequest: RpcHandler<Request>;
+  /** Returns the reply to a request that has failed with an unexpected error. Without it the connection is closed. */
+  readonly failureReply?: (failure: RequestFailure<Request>) => CborValue;
   /** Returns why a caller may not change the members; null if it may. Without this method all callers may. */
   readonly judgeOperator?: (caller: Caller) => OperatorRefusal | null;
   /** Asks all members how they are, for `/status.json`; null while the node starts. */
@@ -147,7 +151,7 @@ async function openWatched<Request>(
     addressesOf: (peerId, announced) => members.addressesOf(peerId, announced),
     onRefused: (_peerId, at, reply) => members.answeredAt(at, reply),
   });
-  const rpcServer = service === undefined ? null : new RpcServer(service.onRequest, service.readRequest, { clock });
+  const rpcServer = service === undefined ? null : serverOf(service, clock, tell);
   const { maxConnections = wireLimits.maxConnections } = options;
   try {
     const listener = await WireListener.listen(network, listen, {
@@ -187,6 +191,16 @@ async function openWatched<Request>(
     await storage[Symbol.asyncDispose]();
     throw error;
   }
+}
+
+function serverOf<Request>(service: ClientService<Request>, clock: Clock, emit: Tell | undefined): RpcServer<Request> {
+  return new RpcServer(service.onRequest, service.readRequest, {
+    clock,
+    onFailure: (failure) => {
+      emit?.("requestFailed", `Cannot answer a request: ${failure.message}. Only that request has failed`);
+      return service.failureReply?.(failure);
+    },
+  });
 }
 
 /** A port whose requests are answered without a node. */

@@ -39,7 +39,7 @@ import type { Network } from "../../raft/ports/network.ts";
 import { networkWith } from "../../raft/ports/tls_network.ts";
 import { ServiceClient } from "../../raft/service/client.ts";
 import { excerptRequest } from "../../raft/service/protocol.ts";
-import { innerSlices } from "../../raft/service/sessions.ts";
+import { innerSlices } from "../../raft/service/session_snapshot.ts";
 import { askStatus } from "../../raft/service/status.ts";
 import { FetchError, fetchView } from "../../raft/service/views.ts";
 import type { BodyWriter } from "../../raft/wire/rpc.ts";

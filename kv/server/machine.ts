@@ -20,7 +20,9 @@ import { mixWord } from "../../raft/encoding/checksums.ts";
 import { type Clock, realClock } from "../../raft/ports/clock.ts";
 import { defineThresholds } from "../../raft/ports/thresholds.ts";
 import type { CommandContext, Restoring, ServedMachine, Waiter, Waiting } from "../../raft/service/protocol.ts";
-import { innerSlices, Sessions, skippedNumbers } from "../../raft/service/sessions.ts";
+import { skippedNumbers } from "../../raft/service/sequence.ts";
+import { innerSlices } from "../../raft/service/session_snapshot.ts";
+import { Sessions } from "../../raft/service/sessions.ts";
 
 /** Settings of a {@link KvMachine}; only tests change the defaults. */
 export type KvMachineOptions = StoreOptions & LockTableOptions & LeaseTableOptions & WatchHistoryOptions & {

@@ -152,6 +152,7 @@ export class ShardServer implements AsyncDisposable {
     let wake = (): void => {};
     const { server } = await ServingNode.start({ ...options, clusterName: clusterNameOf(group) }, {
       readRequest: readGroupRequest,
+      isCommand: (request) => request.kind === "shard" && request.request.kind === "execute",
       machine: (clock) => machine = new ShardGroupMachine(group, () => wake(), { clock }),
       front: (node) => {
         const server = new ShardServer(options, machine, node);

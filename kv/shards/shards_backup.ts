@@ -58,7 +58,7 @@ import { sleep } from "../../raft/ports/clock.ts";
 import { isLoopback, isUnspecified, parseAddress } from "../../raft/ports/network.ts";
 import { networkWith } from "../../raft/ports/tls_network.ts";
 import { refusalToCbor } from "../../raft/service/replies.ts";
-import { skippedNumbers } from "../../raft/service/sessions.ts";
+import { skippedNumbers } from "../../raft/service/sequence.ts";
 import { FetchError, fetchView } from "../../raft/service/views.ts";
 import type { Caller } from "../../raft/wire/rpc.ts";
 

@@ -102,6 +102,8 @@ export interface ConfigurationEntry extends EntryHeader {
   readonly configuration: Configuration;
   /** Set if the cluster was recovered here: entries that were committed behind the one before may be lost. */
   readonly isRecovery?: true;
+  /** When it was recovered, in milliseconds since the Unix epoch by the operator's clock; since cluster version 7. */
+  readonly recoveredAtMs?: number;
 }
 
 /** The persistent state of Figure 2 without the log. It must be durable before a message depends on it. */

@@ -34,7 +34,7 @@ export const currentVersion = 7;
 /** From this version on, peers understand numbered pings and messages in parts; see `wire/frame.ts`. */
 export const partsVersion = 5;
 
-/** From this version on, a new or recovered state derives the ids that it issues from the time. */
+/** From this version on, a new or recovered state derives the ids that it issues from the time; see `service/sequence.ts`. */
 export const scopedIdsVersion = 7;
 
 /** The first version that can be in one cluster with {@link currentVersion}. */

@@ -13,6 +13,7 @@
  *                 kind 1, a no-op:           payload is null
  *                 kind 2, a configuration:   payload is a Configuration
  *                 kind 3, a recovery:        payload is the Configuration of the recovered cluster; since version 5
+ *                 kind 4, a dated recovery:  payload is [recoveredAtMs, Configuration]; since version 7
  * ```
  *
  * Index, term and clusterTimeMs are unsigned; index and term are at most 2^52, and at least 1 in an entry. Member ids have 1
@@ -36,6 +37,7 @@ const commandKind = 0;
 const noOpKind = 1;
 const configurationKind = 2;
 const recoveryKind = 3;
+const datedRecoveryKind = 4;
 
 /** Most characters of a {@link NodeId}. */
 const maxNodeIdLength = 64;
@@ -60,8 +62,13 @@ export function writeEntry(writer: CborWriter, entry: Entry): void {
       writer.integer(entry.clusterTimeMs);
       return writer.null();
     case "configuration":
-      writer.integer(entry.isRecovery === true ? recoveryKind : configurationKind);
+      if (entry.recoveredAtMs !== undefined) writer.integer(datedRecoveryKind);
+      else writer.integer(entry.isRecovery === true ? recoveryKind : configurationKind);
       writer.integer(entry.clusterTimeMs);
+      if (entry.recoveredAtMs !== undefined) {
+        writer.array(2);
+        writer.integer(entry.recoveredAtMs);
+      }
       return writeConfiguration(writer, entry.configuration);
   }
 }
@@ -85,6 +92,11 @@ export function readEntry(reader: CborReader): Entry {
     case recoveryKind: {
       const configuration = readConfiguration(reader);
       return { index, term, kind: "configuration", clusterTimeMs, configuration, isRecovery: true };
+    }
+    case datedRecoveryKind: {
+      reader.expectArray(2);
+      const [recoveredAtMs, configuration] = [reader.unsigned(), readConfiguration(reader)];
+      return { index, term, kind: "configuration", clusterTimeMs, configuration, isRecovery: true, recoveredAtMs };
     }
     default:
       throw new CborError(`Cannot decode an entry: its kind ${kind} is unknown; it may come from a newer version`);

@@ -40,6 +40,8 @@ export const nodeEvents = {
   clockWrong: ["warn", "The node's clock differs from those of a majority of the members."],
   clusterTimeAhead: ["warn", "Cluster time is ahead because of a wrong clock; the message says by how much."],
   commandDiffers: ["warn", "A command of replicate() has another source on another member; the message says which."],
+  requestFailed: ["warn", "A request failed with an unexpected error, which its caller got; the node goes on."],
+  callRanTwice: ["warn", "The log or a snapshot shows that an earlier release executed a call of replicate() twice."],
   writeDropped: ["warn", "A write that a crash had interrupted was dropped at the start."],
   damageFound: ["warn", "Files of the directory were damaged; the message says what the node does about it."],
 

@@ -89,9 +89,15 @@ export interface StateMachine<Command, Result, Query = never, Answer = never> {
   apply(command: Command, context: ApplyContext): Result;
   /**
    * Called on every node where the cluster was recovered from this state. Commands that were executed after it are lost, and
-   * clients may know their results: do not use the numbers again that those had.
+   * clients may know their results: do not use the numbers again that those had. `ageMs` is how old the state was when it
+   * was recovered, so it differs between two recoveries; 0 for a recovery before cluster version 7.
    */
-  recovered?(clusterTimeMs: number): void;
+  recovered?(clusterTimeMs: number, ageMs: number): void;
+  /**
+   * Called on every node before the first command of a new cluster, if that has cluster version 7 or later. Clients may
+   * still hold numbers from another cluster that had the same addresses.
+   */
+  bootstrapped?(clusterTimeMs: number): void;
   /** Answers a query without changing the state. */
   query?(query: Query): Answer;
   /**

@@ -4,7 +4,8 @@
  *
  * @module
  */
-import type { CommandEntry, Entry, LogIndex, SnapshotMeta } from "../core/types.ts";
+import type { CommandEntry, ConfigurationEntry, Entry, LogIndex, SnapshotMeta } from "../core/types.ts";
+import { scopedIdsVersion } from "../core/version.ts";
 import type { Commands } from "./commands.ts";
 import { LogPace, Snapshotter, type SnapshotView } from "./snapshots.ts";
 import type { RaftNode } from "./node.ts";
@@ -40,6 +41,8 @@ export class StateMachineDriver<Command, Result, Query, Answer> implements Appli
   readonly #snapshotter: Snapshotter;
   /** The maximum over all applied entries. */
   #clusterTimeMs = 0;
+  /** The version of the last configuration applied. */
+  #clusterVersion = 0;
   #appliedIndex: LogIndex = 0;
   /** Null after a snapshot without a digest. */
   #digest: ReplicaDigest | null;
@@ -84,13 +87,13 @@ export class StateMachineDriver<Command, Result, Query, Answer> implements Appli
     const { commands, clock, machine } = this.#options;
     commands.begin();
     for (const entry of entries) {
-      if (entry.clusterTimeMs > this.#clusterTimeMs) this.#clusterTimeMs = entry.clusterTimeMs;
+      if (entry.clusterTimeMs > this.#clusterTimeMs) this.#advanceTime(entry.clusterTimeMs);
       this.#appliedIndex = entry.index;
       this.#digest?.entry(entry);
       if (entry.kind === "command") {
         commands.executed(entry.index, entry.term, this.#execute(entry));
       } else {
-        if (entry.kind === "configuration" && entry.isRecovery === true) machine.recovered?.(this.#clusterTimeMs);
+        if (entry.kind === "configuration") this.#configure(entry);
         commands.taken(entry.index, entry.term);
       }
       if (entry.index % checkpointEntries === 0 || machine.compareAt === entry.index) this.#checkpoint(entry.index);
@@ -115,6 +118,7 @@ export class StateMachineDriver<Command, Result, Query, Answer> implements Appli
     await this.#options.machine.restore(machineChunks);
     this.#restoreDigest(header);
     this.#clusterTimeMs = header.clusterTimeMs;
+    this.#clusterVersion = snapshot.configuration.version;
     this.#options.clock.follow?.(header.clusterTimeMs);
     this.#appliedIndex = index;
     this.#isRestoring = false;
@@ -156,6 +160,20 @@ export class StateMachineDriver<Command, Result, Query, Answer> implements Appli
     const reads = this.#waitingReads;
     this.#waitingReads = [];
     for (const read of reads) read();
+  }
+
+  #advanceTime(clusterTimeMs: number): void {
+    // The bootstrap configuration has no time. Every command has one.
+    const isFirst = this.#clusterTimeMs === 0;
+    this.#clusterTimeMs = clusterTimeMs;
+    if (isFirst && this.#clusterVersion >= scopedIdsVersion) this.#options.machine.bootstrapped?.(clusterTimeMs);
+  }
+
+  #configure({ configuration, isRecovery, recoveredAtMs = this.#clusterTimeMs }: ConfigurationEntry): void {
+    this.#clusterVersion = configuration.version;
+    if (isRecovery) {
+      this.#options.machine.recovered?.(this.#clusterTimeMs, Math.abs(recoveredAtMs - this.#clusterTimeMs));
+    }
   }
 
   #execute(entry: CommandEntry): Result {

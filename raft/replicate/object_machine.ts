@@ -316,8 +316,11 @@ export const objectProtocol: Protocol<ObjectCommand, ObjectResult, FeedQuery, Fe
       if (fields < 3) return refusal;
       return { ...refusal, code: from.isAtText() ? from.text() : from.float() };
     },
-    bytesOf: (result) => result.kind === "done" ? result.value.length : 0,
+    // A UTF-16 code unit takes at most three bytes.
+    bytesOf: (result) =>
+      result.kind === "done" ? result.value.length : 3 * (result.message.length + String(result.code ?? "").length),
   },
+  keptBytesOf: (result) => result.kind === "done" ? result.value.length : 0,
   query: feedQueries,
   answer: feedAnswers,
 };

@@ -173,12 +173,20 @@ export class Access<Command, Result, Query, Answer> implements Served<Command, R
     if (!token[right]) return `the token ${token.name} lacks the right ${right}`;
     const { prefix } = token;
     if (prefix === null || items === null) return null;
-    const { scopeOf } = this.machine.protocol;
     const isInScope = items.every((item) => {
-      const scope = item === null ? [prefix] : scopeOf?.(item) ?? [];
+      const scope = item === null ? [prefix] : this.#scopeOf(item);
       return scope.length > 0 && scope.every((text) => text.startsWith(prefix));
     });
     return isInScope ? null : `the token ${token.name} is only for keys that begin with ${JSON.stringify(prefix)}`;
+  }
+
+  /** An item whose scope cannot be determined is outside every prefix. */
+  #scopeOf(item: Command | Query): readonly string[] {
+    try {
+      return this.machine.protocol.scopeOf?.(item) ?? [];
+    } catch {
+      return [];
+    }
   }
 
   /** A view of the whole state is a backup, which an operator makes. One of what a query selects needs what the query needs. */

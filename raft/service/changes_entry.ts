@@ -4,6 +4,8 @@
  * ```text
  * entry = [6, id]                                           begin: the leader copies the state as it is after this entry
  *       | [5, id, after, changes, [batch, …]]               what commands have changed on that copy, and their results
+ *       | [7, id, after, changes, [batch, …]]               the same, but void if it executes a serial number twice; since
+ *                                                            cluster version 7
  * batch = [session, first, lowest, end, result | null, …]   of one client's commands with the serial numbers first to
  *                                                            end - 1; null for one that ran before, or that the client gave
  *                                                            up; no result if the session has expired; session 0 for
@@ -17,6 +19,9 @@
  * **Here it is decided that each command counts exactly once**, from the state and the entry alone: an entry counts if
  * `after` is the last id, and no command in it ran before ({@link isAsRun}). Otherwise it changes nothing, on no replica, and
  * the leader runs its commands again. So whatever a leader believes about the state, it executes no command twice.
+ *
+ * An entry of kind 5 is compared with the sessions only, not with itself. A leader of release 13b5482 could put one command
+ * into such an entry twice. The entry still counts, because its changes were acknowledged; replicas report the duplicate.
  *
  * An entry of a release before version 4 has commands that every replica runs. It sets the last id to 0, so that changes
  * count only after another `begin`.
@@ -33,8 +38,12 @@ import { maxOutstanding, type SessionTable } from "./session_table.ts";
 /** The first cluster version with such entries; see `core/version.ts`. */
 export const changesVersion = 4;
 
+/** The first cluster version in which replicas reject an entry that executes a serial number twice. */
+export const deduplicationVersion = 7;
+
 const changesCode = 5;
 const beginCode = 6;
+const deduplicatedCode = 7;
 
 /** Commands of one client, with their results. */
 export interface RanBatch<Result> {
@@ -62,6 +71,8 @@ export interface ChangesEntry<Result> {
   readonly changes: Uint8Array;
   /** The commands. */
   readonly batches: readonly RanBatch<Result>[];
+  /** Whether the entry is void if it executes a serial number twice. */
+  readonly rejectsDuplicates?: boolean;
 }
 
 /** The leader copies the state as it is after this entry. */
@@ -98,9 +109,9 @@ export class LogCodec<Command, Result> implements CommandCodec<LogCommand<Comman
       for (const field of [beginCode, command.id]) writer.integer(field);
       return writer.finishIn(commandPool);
     }
-    const { id, after, changes, batches } = command;
+    const { id, after, changes, batches, rejectsDuplicates } = command;
     writer.array(5);
-    for (const field of [changesCode, id, after]) writer.integer(field);
+    for (const field of [rejectsDuplicates ? deduplicatedCode : changesCode, id, after]) writer.integer(field);
     writer.bytes(changes);
     writer.array(batches.length);
     for (const { session, firstSerial, lowestSerial, endSerial, results } of batches) {
@@ -119,7 +130,8 @@ export class LogCodec<Command, Result> implements CommandCodec<LogCommand<Comman
     const reader = new CborReader(bytes);
     const [fields, code] = [reader.array(), reader.unsigned()];
     if (code === beginCode && fields === 2) return { kind: "begin", id: reader.unsigned() };
-    if (code !== changesCode || fields !== 5) return this.#protocol.decode(bytes);
+    const rejectsDuplicates = code === deduplicatedCode;
+    if ((code !== changesCode && !rejectsDuplicates) || fields !== 5) return this.#protocol.decode(bytes);
     const [id, after, changes] = [reader.unsigned(), reader.unsigned(), reader.bytes()];
     const batches = Array.from({ length: reader.array() }, () => {
       const count = reader.array() - 4;
@@ -129,12 +141,13 @@ export class LogCodec<Command, Result> implements CommandCodec<LogCommand<Comman
       return { session, firstSerial, lowestSerial, endSerial, results };
     });
     reader.end();
-    return { kind: "changes", id, after, changes, batches };
+    return { kind: "changes", id, after, changes, batches, rejectsDuplicates };
   }
 
   /** See {@link CommandCodec}. */
   sinceOf(command: LogCommand<Command, Result>): number {
-    if (command.kind === "changes" || command.kind === "begin") return changesVersion;
+    if (command.kind === "begin") return changesVersion;
+    if (command.kind === "changes") return command.rejectsDuplicates ? deduplicationVersion : changesVersion;
     return this.#protocol.sinceOf?.(command) ?? 0;
   }
 }
@@ -176,4 +189,27 @@ export function isAsRun(sessions: KnownSessions, batches: readonly RanBatch<unkn
       return result === null || (serial >= least && !hasRun(sessions, session, serial));
     });
   });
+}
+
+/** Returns a command that the batches execute twice; null if there is none. */
+export function findDuplicate(
+  batches: readonly RanBatch<unknown>[],
+): { readonly session: number; readonly serial: number } | null {
+  if (batches.length < 2) return null;
+  const earlier = new Map<number, RanBatch<unknown>[]>();
+  for (const batch of batches) {
+    const { session, firstSerial, results } = batch;
+    if (session === 0) continue;
+    const others = earlier.get(session);
+    for (const other of others ?? []) {
+      const end = Math.min(firstSerial + results.length, other.firstSerial + other.results.length);
+      for (let serial = Math.max(firstSerial, other.firstSerial); serial < end; serial++) {
+        const isInBoth = results[serial - firstSerial] !== null && other.results[serial - other.firstSerial] !== null;
+        if (isInBoth) return { session, serial };
+      }
+    }
+    if (others === undefined) earlier.set(session, [batch]);
+    else others.push(batch);
+  }
+  return null;
 }

@@ -37,6 +37,7 @@ import {
 import {
   clientLimits,
   type ClientSettings,
+  maxCallBytes,
   type ServiceCallOptions,
   type ServiceClientOptions,
   type ServiceReadOptions,
@@ -48,8 +49,6 @@ import { executeRequest, openRequest, type Protocol, readRequest, waitRequest } 
 import { itemReader, itemsReader, type Refusal, type Reply, type ReplyItem, replyReader } from "./replies.ts";
 import { maxOutstanding } from "./session_table.ts";
 import type { BodyReader, BodyWriter, RpcOutcome } from "../wire/rpc.ts";
-
-const { callsPerBatch, bytesPerBatch, maxCallBytes, maxInFlightCalls, maxInFlightBytes } = clientLimits;
 
 /** How many buffers are kept for later batches. */
 const maxWriters = 16;
@@ -211,7 +210,10 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   /** Returns the batch for the next call of a kind. */
   #collect(kind: BatchKind): Batch {
     const current = this.#collecting[kind];
-    if (current !== undefined && current.calls.length < callsPerBatch && current.writer.length < bytesPerBatch) {
+    if (
+      current !== undefined && current.calls.length < clientLimits.callsPerBatch &&
+      current.writer.length < clientLimits.bytesPerBatch
+    ) {
       return current;
     }
     const batch = new Batch(kind, this.#writers.pop());
@@ -237,7 +239,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     if (link === null) return this.#link.want();
     // A connection that is closing is still the current one until its calls have come back.
     if (!link.client.isOpen || this.#isPaused()) return;
-    while (link.inFlightCalls < maxInFlightCalls && link.inFlightBytes < maxInFlightBytes) {
+    while (link.inFlightCalls < clientLimits.maxInFlightCalls && link.inFlightBytes < clientLimits.maxInFlightBytes) {
       const batch = this.#next(link);
       if (batch === null) return;
       this.#send(link, batch);
@@ -380,7 +382,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   #end(batch: Batch, rest: readonly Batch[] = []): void {
     if (batch.session !== 0 && batch.session === this.#session?.id) this.#session.end(batch, rest);
     batch.hasEnded = true;
-    if (this.#writers.length >= maxWriters || batch.writer.length > 2 * bytesPerBatch) return;
+    if (this.#writers.length >= maxWriters || batch.writer.length > 2 * clientLimits.bytesPerBatch) return;
     batch.writer.reset();
     this.#writers.push(batch.writer);
   }
@@ -423,6 +425,12 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
         if (batch.kind !== "open") return this.#invalid(batch, "invalid", `the server refused it: ${refusal.message}`);
         this.#link.hindered("unavailable", address, refusal.message);
         return this.#link.leave(link, null);
+      case "failed":
+        batch.mayHaveRun = true;
+        // Without a session, sending the calls again one by one would execute them twice.
+        if (batch.session !== 0) return this.#invalid(batch, "invalid", `the server failed: ${refusal.message}`);
+        for (const call of batch.calls) this.#giveUp(call, "invalid", `the server failed: ${refusal.message}`);
+        return this.#end(batch);
       case "forbidden":
         if (batch.kind !== "open") return this.#invalid(batch, "forbidden", refusal.message);
         // Without a session no command can be executed.

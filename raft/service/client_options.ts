@@ -7,24 +7,25 @@ import { callListener } from "../monitoring/events.ts";
 import type { Consistency } from "../node/rsm.ts";
 import { type Clock, type Random, realClock, realRandom } from "../ports/clock.ts";
 import type { Network } from "../ports/network.ts";
+import { defineThresholds } from "../ports/thresholds.ts";
 import type { TlsOptions } from "../ports/tls_files.ts";
 import { type CallError, timeoutProblem } from "./calls.ts";
 import type { RpcClient } from "../wire/rpc.ts";
 
+/** Maximum size of one call, in bytes. A request and a log entry may have 1.5 MiB. */
+export const maxCallBytes: number = 1.25 * 1024 * 1024;
+
 /** How much a client sends at a time. */
-export const clientLimits = {
+export const clientLimits: Readonly<
+  Record<"callsPerBatch" | "bytesPerBatch" | "maxInFlightCalls" | "maxInFlightBytes", number>
+> = defineThresholds("client", {
   /** A batch ends after this many calls or bytes, so that a request stays far below the frame limit. */
-  callsPerBatch: 256,
-  bytesPerBatch: 64 * 1024,
-  /** Most bytes of one call. A request and a log entry may have 1.5 MiB. */
-  maxCallBytes: 1.25 * 1024 * 1024,
-  /**
-   * Most calls and bytes under way on a connection. Only a single larger batch may exceed them. Further calls wait in
-   * the client.
-   */
-  maxInFlightCalls: 2048,
-  maxInFlightBytes: 16 * 1024 * 1024,
-} as const;
+  callsPerBatch: { normal: 256, tiny: 2 },
+  bytesPerBatch: { normal: 64 * 1024, tiny: 64 },
+  /** Maximum calls and bytes in flight on a connection; only a single larger batch may exceed them. Further calls wait. */
+  maxInFlightCalls: { normal: 2048, tiny: 2 },
+  maxInFlightBytes: { normal: 16 * 1024 * 1024, tiny: 256 },
+});
 
 /** Options of one call. */
 export interface ServiceCallOptions {

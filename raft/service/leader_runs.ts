@@ -17,7 +17,14 @@ import type { ReplicatedStateMachine } from "../node/rsm.ts";
 import type { OpenedRaft } from "../open.ts";
 import type { Clock, Random } from "../ports/clock.ts";
 import { defineThresholds } from "../ports/thresholds.ts";
-import { changesVersion, hasRun, isAccepted, type LogCommand, type RanBatch } from "./changes_entry.ts";
+import {
+  changesVersion,
+  deduplicationVersion,
+  hasRun,
+  isAccepted,
+  type LogCommand,
+  type RanBatch,
+} from "./changes_entry.ts";
 import type { Running, SessionCommand, SessionResult } from "./protocol.ts";
 import type { Sessions } from "./sessions.ts";
 
@@ -160,6 +167,7 @@ export class LeaderRuns<Command, Result, Query, Answer> {
       return this.#refuseAll({ kind: "notDone", reason: "notLeader", leader: node.activeLeader });
     }
     if (node.clusterVersion < changesVersion) return this.#handleOldCluster();
+    if (node.clusterVersion < deduplicationVersion) this.#requestVersion(deduplicationVersion);
     const ahead = this.#ahead;
     // Another node may have led in between.
     if (ahead === null || ahead.term !== node.readableState.currentTerm) return this.#begin();
@@ -248,16 +256,7 @@ export class LeaderRuns<Command, Result, Query, Answer> {
       else {
         // Only the log can tell for sure that a session has expired: this leader may be replaced, and not know it.
         const results = isAccepted(known, place) ? this.#runAll(ahead, request, size) : [];
-        const rest = results.length === 0 ? null : restOf(request, results.length);
-        const ran = rest === null ? request : {
-          ...request,
-          place: { ...place, endSerial: rest.place.firstSerial },
-          command: { ...request.command, commands: commands.slice(0, results.length) } as ClientCommand<Command>,
-          callback: (outcome: Outcome<Result>) =>
-            callback(
-              outcome.kind === "notDone" && place.session > 0 ? { kind: "unknown", reason: "timeout" } : outcome,
-            ),
-        };
+        const [ran, rest] = split(request, results.length);
         isFull ||= rest !== null || request.runs >= runsAlone;
         // Before anything else of this client, which then asks for the results.
         if (rest !== null && place.session > 0) later.push(rest);
@@ -298,7 +297,15 @@ export class LeaderRuns<Command, Result, Query, Answer> {
     changes: Uint8Array,
   ): void {
     const { sessions, replica } = this.#options;
-    const entry = { kind: "changes", id: this.#newId(), after: ahead.last, changes, batches } as const;
+    const rejectsDuplicates = replica.node.clusterVersion >= deduplicationVersion;
+    const entry = {
+      kind: "changes",
+      id: this.#newId(),
+      after: ahead.last,
+      changes,
+      batches,
+      rejectsDuplicates,
+    } as const;
     ahead.last = entry.id;
     this.#entries++;
     replica.submitDecoded(entry, sessions.commandCodec.encode(entry), (outcome) => {
@@ -350,23 +357,30 @@ export class LeaderRuns<Command, Result, Query, Answer> {
     for (const { callback } of [...this.#returned.splice(0), ...this.#waiting.splice(0)]) callback(outcome);
   }
 
+  /** Tries to raise the cluster version, unless that was tried a moment ago. Returns whether it tries. */
+  #requestVersion(version: number, onAnswer?: (isRefused: boolean) => void): boolean {
+    const { replica, clock, upgradeAfterMs } = this.#options;
+    if (clock.monotonicMs() < this.#askAtMs) return false;
+    this.#askAtMs = Infinity;
+    void replica.raiseVersion(version, upgradeAfterMs).then((reason) => {
+      this.#askAtMs = clock.monotonicMs() + Math.min(askMs, upgradeAfterMs);
+      onAnswer?.(reason !== null);
+    });
+    return true;
+  }
+
   /**
    * While a member runs an older release, the log gets the commands themselves, and all replicas run them. The same for
    * some time afterwards, so that members can go back to that release.
    */
   #handleOldCluster(): void {
-    const { replica, clock, upgradeAfterMs } = this.#options;
-    if (clock.monotonicMs() >= this.#askAtMs) {
-      this.#askAtMs = Infinity;
-      const answered = (isOld: boolean): void => {
-        this.#isOldCluster = isOld;
-        this.#schedule();
-      };
+    const { replica, clock } = this.#options;
+    const answered = (isOld: boolean): void => {
+      this.#isOldCluster = isOld;
+      this.#schedule();
+    };
+    if (this.#requestVersion(changesVersion, answered)) {
       clock.after(firstAnswerMs, () => this.#isOldCluster ?? answered(true));
-      void replica.raiseVersion(changesVersion, upgradeAfterMs).then((obstacle) => {
-        this.#askAtMs = clock.monotonicMs() + Math.min(askMs, upgradeAfterMs);
-        answered(obstacle !== null);
-      });
     }
     if (this.#isOldCluster !== true) return;
     const { inner, commandCodec } = this.#options.sessions;
@@ -395,18 +409,32 @@ export class LeaderRuns<Command, Result, Query, Answer> {
 
 const withoutSession = { session: 0, firstSerial: 0, lowestSerial: 0 } as const;
 
-/** Returns a request for the commands after the first `done`; null if there are none. */
-function restOf<Command, Result>(request: Request<Command, Result>, done: number): Request<Command, Result> | null {
-  const { place, command } = request;
-  if (done === command.commands.length) return null;
-  const commands = command.commands.slice(done);
-  const firstSerial = place.firstSerial + done;
-  return {
+/** Splits a request after its first `count` commands, if it has more. Each command is in exactly one of the two parts. */
+function split<Command, Result>(
+  request: Request<Command, Result>,
+  count: number,
+): [first: Request<Command, Result>, rest: Request<Command, Result> | null] {
+  const { place, command, callback } = request;
+  if (count === 0 || count === command.commands.length) return [request, null];
+  const firstSerial = place.firstSerial + count;
+  const first: Request<Command, Result> = {
+    ...request,
+    place: { ...place, endSerial: firstSerial },
+    command: { ...command, commands: command.commands.slice(0, count) } as ClientCommand<Command>,
+    // The client takes a refusal to hold for the whole request, but the rest may run although this part did not.
+    callback: (outcome) => callback(isRefusal(outcome) ? { kind: "unknown", reason: "timeout" } : outcome),
+  };
+  const rest: Request<Command, Result> = {
     ...request,
     place: { ...place, firstSerial },
-    command: { ...command, firstSerial, commands } as ClientCommand<Command>,
+    command: { ...command, firstSerial, commands: command.commands.slice(count) } as ClientCommand<Command>,
     callback() {},
   };
+  return [first, rest];
+}
+
+function isRefusal(outcome: Outcome<unknown>): boolean {
+  return outcome.kind === "notDone" || (outcome.kind === "done" && outcome.result.kind === "expired");
 }
 
 function outcomeOf<Result>(results: readonly (Result | null)[]): Outcome<Result> {

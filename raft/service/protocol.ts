@@ -15,7 +15,7 @@
  *                                                           results of all below `lowest`
  *          | [3, [command, …]]                              commands without a session: executed each time they arrive
  *          | [4, [command, …]]                              commands about tokens without a session, see tokens.ts
- *          | [5, …] | [6, …]                                only in the log, see changes_entry.ts
+ *          | [5, …] | [6, …] | [7, …]                       only in the log, see changes_entry.ts
  * reply    = [0, …]                                         done:
  *            [0, session]                                     of an opened session
  *            [0, [result | null, …]]                          of commands; null for one below `lowest`, or given up
@@ -35,6 +35,8 @@
  *          | [9, number]                                    not executed: another group serves the shard, as of the
  *                                                           configuration with this number
  *          | [10, text]                                     not executed: the client's token does not allow it, or it has none
+ *          | [11, text]                                     may have been executed, but the node cannot reply; do not repeat
+ *                                                           it. Only to clients of version 7 or later; others get [0, [null]]
  * ```
  *
  * A reply may have fewer results or answers than requested if they are large, but at least one. The client then asks
@@ -76,6 +78,11 @@ export interface Protocol<Command, Result, Query, Answer> {
   readonly query: Shape<Query>;
   /** Answers to queries. */
   readonly answer: Shape<Answer>;
+  /**
+   * Returns what a result counts towards the limit on all results that sessions keep; `result.bytesOf` by default. Replicas
+   * expire sessions by it, so it must never change for a machine that has stored data.
+   */
+  readonly keptBytesOf?: (result: Result) => number;
   /** Whether a command takes a millisecond or more, so that it must not share a log entry with others. */
   readonly isLong?: (command: Command) => boolean;
   /**

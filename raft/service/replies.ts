@@ -9,7 +9,8 @@ import { CborReader } from "../encoding/cbor_reader.ts";
 import type { Shape } from "../encoding/shape.ts";
 import { ShapeError } from "../encoding/fields.ts";
 import type { NotDoneReason } from "../node/errors.ts";
-import type { BodyReader, BodyWriter } from "../wire/rpc.ts";
+import { defineThresholds } from "../ports/thresholds.ts";
+import type { BodyReader, BodyWriter, RequestFailure } from "../wire/rpc.ts";
 
 /** A reply for a command or query that was not executed, or may not have been. */
 export type Refusal =
@@ -19,7 +20,7 @@ export type Refusal =
   | { readonly kind: "expired" }
   /** Not executed: another group serves that part of the state, as of the configuration with this number. */
   | { readonly kind: "elsewhere"; readonly number: number }
-  /** May have been executed if `unknown`; not executed otherwise. */
+  /** May have been executed if `unknown` or `failed`; not executed otherwise. */
   | { readonly kind: MessageKind; readonly message: string };
 
 /** Codes of the replies with a message. */
@@ -31,6 +32,7 @@ const messageCodes = {
   diskFull: 7,
   tooManyWaiting: 8,
   forbidden: 10,
+  failed: 11,
 } as const;
 type MessageKind = keyof typeof messageCodes;
 const messageKinds = new Map<number, MessageKind>([
@@ -41,6 +43,7 @@ const messageKinds = new Map<number, MessageKind>([
   [7, "diskFull"],
   [8, "tooManyWaiting"],
   [10, "forbidden"],
+  [11, "failed"],
 ]);
 const doneCode = 0;
 const notLeaderCode = 1;
@@ -78,16 +81,26 @@ export function itemReply<Item>(item: Item, shape: Shape<Item>): BodyWriter {
   };
 }
 
-/**
- * Bytes after which a reply takes no further results or answers, an eighth of the frame limit. The client asks for the
- * rest.
- */
-export const replyBytes: number = 1024 * 1024;
+/** The size of replies. */
+export const replyThresholds: { readonly bytes: number } = defineThresholds("replies", {
+  /** Bytes after which a reply takes no further results or answers, an eighth of the frame limit. The client asks for the rest. */
+  bytes: { normal: 1024 * 1024, tiny: 16 },
+});
+
+/** The first version of clients that understand the reply `failed`. */
+const failedSince = 7;
+
+/** Returns the reply to a request that has failed with an unexpected error. No client repeats the request after it. */
+export function failureReply({ message, clientVersion }: RequestFailure<unknown>, isCommand: boolean): CborValue {
+  if (!isCommand) return refusalToCbor({ kind: "badRequest", message });
+  // To older clients, a result of null means that the command may have been executed and its result is lost.
+  return clientVersion >= failedSince ? refusalToCbor({ kind: "failed", message }) : doneToCbor([null]);
+}
 
 /** Returns a writer of a reply with results or answers, as many as fit. */
 export function listReply<Item>(items: readonly (Item | null)[], shape: Shape<Item>): BodyWriter {
-  const count = fitting(items, shape);
   return (writer) => {
+    const count = fitting(items, shape);
     writer.array(2);
     writer.integer(doneCode);
     writer.array(count);
@@ -105,7 +118,7 @@ function fitting<Item>(items: readonly (Item | null)[], shape: Shape<Item>): num
   for (let count = 0; count < items.length; count++) {
     const item = items[count] ?? null;
     if (item !== null) bytes += shape.bytesOf(item);
-    if (bytes >= replyBytes) return count + 1;
+    if (bytes >= replyThresholds.bytes) return count + 1;
   }
   return items.length;
 }

@@ -16,7 +16,7 @@ import { doneToCbor, itemReply, listReply, type Refusal, refusalToCbor } from ".
 import { type ServiceStatus, statusToCbor } from "./status.ts";
 import { tokensResult } from "./tokens.ts";
 import { type Piece, pieceReply, type Views } from "./views.ts";
-import type { BodyWriter, RpcServerConnection } from "../wire/rpc.ts";
+import { type BodyWriter, failWith, type RpcServerConnection } from "../wire/rpc.ts";
 
 /** What requests are served from: a replicated machine or a part of one. */
 export interface Served<Command, Result, Query, Answer> {
@@ -96,9 +96,10 @@ function view<Command, Result, Query, Answer>(
     return respond(refusalToCbor({ kind: "badRequest", message: "this server has no state that could be saved" }));
   }
   const reply = (piece: Piece | Refusal): void => respond("kind" in piece ? refusalToCbor(piece) : pieceReply(piece));
-  if (id !== 0) return void views.next(id, query).then(reply);
+  const fail = (error: unknown): void => respond(failWith(error));
+  if (id !== 0) return void views.next(id, query).then(reply, fail);
   // The linearizable read makes the view include everything acknowledged before the request.
-  read(served, [], "linearizable", respond, () => void views.first(query).then(reply));
+  read(served, [], "linearizable", respond, () => void views.first(query).then(reply, fail));
 }
 
 function execute<Command, Result, Query, Answer>(
@@ -130,13 +131,14 @@ function read<Command, Result, Query, Answer>(
 ): void {
   served.read(queries, consistency, (outcome) => {
     if (outcome.kind === "notDone") return respond(refusalToCbor(served.refusal(outcome.reason, outcome.leader)));
-    if (outcome.kind === "failed") {
-      const { error } = outcome;
-      const message = error instanceof Error ? error.message : String(error);
-      return respond(refusalToCbor({ kind: "badRequest", message }));
+    if (outcome.kind === "failed") return respond(failWith(outcome.error));
+    if ("kind" in outcome.answer) return respond(refusalToCbor(outcome.answer));
+    // This runs within a turn of the node, which stops if anything throws.
+    try {
+      answered(outcome.answer);
+    } catch (error) {
+      respond(failWith(error));
     }
-    if ("kind" in outcome.answer) respond(refusalToCbor(outcome.answer));
-    else answered(outcome.answer);
   });
 }
 

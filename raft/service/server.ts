@@ -18,7 +18,7 @@ import type { LogCommand } from "./changes_entry.ts";
 import type { ServiceClientOptions } from "./client_options.ts";
 import type { ServedMachine, ServiceRequest, SessionResult } from "./protocol.ts";
 import { LeaderRuns } from "./leader_runs.ts";
-import { type Refusal, refusalOf, refusalToCbor } from "./replies.ts";
+import { failureReply, type Refusal, refusalOf, refusalToCbor } from "./replies.ts";
 import { answerRequest, type Served } from "./requests.ts";
 import { Sessions } from "./sessions.ts";
 import { askCluster, type ClusterStatus, type ServiceStatus, serviceStatusOf } from "./status.ts";
@@ -114,7 +114,8 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
       },
     }, {
       readRequest: (item, offset, isOwn) => sessions.protocol.readRequest(item, offset, isOwn),
-      machine: () => sessions,
+      isCommand: ({ kind }) => kind === "execute",
+      machine: (_clock, emit) => Object.assign(sessions, { emit }),
       front: (node) => new Service(options, rules, sessions, node).#front,
     });
     return service;
@@ -304,8 +305,10 @@ export interface Front<Request> {
 interface Serving<Request, Command, Result, Query, Answer, Made extends Front<Request>> {
   /** Decodes the body of a request. */
   readonly readRequest: BodyReader<Request>;
+  /** Whether a request may change the state, so that its outcome is unknown if it fails. */
+  readonly isCommand: (request: Request) => boolean;
   /** Makes the machine. The clock's wall time follows that of a majority. */
-  readonly machine: (clock: Clock) => StateMachine<Command, Result, Query, Answer>;
+  readonly machine: (clock: Clock, emit: OpenedRaft["tell"]) => StateMachine<Command, Result, Query, Answer>;
   /** Called once, when the machine runs. */
   readonly front: (node: ServingNode<Command, Result, Query, Answer>) => Made;
 }
@@ -343,7 +346,7 @@ export class ServingNode<Command, Result, Query, Answer> implements AsyncDisposa
    */
   static async start<Request, Command, Result, Query, Answer, Made extends Front<Request>>(
     options: ServiceOptions,
-    { readRequest, machine, front: frontOf }: Serving<Request, Command, Result, Query, Answer, Made>,
+    { readRequest, isCommand, machine, front: frontOf }: Serving<Request, Command, Result, Query, Answer, Made>,
   ): Promise<Made> {
     let node: ServingNode<Command, Result, Query, Answer> | null = null;
     let front: Made | null = null;
@@ -353,6 +356,7 @@ export class ServingNode<Command, Result, Query, Answer> implements AsyncDisposa
         if (front !== null) front.handle(request, respond, client, hold);
         else respond(refusalToCbor({ kind: "unavailable", message: "this node is starting" }));
       },
+      failureReply: (failure) => failureReply(failure, isCommand(failure.request)),
       judgeOperator: (caller) =>
         front === null ? { kind: "busy", reason: "the node is starting" } : front.judgeOperator(caller),
       clusterStatus: (signal) => node?.clusterStatus(signal) ?? null,
@@ -360,7 +364,7 @@ export class ServingNode<Command, Result, Query, Answer> implements AsyncDisposa
     try {
       const replica = await ReplicatedStateMachine.attach(opened, {
         ...options,
-        machine: machine(opened.clock),
+        machine: machine(opened.clock, opened.tell),
         onStatus: (status) => {
           front?.onStatus();
           options.onStatus?.(status);

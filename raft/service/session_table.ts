@@ -55,8 +55,9 @@ class ResultRing<Result> {
   /** Keeps the result of `serial` >= `lowest`. Grows the ring until it covers the distance. */
   keep(serial: number, result: Result, lowest: number): void {
     while (serial - lowest >= this.#results.length) this.#grow(lowest);
-    this.#results[serial & (this.#results.length - 1)] = result;
-    this.size++;
+    const slot = serial & (this.#results.length - 1);
+    if (this.#results[slot] === undefined) this.size++;
+    this.#results[slot] = result;
   }
 
   /** Drops the results of serial numbers in [from, lowest). Returns how many are left. */
@@ -121,9 +122,13 @@ export class Session<Result> {
     return this.#serial === serial ? this.#result : this.#more?.find(serial, this.lowestSerial);
   }
 
-  /** Keeps the result of `serial` >= lowestSerial. */
+  /**
+   * Keeps the result of `serial` >= lowestSerial. A serial number never has two: if an old log entry executes it twice,
+   * the result stays that replicas of release 13b5482 return.
+   */
   keep(serial: number, result: Result): void {
-    if (this.#serial === 0) {
+    if (this.#serial === serial) return;
+    if (this.#serial === 0 && this.#more?.find(serial, this.lowestSerial) === undefined) {
       this.#serial = serial;
       this.#result = result;
     } else {

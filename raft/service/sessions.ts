@@ -2,23 +2,15 @@
  * Exactly-once execution: wraps a machine and remembers the results of its clients' commands. The results are part of
  * the state, so snapshots and all replicas have them.
  *
- * A snapshot is a sequence of frames (`raft/encoding/snapshot_frames.ts`) and then the inner machine's bytes:
- *
- * | frame | item |
- * |---|---|
- * | first, exactly one | `["balsa-sessions", 1, sequence, clusterTimeMs, number of sessions]`; with tokens `["balsa-sessions", 2, …, [token, …]]`; after a leader's own entry (`changes_entry.ts`) `["balsa-sessions", 3, …, [token, …], its id]` |
- * | sessions, any number | `[id, lastActiveMs, lowestSerial, count, (serial, result) × count, id, …]`: idle longest first; a session may span frames |
+ * `session_snapshot.ts` has the format of snapshots.
  *
  * @module
  */
-import { decodeCbor } from "../encoding/cbor.ts";
-import { CborReader } from "../encoding/cbor_reader.ts";
 import type { CborValue } from "../encoding/cbor_value.ts";
-import { CborWriter } from "../encoding/cbor_writer.ts";
 import { mixWord } from "../encoding/checksums.ts";
-import { integerFrom, maxCounter, ShapeError } from "../encoding/fields.ts";
-import type { Shape } from "../encoding/shape.ts";
-import { endFrame, frameOf, FrameReader } from "../encoding/snapshot_frames.ts";
+import { ShapeError } from "../encoding/fields.ts";
+import { endFrame, FrameReader } from "../encoding/snapshot_frames.ts";
+import type { Tell } from "../monitoring/events.ts";
 import {
   type ApplyContext,
   type SnapshotSource,
@@ -27,9 +19,19 @@ import {
   type StateMachine,
 } from "../node/state_machine.ts";
 import { digestOf } from "../node/value_digest.ts";
-import { type ChangesEntry, isAsRun, type KnownSessions, LogCodec, type LogCommand } from "./changes_entry.ts";
+import {
+  type ChangesEntry,
+  findDuplicate,
+  isAsRun,
+  type KnownSessions,
+  LogCodec,
+  type LogCommand,
+} from "./changes_entry.ts";
 import { type Restoring, type ServedMachine, ServiceProtocol, type SessionResult } from "./protocol.ts";
-import { replyBytes } from "./replies.ts";
+import { replyThresholds } from "./replies.ts";
+import { firstSequence, skippedAfterLoss } from "./sequence.ts";
+import { repairSessions } from "./session_repair.ts";
+import { headFrame, headFrom, SessionAssembler, sessionFrames, type SnapshotHead } from "./session_snapshot.ts";
 import {
   type FrozenSessions,
   maxOutstanding,
@@ -38,23 +40,6 @@ import {
   SessionTable,
 } from "./session_table.ts";
 import { TokenTable } from "./tokens.ts";
-
-const magic = "balsa-sessions";
-const formatVersion = 1;
-/** The format with tokens. A node that does not know tokens must refuse it. */
-const tokensVersion = 2;
-/** The format with the id of a leader's last entry; since cluster version 4. */
-const changesFormat = 3;
-
-/** Bytes after which a frame of sessions ends, so that it stays below the item limit of a CBOR value. */
-const frameBytes = 32 * 1024;
-
-/**
- * How many sequence numbers a state skips that was restored from a backup, or recovered from one node's directory: a month of
- * 100,000 commands a second. Commands between that state and the loss had numbers, too, and clients may still use them as ids
- * of sessions, locks and leases.
- */
-export const skippedNumbers: number = 2 ** 38;
 
 const expired = { kind: "expired" } as const;
 
@@ -70,7 +55,8 @@ export class Sessions<Command, Result, Query, Answer>
   /** The wrapped machine. */
   readonly inner: ServedMachine<Command, Result, Query, Answer>;
   readonly #options: SessionOptions;
-  #sessions: SessionTable<Result>;
+  /** A kept result is null if it is lost. */
+  #sessions: SessionTable<Result | null>;
   #tokens = new TokenTable();
   /** Commands executed and sessions opened so far. */
   #sequence = 0;
@@ -89,6 +75,8 @@ export class Sessions<Command, Result, Query, Answer>
   compareAt = 0;
   /** Whether all replicas had run commands before the last leader copied the state. */
   hasOldState = false;
+  /** Reports commands that an earlier release executed twice. */
+  emit: Tell | undefined;
 
   /** Wraps a machine in its initial state. Only tests change `options`. */
   constructor(inner: ServedMachine<Command, Result, Query, Answer>, options: SessionOptions = {}) {
@@ -135,9 +123,15 @@ export class Sessions<Command, Result, Query, Answer>
     this.#sequence = Math.max(this.#sequence, sequence);
   }
 
+  /** See `StateMachine.bootstrapped`. */
+  bootstrapped(clusterTimeMs: number): void {
+    // No command was lost, so the inner machine need not know: a watch from index 1 still gets all changes.
+    this.skipTo(firstSequence(clusterTimeMs));
+  }
+
   /** See `StateMachine.recovered`. */
-  recovered(): void {
-    this.skipTo(this.#sequence + skippedNumbers);
+  recovered(_clusterTimeMs?: number, ageMs = 0): void {
+    this.skipTo(this.#sequence + skippedAfterLoss(ageMs));
     this.inner.skipped?.(this.#sequence);
   }
 
@@ -191,7 +185,7 @@ export class Sessions<Command, Result, Query, Answer>
       const answer = this.inner.query(query);
       answers.push(answer);
       if (shape.bytesOf !== undefined) bytes += shape.bytesOf(answer);
-      if (bytes >= replyBytes) break;
+      if (bytes >= replyThresholds.bytes) break;
     }
     return answers;
   }
@@ -229,14 +223,13 @@ export class Sessions<Command, Result, Query, Answer>
 
   /** Returns the current state in slices, which are encoded during the iteration. Can be iterated once. */
   slices(): Iterable<Uint8Array> {
-    const tokens = this.#tokens.toCbor();
-    // A state without tokens and changes has the same bytes as in the releases that did not know them.
-    const [version, more] = this.#lastId > 0
-      ? [changesFormat, [tokens, this.#lastId]]
-      : tokens.length > 0
-      ? [tokensVersion, [tokens]]
-      : [formatVersion, []];
-    const head = [magic, version, this.#sequence, this.#clusterTimeMs, this.#sessions.size, ...more];
+    const head = headFrame({
+      sequence: this.#sequence,
+      clusterTimeMs: this.#clusterTimeMs,
+      count: this.#sessions.size,
+      tokens: this.#tokens,
+      lastId: this.#lastId,
+    });
     const sessions = this.#sessions.freeze();
     const inner = this.inner.snapshot();
     return this.#slicesOf(head, sessions, inner);
@@ -247,20 +240,30 @@ export class Sessions<Command, Result, Query, Answer>
     const inner = this.inner.restoring();
     const sessions = this.#emptyTable();
     const reader = new SessionAssembler(sessions, this.inner.protocol.result);
-    let head: Head | null = null;
+    let head: SnapshotHead | null = null;
+    // Only a state with a leader's own entries can need repair, so only then are frames kept and errors deferred.
+    const kept: CborValue[][] = [];
+    let damage: unknown = null;
     const frames = new FrameReader((item) => {
       const fields = Array.isArray(item) ? item : [];
-      if (head === null) head = headFrom(fields);
-      else for (const field of fields) reader.take(field);
+      if (head === null) return void (head = headFrom(fields));
+      if (head.lastId > 0) kept.push(fields.map((field) => field instanceof Uint8Array ? field.slice() : field));
+      try {
+        if (damage === null) { for (const field of fields) reader.take(field); }
+      } catch (error) {
+        if (head.lastId === 0) throw error;
+        damage = error;
+      }
     }, (bytes) => inner.push(bytes));
     return {
       push: (bytes) => frames.push(bytes),
       end: () => {
-        if (head === null || !frames.hasEnded || !reader.isWhole || sessions.size !== head.count) {
-          throw new ShapeError("the snapshot lacks sessions");
-        }
+        if (head === null || !frames.hasEnded) throw new ShapeError("the snapshot lacks sessions");
+        if (!reader.isWhole || sessions.size !== head.count) damage ??= new ShapeError("the snapshot lacks sessions");
+        const table = damage === null ? sessions : this.#repaired(kept.flat(), head);
+        if (table === null) throw damage;
         inner.end(head.sequence, head.lastId);
-        this.#sessions = sessions;
+        this.#sessions = table;
         this.#tokens = head.tokens;
         this.#sequence = head.sequence;
         this.#clusterTimeMs = head.clusterTimeMs;
@@ -270,15 +273,31 @@ export class Sessions<Command, Result, Query, Answer>
     };
   }
 
-  #emptyTable(): SessionTable<Result> {
-    const { result } = this.inner.protocol;
-    return new SessionTable(
-      result.bytesOf === undefined ? undefined : (one) => result.bytesOf?.(one) ?? 0,
-      this.#options,
+  /** Returns the sessions of a snapshot in which a command has two results; null if it is damaged in another way. */
+  #repaired(fields: readonly CborValue[], head: SnapshotHead): SessionTable<Result | null> | null {
+    const sessions = this.#emptyTable();
+    const affected = head.lastId > 0 ? repairSessions(fields, head, sessions, this.inner.protocol.result) : [];
+    for (const session of affected) this.#reportDuplicate(`The snapshot shows that a call of session ${session}`);
+    return affected.length > 0 ? sessions : null;
+  }
+
+  #reportDuplicate(subject: string): void {
+    this.emit?.(
+      "callRanTwice",
+      `${subject} was executed twice by an earlier release. The state keeps the effects of both executions; check your data`,
     );
   }
 
-  #executeAll(session: Session<Result>, firstSerial: number, commands: readonly (Command | null)[]): (Result | null)[] {
+  #emptyTable(): SessionTable<Result | null> {
+    const { result, keptBytesOf = result.bytesOf?.bind(result) } = this.inner.protocol;
+    return new SessionTable(keptBytesOf && ((one) => one === null ? 0 : keptBytesOf(one)), this.#options);
+  }
+
+  #executeAll(
+    session: Session<Result | null>,
+    firstSerial: number,
+    commands: readonly (Command | null)[],
+  ): (Result | null)[] {
     const results: (Result | null)[] = [];
     let serial = firstSerial;
     for (const command of commands) {
@@ -297,11 +316,17 @@ export class Sessions<Command, Result, Query, Answer>
   }
 
   /** Applies a changes entry. Returns the results of its batches, or null if it does not count. */
-  #repeat({ id, after, changes, batches }: ChangesEntry<Result>, nowMs: number): (Result | null)[][] | null {
+  #repeat(entry: ChangesEntry<Result>, nowMs: number): (Result | null)[][] | null {
+    const { id, after, changes, batches } = entry;
     if (after !== this.#lastId || after === 0 || !isAsRun(this.#sessions, batches)) return null;
+    const duplicate = findDuplicate(batches);
+    if (duplicate !== null && entry.rejectsDuplicates) return null;
     const count = batches.reduce((sum, { results }) => sum + results.filter((result) => result !== null).length, 0);
     const context = { sequence: this.#sequence + count, id };
     if (changes.length > 0 && this.inner.repeat?.(changes, context) === false) return null;
+    if (duplicate !== null) {
+      this.#reportDuplicate(`The log shows that call ${duplicate.serial} of session ${duplicate.session}`);
+    }
     this.#lastId = id;
     // Otherwise a restart would run the commands before it again, perhaps with another version of the program.
     this.snapshotDue = this.#ranIndex;
@@ -325,153 +350,13 @@ export class Sessions<Command, Result, Query, Answer>
   }
 
   *#slicesOf(
-    head: readonly CborValue[],
-    sessions: FrozenSessions<Result>,
+    head: Uint8Array,
+    sessions: FrozenSessions<Result | null>,
     inner: Iterable<Uint8Array>,
   ): IterableIterator<Uint8Array> {
-    const writer = new CborWriter();
-    yield frameOf(writer, () => writer.value(head));
+    yield head;
     yield* sessionFrames(sessions, this.inner.protocol.result);
     yield endFrame;
     yield* inner;
-  }
-}
-
-/** Returns the inner machine's part of the bytes of {@link Sessions.slices}. */
-export async function* innerSlices(slices: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
-  const inner: Uint8Array[] = [];
-  const frames = new FrameReader(() => {}, (bytes) => void inner.push(bytes));
-  for await (const slice of slices) {
-    frames.push(slice);
-    yield* inner.splice(0);
-  }
-}
-
-/** Returns the bytes of {@link Sessions.slices} with a sequence number that is {@link skippedNumbers} higher. */
-export async function* skippingNumbers(slices: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
-  const [begin, writer] = [new CborWriter(), new CborWriter()];
-  let isChanged = false;
-  for await (const slice of slices) {
-    if (isChanged) {
-      yield slice;
-      continue;
-    }
-    begin.raw(slice);
-    const bytes = begin.view();
-    const view = new DataView(bytes.buffer, bytes.byteOffset);
-    const end = endFrame.length + (bytes.length < endFrame.length ? Infinity : view.getUint32(0));
-    if (bytes.length < end) continue;
-    const item = decodeCbor(bytes.subarray(endFrame.length, end));
-    const head = Array.isArray(item) ? item : [];
-    const later = integerFrom(headFrom(head).sequence + skippedNumbers, 0, maxCounter, "the sequence number");
-    yield frameOf(writer, () => writer.value(head.with(2, later)));
-    yield bytes.slice(end);
-    isChanged = true;
-  }
-  if (!isChanged) throw new ShapeError("the snapshot is cut short");
-}
-
-function* sessionFrames<Result>(
-  { numbers, results }: FrozenSessions<Result>,
-  shape: Shape<Result>,
-): IterableIterator<Uint8Array> {
-  const [frame, fields, one] = [new CborWriter(2 * frameBytes), new CborWriter(2 * frameBytes), new CborWriter()];
-  let count = 0;
-  const flush = (): Uint8Array => {
-    const slice = frameOf(frame, () => {
-      frame.array(count);
-      frame.raw(fields.view());
-    });
-    fields.reset();
-    count = 0;
-    return slice;
-  };
-  let next = 0;
-  for (let at = 0; at < numbers.length;) {
-    const serials = at + 4;
-    const end = serials + (numbers[at + 3] ?? 0);
-    for (; at < end; at++) {
-      fields.integer(numbers[at] ?? 0);
-      count++;
-      if (at < serials) continue;
-      one.reset();
-      const kept = results[next++];
-      if (kept !== undefined) shape.write(one, kept);
-      fields.bytes(one.view());
-      count++;
-      if (fields.length >= frameBytes) yield flush();
-    }
-    if (fields.length >= frameBytes) yield flush();
-  }
-  if (count > 0) yield flush();
-}
-
-interface Head {
-  readonly sequence: number;
-  readonly clusterTimeMs: number;
-  readonly count: number;
-  readonly tokens: TokenTable;
-  readonly lastId: number;
-}
-
-function headFrom(fields: readonly CborValue[]): Head {
-  const [found, version, sequence, clusterTimeMs, count, tokens, lastId = 0] = fields;
-  if (found !== magic || (version !== formatVersion && version !== tokensVersion && version !== changesFormat)) {
-    throw new ShapeError("this is not a snapshot of a served machine, or it is of another version of Balsa");
-  }
-  return {
-    sequence: integerFrom(sequence, 0, maxCounter, "the sequence number"),
-    clusterTimeMs: integerFrom(clusterTimeMs, 0, Number.MAX_SAFE_INTEGER, "clusterTimeMs"),
-    count: integerFrom(count, 0, maxCounter, "the number of sessions"),
-    tokens: TokenTable.fromCbor(tokens),
-    lastId: integerFrom(lastId, 0, Number.MAX_SAFE_INTEGER, "the id of the last entry"),
-  };
-}
-
-/** Names and ranges of a session's first four fields. */
-const sessionFields = [
-  ["a session's id", 1, maxCounter],
-  ["lastActiveMs", 0, Number.MAX_SAFE_INTEGER],
-  ["the lowest serial", 1, maxCounter],
-  ["the number of results", 0, maxOutstanding],
-] as const;
-
-/** Assembles sessions from their fields. */
-class SessionAssembler<Result> {
-  readonly #sessions: SessionTable<Result>;
-  readonly #shape: Shape<Result>;
-  /** The first fields of the session that is being read. */
-  #numbers: number[] = [];
-  #results: (readonly [serial: number, result: Result])[] = [];
-  /** The serial number of the next field's result; 0 if the next field is itself a serial number. */
-  #serial = 0;
-
-  constructor(sessions: SessionTable<Result>, shape: Shape<Result>) {
-    this.#sessions = sessions;
-    this.#shape = shape;
-  }
-
-  /** Whether all sessions are complete. */
-  get isWhole(): boolean {
-    return this.#numbers.length === 0;
-  }
-
-  /** Takes the next field. */
-  take(field: CborValue): void {
-    const next = sessionFields[this.#numbers.length];
-    if (next !== undefined) this.#numbers.push(integerFrom(field, next[1], next[2], next[0]));
-    else if (this.#serial === 0) this.#serial = integerFrom(field, 1, maxCounter, "a serial");
-    else {
-      if (!(field instanceof Uint8Array)) throw new ShapeError("a result must be a byte string");
-      const reader = new CborReader(field.slice());
-      this.#results.push([this.#serial, this.#shape.read(reader)]);
-      reader.end();
-      this.#serial = 0;
-    }
-    const [id = 0, lastActiveMs = 0, lowestSerial = 0, count] = this.#numbers;
-    if (this.#results.length !== count) return;
-    this.#sessions.load({ id, lastActiveMs, lowestSerial }, this.#results);
-    this.#numbers = [];
-    this.#results = [];
   }
 }

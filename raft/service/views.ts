@@ -14,19 +14,21 @@ import { CborWriter } from "../encoding/cbor_writer.ts";
 import type { SnapshotView } from "../node/snapshots.ts";
 import type { Clock, Random, Timer } from "../ports/clock.ts";
 import type { Network } from "../ports/network.ts";
+import { defineThresholds } from "../ports/thresholds.ts";
 import { excerptsSince, viewRequest } from "./protocol.ts";
 import { doneToCbor, type Refusal, type Reply, replyReader } from "./replies.ts";
 import { askStatus, type ServiceStatus } from "./status.ts";
 import { type BodyReader, type BodyWriter, RpcClient, type RpcOutcome } from "../wire/rpc.ts";
 
-/** The approximate size of a piece. Encoding it takes some milliseconds, during which the node does nothing else. */
-const pieceBytes = 256 * 1024;
+const thresholds = defineThresholds("views", {
+  /** The approximate size of a chunk. Encoding it takes some milliseconds, during which the node does nothing else. */
+  chunkBytes: { normal: 256 * 1024, tiny: 16 },
+  /** Maximum number of views that a node holds at a time. */
+  maxViews: { normal: 4, tiny: 1 },
+});
 
 /** How long a view is held without a request, in milliseconds. */
 const holdMs = 30_000;
-
-/** Most views that a node holds at a time. */
-const maxViews = 4;
 
 /** A piece of a view. */
 export interface Piece {
@@ -73,6 +75,7 @@ export class Views<Query> {
 
   /** Takes a view of the current state, or of what a query selects. Returns its first piece, or a refusal. */
   async first(query: Query | undefined): Promise<Piece | Refusal> {
+    const { maxViews } = thresholds;
     if (this.#count >= maxViews) return noPiece(`this server already holds ${maxViews} snapshots for other clients`);
     const { take, random } = this.#options;
     const taken = take(query);
@@ -102,11 +105,11 @@ export class Views<Query> {
   }
 
   async #piece(view: number, held: Held, begin?: Uint8Array): Promise<Piece | Refusal> {
-    const bytes = new CborWriter(2 * pieceBytes);
+    const bytes = new CborWriter(2 * thresholds.chunkBytes);
     if (begin !== undefined) bytes.raw(begin);
     let isLast = false;
     try {
-      while (bytes.length < pieceBytes && !isLast) {
+      while (bytes.length < thresholds.chunkBytes && !isLast) {
         const { done = false, value } = await held.chunks.next();
         isLast = done;
         if (!done) bytes.raw(value);

@@ -252,6 +252,8 @@ export class AcceptedConnection {
   readonly connection: Connection;
   /** The node or client that connected. */
   readonly caller: Caller;
+  /** The version that the other side supports. */
+  readonly version: number;
   /** Limits that this side enforces. */
   readonly limits: WireLimits;
   readonly #terms: ConnectionTerms;
@@ -264,6 +266,7 @@ export class AcceptedConnection {
     const { isOnlyClient } = slot.connection;
     const isNode = isOnlyClient === undefined ? hello.nodeId !== "" : !isOnlyClient;
     this.caller = { token: hello.token ?? "", isNode };
+    this.version = hello.version;
     this.limits = limits;
     this.#terms = terms;
     this.#slots = slots;

@@ -24,6 +24,7 @@ import { NumberedSlots } from "../collections/numbered_slots.ts";
 import { CborError, type CborValue } from "../encoding/cbor.ts";
 import { CborReader } from "../encoding/cbor_reader.ts";
 import { CborWriter } from "../encoding/cbor_writer.ts";
+import { truncate } from "../encoding/truncate.ts";
 import type { Clock, Timer } from "../ports/clock.ts";
 import type { Network } from "../ports/network.ts";
 import { type Connection, dial, diallerTerms } from "./connection.ts";
@@ -272,7 +273,7 @@ export class RpcClient {
 
 /**
  * Handles a request and calls `respond` once, now or later. Further calls, or calls after the connection has ended, do
- * nothing. Throwing a {@link CborError} means that the request is invalid, and closes the connection.
+ * nothing. If the handler or the reply's writer throws, only this request fails; see {@link RpcServerOptions.onFailure}.
  *
  * Calling `hold` before `respond` tells that the request waits for an event. It then does not count among the requests in
  * progress, at whose limit the server stops reading.
@@ -296,21 +297,54 @@ export interface RpcServerConnection {
   close(reason: string): void;
 }
 
+/** A request whose handler has thrown, or whose reply cannot be sent. */
+export interface RequestFailure<Request> {
+  /** The request. */
+  readonly request: Request;
+  /** The reason. It is short, and can be encoded. */
+  readonly message: string;
+  /** The version that the client supports; see `core/version.ts`. */
+  readonly clientVersion: number;
+}
+
+/** Options of an {@link RpcServer}. */
+export interface RpcServerOptions<Request> {
+  /** For detecting clients that do not read. */
+  readonly clock: Clock;
+  /** Returns the reply to a request that has failed. Without one the connection is closed. */
+  readonly onFailure?: (failure: RequestFailure<Request>) => CborValue | undefined;
+}
+
+/** Maximum length of {@link RequestFailure.message}, in UTF-16 code units. */
+const maxFailureLength = 1000;
+
+/** Returns a reply that fails its request with `error`, as if the handler had thrown it. */
+export function failWith(error: unknown): BodyWriter {
+  return () => {
+    throw error;
+  };
+}
+
+function describeFailure(error: unknown): string {
+  try {
+    return truncate(String(error instanceof Error ? error.message : error), maxFailureLength);
+  } catch {
+    return "an exception that cannot be converted to a string";
+  }
+}
+
 /** Passes the requests of all connections to one handler. */
 export class RpcServer<Request = CborValue> {
   readonly #handler: RpcHandler<Request>;
   readonly #readRequest: BodyReader<Request>;
-  readonly #clock: Clock;
+  readonly #options: RpcServerOptions<Request>;
   readonly #clients = new Set<ServedClient<Request>>();
 
-  /**
-   * Serves the connections given to {@link accept}. `readRequest` decodes request bodies for the handler. The clock is for
-   * detecting clients that do not read.
-   */
-  constructor(handler: RpcHandler<Request>, readRequest: BodyReader<Request>, { clock }: { readonly clock: Clock }) {
+  /** Serves the connections given to {@link accept}. `readRequest` decodes request bodies for the handler. */
+  constructor(handler: RpcHandler<Request>, readRequest: BodyReader<Request>, options: RpcServerOptions<Request>) {
     this.#handler = handler;
     this.#readRequest = readRequest;
-    this.#clock = clock;
+    this.#options = options;
   }
 
   /** Number of connected clients. */
@@ -320,7 +354,7 @@ export class RpcServer<Request = CborValue> {
 
   /** Takes over a connection that a client has opened. */
   accept(accepted: AcceptedConnection): void {
-    const client = new ServedClient(accepted, this.#handler, this.#readRequest, this.#clock);
+    const client = new ServedClient(accepted, this.#handler, this.#readRequest, this.#options);
     this.#clients.add(client);
     accepted.start({
       frame: (item, isOwn) => client.receive(item, isOwn),
@@ -338,8 +372,9 @@ export class RpcServer<Request = CborValue> {
 }
 
 /** A reply that waits as a value until the client has read earlier ones. */
-interface WaitingReply {
+interface WaitingReply<Request> {
   readonly correlationId: number;
+  readonly request: Request;
   readonly requestBytes: number;
   readonly reply: CborValue | BodyWriter;
 }
@@ -371,13 +406,15 @@ class ServedClient<Request> implements RpcServerConnection {
   readonly #handler: RpcHandler<Request>;
   readonly #readerOf: () => BodyReader<Request>;
   readonly #clock: Clock;
+  readonly #onFailure: RpcServerOptions<Request>["onFailure"];
+  readonly #version: number;
   /** Requests whose reply has not been sent yet: >= #waiting.length. */
   #inflight = 0;
   /** Bytes of those requests. */
   #inflightBytes = 0;
   /** Requests that wait for an event; not among those in progress. */
   #held = 0;
-  #waiting: WaitingReply[] = [];
+  #waiting: WaitingReply<Request>[] = [];
   readonly #recentIds = new RecentIds();
   #isPaused = false;
   /** Set while replies wait. */
@@ -389,9 +426,11 @@ class ServedClient<Request> implements RpcServerConnection {
     accepted: AcceptedConnection,
     handler: RpcHandler<Request>,
     readRequest: BodyReader<Request>,
-    clock: Clock,
+    { clock, onFailure }: RpcServerOptions<Request>,
   ) {
     this.caller = accepted.caller;
+    this.#version = accepted.version;
+    this.#onFailure = onFailure;
     this.#connection = accepted.connection;
     this.#limits = accepted.limits;
     this.#handler = handler;
@@ -437,17 +476,18 @@ class ServedClient<Request> implements RpcServerConnection {
       this.#held += held ? 1 : -1;
       this.#count(held ? -1 : 1, held ? -requestBytes : requestBytes);
     };
-    this.#handler(
-      body,
-      (reply) => {
-        if (isAnswered || !this.#connection.isOpen) return;
-        setHeld(false);
-        isAnswered = true;
-        this.#respond({ correlationId, requestBytes, reply });
-      },
-      this,
-      () => setHeld(true),
-    );
+    const respond = (reply: CborValue | BodyWriter): void => {
+      if (isAnswered || !this.#connection.isOpen) return;
+      setHeld(false);
+      isAnswered = true;
+      this.#respond({ correlationId, request: body, requestBytes, reply });
+    };
+    try {
+      this.#handler(body, respond, this, () => setHeld(true));
+    } catch (error) {
+      if (isAnswered) this.#reportFailure(body, error);
+      else respond(failWith(error));
+    }
   }
 
   /** Adds to the requests in progress, or subtracts. */
@@ -457,7 +497,7 @@ class ServedClient<Request> implements RpcServerConnection {
     this.#updatePaused();
   }
 
-  #respond(waiting: WaitingReply): void {
+  #respond(waiting: WaitingReply<Request>): void {
     if (this.#drainTimer === null && this.#connection.queuedBytes <= this.#limits.maxQueuedReplyBytes) {
       this.#send(waiting);
       return this.#updatePaused();
@@ -470,14 +510,30 @@ class ServedClient<Request> implements RpcServerConnection {
     this.#updatePaused();
   }
 
-  #send({ correlationId, requestBytes, reply }: WaitingReply): void {
+  #send({ correlationId, request, requestBytes, reply }: WaitingReply<Request>): void {
     this.#inflight--;
     this.#inflightBytes -= requestBytes;
+    let frame: Uint8Array;
+    try {
+      frame = this.#encode(correlationId, reply);
+    } catch (error) {
+      const failure = this.#reportFailure(request, error);
+      if (failure === undefined) return this.#connection.close(describeFailure(error));
+      frame = encodeCall(correlationId, failure);
+    }
+    this.#connection.send(frame);
+  }
+
+  #encode(correlationId: number, reply: CborValue | BodyWriter): Uint8Array {
     const frame = encodeCall(correlationId, reply);
     const itemBytes = frame.length - frameHeaderBytes;
     const { maxReplyFrameBytes } = this.#limits;
-    if (itemBytes <= maxReplyFrameBytes) return this.#connection.send(frame);
-    this.#connection.close(`a reply of ${itemBytes} bytes: ${maxReplyFrameBytes} is the limit`);
+    if (itemBytes <= maxReplyFrameBytes) return frame;
+    throw new RangeError(`a reply of ${itemBytes} bytes: ${maxReplyFrameBytes} is the limit`);
+  }
+
+  #reportFailure(request: Request, error: unknown): CborValue | undefined {
+    return this.#onFailure?.({ request, message: describeFailure(error), clientVersion: this.#version });
   }
 
   #scheduleDrain(): void {

@@ -1,19 +1,19 @@
 import { assert } from "@std/assert";
 import * as limits from "../../kv/limits.ts";
 import { maxItems } from "../../raft/encoding/cbor.ts";
-import { clientLimits } from "../../raft/service/client_options.ts";
+import { maxCallBytes } from "../../raft/service/client_options.ts";
 import { maxWaitMs } from "../../raft/service/protocol.ts";
-import { replyBytes } from "../../raft/service/replies.ts";
+import { replyThresholds } from "../../raft/service/replies.ts";
 import { wireLimits } from "../../raft/wire/limits.ts";
 
 Deno.test("limits: they are consistent with each other", () => {
   const largestWrite = limits.maxKeyBytes + limits.maxValueBytes + 1024;
-  assert(largestWrite < clientLimits.maxCallBytes, "the largest write can be sent");
+  assert(largestWrite < maxCallBytes, "the largest write can be sent");
   assert(limits.maxPageBytes > 2 * largestWrite, "an entry fits a page");
   const largestPage = limits.maxPageBytes + 32 * limits.maxPageKeys;
   // A character may take three bytes, but counts once.
   assert(
-    3 * replyBytes + largestPage < wireLimits.maxReplyFrameBytes,
+    3 * replyThresholds.bytes + largestPage < wireLimits.maxReplyFrameBytes,
     "a page fits a reply, also after the largest answers",
   );
   const items = [4 * limits.maxPageKeys, 4 * limits.maxSizedKeys, 5 * limits.maxAnswerChanges];

@@ -1,17 +1,17 @@
 import { assert } from "@std/assert";
-import { clientLimits } from "../../../raft/service/client_options.ts";
+import { clientLimits, maxCallBytes } from "../../../raft/service/client_options.ts";
 import { maxBatch } from "../../../raft/service/protocol.ts";
-import { replyBytes } from "../../../raft/service/replies.ts";
+import { replyThresholds } from "../../../raft/service/replies.ts";
 import { maxOutstanding } from "../../../raft/service/session_table.ts";
 import { wireLimits } from "../../../raft/wire/limits.ts";
 
 Deno.test("service limits: the limits are consistent with each other", () => {
-  const { callsPerBatch, bytesPerBatch, maxCallBytes, maxInFlightCalls, maxInFlightBytes } = clientLimits;
+  const { callsPerBatch, bytesPerBatch, maxInFlightCalls, maxInFlightBytes } = clientLimits;
   assert(callsPerBatch <= maxBatch);
   const largestBatch = bytesPerBatch + maxCallBytes + 1024;
   assert(largestBatch < wireLimits.maxClientFrameBytes, "the largest batch fits a client's frame, and the log");
   assert(maxOutstanding >= maxInFlightCalls + 2 * callsPerBatch, "what a session may keep does not hold a client up");
   assert(maxInFlightCalls <= wireLimits.maxInflightRequests, "a server does not stop reading from a client");
   assert(maxInFlightBytes + largestBatch < wireLimits.maxInflightBytes);
-  assert(8 * replyBytes <= wireLimits.maxReplyFrameBytes);
+  assert(8 * replyThresholds.bytes <= wireLimits.maxReplyFrameBytes);
 });

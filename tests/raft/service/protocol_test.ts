@@ -194,14 +194,14 @@ Deno.test("service protocol: replies are decoded as they were sent, and have the
 
 Deno.test("service protocol: an invalid reply ends the connection", () => {
   const wrongs: readonly CborValue[] = [
-    ...[null, 0, [], [0], [0, "7"], [0, 7, 7], ["0", 7], [-1], [11], [11, "m"]],
+    ...[null, 0, [], [0], [0, "7"], [0, 7, 7], ["0", 7], [-1], [11], [12], [12, "m"]],
     ...[[1], [1, 2, null], [1, null, 2], [1, null], [2], [2, 3], [5, "m"], [6, "m", "m"], [9], [9, -1]],
   ];
   for (const wrong of wrongs) assertThrows(() => readNumber(encodeCbor(wrong), 0, false), CborError);
   assertThrows(
-    () => readNumber(encodeCbor([11]), 0, false),
+    () => readNumber(encodeCbor([12]), 0, false),
     CborError,
-    "Cannot read the reply: no reply of kind 11 has 1",
+    "Cannot read the reply: no reply of kind 12 has 1",
   );
 });
 

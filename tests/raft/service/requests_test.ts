@@ -1,5 +1,5 @@
 /** A node's answer to each request and outcome. */
-import { assertEquals } from "@std/assert";
+import { assertEquals, assertThrows } from "@std/assert";
 import { type CborValue, decodeCbor } from "../../../raft/encoding/cbor.ts";
 import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
 import type { ReadOutcome, SubmitOutcome } from "../../../raft/node/errors.ts";
@@ -68,7 +68,8 @@ Deno.test("requests: the reply tells a read's outcome", () => {
   const says = (read: ReadOutcome<readonly string[] | Refusal>): CborValue => replyOf(request, { read });
   assertEquals(says({ kind: "done", answer: ["a"] }), [0, ["a"]]);
   assertEquals(says({ kind: "done", answer: { kind: "elsewhere", number: 3 } }), [9, 3]);
-  assertEquals(says({ kind: "failed", error: new Error("no such word") }), [4, "no such word"]);
+  // The RPC layer turns this into a reply; see failed_request_test.ts.
+  assertThrows(() => says({ kind: "failed", error: new Error("no such word") }), Error, "no such word");
   assertEquals(says({ ...notDone, reason: "notCaughtUp" }), [3, "notCaughtUp n2"]);
 });
 

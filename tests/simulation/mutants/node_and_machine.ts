@@ -85,8 +85,8 @@ export const nodeMutants: readonly Mutant[] = [
     name: "cluster-time-goes-back",
     origin: "time in a replicated machine must be a function of the log, and monotonic",
     file: driver,
-    find: "if (entry.clusterTimeMs > this.#clusterTimeMs) this.#clusterTimeMs = entry.clusterTimeMs;",
-    replace: "this.#clusterTimeMs = entry.clusterTimeMs;",
+    find: "if (entry.clusterTimeMs > this.#clusterTimeMs) this.#advanceTime(entry.clusterTimeMs);",
+    replace: "if (entry.clusterTimeMs > 0) this.#advanceTime(entry.clusterTimeMs);",
     // The sessions guard it, too, for shards that move.
     also: [{
       file: sessions,

@@ -1,0 +1,209 @@
+/**
+ * The format in which sessions are stored.
+ *
+ * A snapshot is a sequence of frames (`raft/encoding/snapshot_frames.ts`) and then the inner machine's bytes:
+ *
+ * | frame | item |
+ * |---|---|
+ * | first, exactly one | `["balsa-sessions", 1, sequence, clusterTimeMs, number of sessions]`; with tokens `["balsa-sessions", 2, …, [token, …]]`; after a leader's own entry (`changes_entry.ts`) `["balsa-sessions", 3, …, [token, …], its id]` |
+ * | sessions, any number | `[id, lastActiveMs, lowestSerial, count, (serial, result) × count, id, …]`: idle longest first; a session may span frames |
+ *
+ * A result is a byte string with its encoding. It is empty if the command was executed and its result is lost.
+ *
+ * @module
+ */
+import { decodeCbor } from "../encoding/cbor.ts";
+import { CborReader } from "../encoding/cbor_reader.ts";
+import type { CborValue } from "../encoding/cbor_value.ts";
+import { CborWriter } from "../encoding/cbor_writer.ts";
+import { integerFrom, maxCounter, ShapeError } from "../encoding/fields.ts";
+import type { Shape } from "../encoding/shape.ts";
+import { endFrame, frameOf, FrameReader } from "../encoding/snapshot_frames.ts";
+import { defineThresholds } from "../ports/thresholds.ts";
+import { type FrozenSessions, maxOutstanding, type SessionTable } from "./session_table.ts";
+import { TokenTable } from "./tokens.ts";
+
+const magic = "balsa-sessions";
+const formatVersion = 1;
+/** The format with tokens. A node that does not know tokens must refuse it. */
+const tokensVersion = 2;
+/** The format with the id of a leader's last entry; since cluster version 4. */
+const changesFormat = 3;
+
+const thresholds = defineThresholds("sessionSnapshot", {
+  /** Bytes after which a frame of sessions ends, so that it stays below the item limit of a CBOR value. */
+  frameBytes: { normal: 32 * 1024, tiny: 8 },
+});
+
+/** Returns the first frame of a snapshot. */
+export function headFrame({ sequence, clusterTimeMs, count, tokens: table, lastId }: SnapshotHead): Uint8Array {
+  const tokens = table.toCbor();
+  // A state without tokens and changes has the same bytes as in the releases that did not know them.
+  const [version, more] = lastId > 0
+    ? [changesFormat, [tokens, lastId]]
+    : tokens.length > 0
+    ? [tokensVersion, [tokens]]
+    : [formatVersion, []];
+  const writer = new CborWriter();
+  return frameOf(writer, () => writer.value([magic, version, sequence, clusterTimeMs, count, ...more]));
+}
+
+/** Returns the inner machine's part of a snapshot. */
+export async function* innerSlices(slices: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  const inner: Uint8Array[] = [];
+  const frames = new FrameReader(() => {}, (bytes) => void inner.push(bytes));
+  for await (const slice of slices) {
+    frames.push(slice);
+    yield* inner.splice(0);
+  }
+}
+
+/** Returns a snapshot with a sequence number that is `count` higher. */
+export async function* skippingNumbers(slices: AsyncIterable<Uint8Array>, count: number): AsyncGenerator<Uint8Array> {
+  const [begin, writer] = [new CborWriter(), new CborWriter()];
+  let isChanged = false;
+  for await (const slice of slices) {
+    if (isChanged) {
+      yield slice;
+      continue;
+    }
+    begin.raw(slice);
+    const bytes = begin.view();
+    const view = new DataView(bytes.buffer, bytes.byteOffset);
+    const end = endFrame.length + (bytes.length < endFrame.length ? Infinity : view.getUint32(0));
+    if (bytes.length < end) continue;
+    const item = decodeCbor(bytes.subarray(endFrame.length, end));
+    const head = Array.isArray(item) ? item : [];
+    const later = integerFrom(headFrom(head).sequence + count, 0, maxCounter, "the sequence number");
+    yield frameOf(writer, () => writer.value(head.with(2, later)));
+    yield bytes.slice(end);
+    isChanged = true;
+  }
+  if (!isChanged) throw new ShapeError("the snapshot is cut short");
+}
+
+/** Yields the frames with the sessions. */
+export function* sessionFrames<Result>(
+  { numbers, results }: FrozenSessions<Result | null>,
+  shape: Shape<Result>,
+): IterableIterator<Uint8Array> {
+  const { frameBytes } = thresholds;
+  const [frame, fields, one] = [new CborWriter(2 * frameBytes), new CborWriter(2 * frameBytes), new CborWriter()];
+  let count = 0;
+  const flush = (): Uint8Array => {
+    const slice = frameOf(frame, () => {
+      frame.array(count);
+      frame.raw(fields.view());
+    });
+    fields.reset();
+    count = 0;
+    return slice;
+  };
+  let next = 0;
+  for (let at = 0; at < numbers.length;) {
+    const serials = at + 4;
+    const end = serials + (numbers[at + 3] ?? 0);
+    for (; at < end; at++) {
+      fields.integer(numbers[at] ?? 0);
+      count++;
+      if (at < serials) continue;
+      fields.bytes(encodeResult(results[next++] ?? null, shape, one));
+      count++;
+      if (fields.length >= frameBytes) yield flush();
+    }
+    if (fields.length >= frameBytes) yield flush();
+  }
+  if (count > 0) yield flush();
+}
+
+/** A result that cannot be encoded has failed its request already. It must not fail every later snapshot, too. */
+function encodeResult<Result>(result: Result | null, shape: Shape<Result>, writer: CborWriter): Uint8Array {
+  writer.reset();
+  try {
+    if (result !== null) shape.write(writer, result);
+  } catch {
+    writer.reset();
+  }
+  return writer.view();
+}
+
+/** Decodes a stored result; null if it is lost. */
+export function decodeResult<Result>(field: CborValue, shape: Shape<Result>): Result | null {
+  if (!(field instanceof Uint8Array)) throw new ShapeError("a result must be a byte string");
+  if (field.length === 0) return null;
+  const reader = new CborReader(field.slice());
+  const result = shape.read(reader);
+  reader.end();
+  return result;
+}
+
+/** The first frame of a snapshot. */
+export interface SnapshotHead {
+  readonly sequence: number;
+  readonly clusterTimeMs: number;
+  /** The number of sessions. */
+  readonly count: number;
+  readonly tokens: TokenTable;
+  /** The id of the last entry of a leader that runs commands; 0 for none. */
+  readonly lastId: number;
+}
+
+/** Decodes the first frame. Throws a {@link ShapeError}. */
+export function headFrom(fields: readonly CborValue[]): SnapshotHead {
+  const [found, version, sequence, clusterTimeMs, count, tokens, lastId = 0] = fields;
+  if (found !== magic || (version !== formatVersion && version !== tokensVersion && version !== changesFormat)) {
+    throw new ShapeError("this is not a snapshot of a served machine, or it is of another version of Balsa");
+  }
+  return {
+    sequence: integerFrom(sequence, 0, maxCounter, "the sequence number"),
+    clusterTimeMs: integerFrom(clusterTimeMs, 0, Number.MAX_SAFE_INTEGER, "clusterTimeMs"),
+    count: integerFrom(count, 0, maxCounter, "the number of sessions"),
+    tokens: TokenTable.fromCbor(tokens),
+    lastId: integerFrom(lastId, 0, Number.MAX_SAFE_INTEGER, "the id of the last entry"),
+  };
+}
+
+/** Names and ranges of a session's first four fields. */
+const sessionFields = [
+  ["a session's id", 1, maxCounter],
+  ["lastActiveMs", 0, Number.MAX_SAFE_INTEGER],
+  ["the lowest serial", 1, maxCounter],
+  ["the number of results", 0, maxOutstanding],
+] as const;
+
+/** Assembles sessions from their fields. */
+export class SessionAssembler<Result> {
+  readonly #sessions: SessionTable<Result | null>;
+  readonly #shape: Shape<Result>;
+  /** The first fields of the session that is being read. */
+  #numbers: number[] = [];
+  #results: (readonly [serial: number, result: Result | null])[] = [];
+  /** The serial number of the next field's result; 0 if the next field is itself a serial number. */
+  #serial = 0;
+
+  constructor(sessions: SessionTable<Result | null>, shape: Shape<Result>) {
+    this.#sessions = sessions;
+    this.#shape = shape;
+  }
+
+  /** Whether all sessions are complete. */
+  get isWhole(): boolean {
+    return this.#numbers.length === 0;
+  }
+
+  /** Takes the next field. */
+  take(field: CborValue): void {
+    const next = sessionFields[this.#numbers.length];
+    if (next !== undefined) this.#numbers.push(integerFrom(field, next[1], next[2], next[0]));
+    else if (this.#serial === 0) this.#serial = integerFrom(field, 1, maxCounter, "a serial");
+    else {
+      this.#results.push([this.#serial, decodeResult(field, this.#shape)]);
+      this.#serial = 0;
+    }
+    const [id = 0, lastActiveMs = 0, lowestSerial = 0, count] = this.#numbers;
+    if (this.#results.length !== count) return;
+    this.#sessions.load({ id, lastActiveMs, lowestSerial }, this.#results);
+    this.#numbers = [];
+    this.#results = [];
+  }
+}
