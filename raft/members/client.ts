@@ -123,12 +123,12 @@ export class MembersClient {
     this.#options = { ...options, clock, network: networkWith(tls, network) };
   }
 
-  /** Returns the members, as known by the leader. */
+  /** Returns the members, as known by the leader. They include a change that is not committed yet. */
   async list(): Promise<MemberList> {
-    return await this.#until("list the members", async (node) => await listOf(node));
+    return await this.#until("list the members", async (node) => listOf(node, await node.about()));
   }
 
-  /** Adds the new node that runs at `address`. Resolves when it is a voter. */
+  /** Adds the new node that runs at `address`. Resolves when it is a voter in a committed configuration. */
   async add(name: string, address: string): Promise<void> {
     await this.#change({ action: "add", name, address });
   }
@@ -140,7 +140,7 @@ export class MembersClient {
 
   /**
    * Changes a member's address. The node there has the member's directory, or an empty one, which then replaces the member.
-   * Resolves when it is a voter.
+   * Resolves when it is a voter in a committed configuration.
    */
   async move(name: string, address: string): Promise<void> {
     await this.#change({ action: "move", name, address });
@@ -161,7 +161,7 @@ export class MembersClient {
     const tell = this.#teller();
     let mayHaveBegun = false;
     await this.#until(attempt, async (node) => {
-      const progress = progressOf(change, await listOf(node));
+      const progress = await progressAt(node, change);
       if (mayHaveBegun && progress.step !== steps.none) {
         tell(progress);
         return progress.step === steps.done ? true : null;
@@ -173,8 +173,9 @@ export class MembersClient {
       if (answer.kind === "done") return null;
       mayHaveBegun = mayHaveBegunBefore;
       // It was made between the two requests.
-      if (mayHaveBegun && progressOf(change, await listOf(node)).step !== steps.none) return null;
-      throw errorOf(attempt, answer);
+      if (mayHaveBegun && (await progressAt(node, change)).step !== steps.none) return null;
+      // An earlier leader may have appended it, and a later one may still commit that entry.
+      throw errorOf(attempt, answer, mayHaveBegun ? "unknown" : "notDone");
     }, () => mayHaveBegun);
   }
 
@@ -263,9 +264,8 @@ function describeLost(about: About | null, clusterId: string): string {
   return `${clusterId === "" ? "is in no cluster yet" : "follows no leader"}${waiting}`;
 }
 
-async function listOf(node: NodeClient): Promise<MemberList> {
+function listOf(node: NodeClient, about: About): MemberList {
   const { clusterName, clusterId, nodeId } = node.hello;
-  const about: About = await node.about();
   const { configuration, commitIndex, progress } = about;
   if (configuration === null) throw new Error(about.waiting);
   const members = [...configuration.addresses].map(([id, address]): Member => {
@@ -285,9 +285,20 @@ async function listOf(node: NodeClient): Promise<MemberList> {
 }
 
 /** Returns why a change was not started: a {@link MembersError} if a retry does not help. */
-function errorOf(attempt: string, answer: MemberReply): Error {
-  if (answer.kind === "refused" && answer.leader === "") return new MembersError(`Cannot ${attempt}: ${answer.reason}`);
+function errorOf(attempt: string, answer: MemberReply, outcome: MembersError["outcome"] = "notDone"): Error {
+  if (answer.kind === "refused" && answer.leader === "") {
+    return new MembersError(`Cannot ${attempt}: ${answer.reason}`, outcome);
+  }
   return new Error(answer.kind === "refused" || answer.kind === "busy" ? answer.reason : `it replied "${answer.kind}"`);
+}
+
+/** Asks the leader how far a change is. */
+async function progressAt(leader: NodeClient, change: MemberChange): Promise<Progress> {
+  const about = await leader.about();
+  if (about.leader !== leader.hello.nodeId) throw new Error(`${nameOf(leader.hello.nodeId)} no longer leads`);
+  const progress = progressOf(change, listOf(leader, about));
+  // The leader's latest configuration is lost with it unless it is committed.
+  return progress.step === steps.done && about.waiting !== "" ? { step: steps.begun, text: about.waiting } : progress;
 }
 
 function progressOf({ action, name, address }: MemberChange, { members, commitIndex }: MemberList): Progress {

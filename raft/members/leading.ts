@@ -67,6 +67,12 @@ export class Leading {
     });
   }
 
+  /** Says that this node leads and that its latest configuration is uncommitted or joint; otherwise empty. */
+  get pendingChange(): string {
+    const status = this.#node.status();
+    return status.role === "leader" && !isSettled(status) ? "a change of members is not committed yet" : "";
+  }
+
   /** Returns the replication progress of the other members; empty if this node is not the leader. */
   progress(): MemberProgress[] {
     return this.#node.status().progress.map(({ id, matchIndex }) => ({
@@ -94,6 +100,8 @@ export class Leading {
     }
     let found: NodeId = "";
     if (change.action === "add" || change.action === "move") {
+      // "A member already" is only true of a committed configuration.
+      if (!isSettled(status)) return anotherChange;
       const mistake = mistakeIn(status.configuration, change);
       if (mistake !== null) return refused(mistake.refused);
       const answer = await this.#lookAt(change);
@@ -167,7 +175,7 @@ export class Leading {
     const node = this.#node;
     const status = node.status();
     if (status.role !== "leader") return this.#notLeader(status.leader);
-    if (!isSettled(status)) return busy("another change of members is in progress");
+    if (!isSettled(status)) return anotherChange;
     const next = changedMembership(this.#view(status), change, found);
     if ("refused" in next) {
       return next.isForSilence === true && this.#isNewTerm(status) ? busy(next.refused) : refused(next.refused);
@@ -298,6 +306,8 @@ export class Leading {
 
 /** Pause before a leader retries a change of the configuration, in milliseconds. */
 const retryMs = 5;
+
+const anotherChange = busy("another change of members is in progress");
 
 /** Returns whether this node leads and no change of members is in progress. */
 function isSettled({ role, configuration, configurationIndex, commitIndex }: NodeStatus): boolean {

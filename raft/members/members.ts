@@ -252,7 +252,7 @@ export class Members extends KnownCluster implements MembersPort {
       address: address(),
       leader: leader ?? "",
       configuration: configuration.voters.length === 0 ? null : configuration,
-      waiting: this.waiting,
+      waiting: this.waiting || (this.#leading?.pendingChange ?? ""),
       commitIndex: this.#node?.status().commitIndex ?? 0,
       progress: this.#leading?.progress() ?? [],
     };

@@ -25,6 +25,8 @@
  * held     = [[term, first, last], …]                  the intact entries that it has; ascending within each term
  * ```
  *
+ * A change is complete when the leader's configuration has it and its `waiting` is empty. Before that it may be lost.
+ *
  * An item ends with a checksum (`wire/frame.ts`). Frames have the same limit as between peers.
  *
  * @module
@@ -99,7 +101,10 @@ export interface About {
   readonly leader: NodeId;
   /** The latest configuration in its log; null if there is none. */
   readonly configuration: Configuration | null;
-  /** Why it waits, with the next step for the operator; "" if it does not wait. */
+  /**
+   * Why it waits, with the next step for the operator; "" if it does not wait. A leader waits while {@link configuration} is
+   * uncommitted or joint.
+   */
   readonly waiting: string;
   /** Highest index that it knows to be committed. */
   readonly commitIndex: LogIndex;

@@ -134,6 +134,12 @@ export class MembersWorld {
     return server.service.node.status().configuration;
   }
 
+  /** Whether a node runs, and knows that its latest configuration is committed and not joint. */
+  isSettled(machine: string): boolean {
+    const status = this.#servers.get(machine)?.service.node.status();
+    return status?.configuration.outgoing.length === 0 && status.configurationIndex <= status.commitIndex;
+  }
+
   /** The machine of the leader, or null. */
   leader(): string | null {
     for (const machine of this.#servers.keys()) {
