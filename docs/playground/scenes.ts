@@ -67,8 +67,8 @@ const splitVote: Scene = {
   id: "split-vote",
   title: "A split vote",
   text:
-    "Two nodes ask for votes at the same moment, and each gets half of them. Neither has a majority, so this term has no " +
-    "leader. Each waits for a time drawn anew, and so one of them is first the next time.",
+    "Two nodes campaign at the same moment. Usually one yields when it hears of the other, but here those messages are lost. " +
+    "Each gets half of the votes, so this term has no leader. Both draw a new timeout, and one of them is first the next time.",
   source: { file: "raft/core/state.ts", name: "resetElectionTimer" },
   world: { nodes: 5, seed: 24 },
   async prepare(world) {
@@ -82,8 +82,10 @@ const splitVote: Scene = {
     const term = world.node(leader)?.term ?? 0;
     world.tell(`${leader} loses power. Two of the others have drawn the same time to wait.`);
     world.powerOff(leader);
+    world.losesMessage = ({ type }, from, to) => type === "PreVote" && [from, to].sort().join() === "n2,n3";
     const candidates = (): number => world.tape.nodes.filter((name) => world.node(name)?.role === "candidate").length;
     await world.until(() => candidates() === 2, "two candidates");
+    world.losesMessage = () => false;
     world.patience.clear();
     await world.sleep(60);
     world.tell(`Two votes for each of them: term ${term + 1} has no leader. They wait, each for another time.`);
