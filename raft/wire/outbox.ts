@@ -43,7 +43,7 @@ const maxChange = 4;
 
 /** The longest burst on a link whose round trip is longer than this, in milliseconds: two default heartbeat intervals. */
 const burstMs = 100;
-/** Windows that pacing releases per round trip: more than one, so that the window can grow fast. */
+/** The pacing rate as a multiple of the link's estimated rate: above 1, so that the window can grow. */
 const pacingGain = 2;
 
 /** Windows have so many parts, and parts at least so many bytes. */
@@ -170,10 +170,11 @@ export class Outbox {
     const maxBurstBytes = this.#pace();
     const partBytes = Math.max(minPartBytes, Math.floor(Math.min(this.#windowBytes / partsPerWindow, maxBurstBytes)));
     for (let next = this.#waiting[0]; next !== undefined; next = this.#waiting[0]) {
-      if (this.#sentBytes - this.#arrivedBytes >= this.#windowBytes || this.#burstBytes >= maxBurstBytes) return;
+      if (this.#sentBytes - this.#arrivedBytes >= this.#windowBytes) return;
       const item = next.frame.subarray(frameHeaderBytes);
       const isWhole = next.sentBytes === 0 && item.length <= partBytes;
       const end = isWhole ? item.length : Math.min(item.length, next.sentBytes + partBytes);
+      if (this.#burstBytes + end - next.sentBytes > maxBurstBytes) return;
       const frame = isWhole ? next.frame : encodePart(item, next.sentBytes, end);
       next.sentBytes = end;
       if (end === item.length) {
@@ -192,7 +193,8 @@ export class Outbox {
       return Infinity;
     }
     const nowMs = this.#clock.monotonicMs();
-    const bytesPerMs = this.#windowBytes / this.#leastMs;
+    // The window grows to at most what the link carries in this time.
+    const bytesPerMs = this.#windowBytes / (this.#leastMs + growthMs);
     this.#burstBytes = Math.max(0, this.#burstBytes - pacingGain * bytesPerMs * (nowMs - this.#pacedAtMs));
     this.#pacedAtMs = nowMs;
     return Math.max(minWindowBytes, bytesPerMs * burstMs);
