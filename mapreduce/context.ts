@@ -97,6 +97,11 @@ export class TaskContext implements JobContext {
         `Cannot count ${Deno.inspect(name)}: a counter has a name of 1 to ${maxNameCharacters} characters`,
       );
     }
+    if (!name.isWellFormed()) {
+      throw new JobError(
+        `Cannot count ${JSON.stringify(name)}: the name has half of a surrogate pair; cut it by code points`,
+      );
+    }
     if (!Number.isSafeInteger(by) || by < 0 || !Number.isSafeInteger(sum)) {
       throw new JobError(`Cannot add ${Deno.inspect(by)} to the counter ${name}: it takes whole numbers from 0`);
     }

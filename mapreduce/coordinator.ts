@@ -9,7 +9,7 @@
  *
  * @module
  */
-import { JobState } from "./job_state.ts";
+import { JobState, maxParameters } from "./job_state.ts";
 import { maxJobs, maxWorkers } from "./limits.ts";
 import {
   type AttemptId,
@@ -135,6 +135,12 @@ export class CoordinatorMachine implements ServedMachine<Command, CommandResult,
 
   #submit(spec: JobSpec): CommandResult {
     if (this.#jobs.has(spec.job)) return { kind: "submitted" };
+    if (spec.parameters.length > maxParameters(spec)) {
+      const message = `it has ${spec.parameters.length} parameters, and ${
+        maxParameters(spec)
+      } fit beside its tasks; pass them in a file`;
+      return { kind: "refused", message };
+    }
     if (this.#jobs.size >= maxJobs) {
       const over = [...this.#jobs.values()].find((job) => job.isOver);
       if (over === undefined) {

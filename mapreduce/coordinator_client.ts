@@ -7,8 +7,10 @@ import { coordinatorProtocol } from "./coordinator.ts";
 import { CoordinatorUnreachableError, JobError } from "./errors.ts";
 import { writeInputs } from "./inputs.ts";
 import { hashModule } from "./job.ts";
+import { maxMessageCharacters } from "./limits.ts";
 import type { Command, CommandResult, JobSettings } from "./protocol.ts";
 import type { CoordinatorQuery, MapReduceStatus } from "./status.ts";
+import { truncate } from "../raft/encoding/truncate.ts";
 import { realPlatform } from "../raft/open.ts";
 import { CallError } from "../raft/service/calls.ts";
 import { ServiceClient } from "../raft/service/client.ts";
@@ -55,9 +57,15 @@ export class CoordinatorClient implements AsyncDisposable {
     });
   }
 
-  /** Executes a command. Rejects with a {@link JobError} or a {@link CoordinatorUnreachableError}. */
+  /**
+   * Executes a command; its `message`, if any, is truncated to what the coordinator accepts. Rejects with a {@link JobError} or a
+   * {@link CoordinatorUnreachableError}.
+   */
   command(command: Command): Promise<CommandResult> {
-    return this.#call((options) => this.#client.execute(command, options));
+    const bounded = "message" in command
+      ? { ...command, message: truncate(command.message, maxMessageCharacters) }
+      : command;
+    return this.#call((options) => this.#client.execute(bounded, options));
   }
 
   /** Returns jobs and workers; with `job` only that job. Rejects like {@link command}. */

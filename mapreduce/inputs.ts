@@ -51,6 +51,12 @@ export function resultDirectory(workDirectory: string): string {
   return `${workDirectory}/result`;
 }
 
+/** Syncs a directory, so that its entries survive a power failure. */
+export function syncDirectory(path: string): void {
+  using directory = Deno.openSync(path, { read: true });
+  directory.syncSync();
+}
+
 /** An input file. */
 export interface InputFile {
   /** Its path, as given; the job's code gets the same. */

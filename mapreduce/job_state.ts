@@ -23,7 +23,7 @@ import {
   textFrom,
 } from "./protocol.ts";
 import type { JobPhase, JobStatus, RunningTask } from "./status.ts";
-import type { CborValue } from "../raft/encoding/cbor.ts";
+import { type CborValue, maxItems } from "../raft/encoding/cbor.ts";
 import { integerFrom, ShapeError } from "../raft/encoding/fields.ts";
 import { truncate } from "../raft/encoding/truncate.ts";
 
@@ -112,6 +112,13 @@ class TaskState {
 /** Most running tasks in a status. */
 const maxShownTasks = 64;
 
+/** Returns how many parameters fit beside these tasks into the one CBOR value of {@link JobState.toCbor}; at least 2,900. */
+export function maxParameters({ maps, reduces }: JobSpec): number {
+  // A task has 8 items and its failed attempts, a counter or a parameter 3; 64 covers the other fields.
+  const otherItems = (maps + reduces + 1) * (8 + maxFailures) + 3 * maxCounters + 64;
+  return Math.floor((maxItems - otherItems) / 3);
+}
+
 /** One job. */
 export class JobState {
   /** The submitted job. */
@@ -152,7 +159,7 @@ export class JobState {
     for (const task of taskKinds) {
       for (const [index, state] of this.#tasks[task].entries()) {
         if (state.worker !== worker) continue;
-        state.leaseUntilMs = nowMs + this.spec.leaseMs;
+        state.leaseUntilMs = this.#leaseEnd(nowMs);
         return this.#grant(task, index, state);
       }
     }
@@ -166,7 +173,7 @@ export class JobState {
     const index = this.#tasks[phase].findIndex((state) => state.isIdle);
     const state = this.#tasks[phase][index];
     if (state === undefined) return null;
-    state.lease(worker, nowMs + this.spec.leaseMs);
+    state.lease(worker, this.#leaseEnd(nowMs));
     return this.#grant(phase, index, state);
   }
 
@@ -192,7 +199,7 @@ export class JobState {
     if (state === undefined || state.isDone || this.isOver) return false;
     if (state.isHeldBy(id.worker, id.attempt)) {
       if (isStuck) this.#releaseLost(id.task, id.index, state, `it has shown no progress for ${this.spec.leaseMs} ms`);
-      else state.leaseUntilMs = nowMs + this.spec.leaseMs;
+      else state.leaseUntilMs = this.#leaseEnd(nowMs);
     }
     // An attempt that has lost its lease may still finish first.
     return true;
@@ -286,6 +293,11 @@ export class JobState {
     job.#problem = fields.text("problem", maxMessageCharacters);
     for (const [name, sum] of countersFrom(fields)) job.#counters.set(name, sum);
     return job;
+  }
+
+  /** When a lease that begins now expires. A snapshot can hold only safe integers. */
+  #leaseEnd(nowMs: number): number {
+    return Math.min(Number.MAX_SAFE_INTEGER, nowMs + this.spec.leaseMs);
   }
 
   #areAllDone(kind: TaskKind): boolean {

@@ -10,7 +10,7 @@
 import { Progress, TaskContext } from "./context.ts";
 import { JobError } from "./errors.ts";
 import { GroupBuffer } from "./group_buffer.ts";
-import { outputName, reduceDirectory, runPath } from "./inputs.ts";
+import { outputName, reduceDirectory, runPath, syncDirectory } from "./inputs.ts";
 import type { Job, JobContext, ReduceFunction } from "./job.ts";
 import { mapFile, type TaskTools } from "./map_task.ts";
 import { fewerRuns, mergeRuns } from "./merge.ts";
@@ -38,6 +38,9 @@ export async function runReduceTask(grant: TaskGrant, tools: TaskTools): Promise
   }
   output.finish();
   await Deno.rename(`${path}.part`, path);
+  // Unlike a map task, a complete reduce task is never executed again.
+  syncDirectory(directory);
+  syncDirectory(settings.workDirectory);
   for (const run of few) if (run.startsWith(`${directory}/`)) await Deno.remove(run);
 }
 

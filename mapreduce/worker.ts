@@ -8,65 +8,14 @@
  * @module
  */
 import { CoordinatorClient, type CoordinatorClientOptions } from "./coordinator_client.ts";
-import { errorText, JobError, StuckError } from "./errors.ts";
-import { mapDirectory, outputName, placeName, readInputs, reduceDirectory, resultDirectory } from "./inputs.ts";
+import { errorText, StuckError } from "./errors.ts";
+import { mapDirectory, placeName, readInputs, reduceDirectory } from "./inputs.ts";
 import { JobThread, type ThreadReport } from "./job_thread.ts";
 import { defaultBufferBytes, idlePollMs, maxMessageCharacters, stuckLeases } from "./limits.ts";
 import { type TaskGrant, taskName } from "./protocol.ts";
+import { runPublishTask } from "./publish_task.ts";
 import { type Clock, realClock, sleep, type Timer } from "../raft/ports/clock.ts";
 import { truncate } from "../raft/encoding/truncate.ts";
-
-/**
- * Executes the publish task: moves the outputs that count into one directory, and renames it to its final name. It can be restarted
- * after any step, by any worker, and two workers may even execute it at the same time. Rejects if files cannot be moved.
- */
-async function runPublishTask({ settings, sources }: TaskGrant): Promise<void> {
-  const { workDirectory, outputDirectory } = settings;
-  const names = sources.map((_, reduce) => outputName(reduce));
-  if (await holdsAll(outputDirectory, names)) return;
-  const result = resultDirectory(workDirectory);
-  await Deno.mkdir(result, { recursive: true });
-  for (const [reduce, attempt] of sources.entries()) {
-    const name = outputName(reduce);
-    await moveUnlessGone(`${reduceDirectory(workDirectory, reduce, attempt)}/${name}`, `${result}/${name}`);
-  }
-  syncDirectory(result);
-  try {
-    await Deno.rename(result, outputDirectory);
-  } catch (error) {
-    // Another worker was faster, or the directory is not empty.
-    if (await holdsAll(outputDirectory, names)) return;
-    const reason = error instanceof Error ? error.message : String(error);
-    throw new JobError(`Cannot publish the output as ${outputDirectory}: ${reason}`, { cause: error });
-  }
-}
-
-/** Moves a file. If it is missing, it was moved before. */
-async function moveUnlessGone(from: string, to: string): Promise<void> {
-  try {
-    await Deno.rename(from, to);
-  } catch (error) {
-    if (!(error instanceof Deno.errors.NotFound)) throw error;
-  }
-}
-
-async function holdsAll(directory: string, names: readonly string[]): Promise<boolean> {
-  for (const name of names) {
-    try {
-      await Deno.stat(`${directory}/${name}`);
-    } catch (error) {
-      if (error instanceof Deno.errors.NotFound) return false;
-      throw error;
-    }
-  }
-  return true;
-}
-
-/** Syncs a directory, so that its entries survive a power failure. */
-function syncDirectory(path: string): void {
-  using directory = Deno.openSync(path, { read: true });
-  directory.syncSync();
-}
 
 /** Options of {@link runWorker}. */
 export interface WorkerOptions extends CoordinatorClientOptions {

@@ -4,9 +4,10 @@
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import type { Counters } from "../../mapreduce/context.ts";
 import { CoordinatorMachine } from "../../mapreduce/coordinator.ts";
-import { maxCounters, maxLosses } from "../../mapreduce/limits.ts";
+import { maxCounters, maxLosses, maxMaps, maxMessageCharacters, maxReduces } from "../../mapreduce/limits.ts";
 import type { AttemptId, Command, CommandResult, JobSpec } from "../../mapreduce/protocol.ts";
-import type { JobStatus } from "../../mapreduce/status.ts";
+import { type JobStatus, statusFrom } from "../../mapreduce/status.ts";
+import { decodeCbor, encodeCbor } from "../../raft/encoding/cbor.ts";
 
 const leaseMs = 10_000;
 
@@ -274,3 +275,51 @@ function* inPieces(chunks: Iterable<Uint8Array>, size: number): Generator<Uint8A
     for (let start = 0; start < chunk.length; start += size) yield chunk.slice(start, start + size);
   }
 }
+
+/** Checks that the status and the snapshot can be encoded, and decode to the same. */
+function assertEncodable({ machine }: World): void {
+  const status = machine.query({ job: null });
+  assertEquals(statusFrom(decodeCbor(encodeCbor(status))), status);
+  const copy = new CoordinatorMachine();
+  const restoring = copy.restoring();
+  for (const bytes of machine.snapshot()) restoring.push(bytes);
+  restoring.end();
+  assertEquals(copy.query({ job: null }), status);
+}
+
+Deno.test("coordinator: a message of emoji is cut between two of them, whatever its alignment", () => {
+  const message = "😀".repeat(maxMessageCharacters / 2);
+  for (const worker of ["w", "ww"]) {
+    for (const kind of ["fail", "gone"] as const) {
+      const world = started();
+      while (world.status().phase !== "failed") {
+        const id = world.task(worker);
+        world.do(kind === "fail" ? { kind, id, message: `${worker}${message.slice(2)}` } : { kind, worker, message });
+        assertEncodable(world);
+      }
+    }
+  }
+});
+
+Deno.test("coordinator: the longest lease leaves a state that can be restored", () => {
+  const world = started({ leaseMs: Number.MAX_SAFE_INTEGER });
+  const id = world.task("w1");
+  assertEncodable(world);
+  world.task("w1");
+  assertEncodable(world);
+  world.do({ kind: "renew", id, isStuck: false });
+  assertEncodable(world);
+});
+
+Deno.test("coordinator: a job is refused if its parameters and tasks do not fit into a snapshot", () => {
+  const parameters = (length: number): JobSpec["parameters"] => Array.from({ length }, (_, index) => [`${index}`, ""]);
+  const largest = { maps: maxMaps, reduces: maxReduces };
+  assertEncodable(started({ ...largest, parameters: parameters(2_900) }));
+  assertEncodable(started({ parameters: parameters(21_000) }));
+  for (const changes of [{ ...largest, parameters: parameters(9_000) }, { parameters: parameters(21_830) }]) {
+    const world = new World();
+    const { kind } = world.submit(changes);
+    assertEncodable(world);
+    assertEquals(kind, "refused");
+  }
+});

@@ -3,15 +3,7 @@
  */
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { maxSpecCharacters } from "../../mapreduce/limits.ts";
-import {
-  CoordinatorClient,
-  CoordinatorServer,
-  CoordinatorUnreachableError,
-  type JobDescription,
-  JobError,
-  runWorker,
-  submitJob,
-} from "../../mapreduce/mod.ts";
+import { CoordinatorUnreachableError, JobError, runWorker } from "../../mapreduce/mod.ts";
 import type { CborValue } from "../../raft/encoding/cbor.ts";
 import { valueShape } from "../../raft/encoding/shape.ts";
 import { type Clock, realClock } from "../../raft/mod.ts";
@@ -19,62 +11,7 @@ import { realPlatform } from "../../raft/open.ts";
 import { CallError } from "../../raft/service/calls.ts";
 import { ServiceClient } from "../../raft/service/client.ts";
 import { freePorts } from "../e2e/free_ports.ts";
-import { JobDirectory } from "./job_runs.ts";
-
-const countingJob = `
-  export const map = (_name, text) => text.split(/\\s+/).filter(Boolean).map((key) => ({ key, value: "1" }));
-  export const reduce = (_key, values) => String([...values].length);
-`;
-
-/** A directory with a coordinator, a job and a client. */
-class Site implements AsyncDisposable {
-  private constructor(
-    readonly directory: JobDirectory,
-    readonly server: CoordinatorServer,
-    readonly client: CoordinatorClient,
-  ) {}
-
-  static async open(): Promise<Site> {
-    const directory = await JobDirectory.create();
-    const server = await CoordinatorServer.start({
-      ...{ id: "c1", listen: "127.0.0.1:0", peers: { c1: "127.0.0.1:0" } },
-      dataDir: `${directory.path}/c1`,
-    });
-    return new Site(directory, server, new CoordinatorClient([server.address]));
-  }
-
-  async submit(source: string, changes: Partial<JobDescription> = {}): Promise<void> {
-    const { path } = this.directory;
-    await Deno.writeTextFile(`${path}/job.ts`, source);
-    const spec = {
-      ...{
-        job: "j1",
-        module: `file://${path}/job.ts`,
-        inputDirectory: path,
-        inputs: [["a.txt"], ["b.txt"]],
-        reduces: 2,
-      },
-      ...{ workDirectory: `${path}/work`, outputDirectory: `${path}/out`, parameters: [], leaseMs: 30_000 },
-      ...changes,
-    };
-    await Deno.writeTextFile(`${path}/a.txt`, "one two two");
-    await Deno.writeTextFile(`${path}/b.txt`, "two three");
-    await submitJob(this.client, spec);
-  }
-
-  /** Runs a worker that ends when there is no task. */
-  work(worker: string, onEvent: (text: string) => void = () => {}): Promise<void> {
-    return runWorker({ servers: [this.server.address], worker, exitWhenIdle: true, onEvent });
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.client[Symbol.asyncDispose]();
-    await this.server[Symbol.asyncDispose]();
-    await this.directory[Symbol.asyncDispose]();
-  }
-}
-
-const counts = ["one\t1", "three\t1", "two\t3"];
+import { countingJob, counts, Site } from "./site.ts";
 
 Deno.test("worker: one worker does a whole job", async () => {
   await using site = await Site.open();

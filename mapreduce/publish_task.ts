@@ -1,0 +1,68 @@
+/**
+ * The last task of a job: moves the outputs that count into one directory, and renames it to its final name.
+ *
+ * It can be restarted after any step, by any worker, and several workers may execute it at the same time. So a file that is not
+ * where a step expects it may have been moved already, or be lost. Only the presence of all files in one directory decides.
+ *
+ * @module
+ */
+import { dirname } from "node:path";
+import { JobError } from "./errors.ts";
+import { outputName, reduceDirectory, resultDirectory, syncDirectory } from "./inputs.ts";
+import type { TaskGrant } from "./protocol.ts";
+
+/** Resolves when the whole output is durable under its final name. Rejects with {@link JobError} if it cannot be published. */
+export async function runPublishTask(grant: TaskGrant): Promise<void> {
+  const { outputDirectory } = grant.settings;
+  const names = grant.sources.map((_, reduce) => outputName(reduce));
+  if (await firstMissing(outputDirectory, names) !== null) {
+    try {
+      await Deno.rename(await gatherOutputs(grant, names), outputDirectory);
+    } catch (error) {
+      // Another worker may have been faster.
+      if (await firstMissing(outputDirectory, names) !== null) {
+        const reason = error instanceof Error ? error.message : String(error);
+        throw new JobError(`Cannot publish the output as ${outputDirectory}: ${reason}`, { cause: error });
+      }
+    }
+  }
+  // A sandboxed worker may not open the parent. Journaling file systems also commit a rename when the renamed directory is synced.
+  const parent = dirname(outputDirectory);
+  syncDirectory(
+    Deno.permissions.querySync({ name: "read", path: parent }).state === "granted" ? parent : outputDirectory,
+  );
+}
+
+/** Moves all outputs into one directory, and returns its path. Rejects if one of them is not there afterwards. */
+async function gatherOutputs(
+  { settings: { workDirectory }, sources }: TaskGrant,
+  names: readonly string[],
+): Promise<string> {
+  const result = resultDirectory(workDirectory);
+  await Deno.mkdir(result, { recursive: true });
+  for (const [reduce, attempt] of sources.entries()) {
+    const name = outputName(reduce);
+    try {
+      await Deno.rename(`${reduceDirectory(workDirectory, reduce, attempt)}/${name}`, `${result}/${name}`);
+    } catch (error) {
+      if (!(error instanceof Deno.errors.NotFound)) throw error;
+    }
+  }
+  const missing = await firstMissing(result, names);
+  if (missing !== null) throw new JobError(`${missing} is missing from ${workDirectory}; run the job again`);
+  syncDirectory(result);
+  return result;
+}
+
+/** Returns the first of the names that is not in the directory; null if it has all. */
+async function firstMissing(directory: string, names: readonly string[]): Promise<string | null> {
+  for (const name of names) {
+    try {
+      await Deno.stat(`${directory}/${name}`);
+    } catch (error) {
+      if (error instanceof Deno.errors.NotFound) return name;
+      throw error;
+    }
+  }
+  return null;
+}

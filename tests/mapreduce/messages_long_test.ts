@@ -1,0 +1,38 @@
+/** Whatever strings a job's code throws or counts, they fail at most the job: workers and coordinators keep running. */
+import { assertEquals, assertStringIncludes } from "@std/assert";
+import { countingJob, Site } from "./site.ts";
+
+/** Runs a job whose `map` has this body until it fails; returns the job's message. */
+async function failureOf(body: string): Promise<string> {
+  await using site = await Site.open();
+  await site.submit(
+    `export function map(_name, _text, context) { ${body}; return []; } export const reduce = () => "";`,
+  );
+  await site.work("w1");
+  const { jobs: [status] } = await site.client.status("j1");
+  assertEquals(status?.phase, "failed");
+  return status?.message ?? "";
+}
+
+Deno.test("an error message of 2,500 emoji fails the job, whatever its alignment", async () => {
+  for (const start of ["cannot parse: ", "cannot parse:  "]) {
+    assertStringIncludes(await failureOf(`throw new Error("${start}" + "😀".repeat(2500))`), `${start}😀😀`);
+  }
+});
+
+Deno.test("an error message with half a surrogate pair fails the job", async () => {
+  assertStringIncludes(await failureOf(`throw new Error("cannot parse " + "😀"[0])`), "cannot parse \ufffd");
+});
+
+Deno.test("a counter named with half a surrogate pair fails the job", async () => {
+  assertStringIncludes(await failureOf(`context.count("😀"[0])`), "half of a surrogate pair");
+});
+
+Deno.test("the report of a lost worker may have any message", async () => {
+  await using site = await Site.open();
+  await site.submit(countingJob);
+  await site.client.command({ kind: "claim", worker: "w1", job: null });
+  await site.client.command({ kind: "gone", worker: "w1", message: `\ud83d ${"😀".repeat(5_000)}` });
+  const { jobs: [status] } = await site.client.status("j1");
+  assertStringIncludes(status?.problem ?? "", "by w1: \ufffd 😀😀");
+});

@@ -1,0 +1,104 @@
+/** A job is done only when its whole output is durable under its final name. */
+import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
+import { Progress, TaskContext } from "../../mapreduce/context.ts";
+import type { TaskGrant } from "../../mapreduce/protocol.ts";
+import { runPublishTask } from "../../mapreduce/publish_task.ts";
+import { runReduceTask } from "../../mapreduce/reduce_task.ts";
+import { JobDirectory } from "./job_runs.ts";
+import { countingJob, Site } from "./site.ts";
+
+Deno.test("publish: a missing output file fails the job, and nothing is published", async () => {
+  await using site = await Site.open();
+  const { path } = site.directory;
+  await site.submit(countingJob);
+  await site.work("w1", (text) => {
+    // What a power failure leaves of a rename that was not durable.
+    const output = `${path}/work/reduce-1.1/mr-out-1`;
+    if (text.startsWith("reduce task 1") && text.endsWith("complete")) Deno.renameSync(output, `${output}.part`);
+  });
+  const { jobs: [status] } = await site.client.status("j1");
+  assertEquals(status?.phase, "failed");
+  assertStringIncludes(status?.message ?? "", "mr-out-1 is missing");
+  await assertRejects(() => Deno.stat(`${path}/out`), Deno.errors.NotFound);
+});
+
+/** A grant of a job in `path` with one reduce task. */
+function grantOf(path: string, task: "reduce" | "publish"): TaskGrant {
+  return {
+    id: { job: "j1", task, index: 0, attempt: 1, worker: "w1" },
+    settings: {
+      job: "j1",
+      module: "",
+      moduleHash: "",
+      inputDirectory: path,
+      reduces: 1,
+      workDirectory: `${path}/work`,
+      outputDirectory: `${path}/out`,
+      parameters: [],
+      leaseMs: 1_000,
+    },
+    sources: task === "reduce" ? [] : [1],
+  };
+}
+
+function reduce(path: string): Promise<void> {
+  const progress = new Progress();
+  const job = { map: () => [], mapLine: null, reduce: () => "", combine: null, partition: null };
+  return runReduceTask(grantOf(path, "reduce"), {
+    job,
+    progress,
+    context: new TaskContext({}, progress),
+    bufferBytes: 1,
+  });
+}
+
+/** Returns the renames and directory syncs of `act`, in order and relative to `root`. */
+async function fileOperations(root: string, act: () => Promise<void>): Promise<string[]> {
+  const { openSync, rename } = Deno;
+  const operations: string[] = [];
+  const relative = (path: string | URL): string => `.${String(path).slice(root.length)}`;
+  Deno.rename = async (from, to) => {
+    await rename(from, to);
+    operations.push(`rename to ${relative(to)}`);
+  };
+  Deno.openSync = (path, options) => {
+    const file = openSync(path, options);
+    const sync = file.syncSync.bind(file);
+    file.syncSync = () => {
+      sync();
+      operations.push(`sync ${relative(path)}`);
+    };
+    return file;
+  };
+  try {
+    await act();
+  } finally {
+    Object.assign(Deno, { openSync, rename });
+  }
+  return operations;
+}
+
+Deno.test("publish: each rename is durable before its task completes, also when the task is repeated", async () => {
+  await using directory = await JobDirectory.create();
+  const { path } = directory;
+  assertEquals(await fileOperations(path, () => reduce(path)), [
+    "rename to ./work/reduce-0.1/mr-out-0",
+    "sync ./work/reduce-0.1",
+    "sync ./work",
+  ]);
+  const publish = (): Promise<string[]> => fileOperations(path, () => runPublishTask(grantOf(path, "publish")));
+  assertEquals(await publish(), [
+    "rename to ./work/result/mr-out-0",
+    "sync ./work/result",
+    "rename to ./out",
+    "sync .",
+  ]);
+  assertEquals(await publish(), ["sync ."], "the first attempt may have ended before its last sync");
+});
+
+Deno.test("publish: several workers may publish at the same time", async () => {
+  await using directory = await JobDirectory.create();
+  await reduce(directory.path);
+  await Promise.all([1, 2, 3, 4].map(() => runPublishTask(grantOf(directory.path, "publish"))));
+  assertEquals([...Deno.readDirSync(`${directory.path}/out`)].map(({ name }) => name), ["mr-out-0"]);
+});
