@@ -8,7 +8,8 @@ import { freePorts } from "./free_ports.ts";
 import { Machines } from "./machines.ts";
 import { until } from "./until.ts";
 import { TestCertificates } from "../raft/ports/certificates.ts";
-import { chromium, pageInChromium } from "../runtimes/chromium.ts";
+import { BrowserPage } from "../runtimes/browser_page.ts";
+import { skipsChromium } from "../runtimes/chromium.ts";
 
 const names = ["n1", "n2", "n3"];
 
@@ -83,15 +84,18 @@ Deno.test("watched: each node tells how all members are, with certificates too",
 
 Deno.test({
   name: "watched: the page says in a browser who leads, and who does not answer",
-  ignore: !await isInstalled(chromium),
+  ignore: await skipsChromium(),
   async fn() {
     await using machines = await Machines.make(...names);
     const https = startWatched(machines);
     await untilReady(https);
-    const page = `http://${https[0]}/`;
-    assertMatch(await pageInChromium(page), /<p id="state"[^>]*>All 3 members answer; n\d leads term \d+\.</);
+    await using page = await BrowserPage.start();
+    await page.open(`http://${https[0]}/`);
+    await page.untilText("#state", /^All 3 members answer; n\d leads term \d+\.$/);
+    assertEquals([(await page.texts("#nodes article")).length, (await page.texts("#stage .node")).length], [3, 3]);
     await machines.end("SIGKILL", "n2", "n3");
-    assertMatch(await pageInChromium(page), /<p id="state"[^>]*>No majority: n2 and n3 do not answer n1\./);
+    await page.untilText("#state", /^No majority: n2 and n3 do not answer n1\./);
+    assertEquals(page.errors, []);
   },
 });
 

@@ -8,8 +8,15 @@ import { until } from "../e2e/until.ts";
 /** From Debian's package or another one on the PATH, or where this setting says. */
 export const chromium: string = Deno.env.get("CHROMIUM") ?? "chromium";
 
+/** Whether tests that need Chromium are skipped: when it is missing, unless REQUIRE_CHROMIUM is set, as it is in CI. */
+export async function skipsChromium(): Promise<boolean> {
+  if (Deno.env.has("REQUIRE_CHROMIUM")) return false;
+  const version = new Deno.Command(chromium, { args: ["--version"], stdout: "null", stderr: "null" });
+  return await Promise.try(() => version.output()).then(({ success }) => !success, () => true);
+}
+
 /** Nothing is asked of the network but the page. */
-const flags = [
+export const flags: readonly string[] = [
   ...["--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking"],
   ...["--disable-component-update", "--disable-sync"],
   // Chromium does not start as root otherwise.
@@ -46,18 +53,7 @@ export async function runInChromium(library: string, module: string): Promise<st
   }
 }
 
-/** Opens a page, and returns its elements as they are after three seconds of its own time. */
-export async function pageInChromium(address: string): Promise<string> {
-  const profile = await Deno.makeTempDir({ prefix: "balsa-chromium-" });
-  const { stdout } = await new Deno.Command(chromium, {
-    args: [...flags, `--user-data-dir=${profile}`, "--virtual-time-budget=3000", "--dump-dom", address],
-    ...{ stdin: "null", stderr: "null" },
-  }).output();
-  await removeProfile(profile);
-  return new TextDecoder().decode(stdout);
-}
-
 /** The browser's other processes end later than the first, and write until then. */
-async function removeProfile(profile: string): Promise<void> {
+export async function removeProfile(profile: string): Promise<void> {
   await until("the end of Chromium", () => Deno.remove(profile, { recursive: true }).then(() => true, () => false));
 }

@@ -1,0 +1,119 @@
+/**
+ * One page in a headless Chromium, driven through the DevTools protocol.
+ *
+ * @module
+ */
+import { until } from "../e2e/until.ts";
+import { chromium, flags, removeProfile } from "./chromium.ts";
+
+/** The fields that are read of a reply or an event of the protocol. */
+interface Incoming {
+  readonly id?: number;
+  readonly result?: { readonly result?: { readonly value?: unknown }; readonly exceptionDetails?: unknown };
+  readonly error?: unknown;
+  readonly method?: string;
+  readonly params?: { readonly type?: string; readonly entry?: { readonly level: string } };
+}
+
+/** Returns the WebSocket address of the browser's first page; null while it is starting. */
+async function pageAddress(profile: string): Promise<string | null> {
+  const [port = "", path = ""] = (await Deno.readTextFile(`${profile}/DevToolsActivePort`).catch(() => "")).split("\n");
+  if (path === "") return null;
+  const response = await fetch(`http://127.0.0.1:${port}/json/list`);
+  const targets: { type: string; webSocketDebuggerUrl: string }[] = await response.json();
+  return targets.find(({ type }) => type === "page")?.webSocketDebuggerUrl ?? null;
+}
+
+/** A browser with one page. Disposing of it ends the browser. */
+export class BrowserPage implements AsyncDisposable {
+  /** What the console shows as errors so far: uncaught exceptions, `console.error`, failed loads, security policy violations. */
+  readonly errors: string[] = [];
+  readonly #socket: WebSocket;
+  readonly #resources: AsyncDisposableStack;
+  readonly #calls = new Map<number, (reply: Incoming) => void>();
+  #lastId = 0;
+
+  private constructor(socket: WebSocket, resources: AsyncDisposableStack) {
+    this.#socket = socket;
+    this.#resources = resources;
+    socket.onmessage = ({ data }) => this.#received(JSON.parse(data));
+    socket.onclose = () => this.#calls.forEach((resolve) => resolve({ error: "Chromium has closed the connection" }));
+  }
+
+  /** Starts Chromium with an empty page. Rejects if it is not installed. */
+  static async start(): Promise<BrowserPage> {
+    await using resources = new AsyncDisposableStack();
+    const profile = resources.adopt(await Deno.makeTempDir({ prefix: "balsa-chromium-" }), removeProfile);
+    const args = [...flags, `--user-data-dir=${profile}`, "--remote-debugging-port=0", "about:blank"];
+    resources.use(new Deno.Command(chromium, { args, stdin: "null", stdout: "null", stderr: "null" }).spawn());
+    let address = "";
+    await until("Chromium to start", async () => (address = await pageAddress(profile) ?? "") !== "");
+    const socket = new WebSocket(address);
+    const closed = new Promise((resolve) => socket.addEventListener("close", resolve));
+    resources.defer(async () => {
+      socket.close();
+      await closed;
+    });
+    await Promise.race([closed, new Promise((resolve) => socket.onopen = resolve)]);
+    return new BrowserPage(socket, resources.move());
+  }
+
+  /** Loads an address in a new document. */
+  async open(address: string): Promise<void> {
+    for (const domain of ["Runtime", "Log"]) await this.#call(`${domain}.enable`, {});
+    // A change of the fragment alone would keep the document.
+    await this.#call("Page.navigate", { url: "about:blank" });
+    await this.#call("Page.navigate", { url: address });
+  }
+
+  /** Returns the value of an expression in the page. Rejects if it throws. */
+  async evaluate(expression: string): Promise<unknown> {
+    const { result } = await this.#call("Runtime.evaluate", { expression, returnByValue: true });
+    if (result?.exceptionDetails !== undefined) {
+      throw new Error(`${expression}: ${JSON.stringify(result.exceptionDetails)}`);
+    }
+    return result?.result?.value;
+  }
+
+  /** Returns the text of each element that matches a selector. */
+  async texts(selector: string): Promise<string[]> {
+    return await this.evaluate(
+      `[...document.querySelectorAll(${JSON.stringify(selector)})].map((one) => one.textContent)`,
+    ) as string[];
+  }
+
+  /** Waits for an element whose text matches, and returns the match. Rejects with the page's text at a timeout or a console error. */
+  async untilText(selector: string, pattern: RegExp): Promise<RegExpExecArray> {
+    let match: RegExpExecArray | undefined;
+    const failure = await until(`${pattern} in ${selector}`, async () => {
+      match = (await this.texts(selector)).map((text) => pattern.exec(text)).find((one) => one !== null);
+      if (this.errors.length > 0) throw new Error(`The console has errors: ${this.errors.join("\n")}`);
+      return match !== undefined;
+    }).then(() => null, (error) => error);
+    if (match !== undefined && failure === null) return match;
+    throw new Error(`${failure}\nThe page says: ${await this.evaluate("document.body.innerText")}`);
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#resources.disposeAsync();
+  }
+
+  async #call(method: string, params: Readonly<Record<string, unknown>>): Promise<Incoming> {
+    if (this.#socket.readyState !== WebSocket.OPEN) throw new Error(`Cannot call ${method}: Chromium is not connected`);
+    const id = ++this.#lastId;
+    this.#socket.send(JSON.stringify({ id, method, params }));
+    const reply = await new Promise<Incoming>((resolve) => this.#calls.set(id, resolve));
+    this.#calls.delete(id);
+    if (reply.error !== undefined) throw new Error(`${method} has failed: ${JSON.stringify(reply.error)}`);
+    return reply;
+  }
+
+  #received(message: Incoming): void {
+    const { id, method, params } = message;
+    if (id !== undefined) return this.#calls.get(id)?.(message);
+    const isError = method === "Runtime.exceptionThrown" ||
+      (method === "Runtime.consoleAPICalled" && params?.type === "error") ||
+      (method === "Log.entryAdded" && params?.entry?.level === "error");
+    if (isError) this.errors.push(JSON.stringify(params));
+  }
+}
