@@ -58,6 +58,8 @@ export class FrameReader {
 
   /** Adds bytes. Throws a {@link ShapeError} or a `CborError` for an invalid frame, and any error of the callbacks. */
   push(chunk: Uint8Array): void {
+    // The last chunk of a view may be empty; it does not begin another format.
+    if (chunk.length === 0) return;
     if (this.#hasEnded) return this.#onRest(chunk);
     let bytes = chunk;
     if (this.#rest.length > 0) {

@@ -63,3 +63,10 @@ Deno.test("frames: invalid frames are refused", () => {
   assert(reader.hasEnded);
   assertThrows(() => reader.push(Uint8Array.of(0)), ShapeError, "there are bytes after the last frame");
 });
+
+Deno.test("frames: an empty chunk after the end does not begin another format", () => {
+  const reader = new FrameReader(() => {});
+  for (const chunk of [frame(7), endFrame, new Uint8Array()]) reader.push(chunk);
+  assert(reader.hasEnded);
+  assertThrows(() => reader.push(Uint8Array.of(0)), ShapeError, "bytes after the last frame");
+});
