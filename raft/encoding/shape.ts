@@ -293,6 +293,10 @@ class Writing implements Fields {
   }
 
   binary(text: string, limits: TextLimits): string {
+    // `Buffer` would drop the high byte.
+    if (/[\u0100-\uffff]/.test(text)) {
+      throw new ShapeError(`${limits.name} has a character above U+00FF; use one character for each byte`);
+    }
     this.bytes(Buffer.from(text, "latin1"), limits);
     return text;
   }
