@@ -10,11 +10,11 @@
  */
 import { ClerkError, CompactedError } from "./errors.ts";
 import { anyOf, type Page, type RangeOptions } from "./options.ts";
-import { clerkWatchWaitMs, maxPageKeys } from "../limits.ts";
+import { clerkWatchWaitMs, maxKeyBytes, maxPageKeys } from "../limits.ts";
 import type { KeyChange, WatchPosition, WatchReading, WatchSelection } from "../machine/watches.ts";
 import type { RangeEntry } from "../operations/answers.ts";
 import { key as keyLimits, prefix as prefixLimits } from "../operations/operation.ts";
-import { integerProblem, maxCounter, textProblem, typeText } from "../../raft/encoding/fields.ts";
+import { integerProblem, maxCounter, textProblem, typeText, utf8Bytes } from "../../raft/encoding/fields.ts";
 
 /** Which keys to watch. */
 export type WatchTarget =
@@ -254,7 +254,8 @@ async function readOnce(
   signal: AbortSignal,
 ): Promise<WatchedState | null> {
   // Send the prefix for a single key too: access tokens are checked against it.
-  const keys = { prefix: key, ...(isPrefix ? {} : { to: `${key}\0` }) };
+  // No other key begins with one of the maximum size, and a bound after it would be too long.
+  const keys = { prefix: key, ...(isPrefix || utf8Bytes(key) === maxKeyBytes ? {} : { to: `${key}\0` }) };
   const pages: Page<RangeEntry>[] = [];
   for (let cursor: string | null = null;;) {
     const from: string | null = cursor;

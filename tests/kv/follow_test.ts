@@ -1,6 +1,6 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import { ClerkError } from "../../kv/client/errors.ts";
-import type { ReadResult } from "../../kv/mod.ts";
+import { maxKeyBytes, type ReadResult } from "../../kv/mod.ts";
 import { settle } from "../manual_clock.ts";
 import { type Action, FakeCluster } from "./fake_cluster.ts";
 
@@ -91,6 +91,16 @@ Deno.test("Clerk: follow skips to the present value when changes were forgotten,
   await clerk.put("k", "d");
   forgotten = 1;
   assertEquals(await take(states, 1), ["d@4"]);
+});
+
+Deno.test("Clerk: follow takes a key of the maximum size", async () => {
+  await using cluster = await FakeCluster.start(1);
+  const clerk = cluster.clerk();
+  const key = "📁".repeat(maxKeyBytes / 4);
+  await clerk.put(key, "a");
+  const states = clerk.follow(key);
+  assertEquals(await take(states, 1), ["a@1"]);
+  await states.return?.();
 });
 
 Deno.test("Clerk: follow ends by `break`, abort, and closing the Clerk", async () => {
