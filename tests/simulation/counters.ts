@@ -104,6 +104,8 @@ export const rareNames = [
   "lease lost by its holder",
   "lease found to be over",
   "key gone with its lease",
+  "call refused for its token",
+  "backup compared with the model",
   "watch taken up again",
   "watch told a snapshot",
   "watch from a forgotten index",

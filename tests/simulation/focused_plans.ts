@@ -32,6 +32,7 @@ const plannedNames = [
 /** The scenarios that each seed runs after its cluster under faults; see `scenario.ts`. */
 export const scenarioNames = [
   "distances",
+  "operations",
   "recoveries",
 ] as const;
 

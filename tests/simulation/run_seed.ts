@@ -17,6 +17,7 @@ import { healAndCheck, type Healing, truce } from "./healing.ts";
 import { Monitor } from "./monitor.ts";
 import { Nemesis } from "./nemesis.ts";
 import { observe } from "./observation.ts";
+import { runOperations } from "./operations/operations.ts";
 import { Readers } from "./readers.ts";
 import type { RunOptions, SeedReport } from "./seed_report.ts";
 import type { SwarmPlan } from "./swarm_plan.ts";
@@ -124,6 +125,7 @@ class Run {
 
 const scenarios: Readonly<Record<ScenarioName, (seed: number, options: RunOptions) => Promise<SeedReport>>> = {
   distances: runDistances,
+  operations: runOperations,
   recoveries: runBadDay,
 };
 

@@ -65,6 +65,7 @@ Deno.test("a focused run inflicts what it is focused on, and passes", async () =
     lines: "snapshot taken",
     timeouts: "disk in stalling phase",
     distances: "run between distant nodes",
+    operations: "backup compared with the model",
     recoveries: "cluster recovered from a directory",
   };
   for (const focus of focusNames) {

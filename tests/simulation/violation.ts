@@ -15,6 +15,8 @@ export type EndCheckName =
   | "mutual-exclusion"
   | "watch"
   | "lease"
+  | "access"
+  | "limits"
   | "members"
   | "clusters"
   | "liveness"

@@ -16,6 +16,7 @@ import { leaseMutants } from "./leases.ts";
 import { memberMutants } from "./members.ts";
 import type { Mutant } from "./mutant.ts";
 import { nodeMutants } from "./node_and_machine.ts";
+import { operationMutants } from "./operations.ts";
 import { recoveryMutants } from "./recoveries.ts";
 import { shardMutants } from "./shards.ts";
 import { storageMutants } from "./storage.ts";
@@ -34,6 +35,7 @@ export const catalogue: readonly Mutant[] = [
   ...nodeMutants,
   ...storageMutants,
   ...keyValueMutants,
+  ...operationMutants,
   ...shardMutants,
   ...divergenceMutants,
   ...featureMutants,

@@ -17,6 +17,8 @@ const endChecks: Readonly<Record<EndCheckName, string | null>> = {
   "mutual-exclusion": null,
   "watch": null,
   "lease": null,
+  "access": null,
+  "limits": null,
   "members": null,
   "clusters": null,
   "liveness": null,

@@ -1,0 +1,131 @@
+/**
+ * Mistakes in rarely used operations of the store, in the bounds of its replies, and in what a token may read.
+ *
+ * @module
+ */
+import type { Mutant } from "./mutant.ts";
+
+const queries = "kv/operations/queries.ts";
+const watches = "kv/machine/watches.ts";
+const connect = "kv/operations/connect.ts";
+
+const mutants: readonly Mutant[] = [
+  {
+    name: "sizes-splits-a-surrogate-pair",
+    origin: "strings are cut on code points; a former bug of Balsa",
+    file: queries,
+    find: "for (const character of key.slice(end)) {",
+    replace: 'for (const character of key.slice(end).split("")) {',
+    whyItMatters: "with an emoji as separator, a prefix ends in half a character and the reply cannot be encoded",
+  },
+  {
+    name: "sizes-cursor-leaves-the-prefix",
+    origin: "access is checked by the prefix; a former bug of Balsa",
+    file: queries,
+    find: "cursor === null || cursor < first ? first :",
+    replace: "cursor === null ? first :",
+    whyItMatters: "a token for a prefix learns the names of other keys",
+    provokes: ["access"],
+  },
+  {
+    name: "export-ignores-the-prefix",
+    origin: "an export needs the rights that its query needs",
+    file: "raft/service/access.ts",
+    find: ": this.#checkQueries([query]);\n    return {\n      first:",
+    replace: ': this.judge("read", null);\n    return {\n      first:',
+    whyItMatters: "a token for a prefix exports all keys",
+    provokes: ["access"],
+  },
+  {
+    name: "last-deleted-version-kept",
+    origin: "no key has the same version twice",
+    file: "kv/machine/store.ts",
+    find: "this.deletedVersion = Math.max(this.deletedVersion, entry.version);",
+    replace: "this.deletedVersion = entry.version;",
+    whyItMatters: "putIfVersion overwrites a later key of the same name",
+  },
+  {
+    name: "page-without-an-entry",
+    origin: "a page has at least one entry, however large",
+    file: queries,
+    find: "(bytes > thresholds.pageBytes && entries.length > 0)",
+    replace: "bytes > thresholds.pageBytes",
+    whyItMatters: "a scan ends at a large value, as if there were no more keys",
+  },
+  {
+    name: "dropped-change-not-reported",
+    origin: "a watch has no gaps; a former bug of Balsa",
+    file: watches,
+    find: '    if (isOfPresentCommand) this.listener?.changed(this.#keys[place] ?? "", this.#index);\n',
+    replace: "",
+    whyItMatters: "a waiting watch silently misses the changes of a command that exceeds the history",
+  },
+  {
+    name: "watch-counts-code-units",
+    origin: "a batch is bounded in the bytes of its encoding; a former bug of Balsa",
+    file: watches,
+    find: "bytes += utf8Bytes(key) + (entry?.bytes ?? 0) + changeOverheadBytes;",
+    replace: "bytes += changeBytes(key, entry);",
+    whyItMatters: "an answer has three times the requested bytes, and exceeds the frame limit",
+    provokes: ["limits"],
+  },
+  {
+    name: "changes-not-counted",
+    origin: "a CBOR value has at most 65,536 items; a former bug of Balsa",
+    file: watches,
+    find: "changes.length === thresholds.answerChanges || ",
+    replace: "",
+    whyItMatters: "a client cannot skip an answer with many small changes",
+  },
+  {
+    name: "items-of-answers-not-counted",
+    origin: "a CBOR value has at most 65,536 items; a former bug of Balsa",
+    file: "kv/operations/answers.ts",
+    find: "return Math.max(bytes, itemBytes * itemsEach * (list.length + 1));",
+    replace: "return bytes;",
+    whyItMatters: "a client cannot skip a reply with many pages of small entries",
+  },
+  {
+    name: "table-query-unbounded",
+    origin: "a batch is bounded in the bytes of its encoding; a former bug of Balsa",
+    file: connect,
+    find: "if (total > maxQueryEntries) {",
+    replace: "if (total > ranges.most * maxQueryEntries) {",
+    whyItMatters: "one query of the Deno.openKv table has an answer of 65 MB",
+  },
+  {
+    name: "versionstamped-key-too-long",
+    origin: "whatever a write stores, a read can encode; a former bug of Balsa",
+    file: connect,
+    find: "key.most + keySuffixBytes",
+    replace: "key.most",
+    whyItMatters: "after one write, no range with that key can be read",
+  },
+  {
+    name: "longest-key-cannot-be-followed",
+    origin: "every valid key works in every call; a former bug of Balsa",
+    file: "kv/client/watch.ts",
+    find: "isPrefix || utf8Bytes(key) === maxKeyBytes ?",
+    replace: "isPrefix ?",
+    whyItMatters: "follow fails as invalid for a key of 4,096 bytes",
+  },
+  {
+    name: "wide-character-in-binary-key",
+    origin: "input arrives as it was meant, or is rejected; a former bug of Balsa",
+    file: "raft/encoding/shape.ts",
+    find: "if (/[\\u0100-\\uffff]/.test(text)) {",
+    replace: "if (text.length < 0) {",
+    whyItMatters: "putOpenKvEntries silently writes another key",
+  },
+  {
+    name: "empty-chunk-begins-a-table",
+    origin: "chunks may end anywhere; a former bug of Balsa",
+    file: "raft/encoding/snapshot_frames.ts",
+    find: "    if (chunk.length === 0) return;\n",
+    replace: "",
+    whyItMatters: "an export whose last chunk is empty fails as cut short",
+  },
+];
+
+/** All of them show in the operations scenario. */
+export const operationMutants: readonly Mutant[] = mutants.map((mutant) => ({ ...mutant, focus: "operations" }));

@@ -1,0 +1,132 @@
+/**
+ * Generators for exports, backups, the status and tokens. Exports, backups and the status have timeouts of their own.
+ *
+ * @module
+ */
+import { Clerk } from "../../../kv/client/clerk.ts";
+import type { OpenKvEntry } from "../../../kv/connect/table.ts";
+import type { RangeEntry } from "../../../kv/operations/answers.ts";
+import type { Operation } from "../../../kv/operations/mod.ts";
+import { kvProtocol } from "../../../kv/protocol.ts";
+import { KvMachine } from "../../../kv/server/machine.ts";
+import { entriesIn } from "../../../kv/server/snapshot.ts";
+import { openSnapshot } from "../../../raft/node/state_machine.ts";
+import { ServiceClient } from "../../../raft/service/client.ts";
+import { excerptRequest } from "../../../raft/service/protocol.ts";
+import { Sessions } from "../../../raft/service/sessions.ts";
+import { shownToken, type Token } from "../../../raft/service/tokens.ts";
+import { TokensClient, tokensProtocol } from "../../../raft/service/tokens_client.ts";
+import { fetchView } from "../../../raft/service/views.ts";
+import { type Client, codeOf, type Connection } from "./client.ts";
+import { expectSame } from "./model.ts";
+import { checkTable } from "./open_kv.ts";
+import { drawRange } from "./reads.ts";
+
+/** Adds a token and returns its text. `TokensClient.add` draws a real secret, which would make two runs of a seed differ. */
+export async function addToken(addresses: readonly string[], connection: Connection, token: Token): Promise<string> {
+  const text = `${token.name}.secret`;
+  await using client = new ServiceClient(addresses, tokensProtocol, {
+    ...connection,
+    sessions: false,
+    isAboutTokens: true,
+  });
+  const { problem } = await client.execute({ kind: "add", ...token, hash: shownToken(text).hash });
+  expectSame(problem, null, `the problem of the token ${token.name}`, "access");
+  return text;
+}
+
+/** `Clerk.snapshot`. */
+export function snapshot(client: Client): Promise<void> {
+  const { args, model, random } = client;
+  const prefix = !client.isRestricted && random.chance(0.5) ? "" : args.prefix();
+  const table: OpenKvEntry[] = [];
+  const entries = client.clerk.snapshot({ prefix, onOpenKvEntry: (entry) => table.push(entry) });
+  return client.call(() => Array.fromAsync(entries), (found) => {
+    model.observe(found.filter(({ key }) => key.startsWith(client.prefix)), model.keys({ prefix }));
+    if (prefix === "") checkTable(client, table);
+    else expectSame(table, [], "the table in an export of a prefix", "access");
+  }, ["timeout"]);
+}
+
+/** The request behind `Clerk.snapshot`, with any bounds and without the Clerk's filter. */
+export function excerpt(client: Client): Promise<void> {
+  const query = drawRange(client);
+  const fetchAll = async (): Promise<RangeEntry[]> => {
+    const { chunks } = await fetchView(client.world.addresses, {
+      ...client.connection,
+      timeoutMs: 5_000,
+      excerpt: (view) => excerptRequest(view, query, kvProtocol.query),
+    });
+    return await Array.fromAsync(entriesIn(chunks));
+  };
+  return client.call(fetchAll, (entries) => {
+    client.expectVisible(entries.map(({ key }) => key));
+    client.model.observe(entries, client.model.keys({ prefix: query.prefix, from: query.from, to: query.to }));
+  }, ["timeout"]);
+}
+
+/** Takes a backup, restores it into a machine, and compares that with what was acknowledged. */
+export function backup(client: Client): Promise<void> {
+  const { model, world } = client;
+  const { acknowledged } = world.impatient;
+  const restore = async (): Promise<KvMachine> => {
+    const { chunks } = await fetchView(world.addresses, { ...client.connection, timeoutMs: 5_000 });
+    const machine = new KvMachine({ clock: client.connection.clock });
+    await new Sessions(machine).restore((await openSnapshot(chunks)).chunks);
+    return machine;
+  };
+  client.args.needsAllKeys();
+  return client.call(restore, (machine) => {
+    const { store, leases, table } = machine.state;
+    const entries = [...store.entries.range()].map(([key, { value, version }]) => ({ key, value, version }));
+    const own = entries.filter(({ key }) => key.startsWith(client.prefix));
+    model.observe(own, model.keys({ prefix: "" }), false, "acknowledged-writes");
+    const ties = own.map(({ key }) => model.entry(key)?.lease);
+    expectSame(own.map(({ key }) => leases.leaseOf(key)), ties, "the list of the keys' leases", "acknowledged-writes");
+    checkTable(client, [...table.view().range()].map(([key, { data }]) => ({ key, data })));
+    world.impatient.check(entries, acknowledged);
+    world.counters.add("backup compared with the model");
+  }, ["timeout"]);
+}
+
+/** `Clerk.status`, from a Clerk that is closed afterwards. */
+export async function status(client: Client): Promise<void> {
+  const { addresses } = client.world;
+  await using clerk = new Clerk(addresses, client.connection);
+  const at = client.random.integer(addresses.length);
+  await client.call(() => clerk.status(addresses[at] ?? ""), ({ id }) => expectSame(id, `n${at + 1}`, "the node"), [
+    "timeout",
+  ]);
+  await clerk.close();
+  expectSame(await clerk.put(client.prefix, "closed").catch(codeOf), "closed", "the failure of a closed Clerk");
+}
+
+/** `TokensClient`: a token that may only read is added, used and removed. */
+export async function tokens(client: Client): Promise<void> {
+  const { args, connection, prefix, world: { addresses, adminToken } } = client;
+  await using tokens = new TokensClient(addresses, connection);
+  const name = `reader-${prefix.codePointAt(0)}-${prefix.charCodeAt(prefix.length - 1)}-${client.unique()}`;
+  const token = { name, read: true, write: false, admin: false, prefix };
+  args.expectRefusal("invalid");
+  await client.call(
+    () => tokens.add({ ...token, ...client.random.pick([{ name: "📁" }, { prefix: "" }]) }),
+    () => {},
+  );
+  args.needsAllKeys();
+  await client.call(() => tokens.list(), async (listed) => {
+    if (adminToken === undefined) return expectSame(listed, [], "the list of tokens");
+    await using reader = new Clerk(addresses, { ...connection, token: await addToken(addresses, connection, token) });
+    expectSame(await reader.count({ prefix }), client.model.keys({ prefix }).length, "the count");
+    args.expectRefusal("forbidden");
+    await client.call(() => reader.put(prefix, "forbidden"), () => {});
+    expectSame((await tokens.remove(name)).filter((left) => left.name === name), [], "the removed token", "access");
+  });
+}
+
+/** Returns a generator for an operation that only leaders may propose. */
+export function leadersOnly(operation: Operation): (client: Client) => Promise<void> {
+  return (client) => {
+    client.args.expectRefusal("invalid");
+    return client.call(() => client.service.execute(operation), () => {}, ["unknown"]);
+  };
+}

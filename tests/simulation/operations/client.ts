@@ -1,0 +1,157 @@
+/**
+ * A client of the operations scenario: a Clerk, a client of the published protocol, and the model of its keys. Its calls have no
+ * timeout, so each has a known outcome; `impatient_client.ts` makes those that have one.
+ *
+ * @module
+ */
+import { Clerk } from "../../../kv/client/clerk.ts";
+import { ClerkError } from "../../../kv/client/errors.ts";
+import type { Outcome } from "../../../kv/machine/store.ts";
+import type { KvAnswer } from "../../../kv/operations/answers.ts";
+import type { Operation } from "../../../kv/operations/mod.ts";
+import type { KvQuery } from "../../../kv/operations/queries.ts";
+import { kvProtocol } from "../../../kv/protocol.ts";
+import { truncate } from "../../../raft/encoding/truncate.ts";
+import type { Platform } from "../../../raft/platform.ts";
+import { CallError } from "../../../raft/service/calls.ts";
+import { ServiceClient } from "../../../raft/service/client.ts";
+import { FetchError } from "../../../raft/service/views.ts";
+import type { SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
+import type { Counters } from "../counters.ts";
+import { Violation } from "../violation.ts";
+import { Arguments } from "./arguments.ts";
+import type { ImpatientClient } from "./impatient_client.ts";
+import { expectSame, type KeyOperation, Model, type Result } from "./model.ts";
+
+/** What all clients share. */
+export interface World {
+  readonly simulation: Simulation;
+  readonly counters: Counters;
+  readonly addresses: readonly string[];
+  /** Has all rights; undefined in a cluster without tokens. */
+  readonly adminToken: string | undefined;
+  readonly impatient: ImpatientClient;
+}
+
+/** Makes one call, or a few that belong together, and checks the results. */
+export type Generator = (client: Client) => Promise<void>;
+
+/** How a client connects. */
+export interface Connection extends Pick<Platform, "network" | "clock" | "random"> {
+  readonly token: string | undefined;
+  readonly timeoutMs: number;
+}
+
+export class Client {
+  readonly world: World;
+  /** All its keys begin with this. */
+  readonly prefix: string;
+  /** Whether its token covers only {@link prefix}. */
+  readonly isRestricted: boolean;
+  readonly random: SeededRandom;
+  readonly args: Arguments;
+  readonly model = new Model();
+  readonly connection: Connection;
+  readonly clerk: Clerk;
+  /** Sends what a Clerk never sends. */
+  readonly service: ServiceClient<Operation, Outcome, KvQuery, KvAnswer>;
+  /** The number of calls that have ended. */
+  answered = 0;
+  #unique = 0;
+
+  /** `name` is that of its machine. `prefixToken` covers only `prefix`; without it the client has all rights. */
+  constructor(world: World, name: string, prefix: string, prefixToken: string | undefined) {
+    const { network, clock, random } = world.simulation.process(name).start();
+    this.world = world;
+    this.prefix = prefix;
+    this.isRestricted = prefixToken !== undefined;
+    this.random = world.simulation.random.stream(name);
+    this.args = new Arguments(this.random, prefix, this.isRestricted);
+    this.connection = { network, clock, random, token: prefixToken ?? world.adminToken, timeoutMs: Infinity };
+    this.clerk = new Clerk(world.addresses, this.connection);
+    this.service = new ServiceClient(world.addresses, kvProtocol, this.connection);
+  }
+
+  /** Returns a string that this client has not used before. */
+  unique(): string {
+    return `u${++this.#unique}`;
+  }
+
+  /** Returns the options of a read that sees all acknowledged writes. */
+  readOptions(): { readonly consistency: "linearizable" | "lease" } {
+    return { consistency: this.random.pick(["linearizable", "lease"] as const) };
+  }
+
+  /**
+   * Makes a call with the arguments drawn since the last one. Unless they must be refused, passes its result to `check`. The call
+   * may also fail with one of the `tolerated` codes.
+   */
+  async call<Found>(
+    run: () => Promise<Found>,
+    check: (found: Found) => void | Promise<void>,
+    tolerated: readonly string[] = [],
+  ): Promise<void> {
+    const refusal = this.args.takeRefusal();
+    let found: Found;
+    try {
+      found = await run();
+    } catch (error) {
+      const code = codeOf(error);
+      if (code === "forbidden") this.world.counters.add("call refused for its token");
+      // A refusal proves nothing about an earlier attempt whose reply was lost.
+      if (code === refusal || (refusal === "forbidden" && code === "unknown") || tolerated.includes(code)) return;
+      throw new Violation("linearizability", `expected ${refusal ?? "success"}, got ${code}: ${describe(error)}`);
+    } finally {
+      this.answered++;
+    }
+    if (refusal === null) return await check(found);
+    throw new Violation(refusal === "forbidden" ? "access" : "limits", `a call succeeded that is ${refusal}`);
+  }
+
+  /**
+   * Executes an operation with `run`, and on the model. `run` returns the result, or undefined for a success whose result it does
+   * not show.
+   */
+  async write(operation: KeyOperation, run: () => Promise<Result | void>): Promise<void> {
+    const refusal = this.args.takeRefusal();
+    if (refusal !== null) {
+      this.args.expectRefusal(refusal);
+      return await this.call(run, () => {});
+    }
+    const expected = this.model.apply(operation);
+    await this.call(() => run().catch(codeOf), (result) => {
+      if (result === undefined && typeof expected === "number") return;
+      const key = operation.kind === "rename" ? operation.to : "value" in operation ? operation.key : null;
+      const isVersion = key !== null && typeof result === "number" && typeof expected === "number";
+      if (isVersion) this.model.observeVersion(key, result);
+      else expectSame(result, expected, `the result of ${operation.kind}`);
+    });
+  }
+
+  /** Returns the exact version of a key in the model, and reads it if necessary. */
+  async versionOf(key: string): Promise<number> {
+    if (this.model.entry(key)?.isExact === false) {
+      this.model.observeVersion(key, (await this.clerk.getValue(key)).version);
+    }
+    return this.model.entry(key)?.version ?? 0;
+  }
+
+  /** Throws unless the client's token covers all these keys or prefixes, which a server has sent. */
+  expectVisible(keys: readonly string[]): void {
+    const foreign = this.isRestricted ? keys.find((key) => !key.startsWith(this.prefix)) : undefined;
+    if (foreign === undefined) return;
+    throw new Violation("access", `a token for ${this.prefix} has seen ${JSON.stringify(truncate(foreign, 40))}`);
+  }
+}
+
+/** Returns the code of a client's error; rethrows any other error. */
+export function codeOf(error: unknown): string {
+  if (error instanceof ClerkError) return error.code;
+  if (error instanceof CallError) return error.outcome === "unknown" ? "unknown" : error.reason;
+  if (error instanceof FetchError) return error.isForbidden ? "forbidden" : "timeout";
+  throw error;
+}
+
+function describe(error: unknown): string {
+  return truncate(String(error).replace(/€{20,}/g, "€…"), 400);
+}

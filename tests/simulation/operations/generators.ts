@@ -1,0 +1,88 @@
+/**
+ * Which generator calls what. `generators_test.ts` fails if a public method, an operation or a query is missing here.
+ *
+ * @module
+ */
+import type { Operation } from "../../../kv/operations/mod.ts";
+import type { KvQuery } from "../../../kv/operations/queries.ts";
+import { backup, excerpt, leadersOnly, snapshot, status, tokens } from "./administration.ts";
+import type { Generator } from "./client.ts";
+import * as coordination from "./coordination.ts";
+import { connectQuery, connectWrite, putOpenKvEntries } from "./open_kv.ts";
+import { clerkReads, protocolReads } from "./reads.ts";
+import { follow, watch, watchQuery } from "./watches.ts";
+import { clerkWrites, protocolWrites } from "./writes.ts";
+
+const { barrier, election, expiry, freeLock, heldLease, lock, lockCalls } = coordination;
+
+/** By class and method; a symbol stands as its description. */
+export const methodGenerators: Readonly<Record<string, Readonly<Record<string, Generator>>>> = {
+  Clerk: {
+    ...clerkWrites,
+    ...clerkReads,
+    watch,
+    follow,
+    snapshot,
+    status,
+    putOpenKvEntries,
+    grantLease: coordination.grantLease,
+    keepLeaseAlive: coordination.keepLeaseAlive,
+    revokeLease: coordination.revokeLease,
+    timeToLive: coordination.timeToLive,
+    leases: coordination.leases,
+    lease: heldLease,
+    acquireLock: lockCalls,
+    renewLock: lockCalls,
+    releaseLock: lockCalls,
+    lockState: lockCalls,
+    close: status,
+    "Symbol.asyncDispose": status,
+  },
+  Watch: { next: watch, return: watch, "Symbol.asyncIterator": watch, "Symbol.asyncDispose": watch },
+  HeldLease: { release: heldLease, "Symbol.asyncDispose": heldLease },
+  Lock: { acquire: lock, tryAcquire: lock },
+  HeldLock: { release: lock, "Symbol.asyncDispose": lock },
+  Election: { lead: election, campaign: election, leader: election, observe: election },
+  Leadership: { proclaim: election, resign: election, "Symbol.asyncDispose": election },
+  Barrier: { enter: barrier, leave: barrier, clear: barrier },
+  TokensClient: { add: tokens, remove: tokens, list: tokens, "Symbol.asyncDispose": tokens },
+};
+
+/** By kind. Where a Clerk can send every valid form, its generator stands here. */
+export const operationGenerators: Readonly<Record<Operation["kind"], Generator>> = {
+  ...protocolWrites,
+  acquireLock: lockCalls,
+  renewLock: freeLock,
+  releaseLock: freeLock,
+  grantLease: coordination.grantLease,
+  keepLeaseAlive: coordination.keepLeaseAlive,
+  revokeLease: coordination.revokeLease,
+  expireLeases: expiry,
+  connectWrite,
+  setQuota: leadersOnly({ kind: "setQuota", bytes: 1 }),
+  keepVersions: leadersOnly({ kind: "keepVersions", above: 0 }),
+};
+
+/** By kind. */
+export const queryGenerators: Readonly<Record<KvQuery["kind"], Generator>> = {
+  ...protocolReads,
+  lock: freeLock,
+  lease: coordination.timeToLive,
+  leases: coordination.leasesQuery,
+  watch: watchQuery,
+  connect: connectQuery,
+};
+
+const tables = {
+  ...methodGenerators,
+  operation: operationGenerators,
+  query: queryGenerators,
+  view: { backup, excerpt },
+};
+
+/** Each generator once, with its first name for the trace. */
+export const generators: readonly (readonly [generator: Generator, name: string])[] = Object.entries(tables)
+  .flatMap(([owner, table]) =>
+    Object.entries<Generator>(table).map(([name, one]) => [one, `${owner}.${name}`] as const)
+  )
+  .filter(([generator], at, all) => all.findIndex(([other]) => other === generator) === at);

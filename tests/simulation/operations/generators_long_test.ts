@@ -1,0 +1,46 @@
+/** The generators do what their tables claim: the first seeds call every method, and servers receive every operation and query. */
+import { assertEquals } from "@std/assert";
+import { operations } from "../../../kv/operations/mod.ts";
+import { queries } from "../../../kv/operations/queries.ts";
+import { runOperations } from "./operations.ts";
+import { publicMethods } from "./public_methods.ts";
+
+/** Calls `onReturn` with the result of each call of a method that `owner` has or inherits. */
+function spy(owner: object, key: string | symbol, onReturn: (result: unknown) => void): Disposable {
+  const own = Object.getOwnPropertyDescriptor(owner, key);
+  const original = Reflect.get(owner, key);
+  function value(this: unknown, ...args: unknown[]): unknown {
+    const result: unknown = Reflect.apply(original, this, args);
+    onReturn(result);
+    return result;
+  }
+  Object.defineProperty(owner, key, { value, configurable: true, writable: true });
+  return {
+    [Symbol.dispose](): void {
+      if (own === undefined) Reflect.deleteProperty(owner, key);
+      else Object.defineProperty(owner, key, own);
+    },
+  };
+}
+
+Deno.test("operations scenario: six seeds reach every public method, operation and query", async () => {
+  const unused = new Set<string>();
+  using spies = new DisposableStack();
+  for (const { name, prototype, key } of publicMethods()) {
+    unused.add(name);
+    spies.use(spy(prototype, key, () => unused.delete(name)));
+  }
+  for (const [name, shape] of Object.entries({ operations, queries })) {
+    for (const { kind } of shape.definitions) unused.add(`${name}.${kind}`);
+    spies.use(spy(shape, "read", (item) => unused.delete(`${name}.${(item as { kind: string }).kind}`)));
+  }
+  for (let seed = 1; seed <= 6; seed++) {
+    const { violation } = await runOperations(seed);
+    assertEquals(violation, null, `replay: deno task sim --seed ${seed} --trace --focus operations`);
+  }
+  assertEquals([...unused], []);
+});
+
+Deno.test("operations scenario: two runs of a seed are the same", async () => {
+  for (const seed of [3, 7]) assertEquals((await runOperations(seed)).traceHash, (await runOperations(seed)).traceHash);
+});

@@ -1,0 +1,18 @@
+/** A new public method, operation or query needs a generator: add one to `generators.ts`. */
+import { assertEquals } from "@std/assert";
+import { operations } from "../../../kv/operations/mod.ts";
+import { queries } from "../../../kv/operations/queries.ts";
+import { methodGenerators, operationGenerators, queryGenerators } from "./generators.ts";
+import { publicMethods } from "./public_methods.ts";
+
+Deno.test("operations scenario: every public method has a generator", () => {
+  const generated = Object.entries(methodGenerators).flatMap(([owner, table]) =>
+    Object.keys(table).map((method) => `${owner}.${method}`)
+  );
+  assertEquals(generated.sort(), publicMethods().map(({ name }) => name).sort());
+});
+
+Deno.test("operations scenario: every kind of operation and query has a generator", () => {
+  assertEquals(Object.keys(operationGenerators).sort(), operations.definitions.map(({ kind }) => kind).sort());
+  assertEquals(Object.keys(queryGenerators).sort(), queries.definitions.map(({ kind }) => kind).sort());
+});

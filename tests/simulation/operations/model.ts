@@ -1,0 +1,216 @@
+/**
+ * What the store must hold under one client's prefix. Only that client writes there, one call at a time, so the model predicts
+ * every answer. It shares no code with the store.
+ *
+ * @module
+ */
+import { Buffer } from "node:buffer";
+import { keyOverheadBytes, largestNumber, maxValueBytes } from "../../../kv/limits.ts";
+import type { PrefixSize, RangeEntry } from "../../../kv/operations/answers.ts";
+import type { Operation } from "../../../kv/operations/mod.ts";
+import type { Comparison } from "../../../kv/operations/transaction.ts";
+import type { Value } from "../../../kv/values.ts";
+import { truncate } from "../../../raft/encoding/truncate.ts";
+import { Violation } from "../violation.ts";
+
+/** The operations that write keys. */
+export type KeyOperation = Extract<
+  Operation,
+  { readonly key: string } | { readonly kind: "transaction" | "deletePrefix" | "revokeLease" }
+>;
+
+/** An operation's number, or the name of its failure. */
+export type Result = number | string;
+
+interface Entry {
+  readonly value: Value;
+  /** 0 for none. */
+  readonly lease: number;
+  /** A lower bound until it was read: a new key's version depends on what other clients have deleted. */
+  version: number;
+  isExact: boolean;
+}
+
+/** A key's value after a write; null if it was deleted. */
+export type Change = readonly [key: string, value: Value | null];
+
+/** Selects keys as a range does. */
+export interface Selection {
+  readonly prefix: string;
+  readonly from?: string;
+  readonly to?: string | null;
+  readonly cursor?: string | null;
+  readonly reverse?: boolean;
+}
+
+/** Throws a {@link Violation} of `check` unless both values have the same content. */
+export function expectSame(actual: unknown, expected: unknown, what: string, check = "linearizability"): void {
+  const [found, wanted] = [actual, expected].map((item) =>
+    JSON.stringify(item, (_, part) => part instanceof Uint8Array ? { hex: Buffer.from(part).toString("hex") } : part)
+  );
+  if (found === wanted) return;
+  const shown = (text = "undefined"): string => truncate(text.replace(/(.{1,5}?)\1{20,}/gu, "$1…"), 400);
+  throw new Violation(check, `${what} is ${shown(found)}, expected ${shown(wanted)}`);
+}
+
+export class Model {
+  /** The ids of the client's leases that have not ended. */
+  readonly leases = new Set<number>();
+  /** The client's keys of `Deno.openKv` that never expire. */
+  readonly table = new Map<string, Uint8Array>();
+  /** All changes so far. An operation changes a key at most once. */
+  readonly changes: Change[] = [];
+  #entries = new Map<string, Entry>();
+  /** The last version of each key that was deleted; a lower bound. */
+  #deletedVersions = new Map<string, number>();
+
+  /** Returns a key's entry; undefined if it is missing. */
+  entry(key: string): Readonly<Entry> | undefined {
+    return this.#entries.get(key);
+  }
+
+  /** Returns the selected keys, in order. */
+  keys({ prefix, from = "", to = null, cursor = null, reverse = false }: Selection): string[] {
+    const keys = [...this.#entries.keys()].sort().filter((key) =>
+      key.startsWith(prefix) && key >= from && (to === null || key < to) &&
+      (cursor === null || (reverse ? key < cursor : key > cursor))
+    );
+    return reverse ? keys.reverse() : keys;
+  }
+
+  /** Returns what `sizes` must find, ordered by prefix. */
+  sizes(prefix: string, separators: string, cursor: string | null): PrefixSize[] {
+    const groups = new Map<string, PrefixSize>();
+    for (const key of this.keys({ prefix, cursor })) {
+      const rest = [...key.slice(prefix.length)];
+      const end = rest.findIndex((character) => [...separators].includes(character));
+      const name = prefix + rest.slice(0, end + 1).join("");
+      const { keys, bytes } = groups.get(name) ?? { keys: 0, bytes: 0 };
+      const size = Buffer.byteLength(key) + Buffer.byteLength(this.entry(key)?.value ?? "") + keyOverheadBytes;
+      groups.set(name, { prefix: name, keys: keys + 1, bytes: bytes + size });
+    }
+    return [...groups.values()].sort(byPrefix);
+  }
+
+  /** Checks a version that the store has reported, and remembers it. */
+  observeVersion(key: string, version: number): void {
+    const entry = this.#entries.get(key);
+    const what = `the version of ${JSON.stringify(truncate(key, 20))}`;
+    if (entry === undefined || entry.isExact) return expectSame(version, entry?.version ?? 0, what);
+    if (version < entry.version) {
+      throw new Violation("key-versions", `${what} is ${version}, but it has had versions up to ${entry.version - 1}`);
+    }
+    entry.version = version;
+    entry.isExact = true;
+  }
+
+  /** Checks that `entries` are exactly these keys, with their values and versions. */
+  observe(entries: readonly RangeEntry[], keys: readonly string[], keysOnly = false, check?: string): void {
+    const expected = keys.map((key) => [key, keysOnly ? "" : this.entry(key)?.value ?? ""]);
+    expectSame(entries.map(({ key, value }) => [key, value]), expected, "what was read", check);
+    for (const { key, version } of entries) this.observeVersion(key, version);
+  }
+
+  /** Executes an operation. A version in the result is a lower bound; versions in the operation must have been observed. */
+  apply(operation: KeyOperation): Result {
+    const [entries, deletedVersions] = [new Map(this.#entries), new Map(this.#deletedVersions)];
+    const result = this.#execute(operation);
+    if (typeof result === "string") [this.#entries, this.#deletedVersions] = [entries, deletedVersions];
+    for (const key of new Set([...entries.keys(), ...this.#entries.keys()])) {
+      if (entries.get(key) !== this.entry(key)) this.changes.push([key, this.entry(key)?.value ?? null]);
+    }
+    return result;
+  }
+
+  #execute(operation: KeyOperation): Result {
+    switch (operation.kind) {
+      case "put":
+        return this.#set(operation.key, operation.value, 0);
+      case "putWithLease":
+        return this.leases.has(operation.lease)
+          ? this.#set(operation.key, operation.value, operation.lease)
+          : "unknownLease";
+      case "putIfVersion": {
+        const version = this.entry(operation.key)?.version ?? 0;
+        if (version === operation.version) return this.#set(operation.key, operation.value, 0);
+        return version === 0 ? "noKey" : "versionMismatch";
+      }
+      case "append":
+        return this.#append(operation.key, operation.value);
+      case "increment":
+        return this.#increment(operation.key, operation.by);
+      case "delete":
+        return this.#delete([operation.key]);
+      case "deletePrefix":
+        return this.#delete(this.keys(operation).slice(0, operation.limit));
+      case "revokeLease":
+        if (!this.leases.delete(operation.lease)) return "unknownLease";
+        return this.#delete(
+          [...this.#entries].filter(([, { lease }]) => lease === operation.lease).map(([key]) => key),
+        );
+      case "rename": {
+        const entry = this.entry(operation.key);
+        if (entry === undefined) return "noKey";
+        if (operation.to === operation.key) return entry.version;
+        const version = this.#set(operation.to, entry.value, entry.lease);
+        this.#delete([operation.key]);
+        return version;
+      }
+      case "transaction": {
+        const holds = operation.comparisons.every((comparison) => this.#holds(comparison));
+        for (const write of holds ? operation.then : operation.else) {
+          const result = this.#execute(write);
+          if (typeof result === "string") return result;
+        }
+        return Number(holds);
+      }
+    }
+  }
+
+  #holds(comparison: Comparison): boolean {
+    const entry = this.entry(comparison.key);
+    if (comparison.kind === "version") return (entry?.version ?? 0) === comparison.version;
+    return typeof entry?.value === typeof comparison.value &&
+      Buffer.from(entry?.value ?? "").equals(Buffer.from(comparison.value));
+  }
+
+  #append(key: string, suffix: Value): Result {
+    const { value, lease } = this.entry(key) ?? { value: suffix.slice(0, 0), lease: 0 };
+    if (typeof value !== typeof suffix) return "wrongType";
+    const joined = Buffer.concat([Buffer.from(value), Buffer.from(suffix)]);
+    if (joined.length > maxValueBytes) return "valueTooLarge";
+    return this.#set(key, typeof value === "string" ? value + suffix : new Uint8Array(joined), lease);
+  }
+
+  #increment(key: string, by: number): Result {
+    const { value, lease } = this.entry(key) ?? { value: "", lease: 0 };
+    if (typeof value !== "string" || !/^(-?\d{1,40})?$/.test(value)) return "notANumber";
+    const sum = Number(value) + by;
+    if (Math.abs(sum) > largestNumber) return "outOfRange";
+    this.#set(key, String(sum), lease);
+    return sum;
+  }
+
+  #set(key: string, value: Value, lease: number): number {
+    const before = this.entry(key) ?? { version: this.#deletedVersions.get(key) ?? 0, isExact: false };
+    this.#entries.set(key, { value, lease, version: before.version + 1, isExact: before.isExact });
+    return before.version + 1;
+  }
+
+  #delete(keys: readonly string[]): number {
+    let count = 0;
+    for (const key of keys) {
+      const entry = this.entry(key);
+      if (entry === undefined) continue;
+      this.#deletedVersions.set(key, entry.version);
+      this.#entries.delete(key);
+      count++;
+    }
+    return count;
+  }
+}
+
+/** Orders sizes by their prefixes. */
+export function byPrefix(left: PrefixSize, right: PrefixSize): number {
+  return left.prefix < right.prefix ? -1 : 1;
+}

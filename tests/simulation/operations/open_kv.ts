@@ -1,0 +1,85 @@
+/**
+ * Generators for the table of `Deno.openKv`. Only tokens without a prefix may use it.
+ *
+ * @module
+ */
+import { Buffer } from "node:buffer";
+import { expectAnswer } from "../../../kv/client/key_calls.ts";
+import { answer, ConnectClient } from "../../../kv/connect/http.ts";
+import { mutationTypes, type ReadRange, snapshotRead, snapshotReadOutput } from "../../../kv/connect/messages.ts";
+import { type OpenKvEntry, settingOf } from "../../../kv/connect/table.ts";
+import type { Client } from "./client.ts";
+import { expectSame } from "./model.ts";
+import { resultOf } from "./writes.ts";
+
+/** Bytes of the longest key that the protocol accepts. */
+const longestKeyBytes = 2_049;
+
+/** Returns the beginning of the client's keys, one character for each byte. Those of the model continue with "m". */
+function prefixOf({ prefix }: Client): string {
+  return Buffer.from(prefix).toString("latin1");
+}
+
+/** Returns the range of the client's keys that continue with `part`. */
+function rangeOf(client: Client, part: string, limit: number): ReadRange {
+  return { start: prefixOf(client) + part, end: `${prefixOf(client)}${part}\xff\xff`, limit, reverse: false };
+}
+
+/** Checks that the client's keys among `entries` are those of the model. */
+export function checkTable(client: Client, entries: readonly Pick<OpenKvEntry, "key" | "data">[]): void {
+  const own = entries.filter(({ key }) => key.startsWith(`${prefixOf(client)}m`)).map(({ key, data }) => [key, data]);
+  expectSame(own, [...client.model.table].sort(([left], [right]) => left < right ? -1 : 1), "the table");
+}
+
+/** `Clerk.putOpenKvEntries`, with some keys that expire at once. */
+export function putOpenKvEntries(client: Client): Promise<void> {
+  const { args, random } = client;
+  const entries = Array.from({ length: random.pick([0, 1, 12]) }, (): OpenKvEntry => {
+    const expiresAtMs = random.chance(0.2) ? 1 : 0;
+    const key = prefixOf(client) + (expiresAtMs === 0 ? "m" : "e") + String.fromCharCode(17 * random.integer(16));
+    return { key, data: args.bytes(), encoding: "bytes", expiresAtMs };
+  });
+  if (random.chance(0.1)) {
+    // Such a key is not a sequence of bytes.
+    entries.push({ key: random.pick(["€", "\ud83d"]), data: args.bytes(), encoding: "bytes", expiresAtMs: 0 });
+    args.expectRefusal("invalid");
+  }
+  args.needsAllKeys();
+  return client.call(() => client.clerk.putOpenKvEntries(entries), () => {
+    for (const { key, data, expiresAtMs } of entries) if (expiresAtMs === 0) client.model.table.set(key, data);
+  });
+}
+
+/** The operation `connectWrite`, with what the gateway never sends. */
+export function connectWrite(client: Client): Promise<void> {
+  const { args, random, service } = client;
+  const key = `${prefixOf(client)}x`.padEnd(random.pick([0, longestKeyBytes]), "x");
+  const type = random.pick([mutationTypes.setVersionstampedKey, mutationTypes.set, mutationTypes.min, 255]);
+  const expiresAtMs = client.clerk.clock.wallMs() + 5_000;
+  const mutations = [{ ...settingOf({ key, data: args.bytes(), encoding: "bytes", expiresAtMs }), type }];
+  const checks = random.chance(0.2) ? [{ key, version: -1 }] : [];
+  const isSet = type === mutationTypes.set || type === mutationTypes.setVersionstampedKey;
+  args.needsAllKeys();
+  return client.call(() => service.execute({ kind: "connectWrite", checks, mutations }), async (outcome) => {
+    const expected = checks.length > 0 ? "checkFailed" : isSet ? "done" : "refused";
+    expectSame(typeof outcome === "number" ? "done" : resultOf(outcome), expected, "the result of connectWrite");
+    await service.read({ kind: "connect", ranges: [rangeOf(client, "x", 1_000)], unless: [] });
+  });
+}
+
+/** The query `connect`: directly, and through the gateway, which reads the values that an answer leaves out. */
+export function connectQuery(client: Client): Promise<void> {
+  const { args, random, service } = client;
+  const ranges = Array.from({ length: random.pick([1, 1, 2, 32]) }, () => rangeOf(client, "m", 1_000));
+  if (ranges.length > 1) args.expectRefusal("invalid");
+  args.needsAllKeys();
+  return client.call(() => service.read({ kind: "connect", ranges, unless: [] }), async (found) => {
+    const keys = expectAnswer("connect", found).ranges[0]?.values.map(({ key }) => key);
+    expectSame(keys, [...client.model.table.keys()].sort(), "the list of the table's keys");
+    await using gateway = new ConnectClient(client.world.addresses, client.connection);
+    const { status, body } = await answer(gateway, "snapshot_read", snapshotRead.encode({ ranges }));
+    if (typeof body === "string") return expectSame(status, 200, `the status of "${body}"`);
+    const values = snapshotReadOutput.decode(body).ranges[0]?.values ?? [];
+    checkTable(client, values.map(({ key, value }) => ({ key, data: value })));
+  });
+}

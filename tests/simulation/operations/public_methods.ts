@@ -1,0 +1,35 @@
+/**
+ * The public methods of the Clerk and of the classes that are built on it, found by reflection.
+ *
+ * @module
+ */
+import { Barrier, Clerk, Election, HeldLease, HeldLock, Leadership, Lock, Watch } from "../../../kv/mod.ts";
+import { TokensClient } from "../../../raft/mod.ts";
+
+const classes = [Clerk, Watch, HeldLease, Lock, HeldLock, Election, Leadership, Barrier, TokensClient];
+
+/** Reflection cannot see that these are protected. */
+const hidden = new Set(["constructor", "execute", "ask", "watchSource"]);
+
+/** A method, which `prototype` has or inherits. */
+export interface PublicMethod {
+  /** As `Clerk.put`. */
+  readonly name: string;
+  readonly prototype: object;
+  readonly key: string | symbol;
+}
+
+/** Returns all of them. */
+export function publicMethods(): PublicMethod[] {
+  const methods = new Map<string, PublicMethod>();
+  for (const { name: className, prototype } of classes) {
+    for (let owner = prototype; owner !== Object.prototype; owner = Object.getPrototypeOf(owner)) {
+      for (const key of Reflect.ownKeys(owner)) {
+        const own = typeof key === "symbol" ? key.description ?? "" : key;
+        if (hidden.has(own) || typeof Object.getOwnPropertyDescriptor(owner, key)?.value !== "function") continue;
+        methods.set(`${className}.${own}`, { name: `${className}.${own}`, prototype, key });
+      }
+    }
+  }
+  return [...methods.values()];
+}

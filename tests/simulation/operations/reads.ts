@@ -1,0 +1,153 @@
+/**
+ * Generators of reads of keys, through the Clerk and through the protocol.
+ *
+ * @module
+ */
+import { expectAnswer } from "../../../kv/client/key_calls.ts";
+import type { Page } from "../../../kv/client/options.ts";
+import { maxPageKeys } from "../../../kv/limits.ts";
+import type { ReadResult } from "../../../kv/machine/store.ts";
+import { mergedSizes, type PrefixSize, type RangeEntry } from "../../../kv/operations/answers.ts";
+import type { RangeQuery } from "../../../kv/operations/queries.ts";
+import type { Value } from "../../../kv/values.ts";
+import { type Client, codeOf, type Generator } from "./client.ts";
+import { byPrefix, expectSame } from "./model.ts";
+
+/** Returns a range whose bounds and cursor may lie anywhere. */
+export function drawRange({ args, random }: Client): RangeQuery {
+  return {
+    kind: "range",
+    prefix: args.prefix(),
+    from: random.chance(0.3) ? args.bound() : "",
+    to: random.chance(0.3) ? args.bound() : null,
+    cursor: random.chance(0.3) ? args.bound() : null,
+    limit: args.integer([1, 3, maxPageKeys]),
+    reverse: random.chance(0.5),
+    keysOnly: random.chance(0.3),
+  };
+}
+
+/** Returns the options with which a Clerk reads a range. */
+function optionsOf(client: Client, { to, ...range }: RangeQuery): Omit<RangeQuery, "to"> & { to?: string } {
+  return { ...range, ...client.readOptions(), ...to === null ? {} : { to } };
+}
+
+/** A page is the beginning of the range, and has a cursor unless it is all of it. */
+function checkPage(client: Client, query: RangeQuery, { entries, cursor }: Page<RangeEntry>): void {
+  client.expectVisible(entries.map(({ key }) => key));
+  const all = client.model.keys(query);
+  const keys = all.slice(0, Math.min(query.limit, Math.max(1, entries.length)));
+  client.model.observe(entries, keys, query.keysOnly);
+  expectSame(cursor, keys.length === all.length ? null : keys.at(-1), "the cursor");
+}
+
+function checkSizes(client: Client, found: readonly PrefixSize[], expected: readonly PrefixSize[]): void {
+  client.expectVisible(found.map(({ prefix }) => prefix));
+  expectSame(found.toSorted(byPrefix), expected, "the list of sizes");
+}
+
+function get(client: Client, read: (key: string) => Promise<ReadResult>): Promise<void> {
+  const key = client.args.key();
+  return client.call(() => read(key), (found) => client.model.observe([{ key, ...found }], [key]));
+}
+
+/** Reads a key as one type. `convert` returns what the call must return, or undefined if it must fail with "wrongType". */
+function getAs(
+  client: Client,
+  read: (key: string) => Promise<unknown>,
+  convert: (value: Value | undefined) => unknown,
+): Promise<void> {
+  const key = client.args.key();
+  const run = (): Promise<unknown> =>
+    read(key).catch((error) => {
+      if (codeOf(error) !== "wrongType") throw error;
+    });
+  return client.call(run, (found) => expectSame(found, convert(client.model.entry(key)?.value), "the value"));
+}
+
+function parseJson(value: Value | undefined): unknown {
+  try {
+    return value === undefined ? null : typeof value === "string" ? JSON.parse(value) : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** By method of the Clerk. */
+export const clerkReads = {
+  getValue: (client) => get(client, (key) => client.clerk.getValue(key, client.readOptions())),
+  getWithVersion: (client) => get(client, (key) => client.clerk.getWithVersion(key)),
+  get: (client) =>
+    getAs(client, (key) => client.clerk.get(key), (value = "") => typeof value === "string" ? value : undefined),
+  getBytes: (client) =>
+    getAs(
+      client,
+      (key) => client.clerk.getBytes(key),
+      (value = new Uint8Array()) => typeof value === "string" ? undefined : value,
+    ),
+  getJson: (client) => getAs(client, (key) => client.clerk.getJson(key), parseJson),
+  range(client) {
+    const query = { ...drawRange(client), keysOnly: false };
+    return client.call(() => client.clerk.range(optionsOf(client, query)), (page) => checkPage(client, query, page));
+  },
+  keys(client) {
+    const query = { ...drawRange(client), keysOnly: true };
+    return client.call(() => client.clerk.keys(optionsOf(client, query)), (page) => {
+      checkPage(client, query, { ...page, entries: page.entries.map((entry) => ({ ...entry, value: "" })) });
+    });
+  },
+  scan(client) {
+    const query = drawRange(client);
+    return client.call(() => Array.fromAsync(client.clerk.scan(optionsOf(client, query))), (entries) => {
+      client.model.observe(entries, client.model.keys(query));
+    });
+  },
+  count(client) {
+    const selection = { prefix: client.args.prefix(), from: client.args.bound() };
+    return client.call(() => client.clerk.count(selection), (count) => {
+      expectSame(count, client.model.keys(selection).length, "the count");
+    });
+  },
+  sizes(client) {
+    const [prefix, separators] = [client.args.prefix(), client.args.separators()];
+    return client.call(() => client.clerk.sizes({ prefix, separators }), (sizes) => {
+      checkSizes(client, sizes, client.model.sizes(prefix, separators, null));
+    });
+  },
+} satisfies Record<string, Generator>;
+
+/** By kind of query. */
+export const protocolReads = {
+  get: (client) => get(client, async (key) => await client.service.read({ kind: "get", key }) as ReadResult),
+  range(client) {
+    const query = drawRange(client);
+    return client.call(() => client.service.read(query, client.readOptions()), (answer) => {
+      checkPage(client, query, expectAnswer("range", answer));
+    });
+  },
+  count(client) {
+    const { args } = client;
+    const query = { kind: "count", prefix: args.prefix(), from: args.bound(), to: args.bound() } as const;
+    return client.call(() => client.service.read(query), (answer) => {
+      expectSame(expectAnswer("count", answer).count, client.model.keys(query).length, "the count");
+    });
+  },
+  sizes(client) {
+    const [prefix, separators, first] = [client.args.prefix(), client.args.separators(), client.args.bound()];
+    const readAll = async (): Promise<PrefixSize[]> => {
+      const lists: (readonly PrefixSize[])[] = [];
+      for (let cursor: string | null = first; cursor !== null;) {
+        const query = { kind: "sizes", prefix, separators, cursor } as const;
+        const answer: { sizes: readonly PrefixSize[]; cursor: string | null } = expectAnswer(
+          "sizes",
+          await client.service.read(query),
+        );
+        lists.push(answer.sizes);
+        cursor = answer.cursor;
+        if (cursor !== null) client.expectVisible([cursor]);
+      }
+      return mergedSizes(lists);
+    };
+    return client.call(readAll, (sizes) => checkSizes(client, sizes, client.model.sizes(prefix, separators, first)));
+  },
+} satisfies Record<string, Generator>;

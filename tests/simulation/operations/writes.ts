@@ -1,0 +1,159 @@
+/**
+ * Generators of writes to keys, through the Clerk and through the protocol.
+ *
+ * @module
+ */
+import { ClerkError } from "../../../kv/client/errors.ts";
+import { deletedKeysPerCommand, largestNumber, maxDeletedKeys, maxTransactionOperations } from "../../../kv/limits.ts";
+import type { Outcome } from "../../../kv/machine/store.ts";
+import type { Comparison, KeyWrite, Transaction } from "../../../kv/operations/transaction.ts";
+import type { Client, Generator } from "./client.ts";
+import type { KeyOperation, Result } from "./model.ts";
+
+/** Returns the number of an outcome, or the name of its failure. */
+export function resultOf(outcome: Outcome): Result {
+  return typeof outcome === "number" ? outcome : "reason" in outcome ? outcome.reason : outcome.kind;
+}
+
+/** Executes an operation through the protocol. */
+export function execute(client: Client, operation: KeyOperation): Promise<void> {
+  return client.write(operation, () => client.service.execute(operation).then(resultOf));
+}
+
+/** Returns one of the client's leases, or one that never existed: no cluster reaches the largest id. */
+export function drawLease({ model, random }: Client): number {
+  return random.pick([...model.leases, largestNumber]);
+}
+
+const draw = {
+  put: ({ args }: Client) => ({ kind: "put", key: args.key(), value: args.value() } as const),
+  append: ({ args }: Client) => ({ kind: "append", key: args.key(), value: args.value() } as const),
+  delete: ({ args }: Client) => ({ kind: "delete", key: args.key() } as const),
+  increment: ({ args }: Client) =>
+    ({ kind: "increment", key: args.key(), by: args.integer([1, 0, -3, largestNumber, -largestNumber]) }) as const,
+  putWithLease: (client: Client) => ({ ...draw.put(client), kind: "putWithLease", lease: drawLease(client) } as const),
+};
+
+async function drawVersion(client: Client, key: string): Promise<number> {
+  const version = await client.versionOf(key);
+  return client.args.integer([version, version, version + 1, 0]);
+}
+
+async function drawPutIfVersion(client: Client): Promise<Extract<KeyOperation, { kind: "putIfVersion" }>> {
+  const put = draw.put(client);
+  return { ...put, kind: "putIfVersion", version: await drawVersion(client, put.key) };
+}
+
+async function drawTransaction(client: Client): Promise<Transaction> {
+  const { args, random, model } = client;
+  const comparisons: Comparison[] = [];
+  for (let count = random.integer(3); count > 0; count--) {
+    const key = args.key();
+    if (random.chance(0.5)) comparisons.push({ kind: "version", key, version: await drawVersion(client, key) });
+    else {
+      // Two values of the maximum size do not fit into one call.
+      const value = model.entry(key)?.value ?? "";
+      comparisons.push({ kind: "value", key, value: value.slice(0, value.length > 10_000 ? 0 : undefined) });
+    }
+  }
+  const writes = (): KeyWrite[] =>
+    Array.from({ length: random.integer(4) }, () => random.pick(Object.values(draw))(client));
+  const [then, otherwise] = [writes(), writes()];
+  if (random.chance(0.02)) {
+    args.expectRefusal("invalid");
+    while (then.length <= maxTransactionOperations) then.push({ kind: "delete", key: client.prefix });
+  }
+  // A transaction without keys is not within any prefix.
+  if (comparisons.length + then.length + otherwise.length === 0) args.needsAllKeys();
+  return { kind: "transaction", comparisons, then, else: otherwise };
+}
+
+/** By method of the Clerk. */
+export const clerkWrites = {
+  put(client) {
+    const put = client.random.chance(0.3) ? draw.putWithLease(client) : draw.put(client);
+    return client.write(put, () => client.clerk.put(put.key, put.value, "lease" in put ? { lease: put.lease } : {}));
+  },
+  putJson(client) {
+    const key = client.args.key();
+    const json = client.random.pick<unknown>([0, "", { "📁": ["\ud83d", null] }, [1n]]);
+    if (Array.isArray(json)) client.args.expectRefusal("invalid");
+    const value = Array.isArray(json) ? "" : JSON.stringify(json);
+    return client.write({ kind: "put", key, value }, () => client.clerk.putJson(key, json));
+  },
+  append(client) {
+    const append = draw.append(client);
+    return client.write(append, () => client.clerk.append(append.key, append.value));
+  },
+  async putIfVersion(client) {
+    const put = await drawPutIfVersion(client);
+    await client.write(put, async () => {
+      const result = await client.clerk.putIfVersion(put.key, put.value, put.version);
+      if (result.kind === "maybe") throw new ClerkError("unknown", "the result is maybe");
+      return result.kind === "ok" ? result.version : result.kind;
+    });
+  },
+  rename(client) {
+    const [key, to] = [client.args.key(), client.args.key()];
+    return client.write(
+      { kind: "rename", key, to },
+      async () => await client.clerk.rename(key, to) ? undefined : "noKey",
+    );
+  },
+  delete(client) {
+    const deletion = draw.delete(client);
+    return client.write(deletion, () => client.clerk.delete(deletion.key).then(Number));
+  },
+  deletePrefix(client) {
+    const prefix = client.random.chance(0.3) ? client.args.prefix() : client.args.ownKey();
+    const operation = { kind: "deletePrefix", prefix, limit: deletedKeysPerCommand } as const;
+    return client.write(operation, () => client.clerk.deletePrefix(prefix));
+  },
+  increment(client) {
+    const increment = draw.increment(client);
+    return client.write(increment, () => client.clerk.increment(increment.key, increment.by));
+  },
+  compareAndSet(client) {
+    const put = draw.put(client);
+    const { key, value } = put;
+    const current = client.model.entry(key)?.value ?? "";
+    const expected = client.random.pick([null, "other", current.length > 10_000 ? "" : current]);
+    const comparison: Comparison = expected === null
+      ? { kind: "version", key, version: 0 }
+      : { kind: "value", key, value: expected };
+    const operation = { kind: "transaction", comparisons: [comparison], then: [put], else: [] } as const;
+    return client.write(operation, () => client.clerk.compareAndSet(key, expected, value).then(Number));
+  },
+  async transaction(client) {
+    const operation = await drawTransaction(client);
+    await client.write(
+      operation,
+      () => client.clerk.transaction({ ...operation, compare: operation.comparisons }).then(Number),
+    );
+  },
+} satisfies Record<string, Generator>;
+
+/** By kind of operation. */
+export const protocolWrites = {
+  put: (client) => execute(client, draw.put(client)),
+  append: (client) => execute(client, draw.append(client)),
+  delete: (client) => execute(client, draw.delete(client)),
+  increment: (client) => execute(client, draw.increment(client)),
+  putWithLease: (client) => execute(client, draw.putWithLease(client)),
+  putIfVersion: async (client) => await execute(client, await drawPutIfVersion(client)),
+  transaction: async (client) => await execute(client, await drawTransaction(client)),
+  rename: (client) => execute(client, { kind: "rename", key: client.args.key(), to: client.args.key() }),
+  deletePrefix(client) {
+    const { args } = client;
+    return execute(client, {
+      kind: "deletePrefix",
+      prefix: args.prefix(),
+      limit: args.integer([1, 2, maxDeletedKeys]),
+    });
+  },
+} satisfies Record<string, Generator>;
+
+/** Makes any one write. */
+export function writeAny(client: Client): Promise<void> {
+  return client.random.pick<Generator>([...Object.values(clerkWrites), ...Object.values(protocolWrites)])(client);
+}
