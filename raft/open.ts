@@ -211,7 +211,7 @@ export interface ServedPort extends Disposable {
 
 /** Answers the requests of clients at an address, as a node of the named cluster would, but without one. */
 export async function servePort<Request>(
-  options: Pick<NodeOptions, "id" | "listen" | "tls" | "insecure"> & {
+  options: Pick<NodeOptions, "id" | "listen" | "tls" | "insecure" | "platform"> & {
     readonly clusterName: string;
     readonly clusterId: string;
   },
@@ -219,7 +219,7 @@ export async function servePort<Request>(
 ): Promise<ServedPort> {
   const { id, listen, tls, clusterName, clusterId } = options;
   validateNodeOptions({ ...options, peers: { [id]: listen }, dataDir: "none" });
-  const { clock, network } = realPlatform;
+  const { clock, network } = options.platform ?? realPlatform;
   const requests = new RpcServer(onRequest, readRequest, { clock });
   const listener = await WireListener.listen(networkWith(tls, network), listen, {
     ...{ clusterName, nodeId: id, clock, clusterId: () => clusterId },
