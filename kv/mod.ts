@@ -73,6 +73,7 @@ export {
   ShardController,
   type ShardControllerOptions,
 } from "./shards/controller.ts";
+export type { FoundStore } from "./shards/controller_choice.ts";
 export { ShardTokens } from "./shards/shard_tokens.ts";
 export { ShardClerk } from "./shards/shard_clerk.ts";
 export { ShardsLease, type ShardsLeaseOptions } from "./shards/shard_clerk.ts";

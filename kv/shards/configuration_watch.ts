@@ -27,6 +27,7 @@ import {
   type ShardConfiguration,
 } from "./shard_config.ts";
 import type { ShardGroupMachine } from "./shard_group.ts";
+import { scopedShardsSince, storeNameOf } from "./store_identity.ts";
 import { CborError } from "../../raft/encoding/cbor.ts";
 import { ShapeError } from "../../raft/encoding/fields.ts";
 import type { OpenedRaft } from "../../raft/open.ts";
@@ -49,19 +50,28 @@ interface ControllerNews {
   readonly newest: number | null;
   /** The value of {@link questionKey}; empty if there is none. */
   readonly question: string;
+  /** Number of connections so far. Each may have led to another controller, with the same number and question. */
+  readonly connects: number;
 }
 
 /** The controller's client in a group's server: it answers the controller's question, and may make changes, as nodes may. */
 export class ConfigurationWriter extends ConfigurationReader {
   /** Writes need a session, which is opened with the first one. */
   readonly #writer: Clerk;
+  readonly #connects: { count: number };
 
   /** `servers` are the controller's, `HOST:PORT`. */
   constructor(servers: readonly string[], { nodeId, ...options }: WriterOptions) {
     const { network, clock } = options;
     const common = { clock, clusterName: controllerClusterName, nodeId };
-    const connect: Connect = (address, connecting) => RpcClient.connect(network, address, { ...common, ...connecting });
+    const connects = { count: 0 };
+    const connect: Connect = async (address, connecting) => {
+      const client = await RpcClient.connect(network, address, { ...common, ...connecting });
+      connects.count++;
+      return client;
+    };
     super(servers, { ...options, connect });
+    this.#connects = connects;
     this.#writer = new Clerk(servers, { ...options, clusterName: controllerClusterName, connect });
   }
 
@@ -71,7 +81,7 @@ export class ConfigurationWriter extends ConfigurationReader {
       this.clerk.get(latestKey, options),
       this.clerk.get(questionKey, options),
     ]);
-    return { newest: newest === "" ? null : Number(newest), question };
+    return { newest: newest === "" ? null : Number(newest), question, connects: this.#connects.count };
   }
 
   /** Writes a group's answer to the controller's question. */
@@ -119,7 +129,11 @@ export interface WatchOptions {
   readonly quotaBytes: number;
   /** Timeout of a request to another group's server, in milliseconds; the controller has four times as long. */
   readonly askTimeoutMs: number;
+  /** Reports events. */
+  readonly tell: OpenedRaft["tell"];
 }
+
+const otherStore = "its controller is another sharded store's";
 
 const unheard =
   "changed before it had heard of this group, which has no shards any more. To use its servers again, start them " +
@@ -129,7 +143,7 @@ const unheard =
  * Brings each new configuration into a group's log, and answers the controller's question (`controller_state.ts`). In each term it
  * also checks that the group has the newest configuration; the group serves nothing before that (rule 6 of `shard_group.ts`).
  *
- * A controller whose configurations contradict the group's is not followed.
+ * A controller whose configurations contradict the group's is not followed, and the group stops serving.
  */
 export class ConfigurationWatch {
   readonly #options: WatchOptions;
@@ -137,7 +151,7 @@ export class ConfigurationWatch {
   #problem = "";
   /** The last question that was answered, and the configuration in the answer. */
   #answered = "";
-  /** The last term in which the controller had the group's configuration, and its question then. */
+  /** The last term in which the controller had the group's configuration, with its question and the connection then. */
   #confirmed = "";
 
   /** Does nothing before {@link run}. */
@@ -173,11 +187,12 @@ export class ConfigurationWatch {
       while (leader.leads) {
         const { term } = leader;
         const { configuration } = machine.state;
-        const { newest, question } = await controller.news({ timeoutMs: 4 * askTimeoutMs });
+        const news = await controller.news({ timeoutMs: 4 * askTimeoutMs });
+        const { newest, question } = news;
         const asking = askingIn(question);
         if (asking !== null) await this.#answer(asking);
         if (configuration !== null) {
-          const difference = await this.#difference(configuration, { newest, question });
+          const difference = await this.#difference(configuration, news);
           if (difference !== "") return difference;
         }
         if (newest === null || newest <= (configuration?.number ?? -1)) {
@@ -211,23 +226,29 @@ export class ConfigurationWatch {
     if (next === null) return `its controller lacks configuration ${number}, and waits for other groups that know it`;
     const problem = this.#mismatch(next);
     if (problem !== "") return problem;
-    return await leader.submit({ kind: "configure", configuration: next }) ? null : "";
+    const isScoped = leader.clusterVersion >= scopedShardsSince;
+    return await leader.submit({ kind: "configure", configuration: next, isScoped }) ? null : "";
   }
 
   /**
-   * Returns how the controller's configurations contradict the group's; empty if they do not. Looks in each term, and whenever the
-   * controller continues an older one, which changes its question: rules 6 and 9 of `shard_group.ts`.
+   * Returns how the controller's configurations contradict the group's; empty if they do not. Checks in each term, on each new
+   * connection, and whenever the controller continues an older one, which changes its question: rules 6 and 9 of `shard_group.ts`.
    */
-  async #difference(configuration: ShardConfiguration, { newest, question }: ControllerNews): Promise<string> {
+  async #difference(configuration: ShardConfiguration, news: ControllerNews): Promise<string> {
+    const { newest, question, connects } = news;
     const { machine, leader, controller, askTimeoutMs } = this.#options;
     const [{ group }, { number, store }] = [machine, configuration];
-    const confirmed = `${leader.term} ${question}`;
+    const confirmed = `${leader.term} ${question} ${connects}`;
     if (newest === null) return "its controller knows no sharded store; if it has lost its disks: balsa shards recover";
     if (newest >= number && this.#confirmed === confirmed) return "";
     const limits = { timeoutMs: 4 * askTimeoutMs };
     const found = await controller.at(number, limits);
     const latest = await controller.latest(limits) ?? configuration;
-    if (latest.store !== store) return "its controller is another sharded store's";
+    if (latest.store !== store) {
+      const names = `${storeNameOf(latest.store)}, not ${storeNameOf(store)}`;
+      await this.#close(`${otherStore} (${names}). Stop its servers, or correct their controller addresses`);
+      return otherStore;
+    }
     if (found === null && !isGivenUp(latest, group)) {
       return newest < number
         ? `its controller has lost configurations: it knows ${newest}, the group ${number}. If that stays, it was ${unheard}`
@@ -237,8 +258,17 @@ export class ConfigurationWatch {
       this.#confirmed = confirmed;
       return "";
     }
+    const problem = `its controller was restored from an older backup, and ${unheard}`;
+    await this.#close(problem);
+    return problem;
+  }
+
+  /** Stops serving until the controller confirms the group's configuration again. */
+  async #close(reason: string): Promise<void> {
+    const { machine, leader, tell } = this.#options;
+    this.#confirmed = "";
     if (machine.isOpenIn(leader.term)) await leader.submit({ kind: "close" });
-    return `its controller was restored from an older backup, and ${unheard}`;
+    tell?.("groupClosed", `group ${machine.group} serves no keys: ${reason}`);
   }
 
   /** Tells the controller what the group knows, unless it has. */
@@ -258,7 +288,7 @@ export class ConfigurationWatch {
   #mismatch({ store, known }: ShardConfiguration): string {
     const { machine, members } = this.#options;
     const { group, state: { configuration } } = machine;
-    if (configuration !== null && configuration.store !== store) return "its controller is another sharded store's";
+    if (configuration !== null && configuration.store !== store) return otherStore;
     const expected = known[group]?.clusterId ?? "";
     if (expected === "" || expected === members.clusterId) return "";
     return `another group had number ${group}: start this one with a number that was never used`;

@@ -33,8 +33,10 @@ import {
   type ShardConfiguration,
 } from "./shard_config.ts";
 import type { GroupState } from "./shard_copies.ts";
-import { type CborValue, decodeCbor, encodeCbor } from "../../raft/encoding/cbor.ts";
-import { arrayFrom, arrayOf, counterFrom, textFrom } from "../../raft/encoding/fields.ts";
+import { decodeCbor, encodeCbor } from "../../raft/encoding/cbor.ts";
+import { CborReader } from "../../raft/encoding/cbor_reader.ts";
+import { CborWriter } from "../../raft/encoding/cbor_writer.ts";
+import { arrayOf, counterFrom } from "../../raft/encoding/fields.ts";
 
 export const prefix = "shards/";
 
@@ -115,9 +117,14 @@ export function unfinishedMovesOf(group: GroupId, { gaining, lost }: Readonly<Gr
 
 /** Returns the write of a group's answer; `shards/answer/GROUP` is its key. */
 export function answerOf(group: GroupId, { clusterId, configuration, moves }: GroupAnswer): AnswerWrite {
-  const rows = moves.map(({ shard, at, from, to }): CborValue => [shard, at, from, to]);
-  const value = encodeCbor([clusterId, configuration && configurationToCbor(configuration), rows]);
-  return { kind: "put", key: `${answerPrefix}${group}`, value };
+  // Row by row, because all moves together may exceed the items of one CBOR value.
+  const writer = new CborWriter();
+  writer.array(3);
+  writer.text(clusterId);
+  writer.value(configuration && configurationToCbor(configuration));
+  writer.array(moves.length);
+  for (const { shard, at, from, to } of moves) writer.value([shard, at, from, to]);
+  return { kind: "put", key: `${answerPrefix}${group}`, value: writer.finish() };
 }
 
 export interface AnswerWrite {
@@ -128,11 +135,15 @@ export interface AnswerWrite {
 
 /** Decodes an answer; throws a CborError or a {@link ShapeError}. */
 export function answerFrom(value: Uint8Array): GroupAnswer {
-  const [clusterId, configuration, rows] = arrayOf(decodeCbor(value), 3, "a group's answer");
+  const reader = new CborReader(value);
+  reader.expectArray(3);
+  const [clusterId, configuration] = [reader.text(), reader.value()];
+  const rows = Array.from({ length: reader.array() }, () => reader.value());
+  reader.end();
   return {
-    clusterId: textFrom(clusterId, "a cluster id"),
+    clusterId,
     configuration: configuration === null ? null : configurationFromCbor(configuration),
-    moves: arrayFrom(rows, "unfinished moves").map((row) => {
+    moves: rows.map((row) => {
       const [shard, at, from, to] = arrayOf(row, 4, "an unfinished move");
       return {
         shard: shardFrom(shard),

@@ -37,6 +37,8 @@ interface Destination {
   readonly address: string;
   /** The group's cluster name; the server must belong to it. */
   readonly clusterName: string;
+  /** The id of the group's cluster; the server must belong to that cluster, or to one that continues it. Any if empty or omitted. */
+  readonly clusterId?: string | undefined;
 }
 
 /** A request, or what makes it for a server of a version; see `raft/core/version.ts`. */
@@ -54,8 +56,19 @@ export class Connections {
     this.#options = options;
   }
 
-  /** Returns the connection to a server; opens one if there is none. Rejects if that fails. */
-  open(destination: Destination): Promise<SharedConnection> {
+  /** Returns the connection to a server; opens one if there is none. Rejects if that fails, or the server is of another cluster. */
+  async open(destination: Destination): Promise<SharedConnection> {
+    const connection = await this.#shared(destination);
+    const { address, clusterId: expected = "" } = destination;
+    const { clusterId, origin } = connection.client.server;
+    if (expected === "" || clusterId === expected || origin?.formerIds.includes(expected)) return connection;
+    // The id is that of the handshake, and the server may yet join the cluster.
+    if (clusterId === "") connection.client.close("the server is in no cluster yet");
+    const found = clusterId === "" ? "is in no cluster yet" : "belongs to another group of that number";
+    throw new Error(`${address} ${found}`);
+  }
+
+  #shared(destination: Destination): Promise<SharedConnection> {
     const name = `${destination.clusterName} ${destination.address}`;
     let opening = this.#connections.get(name);
     if (opening === undefined) {

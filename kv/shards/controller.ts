@@ -25,6 +25,7 @@ import {
   recoveryOf,
   writeOf,
 } from "./configurations.ts";
+import { ControllerChoice, type FoundStore } from "./controller_choice.ts";
 import { identityFrom, introductionsOf } from "./group_addresses.ts";
 import {
   type GroupReport,
@@ -56,6 +57,7 @@ import {
   type ShardConfiguration,
   type ShardRefusal,
 } from "./shard_config.ts";
+import { newStoreId } from "./store_identity.ts";
 import { realPlatform } from "../../raft/open.ts";
 import { type Clock, sleep } from "../../raft/ports/clock.ts";
 import { networkWith } from "../../raft/ports/tls_network.ts";
@@ -123,6 +125,7 @@ const noticeMs = 1_000;
  * ```
  */
 export class ShardController implements AsyncDisposable {
+  readonly #choice: ControllerChoice;
   readonly #newClerk: () => Clerk;
   readonly #clerk: Clerk;
   readonly #connections: Connections;
@@ -137,7 +140,9 @@ export class ShardController implements AsyncDisposable {
       throw new ClerkError("invalid", `Cannot make ${shardCount} shards: use 1 to ${maxShardCount}`);
     }
     this.#shardCount = shardCount;
-    this.#newClerk = () => new Clerk(servers, { clusterName: controllerClusterName, ...clerkOptions });
+    this.#choice = new ControllerChoice(servers, clerkOptions);
+    const { connect } = this.#choice;
+    this.#newClerk = () => new Clerk(servers, { clusterName: controllerClusterName, connect, ...clerkOptions });
     this.#clerk = this.#newClerk();
     const { attemptTimeoutMs = defaultStatusTimeoutMs } = options;
     const network = networkWith(options.tls, options.network ?? realPlatform.network);
@@ -257,6 +262,14 @@ export class ShardController implements AsyncDisposable {
     return number === undefined
       ? await newestConfiguration(this.#clerk, limits)
       : await configurationAt(this.#clerk, number, limits);
+  }
+
+  /**
+   * Returns the stores whose controllers answer at the given addresses. More than one is a mistake, such as an old store that still
+   * runs beside the restored one.
+   */
+  stores(options: Pick<CallOptions, "signal"> = {}): Promise<readonly FoundStore[]> {
+    return this.#choice.stores(options.signal);
   }
 
   /** Returns the reports of all groups in a configuration, the newest by default, and of those that they still wait for. */
@@ -413,8 +426,7 @@ export class ShardController implements AsyncDisposable {
 
   /** Makes the first configuration, with a random name for the store. */
   #first(): ShardConfiguration {
-    const part = (): string => Math.floor(this.#clerk.random.next() * 2 ** 32).toString(36);
-    return firstConfiguration(this.#shardCount, part() + part());
+    return firstConfiguration(this.#shardCount, newStoreId(this.#clerk));
   }
 
   /** Asks the groups' servers for their identity, until they are ready or the call times out. */

@@ -47,12 +47,14 @@ import {
   type KnownGroup,
   noGroup,
   type ShardConfiguration,
+  successorProblem,
   tokensElsewhere,
 } from "./shard_config.ts";
 import { CborError, decodeCbor, encodeCbor } from "../../raft/encoding/cbor.ts";
 import { CborWriter } from "../../raft/encoding/cbor_writer.ts";
 import { ShapeError } from "../../raft/encoding/fields.ts";
 import type { Clock, Timer } from "../../raft/ports/clock.ts";
+import { defineThresholds } from "../../raft/ports/thresholds.ts";
 import type { ServiceRequest } from "../../raft/service/protocol.ts";
 import type { Refusal } from "../../raft/service/replies.ts";
 import type { ServiceRules } from "../../raft/service/server.ts";
@@ -61,14 +63,15 @@ import { TokenTable } from "../../raft/service/tokens.ts";
 /**
  * Returns configurations for the numbers between two known ones. Unfinished moves are where the groups have recorded them. Any
  * other change of an owner is complete, or none of its two groups has passed it; such a change comes as early as possible, so a
- * group that has passed it finds the same shards there as it has.
+ * group that has passed it finds the same shards there as it has. Returns only the first `limit`.
  */
 export function configurationsBetween(
   below: ShardConfiguration,
   above: ShardConfiguration,
   moves: readonly UnfinishedMove[],
+  limit = Infinity,
 ): ShardConfiguration[] {
-  const count = above.number - below.number - 1;
+  const count = Math.min(limit, above.number - below.number - 1);
   const rows = Array.from({ length: count }, () => [...above.abandoned ?? above.shards]);
   const isBetween = ({ at }: UnfinishedMove): boolean => below.number < at && at <= above.number;
   const byShard = Map.groupBy(moves.filter(isBetween), ({ shard }) => shard);
@@ -108,11 +111,12 @@ interface ControllerStateOptions {
 /** A question stays open for at least so long, in milliseconds: every group that runs hears it. */
 const leastAskingMs = 2_000;
 
-/** Most bytes of configurations that are written at a time. */
-const bytesAtOnce = 256 * 1024;
-
-/** Most configurations that are written at a time, and most answers that are deleted at a time. */
-const writesAtOnce = 100;
+const thresholds = defineThresholds("controller", {
+  /** Maximum bytes of configurations in one transaction. */
+  bytesAtOnce: { normal: 256 * 1024, tiny: 64 },
+  /** Maximum configurations that one transaction writes, or answers that it deletes. */
+  writesAtOnce: { normal: 100, tiny: 1 },
+});
 
 /** The state of the controller, as one of its servers knows it. */
 export class ControllerState {
@@ -196,7 +200,7 @@ export class ControllerState {
     const compare = [{ key: latestKey, value: String(latest.number) }];
     if (missing.length > 0) return transactionOf({ compare, then: missing });
     const done = { kind: "put", key: questionKey, value: `${id}${doneText}` } as const;
-    const rest = [...answers.keys()].slice(0, writesAtOnce);
+    const rest = [...answers.keys()].slice(0, thresholds.writesAtOnce);
     const deletes = rest.map((group) => ({ kind: "delete", key: `${answerPrefix}${group}` }) as const);
     return transactionOf({ compare, then: [done, ...deletes] });
   }
@@ -262,10 +266,11 @@ export class ControllerState {
     if (next.number === below.number + 1) return [putOf(next)];
     const writes: AnswerWrite[] = [];
     let bytes = 0;
-    for (const one of configurationsBetween(below, next, [...answers.values()].flatMap(({ moves }) => moves))) {
+    const moves = [...answers.values()].flatMap((answer) => answer.moves);
+    for (const one of configurationsBetween(below, next, moves, thresholds.writesAtOnce)) {
       const write = putOf(one);
       bytes += write.value.length;
-      if (writes.length > 0 && (bytes > bytesAtOnce || writes.length === writesAtOnce)) break;
+      if (writes.length > 0 && bytes > thresholds.bytesAtOnce) break;
       writes.push(write);
     }
     return writes;
@@ -344,7 +349,10 @@ export function controllerRules(state: ControllerState): ServiceRules<Operation,
     objection: (request) => {
       const problem = controllerObjection(request);
       if (problem !== null) return { kind: "badRequest", message: problem };
-      return makesChange(request) ? state.refusal : null;
+      const written = configurationsIn(request);
+      if (written.length === 0) return null;
+      const [message] = written.flatMap((next) => successorProblem(state.at(next.number - 1), next) ?? []);
+      return state.refusal ?? (message === undefined ? null : { kind: "badRequest", message });
     },
     rights: { queries: null, commands: "admin" },
     tokens: () => {
@@ -383,10 +391,10 @@ function isOwnWrite(operation: Operation): boolean {
     areEqual(operation, transactionOf(recoveryOf()));
 }
 
-/** Returns whether a request is to write a configuration. */
-function makesChange(request: ServiceRequest<Operation, KvQuery>): boolean {
-  if (request.kind !== "execute" || request.command.kind === "open" || request.command.kind === "tokens") return false;
-  return request.command.commands.some((one) => one !== null && nextConfigurationIn(one) !== null);
+/** Returns the configurations that a request is to write. */
+function configurationsIn(request: ServiceRequest<Operation, KvQuery>): ShardConfiguration[] {
+  if (request.kind !== "execute" || request.command.kind === "open" || request.command.kind === "tokens") return [];
+  return request.command.commands.flatMap((one) => (one && nextConfigurationIn(one)) ?? []);
 }
 
 /** Returns the configuration in an operation that is exactly the result of {@link writeOf}; null for any other one. */

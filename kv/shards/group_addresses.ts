@@ -19,6 +19,7 @@ import {
   type ShardRefusal,
 } from "./shard_config.ts";
 import { type GroupStatus, groupStatusFromReply, groupStatusRequest } from "./shard_protocol.ts";
+import { ShapeError } from "../../raft/encoding/fields.ts";
 import { RpcConnectError } from "../../raft/wire/rpc.ts";
 
 /** The identity of a server, or why it is unknown. */
@@ -50,7 +51,12 @@ export async function introductionsOf(
     }
     const reply = await connections.ask(destination, groupStatusRequest, timeoutMs);
     if (reply === null) return { address, status: null, reason: `${address} does not answer`, isOther: false };
-    return { address, status: groupStatusFromReply(reply), reason: "", isOther: false };
+    try {
+      return { address, status: groupStatusFromReply(reply), reason: "", isOther: false };
+    } catch (error) {
+      if (!(error instanceof ShapeError)) throw error;
+      return { address, status: null, reason: `${address} gives no status: ${error.message}`, isOther: false };
+    }
   }));
 }
 
@@ -186,7 +192,13 @@ export class GroupAddresses {
     const next = addressesOf(this.#members, found);
     if (next.join() === servers.join()) return;
     try {
-      await controller.change((latest) => relocate(latest, group, servers, next), { timeoutMs: 4 * askTimeoutMs });
+      await controller.change(
+        (latest) =>
+          latest.store === configuration.store
+            ? relocate(latest, group, servers, next)
+            : { kind: "unknownGroup", group },
+        { timeoutMs: 4 * askTimeoutMs },
+      );
     } catch (error) {
       // The next look tries again.
       if (!(error instanceof ClerkError)) throw error;

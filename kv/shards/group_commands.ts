@@ -12,6 +12,7 @@
  * | open | `[22, term, quotaBytes]` |
  * | versions | `[23, above]`; since cluster version 6 |
  * | close | `[24]`; since cluster version 6 |
+ * | configure, scoped | `[25, configuration]`: new shards begin at a time-based sequence number; since cluster version 7 |
  *
  * An invalid command stops the node.
  *
@@ -29,6 +30,7 @@ import {
   type ShardConfiguration,
   type ShardCopy,
 } from "./shard_config.ts";
+import { scopedShardsSince } from "./store_identity.ts";
 import { type CborValue, decodeCbor } from "../../raft/encoding/cbor.ts";
 import { CborReader } from "../../raft/encoding/cbor_reader.ts";
 import { CborWriter } from "../../raft/encoding/cbor_writer.ts";
@@ -87,8 +89,8 @@ interface ShardCommand {
 /** A command of a group. */
 export type GroupCommand =
   | ShardCommand
-  /** The next configuration. */
-  | { readonly kind: "configure"; readonly configuration: ShardConfiguration }
+  /** The next configuration. With `isScoped`, new shards begin at a time-based number: invariant 4 of `store_identity.ts`. */
+  | { readonly kind: "configure"; readonly configuration: ShardConfiguration; readonly isScoped?: boolean }
   /** A piece of a shard that the group gains. */
   | { readonly kind: "install"; readonly piece: CopyPiece }
   /** The new owner has the shard, so this group drops its copy. `since` is that of the new owner's {@link CopySource}. */
@@ -101,7 +103,7 @@ export type GroupCommand =
   | { readonly kind: "open"; readonly term: number; readonly quotaBytes: number }
   /** From now on all shards of the group keep versions; see `Store.keepVersions`. */
   | { readonly kind: "versions"; readonly above: number }
-  /** The controller has another configuration of the group's number: the group serves nothing until the next "open". */
+  /** The controller is another store's, or has another configuration of the group's number: the group serves nothing until the next "open". */
   | { readonly kind: "close" };
 
 /** The encoding of requests and commands for the store in a shard. */
@@ -117,6 +119,7 @@ const replaceCode = 21;
 const openCode = 22;
 const versionsCode = 23;
 const closeCode = 24;
+const scopedConfigureCode = 25;
 
 /** The first bytes of `[16, shard, …]`. */
 const shardHead = [0x83, shardCode] as const;
@@ -185,7 +188,7 @@ export function pieceToCbor({ offset, bytes, isLast }: CopyPiece): readonly Cbor
 function adminToCbor(command: Exclude<GroupCommand, ShardCommand>): CborValue {
   switch (command.kind) {
     case "configure":
-      return [configureCode, configurationToCbor(command.configuration)];
+      return [command.isScoped ? scopedConfigureCode : configureCode, configurationToCbor(command.configuration)];
     case "install":
       return [installCode, command.piece.shard, command.piece.frozenAt, ...pieceToCbor(command.piece)];
     case "drop":
@@ -206,7 +209,10 @@ function adminToCbor(command: Exclude<GroupCommand, ShardCommand>): CborValue {
 function adminFromCbor(items: readonly CborValue[]): GroupCommand {
   switch (items[0]) {
     case configureCode:
-      return { kind: "configure", configuration: configurationFromCbor(arrayOf(items, 2, "configure")[1]) };
+    case scopedConfigureCode: {
+      const configuration = configurationFromCbor(arrayOf(items, 2, "configure")[1]);
+      return { kind: "configure", configuration, isScoped: items[0] === scopedConfigureCode };
+    }
     case installCode: {
       const [, shard, frozenAt, ...fields] = arrayOf(items, 6, "install");
       return { kind: "install", piece: pieceFrom(copyNameFrom(shard, frozenAt), fields) };
@@ -264,6 +270,7 @@ export const groupCommandCodec: CommandCodec<GroupCommand> = {
 
   sinceOf(command) {
     if (command.kind === "shard") return shardProtocol.sinceOf(command.command);
+    if (command.kind === "configure") return command.isScoped ? scopedShardsSince : 0;
     return command.kind === "versions" || command.kind === "close" ? keepVersionsSince : 0;
   },
 };

@@ -8,12 +8,20 @@
  * @module
  */
 import { ClerkError } from "../client/errors.ts";
+import { keepVersionsSince } from "../limits.ts";
 import type { Connections, RequestFor } from "./connections.ts";
 import type { ConfigurationReader } from "./configurations.ts";
 import { type CopyPiece, type GroupCommand, isReplacement } from "./group_commands.ts";
 import type { GroupReplica } from "./group_service.ts";
 import { clusterNameOf, type GroupId, isGivenUp, noGroup, ownsSame, type ShardConfiguration } from "./shard_config.ts";
-import { copyKey, type GainingShard, type LostShard, type Obligation, replacementFor } from "./shard_copies.ts";
+import {
+  copyKey,
+  type GainingShard,
+  keepsVersionsIn,
+  type LostShard,
+  type Obligation,
+  replacementFor,
+} from "./shard_copies.ts";
 import type { ShardGroupMachine } from "./shard_group.ts";
 import {
   dropToCbor,
@@ -26,7 +34,9 @@ import {
 import type { CborValue } from "../../raft/encoding/cbor.ts";
 import { ShapeError } from "../../raft/encoding/fields.ts";
 import { NotDoneError, UnknownOutcomeError } from "../../raft/node/errors.ts";
+import type { VersionObstacle } from "../../raft/node/options.ts";
 import { type Clock, sleep } from "../../raft/ports/clock.ts";
+import { defineThresholds } from "../../raft/ports/thresholds.ts";
 
 interface MoverOptions {
   readonly machine: ShardGroupMachine;
@@ -132,9 +142,22 @@ export class Mover {
       if (answer === "later" || answer === "silent") return answer;
       const isWhole = typeof answer !== "string" && answer.isLast;
       if (isWhole && isReplacement(source) && !await this.#isConfirmed()) return "later";
+      if (isWhole && !await this.#prepareVersions(coming, answer)) return "later";
       if (isWanted() && !await leader.submit(this.#stepAfter(answer, shard, coming))) return "later";
     }
     return "done";
+  }
+
+  /**
+   * A shard that keeps versions would forget that in a group which does not. So the group begins to keep them before it installs the
+   * last piece. If a member is down or of an older release it cannot, and the move goes on. Returns false to try again later.
+   */
+  async #prepareVersions(coming: GainingShard, last: CopyPiece): Promise<boolean> {
+    const { machine, leader } = this.#options;
+    if (machine.state.keepsVersions || !keepsVersionsIn([...coming.pieces, last.bytes])) return true;
+    const reason = await leader.raiseVersion(keepVersionsSince);
+    if (reason !== null) return reason === "notUnderstood";
+    return await leader.submit({ kind: "versions", above: machine.versionToKeep ?? 0 });
   }
 
   /** Returns the command that follows from the answer to a fetch. */
@@ -154,7 +177,8 @@ export class Mover {
     try {
       const found = await configurations.at(configuration.number, limits);
       const newest = await configurations.latest(limits);
-      return found !== null && ownsSame(group, configuration, found) && newest !== null && !isGivenUp(newest, group);
+      if (found?.store !== configuration.store) return false;
+      return ownsSame(group, configuration, found) && newest !== null && !isGivenUp(newest, group);
     } catch (error) {
       if (error instanceof ClerkError) return false;
       throw error;
@@ -166,7 +190,9 @@ export class Mover {
     const { leader, configurations, askTimeoutMs } = this.#options;
     const at = async (number: number): Promise<ShardConfiguration> => {
       const found = await configurations.at(number, { timeoutMs: 4 * askTimeoutMs });
-      if (found === null) throw new ClerkError("invalid", `the controller has no configuration ${number}`);
+      if (found?.store !== newest.store) {
+        throw new ClerkError("invalid", `the controller has no configuration ${number}`);
+      }
       return found;
     };
     try {
@@ -222,7 +248,7 @@ export class Mover {
     read: (reply: CborValue) => Answer | null,
   ): Promise<Answer | "later" | "silent"> {
     const { machine, leader, connections, askTimeoutMs } = this.#options;
-    const servers = machine.state.configuration?.known[group]?.servers ?? [];
+    const { servers = [], clusterId = "" } = machine.state.configuration?.known[group] ?? {};
     const answering = this.#answering.get(group);
     const inTurn = answering === undefined || !servers.includes(answering)
       ? servers
@@ -230,7 +256,8 @@ export class Mover {
     let end: "later" | "silent" = "silent";
     for (const address of inTurn) {
       if (!leader.leads) return "later";
-      const reply = await connections.ask({ address, clusterName: clusterNameOf(group) }, request, askTimeoutMs);
+      const destination = { address, clusterName: clusterNameOf(group), clusterId };
+      const reply = await connections.ask(destination, request, askTimeoutMs);
       if (reply === null) continue;
       try {
         const answer = read(reply);
@@ -256,8 +283,10 @@ type AttemptEnd =
   /** No server of the group has answered. */
   | "silent";
 
-/** Steps that one group may have in flight. */
-const mostAtOnce = 8;
+const thresholds = defineThresholds("mover", {
+  /** Steps that one group may have in flight. */
+  maxStepsInFlight: { normal: 8, tiny: 1 },
+});
 
 /**
  * Limits the requests to other groups. Each group has its own slots, and a failed step pauses without holding one. So a dead
@@ -285,7 +314,7 @@ export class Attempts {
     if (underWay.has(name) || (this.#resting.get(name) ?? 0) > nowMs) return false;
     const silentUntilMs = this.#silent.get(group);
     if (silentUntilMs !== undefined && (underWay.size > 0 || silentUntilMs > nowMs)) return false;
-    if (underWay.size >= mostAtOnce) return false;
+    if (underWay.size >= thresholds.maxStepsInFlight) return false;
     this.#underWay.set(group, underWay.add(name));
     return true;
   }
@@ -327,6 +356,16 @@ export class GroupLeader {
   /** The present term. */
   get term(): number {
     return this.#replica.node.readableState.currentTerm;
+  }
+
+  /** The version that the group's cluster uses. */
+  get clusterVersion(): number {
+    return this.#replica.node.clusterVersion;
+  }
+
+  /** See `ReplicatedStateMachine.raiseVersion`. */
+  raiseVersion(version: number): Promise<VersionObstacle | null> {
+    return this.#replica.raiseVersion(version);
   }
 
   /** Stops; call it when the server stops. */

@@ -35,26 +35,35 @@ import type { KeyWrite } from "../operations/transaction.ts";
 import type { KvStatus } from "../protocol.ts";
 import { Connections } from "./connections.ts";
 import { ConfigurationReader } from "./configurations.ts";
+import { ControllerChoice } from "./controller_choice.ts";
 import { type ShardConfiguration, shardOf } from "./shard_config.ts";
 import { ShardRouter } from "./shard_router.ts";
-import { limitPerShard, mergedPage, ShardsWatch } from "./shards_watch.ts";
+import { limitPerShard, mergedPage, ShardsWatch, StoreReplacedError } from "./shards_watch.ts";
 import { integerProblem, maxCounter } from "../../raft/encoding/fields.ts";
 import { realPlatform } from "../../raft/open.ts";
 import { type Clock, type Random, realClock, realRandom } from "../../raft/ports/clock.ts";
+import { defineThresholds } from "../../raft/ports/thresholds.ts";
 import { networkWith } from "../../raft/ports/tls_network.ts";
 import { tellWaiting } from "../../raft/service/client_options.ts";
 
-/** Shards that a call for all shards asks at a time. */
-const shardsAtOnce = 32;
+const thresholds = defineThresholds("shardClerk", {
+  /** Shards that a call for all shards asks at a time. */
+  shardsAtOnce: { normal: 32, tiny: 1 },
+});
+
+const replacedText = "the sharded store was replaced by another one";
 
 /**
  * A client of a sharded store, with the calls of a `Clerk`. Calls for one key are linearizable, and each write is executed
  * exactly once, also while its shard moves to another group.
  *
  * `range`, `keys`, `scan`, `count` and `deletePrefix` ask all shards and merge the answers. They see each shard at one
- * moment between call and answer, but not all shards at the same moment. The `index` of a page is the number of commands
- * that all shards have executed: if two consecutive pages have equal indexes, nothing has changed in between. All keys of a
+ * moment between call and answer, but not all shards at the same moment. The `index` of a page is the sum of the
+ * sequence numbers of all shards: if two consecutive pages have equal indexes, nothing has changed in between. All keys of a
  * transaction must belong to one shard; otherwise it fails with "crossShard".
+ *
+ * If the controller's addresses come to lead to a store that does not continue this Clerk's, the Clerk starts afresh there:
+ * writes in flight fail with "unknown", leases and locks are lost, and watches are compacted.
  */
 export class ShardClerk extends KeyCalls implements AsyncDisposable {
   /** This Clerk's clock. */
@@ -84,7 +93,12 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
     this.clock = clock;
     this.random = random;
     this.#options = { ...rest, ...ports, timeoutMs, attemptTimeoutMs, clusterName: "" };
-    this.#configurations = new ConfigurationReader(controllers, { ...rest, ...ports });
+    const { connect } = new ControllerChoice(
+      controllers,
+      { ...rest, ...ports },
+      () => this.#router.configuration?.store,
+    );
+    this.#configurations = new ConfigurationReader(controllers, { connect, ...rest, ...ports });
     this.#controllerClerk = new Clerk(controllers, { ...ports, attemptTimeoutMs, sessions: false });
     this.#connections = new Connections({ network, clock, connectTimeoutMs: attemptTimeoutMs, token: rest.token });
     const [configurations, connections] = [this.#configurations, this.#connections];
@@ -92,6 +106,7 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
       ...{ configurations, connections, clock, random, refreshTimeoutMs: attemptTimeoutMs },
       onEmpty: (detail, sinceMs) =>
         tellWaiting(options, { reason: "unavailable", server: controllers.join(), detail, attempts: 0, sinceMs }),
+      onOtherStore: () => this.#startAfresh(),
     });
     this.#signal = signal;
     if (signal?.aborted) this.#onSignal();
@@ -230,6 +245,13 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
     return ids;
   }
 
+  /** Drops everything that belongs to the previous store: invariant 5 of `store_identity.ts`. */
+  #startAfresh(): void {
+    for (const shard of this.#shards.values()) shard.retire();
+    this.#shards.clear();
+    for (const lease of [...this.#leases.values()]) lease.lose(`The lease is lost: ${replacedText}`);
+  }
+
   #shard(number: number): OneShard {
     let shard = this.#shards.get(number);
     if (shard === undefined) {
@@ -261,7 +283,14 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
         return Promise.reject(new ClerkError("crossShard", problem));
       }
     }
-    return call(this.#shard(number), options);
+    const shard = this.#shard(number);
+    const sinceMs = options.sinceMs ?? this.clock.monotonicMs();
+    return call(shard, options).catch((error) => {
+      if (shard.wasNotSent(error)) return this.#at(keys, item, { ...options, sinceMs }, call);
+      if (!(shard.isRetired && error instanceof ClerkError && error.code === "unknown") || isQuery(item)) throw error;
+      const text = `Cannot tell whether the call to ${operationText(item)} was executed: ${replacedText}`;
+      throw new ClerkError("unknown", text, { cause: error });
+    });
   }
 
   /** Waits until the number of shards is known; returns it with the call's options, which keep the start of the timeout. */
@@ -281,14 +310,22 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
     call: (shard: OneShard, options: Options) => Promise<Result>,
   ): Promise<Result[]> {
     const { shardCount, rest } = await this.#ready(options);
+    const sinceMs = rest.sinceMs ?? this.clock.monotonicMs();
+    // All of one store, so that a result never mixes two.
+    const shards = Array.from({ length: shardCount }, (_, number) => this.#shard(number));
     const results: Result[] = [];
-    let next = 0;
+    const remaining = shards.values();
     const work = async (): Promise<void> => {
-      for (let shard = next++; shard < shardCount; shard = next++) {
-        results[shard] = await call(this.#shard(shard), rest);
+      for (let next = remaining.next(); !next.done; next = remaining.next()) {
+        results[next.value.number] = await call(next.value, rest);
       }
     };
-    await Promise.all(Array.from({ length: shardsAtOnce }, work));
+    try {
+      await Promise.all(Array.from({ length: thresholds.shardsAtOnce }, work));
+    } catch (error) {
+      if (shards[0]?.wasNotSent(error)) return await this.#everywhere({ ...rest, sinceMs }, call);
+      throw error;
+    }
     return results;
   }
 
@@ -313,6 +350,8 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
 /** The client of one shard; makes protected calls available to {@link ShardClerk}. */
 class OneShard extends StoreCalls {
   readonly number: number;
+  /** Whether it belongs to a store that was replaced. */
+  isRetired = false;
 
   constructor(number: number, options: StoreCallsOptions) {
     super([`shard ${number}`], options);
@@ -327,8 +366,27 @@ class OneShard extends StoreCalls {
     return super.ask(query, options, toResult);
   }
 
+  /** A watch of a retired shard is compacted, and its snapshot is read from the new store. */
   override watchSource(selection: WatchSelection): WatchSource {
-    return super.watchSource(selection);
+    const source = super.watchSource(selection);
+    const orReplaced = (error: unknown): never => {
+      throw this.wasNotSent(error) ? new StoreReplacedError() : error;
+    };
+    return {
+      ask: (from, waitMs, signal) => source.ask(from, waitMs, signal).catch(orReplaced),
+      readAll: (signal) => source.readAll(signal).catch(orReplaced),
+    };
+  }
+
+  /** Ends all calls, because the store was replaced. */
+  retire(): void {
+    this.isRetired = true;
+    void this.close();
+  }
+
+  /** Returns whether {@link retire} has ended a call that was certainly not executed, so that it can go to the new store. */
+  wasNotSent(error: unknown): boolean {
+    return this.isRetired && error instanceof ClerkError && error.code === "closed";
   }
 }
 
@@ -406,7 +464,10 @@ export class ShardsLease implements AsyncDisposable {
     const first = this.#leases.get(shard);
     if (first === undefined && this.isHeld) {
       this.#leases.set(shard, lease);
-      lease.signal.addEventListener("abort", () => this.#lose(shard, lease.signal.reason), { once: true });
+      lease.signal.addEventListener("abort", () => {
+        const { reason } = lease.signal;
+        this.lose(`The lease is lost at shard ${shard}: ${reason instanceof Error ? reason.message : reason}`, reason);
+      }, { once: true });
       return lease.id;
     }
     // Another call was faster, or the lease has ended meanwhile.
@@ -414,10 +475,14 @@ export class ShardsLease implements AsyncDisposable {
     return first?.id ?? null;
   }
 
-  #lose(shard: number, cause: unknown): void {
+  /**
+   * Reports the lease as lost, and ends it at all shards.
+   *
+   * @internal
+   */
+  lose(message: string, cause?: unknown): void {
     if (this.#hasEnded) return;
-    const reason = cause instanceof Error ? cause.message : String(cause);
-    this.#lost.abort(new ClerkError("leaseLost", `The lease is lost at shard ${shard}: ${reason}`, { cause }));
+    this.#lost.abort(new ClerkError("leaseLost", message, { cause }));
     void this[Symbol.asyncDispose]();
   }
 

@@ -82,7 +82,7 @@ export interface KnownGroup {
 export interface ShardConfiguration extends Placement {
   /** 0 for the first configuration, which has no groups; each change adds 1. */
   readonly number: number;
-  /** Identifies the sharded store; the same in all its configurations. */
+  /** Identifies the sharded store, and those that it continues; the same in all its configurations. */
   readonly store: string;
   /** All groups that have ever joined, including those in `groups`. */
   readonly known: Readonly<Record<GroupId, KnownGroup>>;
@@ -309,6 +309,35 @@ export function next(
   const { groups } = { ...from, ...changes };
   const abandoned = Object.keys(groups).length === 0 ? from.shards : null;
   return { kind: "changed", configuration: { ...from, ...changes, number: from.number + 1, shards, abandoned } };
+}
+
+/** Maximum CBOR items of a configuration. Log entries and snapshots wrap it, and a CBOR value has at most 65,536. */
+const maxConfigurationItems = 60_000;
+
+/**
+ * Returns why groups could not apply a configuration after `previous`, which is null if it is not known; null if they can. Such a
+ * configuration would stop all their servers, or keep them from following the controller.
+ */
+export function successorProblem(previous: ShardConfiguration | null, next: ShardConfiguration): string | null {
+  const { number, store, shards, groups, abandoned } = next;
+  const items = itemsOf(configurationToCbor(next));
+  if (items > maxConfigurationItems) {
+    return `configuration ${number} has ${items} items, and ${maxConfigurationItems} is the limit: too many groups have joined`;
+  }
+  const hasGroups = Object.keys(groups).length > 0;
+  if (number === 0) return hasGroups || abandoned !== null ? "configuration 0 must have no groups" : null;
+  if (previous === null) return null;
+  if (store !== previous.store || shards.length !== previous.shards.length) {
+    return `configuration ${number} is another sharded store's`;
+  }
+  const isValid = hasGroups
+    ? abandoned === null && !shards.includes(noGroup)
+    : previous.abandoned === null && abandoned?.join() === previous.shards.join();
+  return isValid ? null : `configuration ${number} does not say where the data of each shard is`;
+}
+
+function itemsOf(value: CborValue): number {
+  return Array.isArray(value) ? value.reduce((sum: number, item) => sum + itemsOf(item), 1) : 1;
 }
 
 /** Distributes the shards evenly over the groups, with as few moves as possible. */

@@ -23,6 +23,7 @@ import {
   type ShardCopy,
 } from "./shard_config.ts";
 import type { ApplyContext } from "../../raft/node/state_machine.ts";
+import { defineThresholds } from "../../raft/ports/thresholds.ts";
 import type { Restoring, SessionCommand, SessionResult } from "../../raft/service/protocol.ts";
 import { Sessions } from "../../raft/service/sessions.ts";
 
@@ -66,7 +67,18 @@ export class HostedShard extends Sessions<Operation, Outcome, KvQuery, KvAnswer>
 
   /** Call it if newer data of this shard was lost: skips lost command numbers, and makes watches start again. */
   skipNumbers(clusterTimeMs: number): void {
-    this.skipTo(numbersPerMs * Math.max(this.clusterTimeMs, clusterTimeMs));
+    this.resumeAt(numbersPerMs * Math.max(this.clusterTimeMs, clusterTimeMs));
+  }
+
+  /** Sets the first sequence number of a new shard. No change is missing, so a watch from index 1 still gets all of them. */
+  startAt(sequence: number): void {
+    this.skipTo(sequence);
+    this.store.history.begin(this.sequence);
+  }
+
+  /** Skips the numbers that lost commands may have had. Watches from an earlier position are compacted. */
+  resumeAt(sequence: number): void {
+    this.skipTo(sequence);
     this.store.history.restart(this.sequence);
   }
 }
@@ -203,11 +215,26 @@ export function copyKey({ shard, frozenAt }: CopyName): string {
   return `${shard}/${frozenAt}`;
 }
 
-/** Default size of a piece in bytes, far below the limit of a command. */
-export const defaultPieceBytes = 512 * 1024;
+/** How copies are read. */
+export const copyThresholds: Readonly<Record<"pieceBytes" | "maxReaders", number>> = defineThresholds("shardCopies", {
+  /** Default size of a piece in bytes, far below the limit of a command. */
+  pieceBytes: { normal: 512 * 1024, tiny: 64 },
+  /** Copies that may be read at a time; the least recently used reader is dropped. */
+  maxReaders: { normal: 32, tiny: 1 },
+});
 
-/** Copies that may be read at a time; the least recently used reader is dropped. */
-const maxReaders = 32;
+/** Returns whether the copy that consists of these pieces keeps versions; false if it is damaged. */
+export function keepsVersionsIn(pieces: readonly Uint8Array[]): boolean {
+  const hosted = new HostedShard({});
+  const restoring = hosted.restoring();
+  try {
+    for (const bytes of pieces) restoring.push(bytes);
+    restoring.end();
+  } catch {
+    return false;
+  }
+  return hosted.store.state.store.keepsVersions;
+}
 
 /**
  * Reads the copies of lost shards, piece by piece. A copy never changes, so a reader can start again at any time and gets
@@ -229,7 +256,7 @@ export class CopyReaders {
     this.#readers.delete(copy);
     this.#readers.set(copy, reader);
     const [oldest] = this.#readers.keys();
-    if (oldest !== undefined && this.#readers.size > maxReaders) this.#readers.delete(oldest);
+    if (oldest !== undefined && this.#readers.size > copyThresholds.maxReaders) this.#readers.delete(oldest);
     const piece = reader.read(offset);
     // After the last piece there is usually no further request.
     if (piece === null || piece.isLast) this.#readers.delete(copy);

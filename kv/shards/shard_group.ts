@@ -53,7 +53,7 @@
  * 8. That log does not say who takes over from a lost group. So a group that has fetched the replacement of a lost copy asks the
  *    controller, before it serves the shard, whether they still have the same configuration.
  * 9. When its controller continues an older one, each group compares its configuration with the controller's. If that is another one,
- *    it serves nothing any more.
+ *    it serves nothing any more. The same if the controller is another store's (`store_identity.ts`).
  *
  * One case remains: if a group is given up although it is only partitioned and has a leader, it keeps serving the clients
  * that reach it until it learns of it.
@@ -84,8 +84,10 @@ import {
   type OwnerChange,
 } from "./shard_copies.ts";
 import type { CopyObstacle } from "./shard_protocol.ts";
+import { firstShardSequence } from "./store_identity.ts";
 import { finishMix, mixWord } from "../../raft/encoding/checksums.ts";
 import { type ApplyContext, type SnapshotSource, sourceOf, type StateMachine } from "../../raft/node/state_machine.ts";
+import { defineThresholds } from "../../raft/ports/thresholds.ts";
 import type { SessionResult } from "../../raft/service/protocol.ts";
 import type { Refusal } from "../../raft/service/replies.ts";
 
@@ -139,7 +141,7 @@ const accepted: GroupResult = { kind: "accepted" };
  * for each byte that the group keeps: less after the last copy than while others wait, so that a move ends with one snapshot. So at
  * most 4 bytes are written for each one that is freed, twice.
  */
-const leastDroppedBytes = 4096;
+const thresholds = defineThresholds("shardGroup", { minDroppedBytes: { normal: 4096, tiny: 1 } });
 const leastDroppedShare = { atLast: 1 / 4, before: 1 };
 
 /** The replicated state of a group. */
@@ -315,7 +317,7 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
   ): GroupResult {
     switch (command.kind) {
       case "configure":
-        return this.#configure(command.configuration);
+        return this.#configure(command.configuration, command.isScoped ? clusterTimeMs : null);
       case "install":
         return this.#install(command.piece, clusterTimeMs);
       case "drop":
@@ -332,6 +334,7 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
         return accepted;
       case "close":
         this.#state.openTerm = 0;
+        for (const { store } of this.#state.serving.values()) store.waiting.close();
         return accepted;
       case "versions":
         this.#state.keepsVersions = true;
@@ -341,7 +344,8 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
     }
   }
 
-  #configure(next: ShardConfiguration): GroupResult {
+  /** `startMs` is the time from which new shards derive their first sequence number; with null they begin at 0. */
+  #configure(next: ShardConfiguration, startMs: number | null): GroupResult {
     const state = this.#state;
     const before = state.configuration;
     if (next.number !== (before === null ? 0 : before.number + 1)) return { kind: "refused", reason: "notNext" };
@@ -357,6 +361,8 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
       else {
         const copy = copyAfter(before, shard);
         this.#change(shard, { kind: "gained", source: copy === null ? null : { ...copy, since: copy.frozenAt } });
+        if (copy !== null || startMs === null) continue;
+        state.serving.get(shard)?.startAt(firstShardSequence(next.shards.length, startMs));
       }
     }
     for (const [key, { group }] of state.obligations) if (isGivenUp(next, group)) state.obligations.delete(key);
@@ -463,7 +469,7 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
   #noteDropped(bytes: number, index: number): void {
     this.#droppedBytes += bytes;
     const share = leastDroppedShare[this.#state.lost.size === 0 ? "atLast" : "before"];
-    if (this.#droppedBytes < Math.max(leastDroppedBytes, share * this.#storeBytes)) return;
+    if (this.#droppedBytes < Math.max(thresholds.minDroppedBytes, share * this.#storeBytes)) return;
     this.shrunkAt = index;
     this.#droppedBytes = 0;
   }

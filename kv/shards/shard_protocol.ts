@@ -28,8 +28,9 @@
  * as in any cluster. The reply `[9, number]` means that the group does not serve the shard, as of that configuration: read
  * the newest configuration, and send the same bytes to the shard's owner. That group may still be fetching the shard, and
  * then answers 9 too. Sessions and leases belong to a shard and move with it: open a session at each shard that you write
- * to, and keep using it with its serial numbers wherever the shard is. The index in an answer counts the commands that the
- * shard has executed, in all groups.
+ * to, and keep using it with its serial numbers wherever the shard is. The index in an answer grows by one with each command
+ * that the shard executes, in any group; it begins at a large number. All of these are valid in one store only: see
+ * `store_identity.ts` for what a client must do when `store` changes.
  *
  * **A watch** continues at the new owner with the same index. First ask the former owner until it answers 9: the new owner
  * does not have the earlier changes, and answers `[6, firstIndex]` to a client that has not seen all of them.
@@ -82,7 +83,7 @@ import {
   sourceToCbor,
 } from "./group_commands.ts";
 import { groupFrom, type GroupId } from "./shard_config.ts";
-import type { CborValue } from "../../raft/encoding/cbor.ts";
+import { type CborValue, maxItems } from "../../raft/encoding/cbor.ts";
 import {
   arrayFrom,
   arrayOf,
@@ -305,11 +306,22 @@ export function isDone(reply: CborValue): boolean {
   return arrayFrom(reply, "a reply")[0] === 0;
 }
 
+/** Maximum rows of a status: each is an array of six items, and the rest of the reply needs a few. */
+const maxStatusRows = Math.floor(maxItems / 7) - 8;
+
+/** A group may keep several copies of each shard. If they are too many for a reply, the oldest are left out. */
+function fittingRows(shards: readonly ShardStatus[]): readonly ShardStatus[] {
+  if (shards.length <= maxStatusRows) return shards;
+  const copies = shards.filter(({ state }) => state === "lost").sort((left, right) => left.frozenAt - right.frozenAt);
+  const omitted = new Set(copies.slice(0, shards.length - maxStatusRows));
+  return shards.filter((row) => !omitted.has(row));
+}
+
 /** Returns the reply to a request for the group's status. */
 export function groupStatusReply(status: GroupStatus): CborValue {
   const { group, id, clusterId, store, role, isServing, problem, number, obligations } = status;
   const { logBytes, snapshotBytes, shards } = status;
-  const rows = shards.map((
+  const rows = fittingRows(shards).map((
     { shard, state, keys, bytes, peer, frozenAt },
   ): CborValue => [shard, state, keys, bytes, peer, frozenAt]);
   const first = [group, id, clusterId, store, role, isServing, problem];

@@ -15,6 +15,7 @@ import type { Connections, SharedConnection } from "./connections.ts";
 import type { ConfigurationReader } from "./configurations.ts";
 import { clusterNameOf, type GroupId, noGroup, type ShardConfiguration } from "./shard_config.ts";
 import { forShard } from "./shard_protocol.ts";
+import { continues, supersedes } from "./store_identity.ts";
 import { CborError, type CborValue } from "../../raft/encoding/cbor.ts";
 import { ShapeError } from "../../raft/encoding/fields.ts";
 import type { Clock, Random } from "../../raft/ports/clock.ts";
@@ -33,6 +34,8 @@ interface ShardRouterOptions {
   readonly refreshTimeoutMs: number;
   /** Called about once a second while the controller answers that it has no configuration, with the reason for people. */
   readonly onEmpty: (obstacle: string, waitedMs: number) => void;
+  /** Called when the controller's store has changed to one that does not continue the previous one. */
+  readonly onOtherStore: () => void;
 }
 
 /** Minimum time between two reads of the newest configuration, in milliseconds. */
@@ -93,8 +96,13 @@ export class ShardRouter {
         throw new Error(`no group has shard ${shard}`);
       }
       const target = servers.includes(address) ? address : this.#leaders.get(group) ?? this.#nextInTurn(group, servers);
+      const clusterId = this.#configuration?.known[group]?.clusterId;
       try {
-        const shared = await this.#options.connections.open({ address: target, clusterName: clusterNameOf(group) });
+        const shared = await this.#options.connections.open({
+          address: target,
+          clusterName: clusterNameOf(group),
+          clusterId,
+        });
         return new ShardConnection(shard, shared, this.#options.clock, {
           onReply: (reply) => this.#note(group, servers, target, reply),
           onLost: () => this.#failed(group, target),
@@ -163,10 +171,16 @@ export class ShardRouter {
     const found = await configurations.latest(options);
     if (found === null) return null;
     const { number = 0, store = found.store } = this.#configuration ?? {};
+    // The old store's controller may return at the same addresses.
+    if (supersedes(store, found.store)) return this.#configuration;
     const isOlder = found.store === store && found.number < number;
     // A restored controller knows less than this client until its groups have answered. What it lacks then is lost.
     if (!isOlder || !await configurations.isAsking(options)) this.#configuration = found;
     this.#freshness = "fresh";
+    if (found.store !== store) {
+      this.#leaders.clear();
+      if (!continues(found.store, store)) this.#options.onOtherStore();
+    }
     return found;
   }
 }

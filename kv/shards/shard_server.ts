@@ -13,7 +13,7 @@ import { GroupAddresses } from "./group_addresses.ts";
 import { type GroupReplica, GroupService } from "./group_service.ts";
 import { GroupLeader, Mover } from "./mover.ts";
 import { clusterNameOf, type GroupId, maxGroupId } from "./shard_config.ts";
-import { defaultPieceBytes } from "./shard_copies.ts";
+import { copyThresholds } from "./shard_copies.ts";
 import type { GroupCommand } from "./group_commands.ts";
 import { type GroupAnswer, type GroupQuery, type GroupResult, ShardGroupMachine } from "./shard_group.ts";
 import { type GroupRequest, type GroupStatus, readGroupRequest } from "./shard_protocol.ts";
@@ -117,7 +117,8 @@ export class ShardServer implements AsyncDisposable {
     const common = { machine, leader, connections, clock, pollMs };
     this.#leader = leader;
     const quotaBytes = quotaOn(options.platform);
-    const watching = { ...common, id: this.id, controller, members: opened.members, quotaBytes, askTimeoutMs };
+    const { members, tell } = opened;
+    const watching = { ...common, id: this.id, controller, members, quotaBytes, askTimeoutMs, tell };
     this.#watch = new ConfigurationWatch(watching);
     this.#addresses = new GroupAddresses(watching);
     this.#mover = new Mover({ ...common, configurations: controller, askTimeoutMs, onFailed });
@@ -136,7 +137,7 @@ export class ShardServer implements AsyncDisposable {
       machine,
       node: serving,
       problem: () => this.#watch.problem,
-      pieceBytes: options.pieceBytes ?? defaultPieceBytes,
+      pieceBytes: options.pieceBytes ?? copyThresholds.pieceBytes,
     });
     this.#running = Promise.all([this.#watch.run(), this.#addresses.run(), this.#mover.run()]).then(() => {}, onFailed);
   }

@@ -17,7 +17,7 @@
  * @module
  */
 import { Clerk } from "../client/clerk.ts";
-import type { CallOptions, SnapshotOptions } from "../client/options.ts";
+import type { CallOptions, ClerkOptions, SnapshotOptions } from "../client/options.ts";
 import type { RangeEntry } from "../operations/answers.ts";
 import type { BackupContents } from "../server/machine.ts";
 import { endOfPrefix } from "../values.ts";
@@ -37,7 +37,7 @@ import {
   type ShardChange,
   type ShardConfiguration,
 } from "./shard_config.ts";
-import { copyKey, CopyReaders, defaultPieceBytes, type LostShard } from "./shard_copies.ts";
+import { copyKey, CopyReaders, copyThresholds, type LostShard } from "./shard_copies.ts";
 import {
   type GroupRequest,
   groupStatusReply,
@@ -47,7 +47,8 @@ import {
   readGroupRequest,
   stepDoneReply,
 } from "./shard_protocol.ts";
-import { type Backup, openBackup, type SaveBackupOptions, saveState } from "../../raft/backup.ts";
+import { newStoreId, restoreSkip, storeNameOf } from "./store_identity.ts";
+import { type Backup, openBackup, type SaveBackupOptions, type SavedState, saveState } from "../../raft/backup.ts";
 import type { CborValue } from "../../raft/encoding/cbor.ts";
 import { CborError } from "../../raft/encoding/cbor.ts";
 import { ShapeError } from "../../raft/encoding/fields.ts";
@@ -56,9 +57,9 @@ import { encodeSnapshotHeader, openSnapshot } from "../../raft/node/state_machin
 import { type NodeOptions, NodeOptionsError, realPlatform, type ServedPort, servePort } from "../../raft/open.ts";
 import { sleep } from "../../raft/ports/clock.ts";
 import { isLoopback, isUnspecified, parseAddress } from "../../raft/ports/network.ts";
+import { defineThresholds } from "../../raft/ports/thresholds.ts";
 import { networkWith } from "../../raft/ports/tls_network.ts";
 import { refusalToCbor } from "../../raft/service/replies.ts";
-import { skippedNumbers } from "../../raft/service/sequence.ts";
 import { FetchError, fetchView } from "../../raft/service/views.ts";
 import type { Caller } from "../../raft/wire/rpc.ts";
 
@@ -80,29 +81,40 @@ export async function saveShardsBackup(
   controllers: readonly string[],
   options: SaveBackupOptions = {},
 ): Promise<BackupInfo> {
-  const { tls, token, signal } = options;
-  await using controller = new ShardController(controllers, { tls, token });
-  return await saveState(path, async () => {
-    const configuration = await controller.query(undefined, { signal });
-    if (configuration === null || Object.keys(configuration.groups).length === 0) {
-      throw new BackupError("no group is there to have the shards; see: balsa shards status");
-    }
-    const chunks = allShards(configuration, controller, options);
-    return { clusterName: clusterNameOf(backupGroup), clusterId: configuration.store, chunks };
-  }, options);
+  await using controller = new ShardController(controllers, clientOptionsOf(options));
+  return await saveState(path, () => stateOfShards(controller, options), options);
+}
+
+/** The options of saving; only the simulator gives a platform. */
+type SaveOptions = SaveBackupOptions & Pick<NodeOptions, "platform">;
+
+function clientOptionsOf({ tls, token, platform = realPlatform }: SaveOptions): ClerkOptions {
+  const { network, clock, random } = platform;
+  return { tls, token, network, clock, random };
+}
+
+/** Returns the state that {@link saveShardsBackup} saves; the groups are asked while its chunks are read. */
+export async function stateOfShards(controller: ShardController, options: SaveOptions): Promise<SavedState> {
+  const configuration = await controller.query(undefined, { signal: options.signal });
+  if (configuration === null || Object.keys(configuration.groups).length === 0) {
+    throw new BackupError("no group is there to have the shards; see: balsa shards status");
+  }
+  const chunks = allShards(configuration, controller, options);
+  return { clusterName: clusterNameOf(backupGroup), clusterId: storeNameOf(configuration.store), chunks };
 }
 
 async function* allShards(
   first: ShardConfiguration,
   controller: ShardController,
-  options: SaveBackupOptions,
+  options: SaveOptions,
 ): AsyncGenerator<Uint8Array> {
-  const { clock } = realPlatform;
+  const { clock } = options.platform ?? realPlatform;
   const merged = new MergedSnapshot();
   let hasBegun = false;
   let newsMs = clock.monotonicMs();
   while (merged.shards.size < first.shards.length) {
     const configuration = await controller.query(undefined, { signal: options.signal }) ?? first;
+    if (configuration.store !== first.store) throw new BackupError("the store was replaced meanwhile; save it again");
     const reports = await controller.statuses(configuration);
     // A group that cannot be asked may be the only one that has a shard.
     const silent = waitsOf(reports, configuration).find((wait) => wait.silent !== null);
@@ -137,9 +149,8 @@ async function* allShards(
 async function viewOf(
   group: GroupId,
   { known }: ShardConfiguration,
-  { tls, token, signal }: SaveBackupOptions,
+  { tls, token, signal, platform: { clock, network } = realPlatform }: SaveOptions,
 ): Promise<AsyncIterable<Uint8Array>> {
-  const { clock, network } = realPlatform;
   const ports = { clock, network: networkWith(tls, network) };
   const to = { ...ports, clusterName: clusterNameOf(group), token, signal, request: groupViewRequest };
   try {
@@ -163,7 +174,11 @@ export interface ShardsBackup {
 
 /** Opens a backup of a sharded store, and reads all of it to check for damage. Throws a `BackupError`. */
 export async function openShardsBackup(path: string): Promise<ShardsBackup> {
-  const { info, chunks } = await openBackup(path);
+  return await shardsBackupOf(await openBackup(path), path);
+}
+
+/** As {@link openShardsBackup}, for a backup that is open; `path` names it in errors. */
+export async function shardsBackupOf({ info, chunks }: Backup, path: string): Promise<ShardsBackup> {
   if (!isOfShards(info)) {
     throw new BackupError(
       `Cannot use ${path}: it is of cluster ${info.clusterName}, not of a sharded store; see: balsa snapshot`,
@@ -210,7 +225,7 @@ export async function* entriesOfShards(
 
 /** Options of {@link restoreShardsBackup}. */
 export interface RestoreShardsOptions
-  extends Pick<SaveBackupOptions, "tls" | "token" | "signal">, Pick<NodeOptions, "insecure"> {
+  extends Pick<SaveBackupOptions, "tls" | "token" | "signal">, Pick<NodeOptions, "insecure" | "platform"> {
   /** The new store's groups, whose servers run on empty directories. */
   readonly groups: Groups;
   /** An address of this machine, `HOST:PORT`, at which the groups can fetch the shards. Needed unless all of them are here. */
@@ -234,7 +249,7 @@ export async function restoreShardsBackup(
   if (backup.configuration.tokens.length > 0 && token === undefined && tls === undefined) {
     throw new BackupError("Cannot restore a store that has access tokens without one of them that has the right admin");
   }
-  await using controller = new ShardController(controllers, { tls, token });
+  await using controller = new ShardController(controllers, clientOptionsOf(options));
   const begun = await begin(backup, controllers, controller, options);
   if (isGivenUp(begun, backupGroup)) return begun;
   const [listen = listenFor(options)] = begun.known[backupGroup]?.servers ?? [];
@@ -251,7 +266,7 @@ export async function restoreShardsBackup(
     if (joining.length > 0) await change(controller.join(Object.fromEntries(joining), { ...limits, onWaiting }));
     if (!wasThere || Object.hasOwn(begun.groups, backupGroup)) await change(controller.leave([backupGroup], limits));
     await controller.settled(0, { timeoutMs: Infinity, signal, onWaiting });
-    await released(controller, limits, onWaiting);
+    await released(controller, options);
   }
   // It never comes back, so no group may wait for it.
   return changed(await controller.giveUp(backupGroup, limits));
@@ -277,16 +292,17 @@ function listenFor({ listen, groups }: RestoreShardsOptions): string {
 
 /** Returns the newest configuration of the store that is restored; writes the first one if there is none. */
 async function begin(
-  { configuration: { shards, tokens }, info }: ShardsBackup,
+  { configuration: { shards, tokens, store: former }, info }: ShardsBackup,
   controllers: readonly string[],
   controller: ShardController,
-  { tls, token, signal }: RestoreShardsOptions,
+  options: RestoreShardsOptions,
 ): Promise<ShardConfiguration> {
+  const { signal, platform = realPlatform } = options;
   const found = await controller.query(undefined, { signal });
   if (found === null) {
-    const store = crypto.randomUUID();
+    const store = newStoreId(platform, former);
     const first = { ...firstConfiguration(shards.length, store), tokens };
-    await using clerk = new Clerk(controllers, { clusterName: controllerClusterName, tls, token });
+    await using clerk = new Clerk(controllers, { ...clientOptionsOf(options), clusterName: controllerClusterName });
     if (await clerk.transaction(writeOf(first), { signal })) return first;
   } else {
     const { known } = found;
@@ -304,15 +320,14 @@ async function begin(
 /** Waits until all groups know that the backup need not keep their shards. */
 async function released(
   controller: ShardController,
-  limits: CallOptions,
-  onWaiting: (waits: readonly GroupWait[]) => void,
+  { signal, onWaiting, platform = realPlatform }: RestoreShardsOptions,
 ): Promise<void> {
   for (let looks = 1;; looks++) {
-    const reports = await controller.statuses(undefined, limits);
+    const reports = await controller.statuses(undefined, { signal });
     const late = reports.filter(({ latest }) => latest === null || latest.obligations > 0);
     if (late.length === 0) return;
-    if (looks % 5 === 0) onWaiting(late.map(({ group }) => waitFor(group, "it has yet to confirm its shards")));
-    await sleep(realPlatform.clock, lookMs, limits.signal);
+    if (looks % 5 === 0) onWaiting?.(late.map(({ group }) => waitFor(group, "it has yet to confirm its shards")));
+    await sleep(platform.clock, lookMs, signal);
   }
 }
 
@@ -321,8 +336,10 @@ function idOf({ clusterId, clusterTimeMs, bytes }: BackupInfo): string {
   return `${clusterId}-${clusterTimeMs}-${bytes}`;
 }
 
-/** Shards in memory at a time. */
-const mostCopies = 32;
+const thresholds = defineThresholds("shardsRestore", {
+  /** Shards in memory at a time. */
+  maxCopies: { normal: 32, tiny: 1 },
+});
 
 /** A backup as a group that leaves. */
 class BackupSource {
@@ -330,7 +347,7 @@ class BackupSource {
   number: number;
   readonly #backup: ShardsBackup;
   readonly #store: string;
-  readonly #readers = new CopyReaders(defaultPieceBytes);
+  readonly #readers = new CopyReaders(copyThresholds.pieceBytes);
   /** By `copyKey`, the least recently used first. */
   readonly #copies = new Map<string, Promise<LostShard>>();
 
@@ -341,10 +358,10 @@ class BackupSource {
   }
 
   /** Answers the groups. */
-  serve(options: Pick<NodeOptions, "listen" | "tls" | "insecure">): Promise<ServedPort> {
-    const { listen, tls, insecure } = options;
+  serve(options: Pick<NodeOptions, "listen" | "tls" | "insecure" | "platform">): Promise<ServedPort> {
+    const { listen, tls, insecure, platform = realPlatform } = options;
     const identity = { id: "backup", clusterName: clusterNameOf(backupGroup), clusterId: idOf(this.#backup.info) };
-    return servePort<GroupRequest>({ ...identity, listen, tls, insecure }, {
+    return servePort<GroupRequest>({ ...identity, listen, tls, insecure, platform }, {
       readRequest: readGroupRequest,
       onRequest: (request, respond, { caller }) =>
         void this.#answer(request, caller).then(respond, (error) => {
@@ -379,7 +396,7 @@ class BackupSource {
     this.#copies.set(key, copy);
     copy.catch(() => this.#copies.delete(key));
     const [oldest = key] = this.#copies.keys();
-    if (this.#copies.size > mostCopies) this.#copies.delete(oldest);
+    if (this.#copies.size > thresholds.maxCopies) this.#copies.delete(oldest);
     const piece = this.#readers.read(await copy, offset);
     if (piece === null) throw new Error(`shard ${shard} has no byte ${offset}`);
     if (piece.isLast) this.#copies.delete(key);
@@ -388,9 +405,9 @@ class BackupSource {
 
   async #read(shard: number, frozenAt: number, begin: number): Promise<LostShard> {
     const hosted = await shardFromSnapshot(this.#backup.chunks(begin));
-    // As in a restored cluster: clients may still use numbers that were given after the backup.
-    hosted.skipTo(hosted.sequence + skippedNumbers);
-    hosted.store.history.restart(hosted.sequence);
+    // Clients may still use numbers that were issued after the backup, also by an earlier restore of it.
+    const { configuration, info } = this.#backup;
+    hosted.resumeAt(hosted.sequence + restoreSkip(this.#store, configuration.shards.length, info.clusterTimeMs));
     return { shard, frozenAt, to: noGroup, hosted };
   }
 

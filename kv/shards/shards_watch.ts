@@ -16,6 +16,7 @@ import { anyOf, type KeyAndVersion, type Page } from "../client/options.ts";
 import { fromNow, type WatchedState, type WatchSource } from "../client/watch.ts";
 import { clerkWatchWaitMs, maxPageKeys } from "../limits.ts";
 import type { KeyChange, WatchPosition, WatchReading } from "../machine/watches.ts";
+import { defineThresholds } from "../../raft/ports/thresholds.ts";
 
 /** The watch of one shard. */
 interface Place {
@@ -30,6 +31,11 @@ interface Place {
 type Received =
   | { readonly kind: "reading"; readonly place: Place; readonly reading: WatchReading }
   | { readonly kind: "failed"; readonly error: unknown };
+
+/** Thrown by the source of a shard whose store was replaced by another one, where its positions mean nothing. */
+export class StoreReplacedError extends Error {
+  override readonly name = "StoreReplacedError";
+}
 
 /** The source of a watch over several shards. */
 export class ShardsWatch implements WatchSource {
@@ -47,7 +53,29 @@ export class ShardsWatch implements WatchSource {
   }
 
   /** See {@link WatchSource}. Waits without a time limit. */
-  async ask(from: WatchPosition, _waitMs: number, signal: AbortSignal): Promise<WatchReading> {
+  async ask(from: WatchPosition, waitMs: number, signal: AbortSignal): Promise<WatchReading> {
+    try {
+      return await this.#ask(from, signal);
+    } catch (error) {
+      if (!(error instanceof StoreReplacedError)) throw error;
+      // A watch that has not started has missed nothing.
+      if (this.#places.length === 0) return await this.ask(from, waitMs, signal);
+      return { kind: "compacted", firstIndex: this.#index + 1 };
+    }
+  }
+
+  /** See {@link WatchSource}. */
+  async readAll(signal: AbortSignal): Promise<WatchedState> {
+    for (;;) {
+      try {
+        return await this.#readAll(signal);
+      } catch (error) {
+        if (!(error instanceof StoreReplacedError)) throw error;
+      }
+    }
+  }
+
+  async #ask(from: WatchPosition, signal: AbortSignal): Promise<WatchReading> {
     if (this.#places.length === 0) {
       const sources = await this.#open(signal);
       const positions = from.index > 0 ? sources.map(() => from) : await Promise.all(
@@ -73,8 +101,7 @@ export class ShardsWatch implements WatchSource {
     return this.#reading(reading.changes);
   }
 
-  /** See {@link WatchSource}. */
-  async readAll(signal: AbortSignal): Promise<WatchedState> {
+  async #readAll(signal: AbortSignal): Promise<WatchedState> {
     this.#asking.abort();
     const sources = await this.#open(signal);
     const states = await Promise.all(sources.map((source) => source.readAll(signal)));
@@ -135,6 +162,11 @@ function positionOf(reading: WatchReading): WatchPosition {
 
 // Merges the pages of all shards into one.
 
+const thresholds = defineThresholds("shardPages", {
+  /** Entries that each shard is asked for beyond its expected share. */
+  extraEntries: { normal: 8, tiny: 0 },
+});
+
 /**
  * Returns how many entries to request from each shard. Any shard may have the first keys of the range, so all are asked. But
  * keys are distributed at random: a shard's part of a page rarely exceeds its share by more than four standard deviations
@@ -144,7 +176,7 @@ export function limitPerShard(limit: number, shardCount: number): number {
   // The shards reject invalid limits.
   if (!Number.isInteger(limit) || limit < 1 || limit > maxPageKeys) return limit;
   const share = limit / shardCount;
-  return Math.min(limit, Math.ceil(share + 4 * Math.sqrt(share)) + 8);
+  return Math.min(limit, Math.ceil(share + 4 * Math.sqrt(share)) + thresholds.extraEntries);
 }
 
 /** Returns the first `limit` entries of all pages, up to the point where a shard may have keys that were not read. */

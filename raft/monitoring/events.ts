@@ -47,6 +47,7 @@ export const nodeEvents = {
 
   outdated: ["error", "The cluster uses something newer than this node understands; the message says what to start."],
   twoClusters: ["error", "Another cluster continues the node's own: the node waits, and the message says what to do."],
+  groupClosed: ["error", "A shard group serves no keys, because its controller contradicts it or is another store's."],
   diskFull: ["error", "The disk is full: the node takes no writes until there is room."],
   directoryDeleted: ["error", "The data directory was deleted while the node runs; the message says what to do."],
   stateDiffers: ["error", "The state of another member differs from the majority's: that member must stop."],

@@ -5,6 +5,7 @@
  * @module
  */
 import {
+  type FoundStore,
   type GroupReport,
   type GroupWait,
   type ShardChange,
@@ -62,13 +63,29 @@ export async function showShards(target: ControllerTarget, withEach: boolean): P
   const { output, asJson } = target;
   return await withController(target, async (controller, { timeoutMs }) => {
     const configuration = await existing(controller, timeoutMs);
-    const reports = await controller.statuses(configuration, { timeoutMs });
+    const [reports, stores] = await Promise.all([
+      controller.statuses(configuration, { timeoutMs }),
+      controller.stores(),
+    ]);
     const { tokens: _, ...shown } = configuration;
     if (asJson) {
-      output.result(JSON.stringify({ configuration: shown, reports, waits: waitsOf(reports, configuration) }));
+      output.result(JSON.stringify({ configuration: shown, reports, waits: waitsOf(reports, configuration), stores }));
     } else output.result(renderShards(configuration, reports, palette(output.colors), withEach));
-    return isImpaired(configuration, reports) ? exitFailed : exitOk;
+    if (stores.length > 1) output.note(severalStoresText(stores, configuration.store));
+    return stores.length > 1 || isImpaired(configuration, reports) ? exitFailed : exitOk;
   });
+}
+
+/** Describes the stores that the addresses lead to, and what to do. */
+function severalStoresText(stores: readonly FoundStore[], shown: string): string {
+  const lines = stores.map(({ store, servers, isSuperseded }) => {
+    const state = isSuperseded ? "replaced by a restored store" : store === shown ? "shown above" : "another store";
+    return `  ${servers.join(",")}: ${state}`;
+  });
+  const advice = stores.filter(({ isSuperseded }) => !isSuperseded).length === 1
+    ? "Clients that reach both use the restored one. Stop the controller and the groups of the old one"
+    : "Each client uses whichever it reaches first. Give clients the addresses of one controller only";
+  return [`These addresses lead to ${stores.length} sharded stores:`, ...lines, advice].join("\n");
 }
 
 /** Makes an empty controller get the configurations back from the groups, and waits until it has the newest one. */

@@ -4,6 +4,7 @@
  * @module
  */
 import type { Mutant } from "./mutant.ts";
+import { storeMutants } from "./shard_stores.ts";
 
 const group = "kv/shards/shard_group.ts";
 const copies = "kv/shards/shard_copies.ts";
@@ -326,8 +327,8 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     name: "ids-given-again-after-a-loss",
     origin: "thesis 6.3: ids of sessions are unique",
     file: copies,
-    find: "    this.skipTo(numbersPerMs * Math.max(this.clusterTimeMs, clusterTimeMs));\n",
-    replace: "    this.skipTo(0 * clusterTimeMs);\n",
+    find: "    this.resumeAt(numbersPerMs * Math.max(this.clusterTimeMs, clusterTimeMs));\n",
+    replace: "    this.resumeAt(0 * clusterTimeMs);\n",
     whyItMatters: "a client that had a session in the lost data has another one's now",
   },
   {
@@ -390,10 +391,13 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     name: "forgotten-group-serves-on",
     origin: "rule 9 of shard_group.ts",
     file: watch,
-    find: 'if (machine.isOpenIn(leader.term)) await leader.submit({ kind: "close" });',
+    find: "    await this.#close(problem);\n",
     replace: "",
     whyItMatters: "a group that was given up is back, and does not find out that other groups have its shards",
   },
 ];
 
-export const shardMutants: readonly Mutant[] = mutants.map((mutant) => ({ ...mutant, swarm: "shards" }));
+export const shardMutants: readonly Mutant[] = [...mutants, ...storeMutants].map((mutant) => ({
+  ...mutant,
+  swarm: "shards",
+}));

@@ -1,0 +1,114 @@
+/**
+ * The identity of a sharded store, and the scope of the numbers that it issues.
+ *
+ * Two stores meet when one is rebuilt at the addresses of another, or restored while the other still runs. Group numbers,
+ * configuration numbers, the names of copies, sessions, fencing tokens, lease ids and watch positions mean something in one
+ * store only. The invariants:
+ *
+ * 1. **A group follows one store.** If its controller's addresses lead to another store, it stops serving and reports why. It
+ *    serves again when its own controller is back. A controller that is unreachable, empty or restored changes nothing
+ *    (`configuration_watch.ts`).
+ * 2. **A group is identified by its cluster id**, not by its number and address. Clients and other groups send nothing to a
+ *    server of another cluster than the configuration names (`connections.ts`).
+ * 3. **A restored store names the stores that it continues.** A client that reaches several related stores uses the one that was
+ *    restored last, and never goes back (`controller_choice.ts`).
+ * 4. **Two stores do not issue the same number.** A new shard, and a restored one, begins at a sequence number that grows with the
+ *    wall clock. This protects clients that do not compare stores. It assumes that the clock has not gone back, and that the
+ *    earlier shard averaged fewer commands than {@link numbersPerMs} allows; otherwise a collision still takes two clients with
+ *    exactly the same number.
+ * 5. **A client carries state only into a store that continues its own**, where the sessions, locks and leases of the backup
+ *    exist. In any other store it starts afresh (`shard_clerk.ts`).
+ *
+ * Earlier releases treat a store's id as an opaque string, so the lineage is a part of it:
+ *
+ * ```text
+ * store = name *("<" name)       its own name, then those of the stores that it continues, newest first
+ * name  = random ["@" timeMs]    when the store began, since the Unix epoch; earlier releases omit it
+ * ```
+ *
+ * @module
+ */
+import type { Clock, Random } from "../../raft/ports/clock.ts";
+
+/** Maximum number of former stores in an id, which is a part of every configuration. */
+const maxFormerStores = 16;
+
+/** Returns the id of a new store; `former` is the id of the store whose backup it begins with. */
+export function newStoreId(
+  { clock, random }: { readonly clock: Clock; readonly random: Random },
+  former?: string,
+): string {
+  const part = (): string => Math.floor(random.next() * 2 ** 32).toString(36);
+  const name = `${part()}${part()}@${Math.floor(clock.wallMs())}`;
+  return [name, ...former === undefined ? [] : namesIn(former).slice(0, maxFormerStores)].join("<");
+}
+
+function namesIn(store: string): string[] {
+  return store.split("<");
+}
+
+/** Returns a store's own name, without its lineage. */
+export function storeNameOf(store: string): string {
+  return namesIn(store)[0] ?? "";
+}
+
+/** Returns when a store began, in milliseconds since the Unix epoch; null if its id does not say. */
+export function startTimeOf(store: string): number | null {
+  const digits = /@(\d{1,15})$/.exec(storeNameOf(store))?.[1];
+  return digits === undefined ? null : Number(digits);
+}
+
+/** Returns whether `store` was restored from a backup of `former`, directly or through other stores. */
+export function continues(store: string, former: string): boolean {
+  return namesIn(store).includes(storeNameOf(former), 1);
+}
+
+/** Returns whether clients must prefer `store` to `other`: it continues that one, or was restored later from a common ancestor. */
+export function supersedes(store: string, other: string): boolean {
+  if (continues(store, other)) return true;
+  const otherNames = namesIn(other);
+  if (continues(other, store) || !namesIn(store).some((name) => otherNames.includes(name))) return false;
+  const laterMs = (startTimeOf(store) ?? 0) - (startTimeOf(other) ?? 0);
+  return laterMs === 0 ? store > other : laterMs > 0;
+}
+
+// Sequence numbers. The formulas are replicated: they must never change.
+
+/** The first cluster version in which a new shard begins at {@link firstShardSequence}; see `raft/core/version.ts`. */
+export const scopedShardsSince = 7;
+
+/** 2020-01-01T00:00:00Z. */
+const epochMs = 1_577_836_800_000;
+
+/** Times and ages are taken modulo these, about 70 and 4 years, so that a clock that is far off cannot exhaust the numbers. */
+const periodMs = 2 ** 41;
+const agePeriodMs = 2 ** 37;
+
+/** The minimum that a restored shard skips, whatever the clocks say. */
+const minRestoreSkip = 2 ** 38;
+
+/**
+ * Returns how many numbers a shard gets for each millisecond. The index of a page is the sum over all shards and must stay below
+ * 2^53, so the shards share 4096. With at most 16, `HostedShard.skipNumbers` stays ahead.
+ */
+function numbersPerMs(shardCount: number): number {
+  return Math.max(1, Math.min(16, Math.floor(4096 / shardCount)));
+}
+
+function modulo(timeMs: number, period: number): number {
+  return (Math.floor(timeMs) % period + period) % period;
+}
+
+/** Returns the sequence number with which a new shard begins. */
+export function firstShardSequence(shardCount: number, clusterTimeMs: number): number {
+  return numbersPerMs(shardCount) * modulo(Math.max(0, clusterTimeMs - epochMs), periodMs);
+}
+
+/**
+ * Returns how many numbers each shard skips when a backup of that time is restored into `store`. It depends on the store's id and
+ * not on the present time, because an interrupted restore must offer the same bytes again.
+ */
+export function restoreSkip(store: string, shardCount: number, backupTimeMs: number): number {
+  const ageMs = (startTimeOf(store) ?? backupTimeMs) - backupTimeMs;
+  return minRestoreSkip + numbersPerMs(shardCount) * modulo(ageMs, agePeriodMs);
+}
