@@ -1,20 +1,23 @@
 /**
  * One run of the sharded swarm from one seed: groups that come and go under faults, then peace, and everything that must hold
  * then: calls were linearizable, no write is lost or done twice, every shard is served by one group, nothing is left behind,
- * and replicas are equal.
+ * and replicas are equal. No server may stop except by an injected fault. Small stores of their own are then restored and rebuilt.
  *
  * @module
  */
 import { checkLinearizability, Simulation, SimulationError } from "../../../raft/testing/mod.ts";
 import type { RunOptions, SeedReport } from "../seed_report.ts";
+import { shrinkThresholds } from "../thresholds.ts";
 import { Violation } from "../violation.ts";
 import { forgetGroup, giveUpNewOwner } from "./forgotten_group.ts";
 import { checkOwnProtocol } from "./own_protocol.ts";
+import { replaceStores } from "./replaced_stores.ts";
 import { ShardClients } from "./shard_clients.ts";
 import { comeToRest, finalConfiguration, inOneStep, maxStepMs, outliveDeadGroup } from "./shard_healing.ts";
 import { ShardNemesis } from "./shard_nemesis.ts";
 import { longestChangeMs, ShardOperators } from "./shard_operators.ts";
 import { drawShardPlan, type ShardPlan } from "./shard_plan.ts";
+import { ShardSurveys } from "./shard_surveys.ts";
 import { ShardedWorld } from "./sharded_world.ts";
 
 /** Faults go on for so long on average unless told otherwise, in milliseconds of virtual time. */
@@ -30,6 +33,7 @@ class ShardRun {
   readonly clients: ShardClients;
   readonly operators: ShardOperators;
   readonly nemesis: ShardNemesis;
+  readonly surveys: ShardSurveys;
 
   constructor(seed: number, options: RunOptions) {
     this.simulation = new Simulation({ seed: `shards ${seed}`, record: options.record === true });
@@ -46,10 +50,11 @@ class ShardRun {
     this.clients = new ShardClients(simulation, this.world, plan);
     this.operators = new ShardOperators(simulation, this.world, plan, this.clients);
     this.nemesis = new ShardNemesis(simulation, this.world, plan);
+    this.surveys = new ShardSurveys(simulation, this.world, this.clients);
   }
 
   async live(): Promise<void> {
-    const { simulation, plan, world, clients, operators, nemesis } = this;
+    const { simulation, plan, world, clients, operators, nemesis, surveys } = this;
     world.startAll();
     await world.controller().join(world.groups(plan.groups[0] ?? 1));
     let isOver = false;
@@ -63,10 +68,13 @@ class ShardRun {
       ...[operators.operate(() => isPeace), operators.operate(() => isPeace)],
       ...plan.losesController ? [operators.loseController(() => isPeace)] : [],
     ]);
-    for (const one of [...running, operating]) one.catch((error) => simulation.scheduler.fail(error));
+    const endSurveys = new AbortController();
+    const surveying = surveys.run(endSurveys.signal);
+    for (const one of [...running, operating, surveying]) one.catch((error) => simulation.scheduler.fail(error));
     nemesis.start();
     await simulation.sleep(plan.chaosMs);
     isPeace = true;
+    endSurveys.abort();
     nemesis.heal();
     await inOneStep(simulation, "the operators' last change", operating, 2 * plan.changeMs + longestChangeMs);
     const controller = world.controller();
@@ -86,7 +94,11 @@ class ShardRun {
     await this.#checkReplicas();
     const problem = await clients.findProblem(maxStepMs);
     if (problem !== null) throw new Violation("acknowledged-writes", problem);
+    await surveys.backUpLaggingFollowers(shards);
+    surveys.check();
     await checkOwnProtocol(this, configuration);
+    world.killAll();
+    await replaceStores(simulation);
   }
 
   checkHistory(): Violation | null {
@@ -130,9 +142,10 @@ class ShardRun {
 export async function runShardSeed(seed: number, options: RunOptions = {}): Promise<SeedReport> {
   const startedMs = performance.now();
   const run = new ShardRun(seed, options);
-  const { simulation, plan, clients, operators, nemesis } = run;
+  const { simulation, plan, clients, operators, nemesis, surveys } = run;
   let violation: Violation | null = null;
   {
+    using _thresholds = shrinkThresholds(simulation.random.stream("thresholds"), plan.tinyThresholds);
     using _world = simulation;
     try {
       await simulation.run(() => run.live(), { timeoutMs: plan.chaosMs + endlessMs });
@@ -156,7 +169,7 @@ export async function runShardSeed(seed: number, options: RunOptions = {}): Prom
     events: simulation.scheduler.eventsRun,
     answered: clients.answered,
     recoveryTimeouts: null,
-    counts: { ...operators.counts, ...nemesis.counts },
+    counts: { ...operators.counts, ...nemesis.counts, ...surveys.counts },
     trace: simulation.trace.lines,
   };
 }

@@ -102,14 +102,14 @@ export class ShardClients {
 
   /** What clients saw of keys of which nothing was given up. */
   history(): History {
-    return historyOf(this.recorder.events().filter(({ key }) => !this.#isForfeited(String(key))));
+    return historyOf(this.recorder.events().filter(({ key }) => !this.isForfeited(String(key))));
   }
 
   /** Reads every key that was written, each within so much time, and says what is wrong with one; null when nothing is. */
   async findProblem(timeoutMs: number): Promise<string | null> {
     const clerk = this.#world.clerk(timeoutMs);
     for (const key of this.ledger.keys) {
-      if (this.#isForfeited(key)) continue;
+      if (this.isForfeited(key)) continue;
       const { ended } = this.ledger;
       const problem = this.ledger.problemOf(key, await this.#get(clerk, key), ended);
       if (problem !== null) return problem;
@@ -120,14 +120,21 @@ export class ShardClients {
   async #readOrWrite(clerk: ShardClerk, random: SeededRandom): Promise<void> {
     const key = this.#key(random);
     if (random.chance(0.4)) await this.#get(clerk, key);
-    else await this.#write(clerk, isPutTo(key) && random.chance(0.4) ? "put" : "append", key);
+    else await this.write(clerk, isPutTo(key) && random.chance(0.4) ? "put" : "append", key);
   }
 
   #key(random: SeededRandom): string {
     return `${this.#losses}e${Math.floor(this.#writtenBytes / epochBytes)}-${random.integer(this.#plan.keys)}`;
   }
 
-  #isForfeited(key: string): boolean {
+  /** A key that is only appended to, and of which nothing was given up. */
+  get appendedKey(): string {
+    return `${this.#losses}e${Math.floor(this.#writtenBytes / epochBytes)}-0`;
+  }
+
+  /** Whether writes to a key may have been lost with a group; for null, writes to any key. */
+  isForfeited(key: string | null): boolean {
+    if (key === null) return this.#lostShards.size > 0;
     return Number.parseInt(key) < (this.#lostShards.get(shardOf(key, this.#plan.shardCount)) ?? 0);
   }
 
@@ -144,7 +151,8 @@ export class ShardClients {
     }
   }
 
-  async #write(clerk: ShardClerk, kind: "put" | "append", key: string): Promise<void> {
+  /** Writes to a key, and records it. */
+  async write(clerk: ShardClerk, kind: "put" | "append", key: string): Promise<void> {
     const token = this.ledger.begin(key, kind);
     const value = this.ledger.value(token, this.#plan.paddingBytes);
     this.#writtenBytes += value.length;

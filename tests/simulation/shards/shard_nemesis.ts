@@ -20,6 +20,7 @@ export const shardCounted: Counted = {
       "lost disks",
     ],
     ...["kills", "partitions", "pauses", "blackouts", "rifts"],
+    ...["exports", "sizes", "backups"],
   ],
   rare: [],
 };

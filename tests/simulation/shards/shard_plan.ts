@@ -52,6 +52,8 @@ export interface ShardPlan {
   readonly rifts: number;
   /** Whether the controller's machines burn now and then, and are replaced with an older backup. */
   readonly losesController: boolean;
+  /** Probability that an internal threshold is tiny. */
+  readonly tinyThresholds: number;
   /** Faults of the network, one of which is on at a time; none in some runs. */
   readonly weather: readonly FrameFaults[];
 }
@@ -102,5 +104,6 @@ export function drawShardPlan(random: SeededRandom, chaosMs: number): ShardPlan 
   const losesController = random.chance(plan.clumsiness === 0 ? 0.5 : 0.1);
   const forgetsGroup = random.chance(0.3);
   // With two groups, the former owner takes its copies back at once.
-  return { ...plan, losesController, forgetsGroup, givesUpNewOwner: plan.groups.length > 2 && random.chance(0.4) };
+  const givesUpNewOwner = plan.groups.length > 2 && random.chance(0.4);
+  return { ...plan, losesController, forgetsGroup, givesUpNewOwner, tinyThresholds: random.pick([0, 0, 0.5, 1]) };
 }

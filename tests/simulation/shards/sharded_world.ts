@@ -9,7 +9,15 @@ import { ShardController } from "../../../kv/shards/controller.ts";
 import { ShardClerk } from "../../../kv/shards/shard_clerk.ts";
 import { controllerClusterName, type GroupId, type Groups } from "../../../kv/shards/shard_config.ts";
 import { ShardServer } from "../../../kv/shards/shard_server.ts";
+import {
+  restoreShardsBackup,
+  type ShardsBackup,
+  shardsBackupOf,
+  stateOfShards,
+} from "../../../kv/shards/shards_backup.ts";
 import { type Backup, restoreBackup } from "../../../raft/backup.ts";
+import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
+import type { NodeEvent } from "../../../raft/monitoring/events.ts";
 import { openSnapshot } from "../../../raft/node/state_machine.ts";
 import { fetchView } from "../../../raft/service/views.ts";
 import type { KillOptions, Simulation } from "../../../raft/testing/mod.ts";
@@ -26,6 +34,12 @@ export interface ShardedWorldOptions {
   readonly maxRaftState?: number;
   /** Bytes of the pieces in which a shard moves. */
   readonly pieceBytes?: number;
+  /** Distinguishes the machines and ports of several worlds in one simulation; 0 unless given. */
+  readonly site?: number;
+  /** Returns the version that a server of a group understands, each time that it starts; the current one unless given. */
+  readonly versionOf?: (group: GroupId) => number;
+  /** See `ShardServerOptions.upgradeAfterMs`. */
+  readonly upgradeAfterMs?: number;
   /** Called when a server stops without being asked to. */
   readonly onStopped?: (name: string, reason: Error) => void;
 }
@@ -35,6 +49,8 @@ export class ShardedWorld {
   readonly controllerNames: readonly string[];
   /** Where the controller's servers are. */
   readonly controllers: readonly string[];
+  /** The errors that servers have reported. */
+  readonly events: NodeEvent[] = [];
   readonly #simulation: Simulation;
   readonly #options: ShardedWorldOptions;
   readonly #servers = new Map<string, ShardServer>();
@@ -54,13 +70,13 @@ export class ShardedWorld {
     this.#simulation = simulation;
     this.#options = options;
     this.#groups = [...options.groups];
-    this.controllerNames = Array.from({ length: this.#size }, (_, at) => `c${at + 1}`);
+    this.controllerNames = Array.from({ length: this.#size }, (_, at) => `${this.#prefix}c${at + 1}`);
     this.controllers = Object.values(this.#controllerPeers);
   }
 
   /** Names of a group's servers. */
   namesOf(group: GroupId): readonly string[] {
-    return Array.from({ length: this.#size }, (_, at) => `g${group}-${at + 1}`);
+    return Array.from({ length: this.#size }, (_, at) => `${this.#prefix}g${group}-${at + 1}`);
   }
 
   /** Names of all servers of all groups. */
@@ -110,11 +126,14 @@ export class ShardedWorld {
       return;
     }
     const peers = this.#peersOf(group);
-    const { pieceBytes } = this.#options;
+    const { pieceBytes, versionOf, upgradeAfterMs } = this.#options;
     ShardServer.start({
       ...common,
       ...{ listen: peers[name] ?? "", peers, group, controllers: this.controllers, askTimeoutMs: 500 },
       ...(pieceBytes === undefined ? {} : { pieceBytes }),
+      ...versionOf && { platform: { ...platform, version: versionOf(group) } },
+      upgradeAfterMs,
+      onEvent: (event) => void (event.level === "error" && this.events.push(event)),
     }).then(
       (server) => {
         if (isThisLife()) this.#servers.set(name, server);
@@ -129,6 +148,37 @@ export class ShardedWorld {
     this.#simulation.process(name).kill(options);
     this.#servers.delete(name);
     this.#controllerServers.delete(name);
+  }
+
+  /** Kills all servers. */
+  killAll(): void {
+    for (const name of [...this.controllerNames, ...this.groupNames]) this.kill(name);
+  }
+
+  /** All directories of the controller are lost; its servers are started on empty ones. */
+  wipeController(): void {
+    for (const name of this.controllerNames) this.empty(name);
+  }
+
+  /** Returns a backup of all shards. */
+  async saveShards(signal?: AbortSignal): Promise<ShardsBackup> {
+    const platform = this.#simulation.process(`${this.#prefix}client ${++this.#clients}`).start();
+    await using controller = this.controller();
+    const { chunks, ...origin } = await stateOfShards(controller, { platform, ...signal && { signal } });
+    const bytes = new CborWriter();
+    for await (const chunk of chunks) bytes.raw(chunk);
+    const read = async function* (from = 0): AsyncGenerator<Uint8Array> {
+      yield bytes.view().subarray(from);
+    };
+    const { header: { applied: last, clusterTimeMs } } = await openSnapshot(read());
+    return await shardsBackupOf({ info: { ...origin, last, clusterTimeMs, bytes: bytes.length }, chunks: read }, "it");
+  }
+
+  /** Restores a backup of all shards into groups; they and the controller must be empty. */
+  async restoreShards(backup: ShardsBackup, ...groups: readonly GroupId[]): Promise<void> {
+    const platform = this.#simulation.process(`${this.#prefix}client ${++this.#clients}`).start();
+    const listen = `127.0.0.1:${this.#firstPort + 99}`;
+    await restoreShardsBackup(backup, this.controllers, { platform, listen, groups: this.groups(...groups) });
   }
 
   /** All directories of a group are lost; its servers are started on empty ones. */
@@ -157,7 +207,7 @@ export class ShardedWorld {
 
   /** Returns a backup of the controller. */
   async backup(): Promise<Backup> {
-    const { network, clock } = this.#simulation.process(`client ${++this.#clients}`).start();
+    const { network, clock } = this.#simulation.process(`${this.#prefix}client ${++this.#clients}`).start();
     const options = { network, clock, clusterName: controllerClusterName };
     const { node: { clusterId }, chunks } = await fetchView(this.controllers, options);
     const pieces = await Array.fromAsync(chunks);
@@ -221,30 +271,30 @@ export class ShardedWorld {
   }
 
   /** A client of the controller. */
-  controller(): ShardController {
-    const { network, clock, random } = this.#simulation.process(`client ${++this.#clients}`).start();
+  controller(controllers = this.controllers): ShardController {
+    const { network, clock, random } = this.#simulation.process(`${this.#prefix}client ${++this.#clients}`).start();
     const { shardCount = 12 } = this.#options;
-    return new ShardController(this.controllers, {
+    return new ShardController(controllers, {
       ...{ network, clock, random, shardCount, attemptTimeoutMs: 500, timeoutMs: Infinity },
     });
   }
 
   /** A client of the store. */
-  clerk(timeoutMs = Infinity): ShardClerk {
-    const { network, clock, random } = this.#simulation.process(`client ${++this.#clients}`).start();
-    return new ShardClerk(this.controllers, { network, clock, random, timeoutMs, attemptTimeoutMs: 500 });
+  clerk(timeoutMs = Infinity, controllers = this.controllers): ShardClerk {
+    const { network, clock, random } = this.#simulation.process(`${this.#prefix}client ${++this.#clients}`).start();
+    return new ShardClerk(controllers, { network, clock, random, timeoutMs, attemptTimeoutMs: 500 });
   }
 
   /** A client of the controller that takes it for an ordinary cluster. */
   controllerClerk(): Clerk {
-    const { network, clock, random } = this.#simulation.process(`client ${++this.#clients}`).start();
+    const { network, clock, random } = this.#simulation.process(`${this.#prefix}client ${++this.#clients}`).start();
     return new Clerk(this.controllers, { network, clock, random, timeoutMs: 2_000, attemptTimeoutMs: 500 });
   }
 
   /** A client that knows who has the shards now, and will not hear of any change. */
   async witness(): Promise<ShardClerk> {
     const clerk = this.clerk(500);
-    const name = `client ${this.#clients}`;
+    const name = `${this.#prefix}client ${this.#clients}`;
     await clerk.configuration({ timeoutMs: 5_000 });
     for (const controller of this.controllerNames) {
       this.#simulation.network.block(name, controller);
@@ -255,7 +305,7 @@ export class ShardedWorld {
 
   /** Names of all clients so far. */
   get clientNames(): readonly string[] {
-    return Array.from({ length: this.#clients }, (_, at) => `client ${at + 1}`);
+    return Array.from({ length: this.#clients }, (_, at) => `${this.#prefix}client ${at + 1}`);
   }
 
   /** Cuts machines off from others; returns what takes that back. */
@@ -315,16 +365,26 @@ export class ShardedWorld {
     }
   }
 
+  get #prefix(): string {
+    return this.#options.site === undefined ? "" : `s${this.#options.site}`;
+  }
+
+  get #firstPort(): number {
+    return 7001 + 1000 * (this.#options.site ?? 0);
+  }
+
   get #size(): number {
     return this.#options.servers ?? 3;
   }
 
   get #controllerPeers(): Record<string, string> {
-    return Object.fromEntries(this.controllerNames.map((name, at) => [name, `127.0.0.1:${7001 + at}`]));
+    return Object.fromEntries(this.controllerNames.map((name, at) => [name, `127.0.0.1:${this.#firstPort + at}`]));
   }
 
   #peersOf(group: GroupId): Record<string, string> {
     const place = this.#groups.indexOf(group);
-    return Object.fromEntries(this.namesOf(group).map((name, at) => [name, `127.0.0.1:${7101 + 10 * place + at}`]));
+    return Object.fromEntries(
+      this.namesOf(group).map((name, at) => [name, `127.0.0.1:${this.#firstPort + 100 + 10 * place + at}`]),
+    );
   }
 }

@@ -1,0 +1,72 @@
+/** The ids of stores, and the sequence numbers that their shards begin with. */
+import { assert, assertEquals } from "@std/assert";
+import { groupCommandCodec } from "../../../kv/shards/group_commands.ts";
+import { firstConfiguration, maxShardCount } from "../../../kv/shards/shard_config.ts";
+import { ShardGroupMachine } from "../../../kv/shards/shard_group.ts";
+import {
+  continues,
+  firstShardSequence,
+  newStoreId,
+  restoreSkip,
+  supersedes,
+} from "../../../kv/shards/store_identity.ts";
+import { scopedIdsVersion } from "../../../raft/core/version.ts";
+import { maxCounter } from "../../../raft/encoding/fields.ts";
+import { realClock, realRandom } from "../../../raft/ports/clock.ts";
+import { configuration } from "./some_groups.ts";
+
+const nowMs = Date.UTC(2027, 0);
+
+function storeAt(timeMs: number, former?: string): string {
+  return newStoreId({ clock: { ...realClock, wallMs: () => timeMs }, random: realRandom }, former);
+}
+
+Deno.test("store ids: of related stores exactly one supersedes the other, and of unrelated ones neither", () => {
+  const original = "id of an earlier release";
+  const first = storeAt(nowMs, original);
+  const second = storeAt(nowMs + 1, original);
+  const fromFirst = storeAt(nowMs + 2, first);
+  const stores = [original, first, second, fromFirst];
+  for (const [at, store] of stores.entries()) {
+    assertEquals(stores.map((other) => supersedes(store, other)), stores.map((_, place) => place < at), store);
+    assert(!supersedes(store, storeAt(0)) && !supersedes(storeAt(2 * nowMs), store));
+  }
+  assertEquals(stores.map((store) => continues(fromFirst, store)), [true, true, false, false]);
+  const withWrongClock = storeAt(1, first);
+  assert(supersedes(withWrongClock, first) && !supersedes(first, withWrongClock));
+  const twin = storeAt(nowMs, original);
+  assert(supersedes(twin, first) !== supersedes(first, twin));
+});
+
+Deno.test("store ids: the lineage is bounded", () => {
+  let store = storeAt(nowMs);
+  for (let count = 0; count < 100; count++) store = storeAt(nowMs, store);
+  assert(store.length < 600, store);
+});
+
+Deno.test("sequence numbers: the formulas are replicated, and the sum over all shards stays exact", () => {
+  assertEquals(firstShardSequence(256, nowMs), 3_534_796_800_000);
+  assertEquals(restoreSkip(storeAt(nowMs + 10), 256, nowMs), 2 ** 38 + 160);
+  assertEquals(restoreSkip("id of an earlier release", 256, nowMs), 2 ** 38);
+  assert(restoreSkip(storeAt(nowMs - 10), 256, nowMs) > 2 ** 38);
+  for (const count of [1, 256, 257, 1_000, maxShardCount]) {
+    const [savedMs, restoredMs] = [Date.UTC(2070, 0), Date.UTC(2071, 0)];
+    const sequence = firstShardSequence(count, savedMs) + restoreSkip(storeAt(restoredMs), count, savedMs);
+    assert(Number.isSafeInteger(count * sequence), `${count} shards`);
+    for (const wrongMs of [0, 8e15]) assert(firstShardSequence(count, wrongMs) < maxCounter / 4);
+  }
+});
+
+Deno.test("sequence numbers: only a scoped configuration makes new shards begin at a time-based number", () => {
+  for (const isScoped of [false, true]) {
+    const machine = new ShardGroupMachine(1);
+    for (const [index, next] of [firstConfiguration(2), configuration(1, 1, 1)].entries()) {
+      const command = groupCommandCodec.decode(
+        groupCommandCodec.encode({ kind: "configure", configuration: next, isScoped }),
+      );
+      assertEquals(groupCommandCodec.sinceOf?.(command), isScoped ? scopedIdsVersion : 0);
+      machine.apply(command, { index, term: 1, clusterTimeMs: nowMs });
+    }
+    assertEquals(machine.state.serving.get(1)?.sequence, isScoped ? firstShardSequence(2, nowMs) : 0);
+  }
+});

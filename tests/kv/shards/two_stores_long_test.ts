@@ -1,0 +1,96 @@
+/** What the swarm's scenes in `replaced_stores.ts` leave out: mistakes that are taken back, and stores that are not related. */
+import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
+import { ClerkError } from "../../../kv/client/errors.ts";
+import { BackupError } from "../../../raft/backup.ts";
+import { Simulation } from "../../../raft/testing/mod.ts";
+import { Stage } from "../../simulation/shards/replaced_stores.ts";
+
+async function onStage(test: (stage: Stage) => Promise<void>): Promise<void> {
+  using simulation = new Simulation({ seed: 1 });
+  await simulation.run(() => test(new Stage(simulation)), { timeoutMs: 300_000 });
+}
+
+Deno.test("two stores: a group serves without a controller and with an empty one, not with another store's, and again with its own", () =>
+  onStage(async (stage) => {
+    const world = stage.start(1, 2);
+    await stage.bootstrap(world);
+    const backup = await world.backup();
+    const witness = await world.witness();
+    const serves = async (): Promise<void> => {
+      await stage.simulation.sleep(5_000);
+      await witness.put("key", "value", { timeoutMs: 5_000 });
+    };
+    for (const name of world.controllerNames) world.kill(name);
+    await serves();
+    world.wipeController();
+    await serves();
+    assertEquals(world.events, []);
+
+    await world.controller().join({ 3: ["127.0.0.1:9"] }, { asksServers: false });
+    await assertRejects(serves, ClerkError);
+    assertStringIncludes(world.events[0]?.message ?? "", "serves no keys: its controller is another sharded store's");
+
+    await world.restoreController(backup);
+    await serves();
+  }));
+
+Deno.test("a new store: a watch from index 1 gets all changes, and one of an idle shard survives a move", () =>
+  onStage(async (stage) => {
+    const world = stage.start(1, 2);
+    await stage.bootstrap(world);
+    const [clerk, controller] = [world.clerk(), world.controller()];
+    await clerk.put("key", "first");
+    assertEquals((await clerk.watch({ key: "key" }, { fromIndex: 1 }).next()).value?.kind, "put");
+    const watch = clerk.watch({ prefix: "" });
+    await watch.started;
+    const next = watch.next();
+    await controller.join(world.groups(2));
+    await controller.leave([1]);
+    await controller.settled();
+    await stage.simulation.sleep(1_000);
+    await clerk.put("key", "second");
+    assertEquals((await next).value?.kind, "put");
+  }));
+
+Deno.test("two stores: unrelated ones are both listed, and a client stays with one", () =>
+  onStage(async (stage) => {
+    const worlds = [stage.start(1), stage.start(1)] as const;
+    for (const [at, world] of worlds.entries()) {
+      await stage.bootstrap(world);
+      await world.clerk().put("store", `${at}`);
+    }
+    const controllers = [...worlds.flatMap((world) => world.controllers), ...stage.start().controllers, "127.0.0.1:9"];
+    const stores = await worlds[0].controller(controllers).stores();
+    assertEquals(
+      stores.map(({ servers, isSuperseded }) => [servers, isSuperseded]),
+      worlds.map((world) => [world.controllers, false]),
+    );
+    const clerk = worlds[0].clerk(5_000, controllers.slice(0, 2));
+    worlds[Number(await clerk.get("store"))]?.killAll();
+    await assertRejects(() => clerk.get("store"), ClerkError);
+  }));
+
+Deno.test("two stores: calls that were not sent go to a rebuilt store, and a backup is not restored into it", () =>
+  onStage(async (stage) => {
+    const world = stage.start(1);
+    await stage.bootstrap(world);
+    const clerk = world.clerk();
+    await clerk.put("old", "value");
+    const backup = await world.saveShards();
+    world.killAll();
+    await stage.simulation.sleep(1_000);
+    const reconnect = world.cutOff(world.clientNames, world.controllerNames);
+    const [put, count] = [clerk.put("new", "value"), clerk.count({ prefix: "old" })];
+    const [watch, snapshots] = [clerk.watch({ key: "later" }), clerk.watch({ prefix: "old" }, { snapshot: "first" })];
+    world.wipeController();
+    world.wipe(1);
+    await stage.bootstrap(world);
+    reconnect();
+    await Promise.all([put, watch.started]);
+    assertEquals([await count, await world.clerk().get("new")], [0, "value"]);
+    const { value: snapshot } = await snapshots.next();
+    assertEquals(snapshot?.kind === "snapshot" && snapshot.entries, []);
+    await clerk.put("later", "value");
+    assertEquals((await watch.next()).value?.kind, "put");
+    await assertRejects(() => world.restoreShards(backup, 1), BackupError, "it has begun already");
+  }));

@@ -1,0 +1,229 @@
+/**
+ * Two sharded stores meet: one is restored or rebuilt while parts of the other still run. Each scene checks invariants of
+ * `kv/shards/store_identity.ts` in a small store of its own, and rejects with a {@link Violation}.
+ *
+ * @module
+ */
+import { ClerkError, CompactedError } from "../../../kv/client/errors.ts";
+import type { ShardClerk } from "../../../kv/shards/shard_clerk.ts";
+import type { GroupId } from "../../../kv/shards/shard_config.ts";
+import type { Simulation } from "../../../raft/testing/mod.ts";
+import { inOneStep, maxStepMs } from "./shard_healing.ts";
+import { ShardedWorld } from "./sharded_world.ts";
+import { Violation } from "../violation.ts";
+
+/** Small stores in one simulation, each on machines of its own. */
+export class Stage {
+  readonly simulation: Simulation;
+  readonly #worlds: ShardedWorld[] = [];
+
+  constructor(simulation: Simulation) {
+    this.simulation = simulation;
+  }
+
+  /** Starts the servers of a controller and of groups. */
+  start(...groups: GroupId[]): ShardedWorld {
+    const site = this.#worlds.length + 1;
+    const shardCount = this.simulation.random.stream(`site ${site}`).pick([2, 3, 5]);
+    const world = new ShardedWorld(this.simulation, { groups, servers: 1, shardCount, site });
+    this.#worlds.push(world);
+    world.startAll();
+    return world;
+  }
+
+  /** Waits for something that must not take long. */
+  step<Result>(what: string, step: Promise<Result>): Promise<Result> {
+    return inOneStep(this.simulation, what, step, maxStepMs);
+  }
+
+  /** Lets group 1 join, and waits until it serves. */
+  async bootstrap(world: ShardedWorld): Promise<void> {
+    const controller = world.controller();
+    await this.step("the first join", controller.join(world.groups(1)));
+    await this.step("the first shards", controller.settled());
+  }
+
+  /** Waits until a condition holds. */
+  async until(what: string, holds: () => boolean): Promise<void> {
+    const endMs = this.simulation.nowMs + maxStepMs;
+    while (!holds()) {
+      expect(this.simulation.nowMs < endMs, `not within ${maxStepMs} ms: ${what}`);
+      await this.simulation.sleep(50);
+    }
+  }
+
+  /** Returns the next sequence number of a shard, as a new client gets it for a lock. Sessions and leases have the same numbers. */
+  async nextNumber(world: ShardedWorld): Promise<number> {
+    await using clerk = world.clerk();
+    const result = await this.step("a lock", clerk.acquireLock("lock", 60_000));
+    if (result.kind !== "acquired") throw new Violation("clusters", "a lock that was released is held");
+    await this.step("a release", clerk.releaseLock("lock", result.token));
+    return result.token;
+  }
+
+  /** Kills all servers. */
+  clear(): void {
+    for (const world of this.#worlds) world.killAll();
+  }
+}
+
+function expect(holds: boolean, problem: string): void {
+  if (!holds) throw new Violation("clusters", problem);
+}
+
+/** Returns the code with which a call fails; "done" if it does not. */
+function outcomeOf(call: Promise<unknown>): Promise<string> {
+  return call.then(() => "done", (error) => error instanceof ClerkError ? error.code : Promise.reject(error));
+}
+
+/** A backup is restored with a new controller at the old address, while the old group runs on: invariant 1. */
+export async function restoreBesideOldGroup(stage: Stage, missesRestore: boolean): Promise<void> {
+  const world = stage.start(1);
+  await stage.bootstrap(world);
+  await using running = world.clerk();
+  await stage.step("a put", running.put("key", "saved"));
+  const backup = await stage.step("a backup", world.saveShards());
+  const reconnect = missesRestore ? world.cutOff(world.namesOf(1), world.controllerNames) : () => {};
+  world.wipeController();
+  world.replace(1);
+  await stage.step("a restore", world.restoreShards(backup, 2));
+  reconnect();
+  await stage.until(
+    "the old group stops serving",
+    () => world.server(world.leaderOf(1) ?? "")?.groupStatus().isServing === false,
+  );
+  await stage.until("the old group says why", () => world.events.some(({ event }) => event === "groupClosed"));
+  await stage.step("a write of a running client", running.append("key", ", appended"));
+  const value = await stage.step("a read", world.clerk().get("key"));
+  expect(value === "saved, appended", `the restored store has "${value}"`);
+}
+
+/** A backup is restored twice, on other machines, while the old store runs on: invariants 3 and 4. */
+export async function restoreBesideOldStore(stage: Stage): Promise<void> {
+  const [old, first, second] = [stage.start(1), stage.start(1), stage.start(1)];
+  await stage.bootstrap(old);
+  const controllers = [old, first, second].flatMap((world) => world.controllers);
+  const backup = await stage.step("a backup", old.saveShards());
+  let issued = 0;
+  for (const [at, world] of [old, first, second].entries()) {
+    if (world !== old) await stage.step("a restore", world.restoreShards(backup, 1));
+    const number = await stage.nextNumber(world);
+    expect(number > issued, `store ${at} issues the number ${number}, and the one before it ${issued}`);
+    issued = number;
+    await stage.step("a put", world.clerk().put("store", `${at}`));
+    for (let client = 0; client < 4; client++) {
+      await using clerk = old.clerk(Infinity, controllers.slice(0, at + 1));
+      const value = await stage.step("a read", clerk.get("store"));
+      expect(value === `${at}`, `a client of all controllers uses store ${value}, not ${at}`);
+    }
+  }
+  const controller = old.controller(controllers);
+  const stores = await stage.step("the list of stores", controller.stores());
+  expect(stores.map(({ isSuperseded }) => isSuperseded).join() === "true,true,false", JSON.stringify(stores));
+  const newest = await stage.step("a query", controller.query());
+  expect(newest?.store === stores[2]?.store, "an operator's client of all controllers uses a replaced store");
+}
+
+/** A running client follows to a restored store when the old one stops, and does not go back when that returns: invariant 3. */
+export async function returnOfOldStore(stage: Stage): Promise<void> {
+  const [old, restored] = [stage.start(1), stage.start(1)];
+  await stage.bootstrap(old);
+  const backup = await stage.step("a backup", old.saveShards());
+  restored.killAll();
+  await using running = old.clerk(Infinity, [...old.controllers, ...restored.controllers]);
+  await stage.step("a put", running.put("store", "old"));
+  old.killAll();
+  restored.startAll();
+  await stage.step("a restore", restored.restoreShards(backup, 1));
+  await stage.step("a put after the restore", running.put("store", "restored"));
+  restored.killAll();
+  old.startAll();
+  const outcome = await outcomeOf(running.get("store", { timeoutMs: 4_000 }));
+  expect(outcome === "timeout", `a read while only the old store runs: ${outcome}`);
+  restored.startAll();
+  expect(await stage.step("a read", running.get("store")) === "restored", "a client has gone back to the old store");
+}
+
+/** A store is rebuilt from nothing at the same addresses, under running clients: invariants 2, 4 and 5. */
+export async function rebuildUnderClients(stage: Stage): Promise<void> {
+  const world = stage.start(1);
+  await stage.bootstrap(world);
+  const issued = await stage.nextNumber(world);
+  const uninformed = await world.witness();
+  await using running = world.clerk();
+  const lease = await running.lease({ ttlMs: 600_000 });
+  await stage.step("a put", running.put("key", "old", { lease: lease.id }));
+  const lock = await stage.step("a lock", running.acquireLock("held", 600_000));
+  const [follower, watch] = [running.follow("key"), running.watch({ prefix: "" })];
+  await stage.step("the start of watches", Promise.all([follower.next(), watch.started]));
+  const followed = follower.next();
+  const watched = watch.next().then(() => null, (error) => error);
+  const inFlight = await loseReply(stage, world, running);
+
+  world.wipeController();
+  world.wipe(1);
+  await stage.bootstrap(world);
+  const number = await stage.nextNumber(world);
+  expect(number > issued, `a rebuilt store issues the number ${number}, and the old one ${issued}`);
+  expect(await stage.step("a write in flight", inFlight.outcome) === "unknown", "a write in flight is not unknown");
+  await stage.until("a lease of the old store is reported lost", () => lease.signal.aborted);
+  expect(await stage.step("a watch", watched) instanceof CompactedError, "a watch goes on in another store");
+  expect((await stage.step("a follower", followed)).value?.version === 0, "follow keeps a value of the old store");
+  await follower.return?.();
+  const isRenewed = lock.kind === "acquired" && await stage.step("a renewal", running.renewLock("held", lock.token));
+  expect(!isRenewed, "a lock of the old store is renewed");
+  await stage.step("a put", running.put("key", "new"));
+  await outcomeOf(uninformed.put("key", "meant for the old store", { timeoutMs: 2_000 }));
+  await uninformed.close();
+  const entries = await stage.step("a scan", Array.fromAsync(running.scan()));
+  expect(entries.map(({ value }) => value).join() === "new", `the rebuilt store has ${JSON.stringify(entries)}`);
+}
+
+/** Sends a write that group 1 does not answer. */
+async function loseReply(stage: Stage, world: ShardedWorld, clerk: ShardClerk): Promise<{ outcome: Promise<string> }> {
+  for (const name of world.namesOf(1)) stage.simulation.process(name).pause();
+  const outcome = outcomeOf(clerk.append("key", ", in flight"));
+  await stage.simulation.sleep(100);
+  return { outcome };
+}
+
+/** An old group still asks for a copy that has the same name in a rebuilt store, at the same address: invariant 2. */
+export async function rebuildUnderOldGroup(stage: Stage): Promise<void> {
+  const world = stage.start(1, 2);
+  await stage.bootstrap(world);
+  const [name = ""] = world.namesOf(2);
+  const rows = (group: GroupId): readonly string[] =>
+    world.server(world.leaderOf(group) ?? "")?.groupStatus().shards.map(({ state }) => state) ?? [];
+  const reconnect = world.cutOff([name], world.namesOf(1));
+  await stage.step("a join", world.controller().join(world.groups(2)));
+  await stage.until("the old group waits for shards", () => rows(2).includes("gaining"));
+  world.cutOff([name], world.controllerNames);
+  world.wipeController();
+  world.wipe(1);
+  await stage.bootstrap(world);
+  await stage.step("a join", world.controller().join({ 2: ["127.0.0.1:9"] }, { asksServers: false }));
+  await stage.until("the new group keeps copies", () => rows(1).includes("lost"));
+  reconnect();
+  await stage.simulation.sleep(4_000);
+  expect(
+    !rows(2).includes("serving") && rows(1).includes("lost"),
+    "an old group has taken shards of the rebuilt store",
+  );
+}
+
+/** Plays all scenes, one after the other. */
+export async function replaceStores(simulation: Simulation): Promise<void> {
+  const stage = new Stage(simulation);
+  const missesRestore = simulation.random.stream("replaced stores").chance(0.5);
+  const scenes = [
+    () => restoreBesideOldGroup(stage, missesRestore),
+    () => restoreBesideOldStore(stage),
+    () => returnOfOldStore(stage),
+    () => rebuildUnderClients(stage),
+    () => rebuildUnderOldGroup(stage),
+  ];
+  for (const scene of scenes) {
+    await scene();
+    stage.clear();
+  }
+}

@@ -1,0 +1,129 @@
+/**
+ * Reads of all shards in the sharded swarm: `scan`, which is what `shards export` calls, `count`, `sizes` and backups. Each must
+ * contain every write that was acknowledged before it began.
+ *
+ * @module
+ */
+import { ClerkError } from "../../../kv/client/errors.ts";
+import type { RangeEntry } from "../../../kv/operations/answers.ts";
+import type { ShardClerk } from "../../../kv/shards/shard_clerk.ts";
+import { shardOf } from "../../../kv/shards/shard_config.ts";
+import { contentsOfShards, entriesOfShards } from "../../../kv/shards/shards_backup.ts";
+import { BackupError } from "../../../raft/backup.ts";
+import { FetchError } from "../../../raft/service/views.ts";
+import type { SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
+import type { ShardClients } from "./shard_clients.ts";
+import { inOneStep, maxStepMs } from "./shard_healing.ts";
+import type { ShardedWorld } from "./sharded_world.ts";
+import { Violation } from "../violation.ts";
+
+/** A missing write, which counts unless a group is given up with it. */
+interface Finding {
+  /** The key; null if it is not known. */
+  readonly key: string | null;
+  readonly problem: string;
+}
+
+export class ShardSurveys {
+  /** Reads that were answered and checked. */
+  readonly counts = { exports: 0, sizes: 0, backups: 0 };
+  readonly #simulation: Simulation;
+  readonly #world: ShardedWorld;
+  readonly #clients: ShardClients;
+  readonly #random: SeededRandom;
+  readonly #findings: Finding[] = [];
+  /** The most keys that a finished read has seen; clients delete none. */
+  #seenKeys = 0;
+
+  constructor(simulation: Simulation, world: ShardedWorld, clients: ShardClients) {
+    this.#simulation = simulation;
+    this.#world = world;
+    this.#clients = clients;
+    this.#random = simulation.random.stream("surveys");
+  }
+
+  /** Reads now and then, until `signal` is aborted. */
+  async run(signal: AbortSignal): Promise<void> {
+    const random = this.#random;
+    await using clerk = this.#world.clerk(4_000);
+    const surveys = [() => this.#export(clerk, signal), () => this.#sizes(clerk, signal), () => this.#backup(signal)];
+    while (!signal.aborted) {
+      await this.#simulation.sleep(random.between(0, 2_000));
+      try {
+        await random.pick(surveys)();
+      } catch (error) {
+        const isExpected = error instanceof ClerkError || error instanceof BackupError || error instanceof FetchError;
+        if (!isExpected && !signal.aborted) throw error;
+      }
+    }
+  }
+
+  /** A backup prefers followers, so each follower of a group misses a write in turn. Call it when all faults are over. */
+  async backUpLaggingFollowers(owners: readonly number[]): Promise<void> {
+    const [simulation, world] = [this.#simulation, this.#world];
+    const key = this.#clients.appendedKey;
+    const group = owners[shardOf(key, owners.length)] ?? 0;
+    const names = world.namesOf(group);
+    await using clerk = world.clerk();
+    for (const follower of names.filter((name) => name !== world.leaderOf(group))) {
+      const reconnect = world.cutOff([follower], names.filter((name) => name !== follower));
+      await inOneStep(simulation, "a write without one follower", this.#clients.write(clerk, "append", key));
+      await inOneStep(simulation, "a backup without one follower", this.#backup(), 3 * maxStepMs);
+      reconnect();
+      await simulation.sleep(1_000);
+    }
+  }
+
+  /** Throws a {@link Violation} if a read lacked a write that was not lost with a group. */
+  check(): void {
+    const found = this.#findings.find(({ key }) => !this.#clients.isForfeited(key));
+    if (found !== undefined) throw new Violation("acknowledged-writes", found.problem);
+  }
+
+  async #export(clerk: ShardClerk, signal: AbortSignal): Promise<void> {
+    const { ended } = this.#clients.ledger;
+    const options = { limit: this.#random.pick([1, 3, 1_000]), reverse: this.#random.chance(0.3), signal };
+    const entries = await Array.fromAsync(clerk.scan(options));
+    const keys = entries.map(({ key }) => key);
+    const sorted = [...new Set(keys)].sort();
+    if (keys.join() !== (options.reverse ? sorted.reverse() : sorted).join()) {
+      throw new Violation("acknowledged-writes", `an export has its keys out of order: ${keys.join()}`);
+    }
+    this.#compare("an export", entries, ended);
+    this.counts.exports++;
+  }
+
+  async #sizes(clerk: ShardClerk, signal: AbortSignal): Promise<void> {
+    const minimum = this.#seenKeys;
+    const sizes = await clerk.sizes({ separators: this.#random.pick(["-", "e", "📁"]), signal });
+    for (const count of [sizes.reduce((sum, { keys }) => sum + keys, 0), await clerk.count({ signal })]) {
+      const problem =
+        `${count} keys are counted, after ${minimum} were seen and ${this.#clients.ledger.keys.length} written`;
+      if (count > this.#clients.ledger.keys.length) throw new Violation("acknowledged-writes", problem);
+      if (count < minimum) this.#findings.push({ key: null, problem });
+    }
+    this.counts.sizes++;
+  }
+
+  async #backup(signal?: AbortSignal): Promise<void> {
+    const { ended } = this.#clients.ledger;
+    const backup = await this.#world.saveShards(signal);
+    const entries = await Array.fromAsync(entriesOfShards(backup));
+    const { keys } = await contentsOfShards(backup);
+    if (keys !== entries.length) {
+      throw new Violation("acknowledged-writes", `a backup of ${keys} keys yields ${entries.length}`);
+    }
+    this.#compare("a backup", entries, ended);
+    this.counts.backups++;
+  }
+
+  #compare(what: string, entries: readonly RangeEntry[], ended: number): void {
+    const { ledger } = this.#clients;
+    const values = new Map(entries.map(({ key, value }) => [key, String(value)]));
+    for (const key of ledger.keys) {
+      const problem = ledger.problemOf(key, values.get(key) ?? "", ended);
+      if (problem !== null) this.#findings.push({ key, problem: `in ${what}, ${problem}` });
+    }
+    this.#seenKeys = Math.max(this.#seenKeys, entries.length);
+  }
+}
