@@ -1,0 +1,70 @@
+/**
+ * `deno task coverage [TEST…]`: runs tests with V8's coverage, prints the lines of three folders that never ran, and fails if a
+ * test fails or a folder has less than 95 %. Arguments replace the default tests, and go to `deno test` as they are.
+ *
+ * @module
+ */
+import { readdir } from "node:fs/promises";
+import { fileURLToPath } from "node:url";
+import { type FileCoverage, neverLoaded, parseLcov, report } from "./report.ts";
+
+const folders = ["raft/service/", "raft/replicate/", "kv/"];
+const minPercent = 95;
+
+/** The tests of CI that exercise those folders. Mutants run on copies of the sources, so they would add nothing. */
+const defaultTests = [
+  "--ignore=tests/simulation/mutants",
+  "tests/kv",
+  "tests/raft/replicate",
+  "tests/raft/service",
+  "tests/releases",
+  "tests/shell",
+  "tests/simulation",
+  "tests/e2e/backup_long_test.ts",
+  "tests/e2e/shards_backup_long_test.ts",
+];
+
+const root = fileURLToPath(new URL("../../", import.meta.url)).replaceAll("\\", "/");
+
+function deno(args: readonly string[], stdout: "inherit" | "piped"): Promise<Deno.CommandOutput> {
+  return new Deno.Command(Deno.execPath(), { args: [...args], cwd: root, stdout, stderr: "inherit" }).output();
+}
+
+async function outputOf(...args: readonly string[]): Promise<string> {
+  const { success, stdout } = await deno(args, "piped");
+  if (!success) throw new Error(`Cannot measure coverage: deno ${args.join(" ")} has failed; see its messages above`);
+  return new TextDecoder().decode(stdout).trim();
+}
+
+/** Adds the files of the folders that no test has loaded. */
+async function withAllFiles(measured: readonly FileCoverage[]): Promise<FileCoverage[]> {
+  const files = [...measured];
+  for (const folder of folders) {
+    for (const name of await readdir(root + folder, { recursive: true })) {
+      const path = folder + name.replaceAll("\\", "/");
+      if (!path.endsWith(".ts") || measured.some((file) => file.path === path)) continue;
+      files.push(neverLoaded(path, await Deno.readTextFile(root + path)));
+    }
+  }
+  return files;
+}
+
+async function main(): Promise<number> {
+  const config = (await outputOf("run", "-qA", "without_jsr/config.ts")).split("\n").filter((flag) => flag !== "");
+  const profiles = await Deno.makeTempDir({ prefix: "balsa-coverage-" });
+  try {
+    const flags = ["-A", "--no-check", "--parallel", "--reporter=dot", "--coverage-raw-data-only"];
+    const tests = Deno.args.length > 0 ? Deno.args : defaultTests;
+    const { success } = await deno(["test", ...config, ...flags, `--coverage=${profiles}`, ...tests], "inherit");
+    const include = `--include=^${RegExp.escape(new URL("../../", import.meta.url).href)}(${folders.join("|")})`;
+    const lcov = await outputOf("coverage", "--quiet", "--lcov", include, profiles);
+    const { text, passes } = report(await withAllFiles(parseLcov(lcov, root)), folders, minPercent);
+    console.log(`\n${text}`);
+    if (!success) console.log("Some tests have failed");
+    return success && passes ? 0 : 1;
+  } finally {
+    await Deno.remove(profiles, { recursive: true });
+  }
+}
+
+if (import.meta.main) Deno.exit(await main());

@@ -1,0 +1,64 @@
+/**
+ * Turns an LCOV file into the report of `deno task coverage`.
+ *
+ * @module
+ */
+
+/** The coverage of one source file. */
+export interface FileCoverage {
+  /** From the root of the repository. */
+  readonly path: string;
+  /** The number of lines of code. */
+  readonly lines: number;
+  /** The numbers of those that never ran, ascending. */
+  readonly uncovered: readonly number[];
+}
+
+/** Returns the files of an LCOV text that lie below `root`, a path that ends in a slash. */
+export function parseLcov(text: string, root: string): FileCoverage[] {
+  return text.split("end_of_record").flatMap((record) => {
+    const path = /^SF:(.*)$/m.exec(record)?.[1]?.replaceAll("\\", "/") ?? "";
+    if (!path.startsWith(root)) return [];
+    const counts = [...record.matchAll(/^DA:(\d+),(\d+)/gm)];
+    const uncovered = counts.filter(([, , count]) => count === "0").map(([, line]) => Number(line));
+    return [{ path: path.slice(root.length), lines: counts.length, uncovered }];
+  });
+}
+
+/** Returns the coverage of a file that no test has loaded, which LCOV leaves out: all but blank lines and comments is uncovered. */
+export function neverLoaded(path: string, source: string): FileCoverage {
+  const uncovered = source.split("\n").flatMap((line, at) => /^\s*(?:$|\/\/|\/?\*)/.test(line) ? [] : [at + 1]);
+  return { path, lines: uncovered.length, uncovered };
+}
+
+/** Lists the uncovered lines of each file, then the share of each folder. Passes if each has at least `minPercent`. */
+export function report(
+  files: readonly FileCoverage[],
+  folders: readonly string[],
+  minPercent: number,
+): { readonly text: string; readonly passes: boolean } {
+  const [details, totals]: [string[], string[]] = [[], []];
+  let passes = true;
+  for (const folder of folders) {
+    const own = files.filter(({ path }) => path.startsWith(folder)).sort((a, b) => a.path < b.path ? -1 : 1);
+    for (const { path, lines, uncovered } of own) {
+      if (uncovered.length > 0) details.push(`${path}: ${uncovered.length} of ${lines}: ${ranges(uncovered)}`);
+    }
+    const lines = own.reduce((sum, file) => sum + file.lines, 0);
+    const covered = lines - own.reduce((sum, file) => sum + file.uncovered.length, 0);
+    // Rounded down, so that a failure never shows as the minimum.
+    const percent = lines === 0 ? 0 : Math.floor(1000 * covered / lines) / 10;
+    const verdict = percent < minPercent ? `, below ${minPercent} %` : "";
+    passes &&= verdict === "";
+    totals.push(`${folder}: ${percent.toFixed(1)} % (${covered} of ${lines} lines)${verdict}`);
+  }
+  return { text: ["Uncovered lines", ...details, "", "Line coverage", ...totals].join("\n"), passes };
+}
+
+/** Returns ascending numbers as "1-3 7". */
+function ranges(numbers: readonly number[]): string {
+  return numbers.map((number, at) => {
+    const [continues, isContinued] = [numbers[at - 1] === number - 1, numbers[at + 1] === number + 1];
+    return !continues ? ` ${number}` : isContinued ? "" : `-${number}`;
+  }).join("").trimStart();
+}
