@@ -152,12 +152,12 @@ async function readChanges(
 export async function watchQuery(client: Client): Promise<void> {
   const { args, model, random } = client;
   const [position, firstChange] = [await positionNow(client), model.changes.length];
-  for (let count = random.integer(4); count > 0; count--) {
-    await (random.chance(0.5) ? writeAny(client) : execute(client, { kind: "put", key: args.longestKey(), value: "" }));
-  }
+  for (let count = random.integer(4); count > 0; count--) await writeAny(client);
+  // These changes have three times as many bytes as characters.
+  for (const value of ["1", "2"]) await execute(client, { kind: "put", key: args.longestKey(), value });
   const selection = drawSelection(client);
   const from = { ...position, offset: random.pick([0, 0, 0, 1, 2 ** 48]) };
-  const maxBytes = args.integer([1, 200, 5_000, maxPageBytes]);
+  const maxBytes = args.integer([1, 200, 5_000, 5_000, maxPageBytes]);
   await client.call(() => readChanges(client, selection, from, maxBytes), (changes) => {
     if (changes === null || from.offset > 0) return;
     const expected = model.changes.slice(firstChange).filter(([key]) => isSelected(selection, key));
