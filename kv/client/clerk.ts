@@ -21,7 +21,7 @@ import {
   type SnapshotOptions,
 } from "./options.ts";
 import { HeldLease } from "./renewed_lease.ts";
-import { readWatched, type WatchSource } from "./watch.ts";
+import { fromNow, readWatched, type WatchSource } from "./watch.ts";
 import { type OpenKvEntry, settingOf } from "../connect/table.ts";
 import { clerkWatchBytes, maxPageLeases } from "../limits.ts";
 import type { Outcome } from "../machine/store.ts";
@@ -38,6 +38,7 @@ import { type Clock, type Random, realClock, realRandom } from "../../raft/ports
 import type { Network } from "../../raft/ports/network.ts";
 import { networkWith } from "../../raft/ports/tls_network.ts";
 import { ServiceClient } from "../../raft/service/client.ts";
+import { ClusterScope } from "../../raft/service/cluster_scope.ts";
 import { excerptRequest } from "../../raft/service/protocol.ts";
 import { innerSlices } from "../../raft/service/session_snapshot.ts";
 import { askStatus } from "../../raft/service/status.ts";
@@ -139,7 +140,8 @@ export class StoreCalls extends KeyCalls {
   async lease(options: LeaseOptions = {}): Promise<HeldLease> {
     const { ttlMs = defaultTtlMs, ...limits } = options;
     const sentAtMs = this.clock.monotonicMs();
-    return new HeldLease(this, await this.grantLease(ttlMs, limits), ttlMs, sentAtMs);
+    const scope = new ClusterScope();
+    return new HeldLease(this, await this.grantLease(ttlMs, { ...limits, scope }), ttlMs, sentAtMs, scope);
   }
 
   /** Ends all calls and closes all connections. Writes in flight fail with "unknown". */
@@ -171,13 +173,37 @@ export class StoreCalls extends KeyCalls {
 
   /** @internal */
   protected override watchSource(selection: WatchSelection): WatchSource {
+    let scope = new ClusterScope();
     const ask: WatchSource["ask"] = async (from, waitMs, signal) => {
       const query = { kind: "watch", ...selection, ...from, maxBytes: clerkWatchBytes } as const;
-      const answer = await this.#service.wait(query, { waitMs, signal });
+      const answer = await this.#service.wait(query, { waitMs, signal, scope });
       return "kind" in answer && answer.kind === "compacted" ? answer : expectAnswer("changes", answer);
     };
-    const range = (query: RangeOptions): Promise<Page<RangeEntry>> => this.range({ ...query, timeoutMs: Infinity });
-    return { ask, readAll: (signal) => readWatched(ask, range, selection, signal) };
+    const range = (query: RangeOptions): Promise<Page<RangeEntry>> =>
+      this.range({ ...query, timeoutMs: Infinity, scope });
+    /** Runs `read`. If the cluster was replaced, its positions are void: runs `instead`, in the new one. */
+    const inScope = async <Result>(read: () => Promise<Result>, instead: () => Promise<Result>): Promise<Result> => {
+      try {
+        return await read();
+      } catch (error) {
+        if (!scope.isReplaced) throw error;
+        scope = new ClusterScope();
+        return await instead();
+      }
+    };
+    const source: WatchSource = {
+      ask: (from, waitMs, signal) =>
+        inScope(() => ask(from, waitMs, signal), async () => {
+          const now = await ask(fromNow, 0, signal);
+          return {
+            kind: "compacted",
+            firstIndex: now.kind === "changes" ? now.index : now.firstIndex,
+            isReplaced: true,
+          };
+        }),
+      readAll: (signal) => inScope(() => readWatched(ask, range, selection, signal), () => source.readAll(signal)),
+    };
+    return source;
   }
 }
 

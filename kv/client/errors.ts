@@ -7,6 +7,7 @@ import type { OperationFailure, WriteFailure } from "../machine/store.ts";
 import { type Operation, operationText } from "../operations/mod.ts";
 import { isQuery, type KvQuery, queryText } from "../operations/queries.ts";
 import type { CallError } from "../../raft/service/calls.ts";
+import { replacedMessage } from "../../raft/service/cluster_scope.ts";
 
 /** Why a call failed, for programs. */
 export type ClerkErrorCode =
@@ -63,17 +64,17 @@ export class ClerkError extends Error {
   }
 }
 
-/** A watch cannot go on, because all servers have forgotten the next changes. */
+/** A watch cannot go on, because all servers have forgotten the next changes, or the cluster was replaced by another one. */
 export class CompactedError extends ClerkError {
   /** The first log index from which a server still has all changes. */
   readonly firstIndex: number;
 
   /** Made by the Clerk. */
-  constructor(index: number, firstIndex: number) {
+  constructor(index: number, firstIndex: number, isReplaced = false) {
+    const reason = isReplaced ? replacedMessage : "the servers have forgotten those changes";
     super(
       "compacted",
-      `Cannot watch from index ${index}: the servers have forgotten those changes; watch from ${firstIndex} or later, or ` +
-        `ask for a snapshot`,
+      `Cannot watch from index ${index}: ${reason}; watch from ${firstIndex} or later, or ask for a snapshot`,
     );
     this.firstIndex = firstIndex;
   }

@@ -18,6 +18,7 @@ import { ClerkError } from "./errors.ts";
 import type { AcquireResult, CallOptions } from "./options.ts";
 import { RenewedLease } from "./renewed_lease.ts";
 import { poll } from "./shared_time.ts";
+import { ClusterScope } from "../../raft/service/cluster_scope.ts";
 
 /** The part of a `Clerk` or `ShardClerk` that a lock uses. */
 export type LockClerk = Pick<Clerk, "clock" | "random" | "acquireLock" | "renewLock" | "releaseLock" | "lockState">;
@@ -96,27 +97,32 @@ export class Lock {
     this.#throwIfAborted(signal);
     const sentAtMs = clock.monotonicMs();
     // Without the signal: the lock may be acquired after an abort, and must then be released.
-    const acquiring = this.#clerk.acquireLock(this.name, this.#leaseMs, limits);
-    const result = await this.#orAborted(acquiring, signal);
+    const scope = new ClusterScope();
+    const acquiring = this.#clerk.acquireLock(this.name, this.#leaseMs, { ...limits, scope });
+    const result = await this.#orAborted(acquiring, signal, scope);
     if (result.kind === "held") return result;
     if (clock.monotonicMs() >= sentAtMs + this.#leaseMs) {
       // The answer took so long that the lease may have expired.
-      this.#releaseUnused(result);
+      this.#releaseUnused(result, scope);
       return { remainingMs: 0 };
     }
-    return new HeldLock(this.#clerk, this.name, result.token, this.#leaseMs, sentAtMs);
+    return new HeldLock(this.#clerk, this.name, result.token, this.#leaseMs, sentAtMs, scope);
   }
 
   /**
    * Returns the result of the attempt. Rejects at once when the signal is aborted, and then releases the lock in the
    * background.
    */
-  #orAborted(acquiring: Promise<AcquireResult>, signal: AbortSignal | undefined): Promise<AcquireResult> {
+  #orAborted(
+    acquiring: Promise<AcquireResult>,
+    signal: AbortSignal | undefined,
+    scope: ClusterScope,
+  ): Promise<AcquireResult> {
     if (signal === undefined) return acquiring;
     return new Promise((resolve, reject) => {
       const onAbort = (): void => {
         reject(this.#aborted(signal));
-        acquiring.then((result) => this.#releaseUnused(result), () => {});
+        acquiring.then((result) => this.#releaseUnused(result, scope), () => {});
       };
       signal.addEventListener("abort", onAbort, { once: true });
       acquiring.then(resolve, reject).finally(() => signal.removeEventListener("abort", onAbort));
@@ -124,9 +130,9 @@ export class Lock {
   }
 
   /** Releases a lock that no caller will get. If that fails, the lease expires by itself. */
-  #releaseUnused(result: AcquireResult): void {
+  #releaseUnused(result: AcquireResult, scope: ClusterScope): void {
     if (result.kind !== "acquired") return;
-    this.#clerk.releaseLock(this.name, result.token, { timeoutMs: this.#leaseMs }).catch(() => {});
+    this.#clerk.releaseLock(this.name, result.token, { timeoutMs: this.#leaseMs, scope }).catch(() => {});
   }
 
   #throwIfAborted(signal: AbortSignal | undefined): void {
@@ -147,10 +153,13 @@ export class HeldLock extends RenewedLease {
   readonly token: number;
 
   /** Made by {@link Lock}. `sentAtMs` is when the lock was requested, in monotonic milliseconds. */
-  constructor(clerk: LockClerk, name: string, token: number, leaseMs: number, sentAtMs: number) {
+  constructor(clerk: LockClerk, name: string, token: number, leaseMs: number, sentAtMs: number, scope?: ClusterScope) {
     super({
-      ...{ clock: clerk.clock, durationMs: leaseMs, sentAtMs },
-      renew: (timeoutMs) => clerk.renewLock(name, token, { timeoutMs }),
+      clock: clerk.clock,
+      durationMs: leaseMs,
+      sentAtMs,
+      scope,
+      renew: (options) => clerk.renewLock(name, token, options),
       end: (options) => clerk.releaseLock(name, token, options),
       lost: (reason) => new ClerkError("lockLost", `Lock ${JSON.stringify(name)} is lost: ${reason}`),
     });

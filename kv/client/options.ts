@@ -13,6 +13,7 @@ import type { Clock, Random } from "../../raft/ports/clock.ts";
 import type { Network } from "../../raft/ports/network.ts";
 import type { TlsOptions } from "../../raft/ports/tls_files.ts";
 import type { ClientWaiting, Connect } from "../../raft/service/client_options.ts";
+import type { ClusterScope } from "../../raft/service/cluster_scope.ts";
 
 /** Default timeout of a call, in milliseconds. */
 export const defaultTimeoutMs = 10_000;
@@ -68,6 +69,12 @@ export interface CallOptions {
    * @internal
    */
   readonly sinceMs?: number;
+  /**
+   * Ties the call to the cluster that has answered earlier calls with this scope; it fails in another one.
+   *
+   * @internal
+   */
+  readonly scope?: ClusterScope | undefined;
 }
 
 /** Settings of one put. */

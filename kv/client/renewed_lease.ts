@@ -9,6 +9,7 @@
 import { ClerkError } from "./errors.ts";
 import type { CallOptions } from "./options.ts";
 import type { Clock, Timer } from "../../raft/ports/clock.ts";
+import type { ClusterScope } from "../../raft/service/cluster_scope.ts";
 
 /** The lease is renewed when this share of it has passed; the rest is for retries. */
 const renewalShare = 1 / 3;
@@ -19,8 +20,10 @@ interface RenewedLeaseOptions {
   readonly durationMs: number;
   /** When the request for the lease was sent, in monotonic milliseconds. */
   readonly sentAtMs: number;
-  /** Renews the lease within `timeoutMs`; returns false if it has ended. */
-  readonly renew: (timeoutMs: number) => Promise<boolean>;
+  /** The cluster that has granted it. In another one its id may be that of another client's lease. */
+  readonly scope: ClusterScope | undefined;
+  /** Renews the lease; returns false if it has ended. */
+  readonly renew: (options: CallOptions) => Promise<boolean>;
   /** Ends the lease; returns false if it had ended before. */
   readonly end: (options: CallOptions) => Promise<boolean>;
   /** Makes the error that {@link RenewedLease.signal} is aborted with. */
@@ -72,7 +75,13 @@ export abstract class RenewedLease implements AsyncDisposable {
     this.#timer?.cancel();
     this.#timer = null;
     const timeoutMs = this.remainingMs;
-    return timeoutMs > 0 && await this.#options.end({ timeoutMs, ...options });
+    const { end, scope } = this.#options;
+    try {
+      return timeoutMs > 0 && await end({ timeoutMs, ...options, scope });
+    } catch (error) {
+      if (scope?.isReplaced) return false;
+      throw error;
+    }
   }
 
   /** Releases it. If the cluster does not answer, the lease expires by itself; that is no error here. */
@@ -91,12 +100,12 @@ export abstract class RenewedLease implements AsyncDisposable {
   }
 
   async #renew(): Promise<void> {
-    const { clock, durationMs, renew } = this.#options;
+    const { clock, durationMs, renew, scope } = this.#options;
     const sentAtMs = clock.monotonicMs();
     const timeoutMs = this.#endsAtMs - sentAtMs;
     if (timeoutMs <= 0) return this.#lose("its lease has expired");
     try {
-      const isHeld = await renew(timeoutMs);
+      const isHeld = await renew({ timeoutMs, scope });
       if (this.#isReleased) return;
       if (!isHeld) {
         this.#endsAtMs = -Infinity;
@@ -105,6 +114,8 @@ export abstract class RenewedLease implements AsyncDisposable {
       this.#endsAtMs = sentAtMs + durationMs;
       this.#arm();
     } catch (error) {
+      // The new cluster may have given the lock to another client already.
+      if (scope?.isReplaced) this.#endsAtMs = -Infinity;
       // The timeout of `renew` was all the time that was left, so there is none for another attempt.
       if (!this.#isReleased) this.#lose(error instanceof Error ? error.message : String(error));
     }
@@ -135,10 +146,13 @@ export class HeldLease extends RenewedLease {
   readonly ttlMs: number;
 
   /** Made by `Clerk.lease`. `sentAtMs` is when the lease was requested, in monotonic milliseconds. */
-  constructor(clerk: LeaseClerk, id: number, ttlMs: number, sentAtMs: number) {
+  constructor(clerk: LeaseClerk, id: number, ttlMs: number, sentAtMs: number, scope?: ClusterScope) {
     super({
-      ...{ clock: clerk.clock, durationMs: ttlMs, sentAtMs },
-      renew: (timeoutMs) => wasThere(clerk.keepLeaseAlive(id, { timeoutMs })),
+      clock: clerk.clock,
+      durationMs: ttlMs,
+      sentAtMs,
+      scope,
+      renew: (options) => wasThere(clerk.keepLeaseAlive(id, options)),
       end: (options) => wasThere(clerk.revokeLease(id, options)),
       lost: (reason) => new ClerkError("leaseLost", `Lease ${id} is lost: ${reason}`),
     });

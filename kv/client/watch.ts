@@ -76,10 +76,18 @@ export type WatchEvent =
     readonly index: number;
   };
 
+/** The position is of a cluster that was replaced by another one. */
+interface ReplacedReading {
+  readonly kind: "compacted";
+  /** The position for changes from now on, in the new cluster. */
+  readonly firstIndex: number;
+  readonly isReplaced: true;
+}
+
 /** Where a {@link Watch} gets changes and snapshots from. */
 export interface WatchSource {
   /** Returns the changes from a position on. Index 0 returns none, and the position for changes from now on. */
-  ask(from: WatchPosition, waitMs: number, signal: AbortSignal): Promise<WatchReading>;
+  ask(from: WatchPosition, waitMs: number, signal: AbortSignal): Promise<WatchReading | ReplacedReading>;
   /** Reads all watched keys as of one moment. */
   readAll(signal: AbortSignal): Promise<WatchedState>;
 }
@@ -176,7 +184,9 @@ export class Watch implements AsyncIterableIterator<WatchEvent>, AsyncDisposable
   async #ask(waitMs: number, from: WatchPosition): Promise<void> {
     const reply = await this.#source.ask(from, waitMs, this.#signal);
     if (reply.kind === "changes") return this.#take(reply);
-    if (this.#snapshot === "never") throw new CompactedError(this.#position.index, reply.firstIndex);
+    if (this.#snapshot === "never") {
+      throw new CompactedError(this.#position.index, reply.firstIndex, "isReplaced" in reply);
+    }
     await this.#readSnapshot();
   }
 

@@ -9,6 +9,7 @@ import { CborWriter } from "../encoding/cbor_writer.ts";
 import type { Shape } from "../encoding/shape.ts";
 import { numberText, ShapeError } from "../encoding/fields.ts";
 import type { Consistency } from "../node/rsm.ts";
+import type { ClusterScope } from "./cluster_scope.ts";
 import { type Clock, SharedTimer, type Timer } from "../ports/clock.ts";
 
 /** Why a call has failed. */
@@ -25,7 +26,7 @@ export type CallErrorReason =
   | "invalid"
   /** The client's token does not allow the call, or the client has none. */
   | "forbidden"
-  /** The client's session has expired, because it was idle for too long. */
+  /** The client's session has ended: it was idle for too long, or the cluster was replaced by another one. */
   | "expired"
   /** All nodes have as many waiting queries as they allow. */
   | "tooManyWaiting";
@@ -137,6 +138,8 @@ export class Batch implements Linked<Batch> {
   session = 0;
   /** Serial number of the first call. */
   firstSerial = 0;
+  /** The scope of its call; a call with a scope has a batch of its own. */
+  scope: ClusterScope | undefined = undefined;
   /** Whether the client needs no more results of this batch. */
   hasEnded = false;
 

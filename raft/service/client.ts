@@ -9,6 +9,9 @@
  * lost or was "unknown". From then on, a refusal no longer proves that it was not executed. Sending it again is still
  * safe, because it keeps its serial numbers.
  *
+ * If another cluster answers at its addresses, the client starts afresh (`cluster_scope.ts`): it opens a new session, and commands
+ * that may have run in the former cluster have an unknown outcome.
+ *
  * A query may wait at a node until it has an answer; a watch is a series of these. The client knows nothing of the series:
  * each query contains the position up to which its program has read, so asking again, at any node, misses and repeats
  * nothing. Such queries have connections of their own, which may be to any node, and count in no limit of calls. They end
@@ -44,6 +47,7 @@ import {
   type ServiceWaitOptions,
   settingsOf,
 } from "./client_options.ts";
+import { ClusterScope, replacedMessage } from "./cluster_scope.ts";
 import { LeaderLink, type Link } from "./leader_link.ts";
 import { executeRequest, openRequest, type Protocol, readRequest, waitRequest } from "./protocol.ts";
 import { itemReader, itemsReader, type Refusal, type Reply, type ReplyItem, replyReader } from "./replies.ts";
@@ -82,6 +86,8 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   /** Calls without an outcome. */
   #pendingCalls = 0;
   #session: ClientSession | null = null;
+  /** The cluster in which the session is valid. */
+  #scope = new ClusterScope();
   #isOpening = false;
   #isClosed = false;
   /** Whether {@link #sendAll} will run at the end of this turn. */
@@ -109,7 +115,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     this.#readAnswer = itemReader(protocol.answer);
     this.#link = new LeaderLink(addresses, this.#options, {
       isWanted: () => this.#pendingCalls > 0,
-      onOpen: () => this.#scheduleSending(),
+      onOpen: (link) => this.#connected(link),
     });
   }
 
@@ -182,7 +188,8 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
       const onAbort = signal === undefined ? null : (): void => {
         this.#giveUp(call, "aborted", "its signal was aborted", signal.reason);
       };
-      if (isLong) this.#collecting[kind] = undefined;
+      const isAlone = isLong || options.scope !== undefined;
+      if (isAlone) this.#collecting[kind] = undefined;
       const call = new Call(this.#collect(kind), item, sinceMs, timeoutMs, (outcome, isRepeated) => {
         if (onAbort !== null) signal?.removeEventListener("abort", onAbort);
         // The timer of a query that waits may have long to go.
@@ -196,15 +203,36 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
         }
       });
       call.batch.waitMs = options.waitMs ?? 0;
+      call.batch.scope = options.scope;
       const problem = call.batch.add(call, shape, item, maxCallBytes);
+      if (isAlone) this.#collecting[kind] = undefined;
       if (problem !== null) return reject(this.#error("notDone", "invalid", problem, item));
-      if (isLong) this.#collecting[kind] = undefined;
       if (this.#pendingCalls++ === 0) this.#lastProgressMs = this.#turnMs;
       if (signal?.aborted) return onAbort?.();
       if (onAbort !== null) signal?.addEventListener("abort", onAbort, { once: true });
       if (call.deadlineMs <= this.#turnMs) return this.#timeOut(call);
       this.#sweeps.repeat(this.#turnMs, call.deadlineMs);
     });
+  }
+
+  #connected({ client: { server } }: Link): void {
+    if (server !== undefined) {
+      if (!this.#scope.admits(server)) this.#startAfresh();
+      this.#scope.enter(server);
+    }
+    this.#scheduleSending();
+  }
+
+  /** Drops the session of the former cluster. Its id may be that of another client's session in the new one. */
+  #startAfresh(): void {
+    this.#scope = new ClusterScope();
+    this.#session = null;
+    for (const batch of this.#batches()) {
+      batch.session = 0;
+      if (batch.kind === "commands" && (batch.mayHaveRun || batch.isInFlight)) {
+        this.#fail(batch, "expired", replacedMessage);
+      }
+    }
   }
 
   /** Returns the batch for the next call of a kind. */
@@ -256,6 +284,9 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
         if (isProving && batch.kind !== "stale" && batch.kind !== "wait") continue;
         // The session has expired, and with it the knowledge whether the batch was executed.
         if (batch.mayHaveRun && batch.session !== 0 && batch.session !== this.#session?.id) this.#expired(batch);
+        if (batch.scope !== undefined && link.client.server !== undefined && !batch.scope.admits(link.client.server)) {
+          this.#fail(batch, "expired", replacedMessage);
+        }
         const isWanted = !batch.isOver;
         if (isWanted && batch.kind === "commands" && this.#options.sessions && !this.#hasPlace(batch)) {
           if (this.#session !== null || this.#isOpening) continue;
@@ -295,7 +326,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     } else if (kind === "open") {
       link.client.call(openRequest, (outcome: RpcOutcome<Reply<number>>) => {
         this.#isOpening = false;
-        this.#received(link, batch, outcome, (id) => this.#session = new ClientSession(id));
+        this.#received(link, batch, outcome, (id) => this.#opened(link, id));
       }, readOpened);
     } else {
       const isWait = kind === "wait";
@@ -304,6 +335,11 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
         this.#received(link, batch, outcome, (answers) => this.#done(link, batch, answers));
       }, isWait ? this.#readAnswer : this.#readAnswers);
     }
+  }
+
+  #opened({ client: { server } }: Link, id: number): void {
+    // The reply may have come late, from the former cluster.
+    if (server === undefined || this.#scope.admits(server)) this.#session = new ClientSession(id);
   }
 
   #commandsRequest(batch: Batch): BodyWriter {
@@ -328,7 +364,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
       if (outcome.kind === "lost") batch.mayHaveRun = true;
       else if (link.client.isOpen) {
         // The connection is open, so the request itself cannot be sent.
-        for (const call of batch.calls) this.#giveUp(call, "invalid", outcome.reason);
+        this.#fail(batch, "invalid", outcome.reason);
       }
       this.#repeat(batch);
     }
@@ -350,6 +386,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
       // Any server can answer a stale read, so that proves nothing.
       if (batch.kind !== "stale") this.#link.confirm(link, nowMs, Math.max(0, nowMs - batch.dueMs));
       this.#lastProgressMs = nowMs;
+      if (link.client.server !== undefined) batch.scope?.enter(link.client.server);
       return done(reply.done);
     }
     this.#refused(link, batch, reply);
@@ -429,7 +466,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
         batch.mayHaveRun = true;
         // Without a session, sending the calls again one by one would execute them twice.
         if (batch.session !== 0) return this.#invalid(batch, "invalid", `the server failed: ${refusal.message}`);
-        for (const call of batch.calls) this.#giveUp(call, "invalid", `the server failed: ${refusal.message}`);
+        this.#fail(batch, "invalid", `the server failed: ${refusal.message}`);
         return this.#end(batch);
       case "forbidden":
         if (batch.kind !== "open") return this.#invalid(batch, "forbidden", refusal.message);
@@ -460,7 +497,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   #invalid(batch: Batch, reason: "invalid" | "forbidden", problem: string): void {
     const { calls } = batch;
     if (calls.length <= 1) {
-      for (const call of calls) this.#giveUp(call, reason, problem);
+      this.#fail(batch, reason, problem);
       return this.#end(batch);
     }
     const parts = calls.map((_, at) => batch.part(at, at + 1));
@@ -469,10 +506,12 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   }
 
   #expired(batch: Batch): void {
-    for (const call of batch.calls) {
-      this.#giveUp(call, "expired", "its session has expired, because it was idle for too long");
-    }
+    this.#fail(batch, "expired", "its session has expired, because it was idle for too long");
     batch.hasEnded = true;
+  }
+
+  #fail({ calls }: Batch, reason: CallError["reason"], message: string): void {
+    for (const call of calls) this.#giveUp(call, reason, message);
   }
 
   #pauseSending(): void {
@@ -520,17 +559,19 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     this.#giveUp(call, "timeout", obstacle === "" ? within : `${within}; ${obstacle}`);
   }
 
-  /** Returns all calls without an outcome. Without generators, since a thousand clients do this ten times a second. */
+  /** Returns all batches. Without generators, since a thousand clients do this ten times a second. */
+  #batches(): Batch[] {
+    const batches: Batch[] = [];
+    for (const list of [this.#toRepeat, this.#unsent, ...this.#link.links.map(({ inFlight }) => inFlight)]) {
+      for (let batch = list.oldest; batch !== null; batch = batch.later) batches.push(batch);
+    }
+    return batches;
+  }
+
+  /** Returns all calls without an outcome. */
   #calls(): Call[] {
     const calls: Call[] = [];
-    const collect = ({ oldest }: LinkedList<Batch>): void => {
-      for (let batch = oldest; batch !== null; batch = batch.later) {
-        for (const call of batch.calls) if (!call.isOver) calls.push(call);
-      }
-    };
-    collect(this.#toRepeat);
-    collect(this.#unsent);
-    for (const { inFlight } of this.#link.links) collect(inFlight);
+    for (const batch of this.#batches()) for (const call of batch.calls) if (!call.isOver) calls.push(call);
     return calls;
   }
 

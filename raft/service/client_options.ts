@@ -10,6 +10,7 @@ import type { Network } from "../ports/network.ts";
 import { defineThresholds } from "../ports/thresholds.ts";
 import type { TlsOptions } from "../ports/tls_files.ts";
 import { type CallError, timeoutProblem } from "./calls.ts";
+import type { ClusterScope } from "./cluster_scope.ts";
 import type { RpcClient } from "../wire/rpc.ts";
 
 /** Maximum size of one call, in bytes. A request and a log entry may have 1.5 MiB. */
@@ -39,6 +40,12 @@ export interface ServiceCallOptions {
    * @internal
    */
   readonly sinceMs?: number;
+  /**
+   * Ties the call to the cluster that has answered earlier calls with this scope. In another one it fails as "expired".
+   *
+   * @internal
+   */
+  readonly scope?: ClusterScope | undefined;
 }
 
 /** Options of one read. */
@@ -48,7 +55,7 @@ export interface ServiceReadOptions extends ServiceCallOptions {
 }
 
 /** Options of a query that waits. */
-export interface ServiceWaitOptions extends Pick<ServiceCallOptions, "signal"> {
+export interface ServiceWaitOptions extends Pick<ServiceCallOptions, "signal" | "scope"> {
   /** How long a node may hold the query, in milliseconds: 0 to 30,000. */
   readonly waitMs: number;
 }

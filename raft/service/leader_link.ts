@@ -16,6 +16,7 @@
  */
 import { nameOf } from "../core/types.ts";
 import { Backoff, type Timer } from "../ports/clock.ts";
+import { messageOf } from "../ports/file_system.ts";
 import type { Network } from "../ports/network.ts";
 import { networkWith } from "../ports/tls_network.ts";
 import { type Batch, LinkedList } from "./calls.ts";
@@ -28,6 +29,7 @@ import {
   tellWaiting,
   type WaitingReason,
 } from "./client_options.ts";
+import { findRival } from "./cluster_survey.ts";
 import { statusRequest } from "./protocol.ts";
 import { AdaptiveTimeout, ServerList } from "./server_choice.ts";
 import { askStatus, readStatus } from "./status.ts";
@@ -73,7 +75,7 @@ interface LinkOwner {
   /** Whether a connection is needed; otherwise none is made. */
   readonly isWanted: () => boolean;
   /** Called when a connection is ready. */
-  readonly onOpen: () => void;
+  readonly onOpen: (link: Link) => void;
 }
 
 /** A client's connection to the leader, made and replaced as needed. */
@@ -102,10 +104,12 @@ export class LeaderLink {
   #refreshedMs = 0;
   #obstacle: Pick<ClientWaiting, "reason" | "server" | "detail">;
   /**
-   * Set while the server that others name as the leader cannot be reached, as through a single forwarded port: the members'
-   * addresses may mean nothing to the client.
+   * A reason that says more than the failures of later attempts: a server waits to join a cluster, or the leader cannot be
+   * reached, as through a single forwarded port.
    */
-  #farLeader: Pick<ClientWaiting, "reason" | "server" | "detail"> | null = null;
+  #lastingReason: Pick<ClientWaiting, "reason" | "server" | "detail"> | null = null;
+  /** The cluster that was compared with those of the other given servers, and accepted; empty for none. */
+  #verifiedId = "";
   /** When `onWaiting` was last called, in monotonic milliseconds. */
   #noticedMs = 0;
 
@@ -130,7 +134,7 @@ export class LeaderLink {
   /** Why calls wait, as far as it is known. That the leader cannot be reached tells more than that another server does not lead. */
   get obstacle(): Pick<ClientWaiting, "reason" | "server" | "detail"> {
     const isAboutOthers = ["noLeader", "connecting", "unreachable"].includes(this.#obstacle.reason);
-    return isAboutOthers ? this.#farLeader ?? this.#obstacle : this.#obstacle;
+    return isAboutOthers ? this.#lastingReason ?? this.#obstacle : this.#obstacle;
   }
 
   /** All connections that may have unanswered calls, including the current one. */
@@ -162,7 +166,7 @@ export class LeaderLink {
     if (link !== this.#current) return;
     this.#timeout.answered(tookMs, nowMs);
     this.#tries = 0;
-    this.#farLeader = null;
+    this.#lastingReason = null;
     this.#pauses.reset();
     this.#servers.found();
   }
@@ -305,8 +309,11 @@ export class LeaderLink {
       const client = connect === undefined
         ? await RpcClient.connect(this.#network, address, { clock, clusterName, token, ...connectOptions })
         : await connect(address, connectOptions);
+      if (client.server?.clusterId === "") return this.#dialled(await this.#askWhyWaiting(address, client));
+      const others = this.#servers.unverified(address, client.server?.addresses ?? []);
+      if (others.length > 0 && connect === undefined) await this.#verify(address, client, others);
       this.#checkServer(address, client);
-      if (isNamed) this.#farLeader = null;
+      if (isNamed || this.#lastingReason?.server === address) this.#lastingReason = null;
       link = {
         address,
         client,
@@ -319,19 +326,67 @@ export class LeaderLink {
       };
     } catch (error) {
       this.#servers.failed(address, clock.monotonicMs() - startedMs);
-      this.hindered("unreachable", address, error instanceof Error ? error.message : String(error));
+      this.hindered("unreachable", address, messageOf(error));
       if (isNamed) {
         const detail = `the leader is at ${address}, which this client cannot reach: ${this.#obstacle.detail}`;
-        this.#farLeader = this.#obstacle = { reason: "unreachable", server: address, detail };
+        this.#lastingReason = this.#obstacle = { reason: "unreachable", server: address, detail };
       }
     }
+    this.#dialled(link);
+  }
+
+  #dialled(link: Link | null): void {
     this.#dialling = null;
     if (this.#isClosed) link?.client.close("the client was closed");
     else if (link === null || !link.client.isOpen) this.#tryNext();
     else {
       this.#current = link;
-      this.#owner.onOpen();
+      this.#owner.onOpen(link);
     }
+  }
+
+  /**
+   * Closes the connection to a server that is in no cluster yet. It could join any cluster while the connection is open, and the
+   * client would not know which one issues its session.
+   */
+  async #askWhyWaiting(address: string, client: ServerConnection): Promise<null> {
+    client.close("the server is in no cluster yet");
+    const { attemptTimeoutMs: timeoutMs } = this.#settings;
+    const options = { ...this.#settings, network: this.#network, signal: this.#closing.signal, timeoutMs };
+    const detail = await askStatus(address, options).then(({ waiting }) => waiting, messageOf);
+    this.#servers.reached(address);
+    this.hindered("unavailable", address, detail || "this server is in no cluster yet");
+    this.#lastingReason = this.#obstacle;
+    return null;
+  }
+
+  /** Throws if more of the given servers are in another cluster than in this server's. */
+  async #verify(address: string, client: ServerConnection, others: readonly string[]): Promise<void> {
+    const { server } = client;
+    if (server === undefined || server.clusterId === this.#verifiedId) return;
+    const { clock, clusterName } = this.#settings;
+    const rival = await findRival(server, others, async (other, decided) => {
+      const signal = AbortSignal.any([decided, this.#closing.signal]);
+      const asked = await RpcClient.connect(this.#network, other, {
+        clock,
+        clusterName,
+        timeoutMs: askTimeoutMs,
+        signal,
+      });
+      asked.close();
+      return asked.server;
+    });
+    if (rival !== null) {
+      const found = `${address} is in cluster ${server.clusterId}, but ${
+        rival.addresses.join(", ")
+      } in ${rival.clusterId}`;
+      if (rival.isLarger) {
+        client.close("the server is in another cluster");
+        throw new Error(`${found}; check the data directory of ${address}`);
+      }
+      console.warn(`Balsa: ${found}. This client uses the first; give it the addresses of one cluster`);
+    }
+    this.#verifiedId = server.clusterId;
   }
 
   /** Checks a new connection. Throws if the server is in another cluster. */

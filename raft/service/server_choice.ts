@@ -59,6 +59,16 @@ export class ServerList {
     return this.#round(false).length;
   }
 
+  /**
+   * Returns the other given servers if the client should compare their clusters with that of the server at `address`: no
+   * cluster has answered yet, and some given servers are not among the `members` that this one names.
+   */
+  unverified(address: string, members: readonly string[]): readonly string[] {
+    if (this.#isCertain) return [];
+    const others = [...new Set(this.#given)].filter((other) => other !== address);
+    return others.every((other) => members.includes(other)) ? [] : others;
+  }
+
   /** Returns the next server to try. */
   next(): string {
     if (this.#untried.length === 0) this.#untried = this.#round(++this.#rounds % roundsPerFullOne === 0);

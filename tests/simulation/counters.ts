@@ -117,6 +117,7 @@ export const rareNames = [
   "leader left the configuration",
   "node stopped by a failing disk",
   "restart of the whole cluster",
+  "cluster replaced under its clients",
   "write after healing with a minority down",
   "run between distant nodes",
   "replica found to differ",

@@ -34,6 +34,7 @@ export const scenarioNames = [
   "distances",
   "operations",
   "recoveries",
+  "rebuilds",
 ] as const;
 
 /** The name of a scenario. */

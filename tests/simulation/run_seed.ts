@@ -19,6 +19,7 @@ import { Nemesis } from "./nemesis.ts";
 import { observe } from "./observation.ts";
 import { runOperations } from "./operations/operations.ts";
 import { Readers } from "./readers.ts";
+import { runRebuilds } from "./rebuilds/rebuilds.ts";
 import type { RunOptions, SeedReport } from "./seed_report.ts";
 import type { SwarmPlan } from "./swarm_plan.ts";
 import { NewestCalls, releases, withNewestOperations } from "./upgrades.ts";
@@ -127,6 +128,7 @@ const scenarios: Readonly<Record<ScenarioName, (seed: number, options: RunOption
   distances: runDistances,
   operations: runOperations,
   recoveries: runBadDay,
+  rebuilds: runRebuilds,
 };
 
 function isScenario(focus: FocusName): focus is ScenarioName {

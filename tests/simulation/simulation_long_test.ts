@@ -66,6 +66,7 @@ Deno.test("a focused run inflicts what it is focused on, and passes", async () =
     timeouts: "disk in stalling phase",
     distances: "run between distant nodes",
     operations: "backup compared with the model",
+    rebuilds: "cluster replaced under its clients",
     recoveries: "cluster recovered from a directory",
   };
   for (const focus of focusNames) {

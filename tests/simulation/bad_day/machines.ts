@@ -4,10 +4,14 @@
  * @module
  */
 import { KvServer } from "../../../kv/server/server.ts";
+import type { Backup } from "../../../raft/backup.ts";
 import { nameOf } from "../../../raft/core/types.ts";
+import { currentVersion } from "../../../raft/core/version.ts";
 import { MembersClient, MembersError } from "../../../raft/members/client.ts";
 import { electionTimeoutMs, type Timing } from "../../../raft/node/options.ts";
+import { openSnapshot } from "../../../raft/node/state_machine.ts";
 import type { Platform } from "../../../raft/platform.ts";
+import { fetchView } from "../../../raft/service/views.ts";
 import type { Simulation } from "../../../raft/testing/mod.ts";
 import type { NodeFlags } from "../outsiders.ts";
 import { Violation } from "../violation.ts";
@@ -20,6 +24,8 @@ export class Machines {
   readonly names: readonly string[];
   /** `--peers` as it was written on the first day, and still stands in every unit file. */
   readonly peers: Readonly<Record<string, string>>;
+  /** The version that nodes support from their next start on. */
+  version: number = currentVersion;
   readonly #simulation: Simulation;
   readonly #options: { readonly timing: Timing; readonly maxRaftState: number };
   readonly #servers = new Map<string, KvServer>();
@@ -82,7 +88,7 @@ export class Machines {
     const process = this.#simulation.process(name);
     if (process.isAlive) return;
     this.#servers.delete(name);
-    const platform = process.start();
+    const platform = { ...process.start(), version: this.version };
     const life = process.lives;
     const failed = (error: unknown): void => {
       if (!process.isAlive || process.lives !== life) return;
@@ -130,6 +136,24 @@ export class Machines {
     } catch (error) {
       if (!(error instanceof MembersError)) throw error;
       return error.message;
+    } finally {
+      process.kill();
+    }
+  }
+
+  /** `balsa snapshot save`, into memory. */
+  async backup(): Promise<Backup> {
+    const process = this.#simulation.process("backups");
+    const { network, clock } = process.start();
+    try {
+      const { node, chunks } = await fetchView(this.addresses, { network, clock });
+      const kept = await Array.fromAsync(chunks, (chunk) => chunk.slice());
+      const again = async function* (): AsyncGenerator<Uint8Array> {
+        yield* kept;
+      };
+      const { header: { applied: last, clusterTimeMs } } = await openSnapshot(again());
+      const { clusterName, clusterId } = node;
+      return { info: { clusterName, clusterId, last, clusterTimeMs, bytes: 0 }, chunks: again };
     } finally {
       process.kill();
     }

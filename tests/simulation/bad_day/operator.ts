@@ -5,11 +5,8 @@
  *
  * @module
  */
-import { openSnapshot } from "../../../raft/node/state_machine.ts";
-import type { Backup } from "../../../raft/backup.ts";
 import { restoreBackup } from "../../../raft/backup.ts";
 import { chooseDirectory, inspectDataDirectory, recoverDataDirectory } from "../../../raft/disk.ts";
-import { fetchView } from "../../../raft/service/views.ts";
 import type { DirectoryReport } from "../../../raft/storage/examine.ts";
 import type { SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import type { Counters } from "../counters.ts";
@@ -268,7 +265,7 @@ export class BadDayOperator {
   async #restore(): Promise<void> {
     const { simulation, machines, clusters, clients, counters } = this.#context;
     const keeps = clients.ended;
-    const backup = await this.#save();
+    const backup = await machines.backup();
     await simulation.sleep(this.#random.between(0, 3_000));
     const [first = "", ...others] = machines.names;
     await this.#stop(this.#random.chance(0.8) ? machines.names : [first]);
@@ -280,24 +277,6 @@ export class BadDayOperator {
     clusters.add(meta?.clusterId ?? "", backup.info.clusterId, keeps);
     counters.add("backup restored beside the former cluster");
     await this.#comeBack(others, first);
-  }
-
-  async #save(): Promise<Backup> {
-    const { simulation, machines } = this.#context;
-    const process = simulation.process("backups");
-    const { network, clock } = process.start();
-    try {
-      const { node, chunks } = await fetchView(machines.addresses, { network, clock });
-      const kept = await Array.fromAsync(chunks, (chunk) => chunk.slice());
-      const again = async function* (): AsyncGenerator<Uint8Array> {
-        yield* kept;
-      };
-      const { header: { applied: last, clusterTimeMs } } = await openSnapshot(again());
-      const { clusterName, clusterId } = node;
-      return { info: { clusterName, clusterId, last, clusterTimeMs, bytes: 0 }, chunks: again };
-    } finally {
-      process.kill();
-    }
   }
 
   /** All nodes but one have moved, and it still has its old `--peers`. Then its disk is lost. */

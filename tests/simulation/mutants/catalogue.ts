@@ -17,6 +17,7 @@ import { memberMutants } from "./members.ts";
 import type { Mutant } from "./mutant.ts";
 import { nodeMutants } from "./node_and_machine.ts";
 import { operationMutants } from "./operations.ts";
+import { rebuildMutants } from "./rebuilds.ts";
 import { recoveryMutants } from "./recoveries.ts";
 import { shardMutants } from "./shards.ts";
 import { storageMutants } from "./storage.ts";
@@ -31,6 +32,7 @@ export const catalogue: readonly Mutant[] = [
   ...membershipMutants,
   ...memberMutants,
   ...recoveryMutants,
+  ...rebuildMutants,
   ...readMutants,
   ...nodeMutants,
   ...storageMutants,

@@ -1,0 +1,48 @@
+/**
+ * Keeps a new client away from a foreign node: one that answers at one of the given addresses but belongs to another cluster,
+ * for example because it was started on the wrong volume. Such a node may be a cluster of one, and serve every call.
+ *
+ * @module
+ */
+import type { ServerCluster } from "./cluster_scope.ts";
+
+/** Returns the cluster of the server at an address. Rejects if the server does not answer soon. */
+export type Identify = (address: string, signal: AbortSignal) => Promise<ServerCluster>;
+
+/** Another cluster among the given addresses. */
+export interface RivalCluster {
+  readonly clusterId: string;
+  /** The given addresses at which it answers. */
+  readonly addresses: readonly string[];
+  /** Whether those are more than the addresses of the cluster that the client has found first. */
+  readonly isLarger: boolean;
+}
+
+/**
+ * Asks the servers at `others` for their cluster, until `own`, which answers at one further address, has a majority. Returns the
+ * largest unrelated cluster if it has at least as many addresses as `own`; null otherwise.
+ */
+export async function findRival(
+  own: ServerCluster,
+  others: readonly string[],
+  identify: Identify,
+): Promise<RivalCluster | null> {
+  const rivals = new Map<string, string[]>();
+  const decided = new AbortController();
+  let count = 1;
+  await Promise.all(others.map(async (address) => {
+    const found = await identify(address, decided.signal).catch(() => null);
+    if (found === null || found.clusterId === "") return;
+    if (!areRelated(own, found)) rivals.set(found.clusterId, [...rivals.get(found.clusterId) ?? [], address]);
+    else if (2 * ++count > 1 + others.length) decided.abort();
+  }));
+  const [largest] = [...rivals].sort(([, a], [, b]) => b.length - a.length);
+  if (largest === undefined || largest[1].length < count) return null;
+  return { clusterId: largest[0], addresses: largest[1].sort(), isLarger: largest[1].length > count };
+}
+
+/** Clusters with a common history decide among themselves which one serves; see `members/continued.ts`. */
+function areRelated(one: ServerCluster, other: ServerCluster): boolean {
+  const historyOf = ({ clusterId, origin }: ServerCluster): string[] => [clusterId, ...origin?.formerIds ?? []];
+  return historyOf(one).some((id) => historyOf(other).includes(id));
+}

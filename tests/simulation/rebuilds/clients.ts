@@ -1,0 +1,71 @@
+/**
+ * Programs that keep running while their cluster is replaced. Each writes, follows a key, and may hold a lock and a lease.
+ *
+ * @module
+ */
+import { Clerk, ClerkError, type HeldLease, type HeldLock, Lock } from "../../../kv/mod.ts";
+import type { Connect } from "../../../raft/service/client_options.ts";
+import type { Simulation } from "../../../raft/testing/mod.ts";
+import { RpcClient } from "../../../raft/wire/rpc.ts";
+import { Violation } from "../violation.ts";
+
+/** The length of leases, in milliseconds. They are renewed after a third of it, and outlast a replacement. */
+export const leaseMs = 9_000;
+
+/** A program with a Clerk. */
+export class Program {
+  readonly name: string;
+  readonly clerk: Clerk;
+  /** Whether it ignores cluster ids, as the clients of release 13b5482 do once all their servers are replaced. */
+  readonly isLegacy: boolean;
+  lock: HeldLock | null = null;
+  lease: HeldLease | null = null;
+  /** The last value of the followed key. */
+  followed = "";
+  /** How the watch without snapshots has ended; null while it runs. */
+  watchError: unknown = null;
+  readonly #simulation: Simulation;
+
+  constructor(simulation: Simulation, name: string, addresses: readonly string[], isLegacy: boolean) {
+    const ports = simulation.process(name).start();
+    const connect: Connect = async (address, options) => {
+      const client = await RpcClient.connect(ports.network, address, { clock: ports.clock, ...options });
+      return {
+        get isOpen(): boolean {
+          return client.isOpen;
+        },
+        call: client.call.bind(client),
+        close: client.close.bind(client),
+      };
+    };
+    this.name = name;
+    this.isLegacy = isLegacy;
+    this.clerk = new Clerk(addresses, { ...ports, timeoutMs: 30_000, ...isLegacy && { connect } });
+    this.#simulation = simulation;
+  }
+
+  /** Takes the lock if it is free, and a lease; starts to follow and to watch `key`. */
+  async start(key: string): Promise<void> {
+    this.lock = await new Lock(this.clerk, "lock", { leaseMs }).tryAcquire();
+    this.lease = await this.clerk.lease({ ttlMs: leaseMs });
+    if (this.isLegacy) return;
+    const watch = this.clerk.watch({ key });
+    await watch.started;
+    Array.fromAsync(watch).catch((error) => this.watchError = error);
+    this.#follow(key).catch((error) =>
+      this.#simulation.scheduler.fail(new Violation("watch", `${this.name}: ${error}`))
+    );
+  }
+
+  async #follow(key: string): Promise<void> {
+    for await (const { value } of this.clerk.follow(key)) this.followed = String(value);
+  }
+
+  /** Puts a key. Returns "done", or the code of the error. */
+  put(key: string): Promise<string> {
+    return this.clerk.put(key, this.name).then(() => "done", (error) => {
+      if (error instanceof ClerkError) return error.code;
+      throw error;
+    });
+  }
+}

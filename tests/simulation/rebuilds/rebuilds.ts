@@ -1,0 +1,198 @@
+/**
+ * A cluster is replaced at its addresses, again and again, while its clients keep running: it is rebuilt from nothing, one backup
+ * is restored each time, or one copy of a directory is recovered each time. No identifier of one cluster may work in another:
+ * no acknowledged write is lost, no lock or lease has two holders, and no watch goes on as if nothing had happened.
+ *
+ * @module
+ */
+import { Clerk, CompactedError, KvServer } from "../../../kv/mod.ts";
+import { restoreBackup } from "../../../raft/backup.ts";
+import { currentVersion, scopedIdsVersion } from "../../../raft/core/version.ts";
+import { recoverDataDirectory } from "../../../raft/disk.ts";
+import { type SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
+import { dataDir, Machines } from "../bad_day/machines.ts";
+import { Counters } from "../counters.ts";
+import { runScenario, type Scenario } from "../scenario.ts";
+import type { RunOptions, SeedReport } from "../seed_report.ts";
+import { shrinkThresholds } from "../thresholds.ts";
+import { Violation } from "../violation.ts";
+import { leaseMs, Program } from "./clients.ts";
+
+/** "older release": rebuilt with nodes that count their ids from 1, so only the clients can tell the clusters apart. */
+const kinds = ["rebuilt", "older release", "restored", "recovered"] as const;
+
+const followedKey = "setting";
+
+class Rebuilds implements Scenario {
+  readonly simulation: Simulation;
+  readonly counters = new Counters();
+  answered = 0;
+  readonly #random: SeededRandom;
+  readonly #kind: typeof kinds[number];
+  readonly #machines: Machines;
+  readonly #programs: Program[] = [];
+  /** Fencing tokens and lease ids of all clusters so far. */
+  readonly #issued = new Set<number>();
+  /** The puts that the last cluster has executed, and whose replies were lost. */
+  #inFlight: { readonly key: string; readonly outcome: Promise<string> }[] = [];
+
+  constructor(seed: number, { record = false }: RunOptions) {
+    this.simulation = new Simulation({ seed: `rebuilds ${seed}`, record });
+    this.#random = this.simulation.random.stream("plan");
+    this.#kind = kinds[seed % kinds.length] ?? "rebuilt";
+    this.#machines = new Machines(this.simulation, this.#kind === "recovered" ? 1 : this.#random.pick([1, 3]), {
+      timing: { tickMs: 50, heartbeatTicks: 4, electionTimeoutTicks: 10, clockDriftBound: 1.1 },
+      maxRaftState: this.#random.pick([-1, 2_000]),
+    });
+    this.#machines.version = this.#kind === "older release" ? scopedIdsVersion - 1 : currentVersion;
+  }
+
+  get names(): readonly string[] {
+    return this.#machines.names;
+  }
+
+  async live(): Promise<void> {
+    for (const name of this.names) this.#machines.start(name);
+    await this.#useCluster(0);
+    const install = await this.#prepareReplacement();
+    for (let generation = 1; generation <= 3; generation++) {
+      for (const name of this.names) this.#machines.stop(name);
+      for (const name of this.names) this.#machines.empty(name);
+      await install();
+      for (const name of this.names) this.#machines.start(name);
+      this.counters.add("cluster replaced under its clients");
+      await this.#useCluster(generation);
+      await this.#checkCallsInFlight();
+      if (generation < 3) await this.#loseReplies(generation);
+    }
+    if (this.names.length > 1) await this.#checkForeignNode();
+  }
+
+  /** Returns what fills the first node's empty directory, the same each time. */
+  async #prepareReplacement(): Promise<() => Promise<unknown>> {
+    const machines = this.#machines;
+    if (this.#kind === "restored") {
+      const backup = await machines.backup();
+      const options = { id: "n1", peers: machines.peers, dataDir };
+      return () => machines.command("n1", (platform) => restoreBackup(backup, { ...options, platform }));
+    }
+    if (this.#kind !== "recovered") return () => Promise.resolve();
+    machines.stop("n1");
+    const { disk } = this.simulation.process("n1");
+    const copy = disk.image(dataDir);
+    return () => {
+      disk.restore(dataDir, copy, true);
+      return machines.command("n1", (platform) => recoverDataDirectory(dataDir, platform));
+    };
+  }
+
+  /** A new program starts, then all of them write. */
+  async #useCluster(generation: number): Promise<void> {
+    const isLegacy = this.#kind !== "older release" && this.#random.chance(0.6);
+    const newcomer = new Program(this.simulation, `program${generation}`, this.#machines.addresses, isLegacy);
+    await newcomer.start(followedKey);
+    this.#checkIssued(newcomer);
+    this.#programs.push(newcomer);
+    const acknowledged: string[] = [];
+    // Positions of a long-lived cluster lie ahead of those of a short-lived one.
+    for (let round = 0; round < 8 - 2 * generation; round++) {
+      for (const program of this.#programs) {
+        const key = `${generation}/${round}/${program.name}`;
+        const outcome = await program.put(key);
+        if (outcome === "done") acknowledged.push(key);
+        else if (round > 0) throw new Violation("liveness", `the put of ${key} has failed: ${outcome}`);
+      }
+    }
+    await newcomer.clerk.put(followedKey, `of cluster ${generation}`);
+    await this.simulation.sleep(leaseMs / 2);
+    const entries = await Array.fromAsync(newcomer.clerk.scan({ prefix: `${generation}/` }));
+    const lost = acknowledged.filter((key) => !entries.some((entry) => entry.key === key));
+    if (lost.length > 0) {
+      throw new Violation("acknowledged-writes", `${lost.join(", ")} were acknowledged, and are lost`);
+    }
+    this.answered += acknowledged.length;
+    this.#checkHolders();
+    this.#checkWatches(generation);
+  }
+
+  #checkIssued({ name, lock, lease }: Program): void {
+    if (this.#kind === "older release") return;
+    for (const id of [lock?.token, lease?.id].filter((id) => id !== undefined)) {
+      const highest = Math.max(0, ...this.#issued);
+      if (id <= highest) {
+        throw new Violation("clusters", `${name} got the id ${id}, after an earlier one got ${highest}`);
+      }
+      this.#issued.add(id);
+    }
+  }
+
+  #checkHolders(): void {
+    const holders = this.#programs.filter(({ lock }) => lock?.isHeld).map(({ name }) => name);
+    if (holders.length > 1) throw new Violation("mutual-exclusion", `${holders.join(" and ")} hold the lock`);
+    const leases = this.#programs.flatMap(({ lease }) => lease?.isHeld ? [lease.id] : []);
+    if (new Set(leases).size < leases.length) {
+      throw new Violation("lease", `two programs hold one of ${leases.join(", ")}`);
+    }
+  }
+
+  #checkWatches(generation: number): void {
+    for (const [started, { name, isLegacy, followed, watchError }] of this.#programs.entries()) {
+      if (isLegacy) continue;
+      if (followed !== `of cluster ${generation}`) {
+        throw new Violation("watch", `in cluster ${generation}, ${name} still follows the value "${followed}"`);
+      }
+      if (started < generation !== watchError instanceof CompactedError) {
+        throw new Violation("watch", `in cluster ${generation}, the watch of ${name} has the error ${watchError}`);
+      }
+    }
+  }
+
+  /** Lets the cluster execute a put of each program, and drops the replies. The cluster must be stopped next. */
+  async #loseReplies(generation: number): Promise<void> {
+    const { network } = this.simulation;
+    const links = this.#programs.flatMap(({ name }) => this.names.map((node) => [node, name] as const));
+    for (const [node, name] of links) network.block(node, name);
+    // A legacy client may find its own session in the backup. Its call then runs once in each history, which is right, too.
+    const programs = this.#programs.filter(({ isLegacy }) => !isLegacy || this.#kind === "rebuilt");
+    this.#inFlight = programs.map((program) => {
+      const key = `in flight/${generation}/${program.name}`;
+      return { key, outcome: program.put(key) };
+    });
+    await this.simulation.sleep(100);
+    for (const [node, name] of links) network.unblock(node, name);
+  }
+
+  /** Another cluster cannot know whether a call has run, so it must neither run it again nor claim that it has not run. */
+  async #checkCallsInFlight(): Promise<void> {
+    for (const { key, outcome } of this.#inFlight.splice(0)) {
+      const found = await outcome;
+      if (found !== "unknown") throw new Violation("clusters", `the outcome of the put of "${key}" is ${found}`);
+    }
+  }
+
+  /** One machine starts on the directory of another cluster, which consists of that node alone. */
+  async #checkForeignNode(): Promise<void> {
+    const machines = this.#machines;
+    machines.stop("n2");
+    machines.empty("n2");
+    await machines.command("n2", async (platform) => {
+      const listen = "127.0.0.1:7099";
+      const foreign = await KvServer.start({ id: "n2", listen, peers: { n2: listen }, dataDir, platform });
+      await foreign.clerk().put(followedKey, "of the foreign cluster");
+    });
+    machines.start("n2");
+    await this.simulation.sleep(2_000);
+    for (let count = 0; count < 6; count++) {
+      await using clerk = new Clerk(machines.addresses, this.simulation.process(`reader${count}`).start());
+      const value = await clerk.get(followedKey);
+      if (value !== "of cluster 3") throw new Violation("clusters", `a new client has read the value "${value}"`);
+    }
+  }
+}
+
+/** Runs the replacements of a seed; never rejects for what the system under test does. */
+export async function runRebuilds(seed: number, options: RunOptions = {}): Promise<SeedReport> {
+  const scenario = new Rebuilds(seed, options);
+  using _tiny = shrinkThresholds(scenario.simulation.random.stream("thresholds"), seed % 3 === 0 ? 0.5 : 0);
+  return await runScenario(seed, options, scenario);
+}
