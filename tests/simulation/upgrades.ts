@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { keepVersionsSince } from "../../kv/limits.ts";
 import type { Outcome } from "../../kv/machine/store.ts";
 import type { KvAnswer } from "../../kv/operations/answers.ts";
 import { connectWrite } from "../../kv/operations/connect.ts";
@@ -17,8 +18,8 @@ import type { Simulation } from "../../raft/testing/mod.ts";
 import type { Counters } from "./counters.ts";
 import { Violation } from "./violation.ts";
 
-/** What the nodes of the two releases understand. */
-export const releases = { older: currentVersion - 1, newer: currentVersion } as const;
+/** The versions of the two releases. The older one lacks the last operation that the store has gained. */
+export const releases = { older: keepVersionsSince - 1, newer: currentVersion } as const;
 
 /** Operations of which a run pretends that only the newer one knows them: such as clients and leaders make use of all the time. */
 const newest = [connectWrite, setQuota];
