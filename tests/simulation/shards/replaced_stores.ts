@@ -157,6 +157,8 @@ export async function rebuildUnderClients(stage: Stage): Promise<void> {
   const [follower, watch] = [running.follow("key"), running.watch({ prefix: "" })];
   await stage.step("the start of watches", Promise.all([follower.next(), watch.started]));
   const followed = follower.next();
+  // If a check fails first, closing the client rejects this; that must not hide the check.
+  followed.catch(() => {});
   const watched = watch.next().then(() => null, (error) => error);
   const inFlight = await loseReply(stage, world, running);
 
