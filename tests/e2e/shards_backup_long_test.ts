@@ -61,7 +61,7 @@ class Store implements AsyncDisposable {
 }
 
 /** Starts `balsa shards …`. */
-function start(store: Store, ...words: readonly string[]): Deno.ChildProcess {
+function start(store: Pick<Store, "controllers">, ...words: readonly string[]): Deno.ChildProcess {
   const [name = "", ...rest] = words;
   const to = rest[0] === "verify" || rest[0] === "export" ? [] : ["--servers", store.controllers.join()];
   return new Deno.Command(Deno.execPath(), {
@@ -74,7 +74,7 @@ function start(store: Store, ...words: readonly string[]): Deno.ChildProcess {
 }
 
 /** Runs it to its end. */
-async function run(store: Store, ...words: readonly string[]) {
+async function run(store: Pick<Store, "controllers">, ...words: readonly string[]) {
   const { code, stdout, stderr } = await start(store, ...words).output();
   return { code, out: decoder.decode(stdout).trimEnd(), err: decoder.decode(stderr).trimEnd() };
 }
@@ -250,6 +250,25 @@ Deno.test("shards snapshot: a store of three groups, saved while shards move and
     assertEquals((await clerk.getValue("bytes")).value, new Uint8Array([1, 2]));
     assertEquals((await clerk.acquireLock("lock", 1_000)).kind, "held");
     assertMatch((await run(store, "status")).out, /all shards are where they belong$/);
+  } finally {
+    await Deno.remove(directory, { recursive: true });
+  }
+});
+
+Deno.test("shards: status names an old store that runs beside the restored one, and fails", async () => {
+  const directory = await Deno.makeTempDir({ prefix: "balsa-shards-beside-" });
+  try {
+    await using old = await Store.start(`${directory}/old`, { groups: [1] });
+    await using restored = await Store.start(`${directory}/new`, { groups: [1] });
+    const file = `${directory}/backup`;
+    assertEquals((await run(old, "join", "1", old.groups[1]?.join() ?? "", "--shards", "4")).code, 0);
+    assertEquals((await run(old, "snapshot", "save", file)).code, 0);
+    assertEquals((await run(restored, "snapshot", "restore", file, "--group", `1=${restored.groups[1]}`)).code, 0);
+    assertEquals((await run(restored, "status")).code, 0);
+    const { code, err } = await run({ controllers: [...old.controllers, ...restored.controllers] }, "status");
+    assertEquals(code, 1);
+    assertStringIncludes(err, `${old.controllers}: replaced by a restored store`);
+    assertStringIncludes(err, `${restored.controllers}: shown above`);
   } finally {
     await Deno.remove(directory, { recursive: true });
   }
