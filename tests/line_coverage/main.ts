@@ -56,6 +56,8 @@ async function main(): Promise<number> {
     const flags = ["-A", "--no-check", "--parallel", "--reporter=dot", "--coverage-raw-data-only"];
     const tests = Deno.args.length > 0 ? Deno.args : defaultTests;
     const { success } = await deno(["test", ...config, ...flags, `--coverage=${profiles}`, ...tests], "inherit");
+    // No test has run, and `deno test` has said why.
+    if ((await readdir(profiles)).length === 0) return 1;
     const include = `--include=^${RegExp.escape(new URL("../../", import.meta.url).href)}(${folders.join("|")})`;
     const lcov = await outputOf("coverage", "--quiet", "--lcov", include, profiles);
     const { text, passes } = report(await withAllFiles(parseLcov(lcov, root)), folders, minPercent);
