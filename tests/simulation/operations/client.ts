@@ -5,7 +5,6 @@
  * @module
  */
 import { Clerk } from "../../../kv/client/clerk.ts";
-import { ClerkError } from "../../../kv/client/errors.ts";
 import type { Outcome } from "../../../kv/machine/store.ts";
 import type { KvAnswer } from "../../../kv/operations/answers.ts";
 import type { Operation } from "../../../kv/operations/mod.ts";
@@ -13,13 +12,12 @@ import type { KvQuery } from "../../../kv/operations/queries.ts";
 import { kvProtocol } from "../../../kv/protocol.ts";
 import { truncate } from "../../../raft/encoding/truncate.ts";
 import type { Platform } from "../../../raft/platform.ts";
-import { CallError } from "../../../raft/service/calls.ts";
 import { ServiceClient } from "../../../raft/service/client.ts";
-import { FetchError } from "../../../raft/service/views.ts";
 import type { SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import type { Counters } from "../counters.ts";
 import { Violation } from "../violation.ts";
 import { Arguments } from "./arguments.ts";
+import { codeOf } from "./error_code.ts";
 import type { ImpatientClient } from "./impatient_client.ts";
 import { expectSame, type KeyOperation, Model, type Result } from "./model.ts";
 
@@ -142,14 +140,6 @@ export class Client {
     if (foreign === undefined) return;
     throw new Violation("access", `a token for ${this.prefix} has seen ${JSON.stringify(truncate(foreign, 40))}`);
   }
-}
-
-/** Returns the code of a client's error; rethrows any other error. */
-export function codeOf(error: unknown): string {
-  if (error instanceof ClerkError) return error.code;
-  if (error instanceof CallError) return error.outcome === "unknown" ? "unknown" : error.reason;
-  if (error instanceof FetchError) return error.isForbidden ? "forbidden" : "timeout";
-  throw error;
 }
 
 function describe(error: unknown): string {

@@ -10,7 +10,8 @@ import { expectAnswer } from "../../../kv/client/key_calls.ts";
 import { Lock } from "../../../kv/client/lock.ts";
 import { maxLeaseMs, maxPageLeases, maxTtlMs, minLeaseMs, minTtlMs } from "../../../kv/limits.ts";
 import type { LeaseState } from "../../../kv/operations/answers.ts";
-import { type Client, codeOf } from "./client.ts";
+import type { Client } from "./client.ts";
+import { codeOf } from "./error_code.ts";
 import { expectSame } from "./model.ts";
 import { drawLease, execute, resultOf } from "./writes.ts";
 

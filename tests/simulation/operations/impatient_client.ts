@@ -9,7 +9,7 @@ import type { CallOptions } from "../../../kv/client/options.ts";
 import type { RangeEntry } from "../../../kv/operations/answers.ts";
 import type { SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import { Violation } from "../violation.ts";
-import { codeOf } from "./client.ts";
+import { codeOf } from "./error_code.ts";
 
 /** The prefix of its token. */
 export const impatientPrefix = "impatient/";

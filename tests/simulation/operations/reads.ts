@@ -10,7 +10,8 @@ import type { ReadResult } from "../../../kv/machine/store.ts";
 import { mergedSizes, type PrefixSize, type RangeEntry } from "../../../kv/operations/answers.ts";
 import type { RangeQuery } from "../../../kv/operations/queries.ts";
 import type { Value } from "../../../kv/values.ts";
-import { type Client, codeOf, type Generator } from "./client.ts";
+import type { Client, Generator } from "./client.ts";
+import { codeOf } from "./error_code.ts";
 import { byPrefix, expectSame } from "./model.ts";
 
 /** Returns a range whose bounds and cursor may lie anywhere. */

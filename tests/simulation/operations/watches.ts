@@ -10,7 +10,8 @@ import { maxPageBytes, maxTransactionOperations } from "../../../kv/limits.ts";
 import type { WatchPosition, WatchSelection } from "../../../kv/machine/watches.ts";
 import type { Value } from "../../../kv/values.ts";
 import { Violation } from "../violation.ts";
-import { type Client, codeOf } from "./client.ts";
+import type { Client } from "./client.ts";
+import { codeOf } from "./error_code.ts";
 import { type Change, expectSame } from "./model.ts";
 import { execute, writeAny } from "./writes.ts";
 

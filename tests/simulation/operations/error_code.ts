@@ -1,0 +1,16 @@
+/**
+ * One code for the errors of a Clerk, of a client of the protocol, and of a view.
+ *
+ * @module
+ */
+import { ClerkError } from "../../../kv/client/errors.ts";
+import { CallError } from "../../../raft/service/calls.ts";
+import { FetchError } from "../../../raft/service/views.ts";
+
+/** Returns the code of a client's error; rethrows any other error. */
+export function codeOf(error: unknown): string {
+  if (error instanceof ClerkError) return error.code;
+  if (error instanceof CallError) return error.outcome === "unknown" ? "unknown" : error.reason;
+  if (error instanceof FetchError) return error.isForbidden ? "forbidden" : "timeout";
+  throw error;
+}
