@@ -3,17 +3,19 @@ import { assertEquals } from "@std/assert";
 import { Clerk } from "../../mod.ts";
 import { TestCertificates } from "../raft/ports/certificates.ts";
 import { freePorts } from "./free_ports.ts";
+import { longTimeoutCommandLine } from "./long_timeout_node.ts";
 import { NodeProcesses } from "./node_processes.ts";
 
 const certificates = await TestCertificates.make();
 
 Deno.test("tls: a port scan, plain text and 5,000 idle connections change nothing for honest clients", async () => {
-  await using nodes = await NodeProcesses.start({ tls: certificates.of("node") });
+  await using nodes = await NodeProcesses.start({ tls: certificates.of("node"), commandLine: longTimeoutCommandLine });
   const leader = await nodes.leader();
   const address = nodes.peers[leader] ?? "";
   const port = Number(address.split(":")[1]);
   await using clerk = nodes.clerk();
   await clerk.put("color", "blue");
+  const { term } = await clerk.status(address);
   const idle: Deno.TcpConn[] = [];
   const texts = ["GET / HTTP/1.1\r\n\r\n", "\0\0\0\x05hello", "\x16\x03\x01\x02\0\x01", ""];
   try {
@@ -31,6 +33,7 @@ Deno.test("tls: a port scan, plain text and 5,000 idle connections change nothin
       await clerk.append("color", "!");
     }
     assertEquals(await clerk.get("color"), `blue${".!".repeat(10)}`);
+    assertEquals((await clerk.status(address)).term, term, "the leader has changed");
   } finally {
     for (const connection of idle) connection.close();
   }

@@ -1,0 +1,21 @@
+/**
+ * A node process with an election timeout of 1.5 s, for tests that expect the leader to stay while they load the machine. Beside
+ * other tests, a busy process may wait longer than the default 300 ms for a processor.
+ *
+ * @module
+ */
+import { fileURLToPath } from "node:url";
+import { KvServer } from "../../kv/mod.ts";
+import { nodeCommandLine, type NodeSettings } from "../../shell/node_settings.ts";
+import { runAsChild } from "../../shell/run_server.ts";
+
+/** The usual command line of a node, with this module as its script. */
+export function longTimeoutCommandLine(settings: NodeSettings): string[] {
+  return nodeCommandLine(settings).map((word) =>
+    word.endsWith("/node_process.ts") ? fileURLToPath(import.meta.url) : word
+  );
+}
+
+if (import.meta.main) {
+  await runAsChild((options) => KvServer.start({ ...options, timing: { electionTimeoutTicks: 60 } }));
+}
