@@ -35,6 +35,7 @@ export const scenarioNames = [
   "operations",
   "recoveries",
   "rebuilds",
+  "replicate",
 ] as const;
 
 /** The name of a scenario. */

@@ -20,6 +20,7 @@ import { observe } from "./observation.ts";
 import { runOperations } from "./operations/operations.ts";
 import { Readers } from "./readers.ts";
 import { runRebuilds } from "./rebuilds/rebuilds.ts";
+import { runReplicate } from "./replicate/replicate.ts";
 import type { RunOptions, SeedReport } from "./seed_report.ts";
 import type { SwarmPlan } from "./swarm_plan.ts";
 import { NewestCalls, releases, withNewestOperations } from "./upgrades.ts";
@@ -129,6 +130,7 @@ const scenarios: Readonly<Record<ScenarioName, (seed: number, options: RunOption
   operations: runOperations,
   recoveries: runBadDay,
   rebuilds: runRebuilds,
+  replicate: runReplicate,
 };
 
 function isScenario(focus: FocusName): focus is ScenarioName {

@@ -68,6 +68,7 @@ Deno.test("a focused run inflicts what it is focused on, and passes", async () =
     operations: "backup compared with the model",
     rebuilds: "cluster replaced under its clients",
     recoveries: "cluster recovered from a directory",
+    replicate: "state loaded in several chunks",
   };
   for (const focus of focusNames) {
     const counters = new Counters();

@@ -17,6 +17,7 @@ export type EndCheckName =
   | "lease"
   | "access"
   | "limits"
+  | "connect"
   | "members"
   | "clusters"
   | "liveness"

@@ -19,6 +19,8 @@ import { nodeMutants } from "./node_and_machine.ts";
 import { operationMutants } from "./operations.ts";
 import { rebuildMutants } from "./rebuilds.ts";
 import { recoveryMutants } from "./recoveries.ts";
+import { replicateMutants } from "./replicate.ts";
+import { connectMutants } from "./replicate_connect.ts";
 import { shardMutants } from "./shards.ts";
 import { storageMutants } from "./storage.ts";
 import { upgradeMutants } from "./upgrades.ts";
@@ -44,4 +46,6 @@ export const catalogue: readonly Mutant[] = [
   ...watchMutants,
   ...leaseMutants,
   ...upgradeMutants,
+  ...replicateMutants,
+  ...connectMutants,
 ];

@@ -8,7 +8,6 @@ import { checkNames } from "./checks.ts";
 import { knownBugs } from "./known_bugs.ts";
 import { formatCatches, parseCatches, readCatches } from "./last_catches.ts";
 import { editsOf, locate, patched, trialName } from "./mutant.ts";
-import { replicateMutants } from "./replicate.ts";
 import { verdictOf } from "./trial.ts";
 import { sourcesOf } from "./workshop.ts";
 
@@ -33,10 +32,9 @@ Deno.test("checks that mutants are made for exist", () => {
 });
 
 Deno.test("every patch finds its text exactly once, and changes it", async () => {
-  const mutants = [...catalogue, ...replicateMutants];
-  const sources = await sourcesOf(mutants);
+  const sources = await sourcesOf(catalogue);
   const problems: string[] = [];
-  for (const mutant of mutants) {
+  for (const mutant of catalogue) {
     for (const edit of editsOf(mutant)) {
       assert(edit.find !== edit.replace, mutant.name);
       try {

@@ -19,6 +19,7 @@ const endChecks: Readonly<Record<EndCheckName, string | null>> = {
   "lease": null,
   "access": null,
   "limits": null,
+  "connect": null,
   "members": null,
   "clusters": null,
   "liveness": null,

@@ -1,5 +1,5 @@
 /**
- * Mistakes in how `replicate()` runs commands once, on the leader. `edited_programs.ts` finds them.
+ * Mutants of how `replicate()` runs commands once, on the leader. The scenario "replicate" finds them.
  *
  * @module
  */
@@ -13,23 +13,25 @@ const machine = "raft/replicate/object_machine.ts";
 /** Each breaks another rule. */
 export const replicateMutants: readonly Mutant[] = [
   {
-    name: "commands-run-on-the-state-itself",
+    name: "replicate-commands-run-on-the-state-itself",
     origin: "the leader runs commands on a copy that is ahead of the log",
     file: machine,
     find: "const state = this.state.copy();",
     replace: "const state = this.state;",
+    focus: "replicate",
     whyItMatters: "reads see what may never be committed, and changes are made twice",
   },
   {
-    name: "results-not-kept",
+    name: "replicate-results-not-kept",
     origin: "an entry has the result of each call, and all replicas keep it",
     file: sessions,
     find: "        this.#sessions.keep(session, serial, result);\n        return result;",
     replace: "        return result;",
+    focus: "replicate",
     whyItMatters: "a call that is sent again counts twice",
   },
   {
-    name: "entry-after-any-other",
+    name: "replicate-entry-after-any-other",
     origin: "an entry names the one before, from whose state it was computed",
     file: sessions,
     find: "after !== this.#lastId || after === 0 || ",
@@ -46,10 +48,11 @@ export const replicateMutants: readonly Mutant[] = [
     const port = random.next() < 0.02 ? losing : replica;
     port.submitDecoded(entry, sessions.commandCodec.encode(entry), (outcome) => {`,
     }],
+    focus: "replicate",
     whyItMatters: "changes of a state that never was are made",
   },
   {
-    name: "copy-before-the-log-was-applied",
+    name: "replicate-copy-before-the-log-was-applied",
     origin: "a leader copies the state after all that its log had when it began",
     file: runs,
     find: 'outcome.kind === "done" ? sessions.inner.running?.(sessions.hasOldState) : undefined',
@@ -65,10 +68,11 @@ export const replicateMutants: readonly Mutant[] = [
       find: "return appliedIndex >= log.last.index || log.termAt(appliedIndex + 1) === currentTerm;",
       replace: "return appliedIndex >= 0 || log.termAt(appliedIndex + 1) === currentTerm;",
     }],
+    focus: "replicate",
     whyItMatters: "what the former leader had acknowledged is overwritten",
   },
   {
-    name: "call-with-a-result-runs-again",
+    name: "replicate-call-with-a-result-runs-again",
     origin: "a call that has a result does not run, and one that is under way waits",
     file: runs,
     find:
@@ -78,10 +82,11 @@ export const replicateMutants: readonly Mutant[] = [
       { file: runs, find: "isFull || this.#isUnderWay(place)", replace: "isFull" },
       { file: sessions, find: " || !isAsRun(this.#sessions, batches)", replace: "" },
     ],
+    focus: "replicate",
     whyItMatters: "clients send unanswered calls again, also to the same leader",
   },
   {
-    name: "leader-decides-who-has-expired",
+    name: "replicate-leader-decides-who-has-expired",
     origin: "whether a session exists is decided by the log",
     file: entry,
     find: "if (results.length === 0) return !isAccepted(sessions, batch);",
@@ -92,42 +97,133 @@ export const replicateMutants: readonly Mutant[] = [
       find: "const results = isAccepted(known, place) ?",
       replace: "const results = isAccepted(known, place) && this.#options.random.next() > 0.02 ?",
     }],
+    focus: "replicate",
     whyItMatters: "a client is told that its session has expired, and gives its calls up",
   },
   {
-    name: "rest-of-a-large-batch-forgotten",
+    name: "replicate-rest-of-a-large-batch-forgotten",
     origin: "a batch with too many changes is answered in parts",
     file: runs,
     find: "if (at > 0 && size.bytes + size.changes.length > thresholds.maxBytes) break;",
     replace: "if (at > 0 && size.bytes + size.changes.length > thresholds.maxBytes) { results.push(null); continue; }",
+    focus: "replicate",
     whyItMatters: "a call is answered that has never run",
   },
   {
-    name: "replaced-object-in-another-order",
+    name: "replicate-replaced-object-in-another-order",
     origin: "a replaced object is compared with the new one, the order of its keys, too",
     file: "raft/replicate/changes.ts",
     find: "if (isKept ? !Object.is(kept[at], key) : hasKey(old, key)) return null;",
     replace: "",
-    // These clusters seldom have a leader for ten seconds, after which it compares its copy with the state.
-    also: [{
-      file: runs,
-      find: "renewMs: { normal: 10_000, tiny: 50 }",
-      replace: "renewMs: { normal: 100, tiny: 100 }",
-    }],
+    focus: "replicate",
     whyItMatters: "the next leader's commands see another order than the last one's",
   },
   {
-    name: "no-snapshot-after-old-commands",
+    name: "replicate-no-snapshot-after-old-commands",
     origin: "a snapshot follows the last command that all replicas ran",
     file: sessions,
     find: "this.snapshotDue = this.#ranIndex;",
     replace: "",
-    // With a short log there are snapshots all the time.
-    also: [{
-      file: "tests/simulation/edited_programs.ts",
-      find: "maxRaftState: 200_000",
-      replace: "maxRaftState: 1e9",
-    }],
+    focus: "replicate",
     whyItMatters: "a restart with an edited program runs old commands again",
+  },
+  {
+    name: "replicate-batch-in-flight-runs-again",
+    origin: "a batch that is sent again waits while its first copy is in flight",
+    file: runs,
+    find: "isFull || this.#isUnderWay(place)",
+    replace: "isFull",
+    focus: "replicate",
+    whyItMatters: "before cluster version 7, a batch runs twice in one entry",
+  },
+  {
+    name: "replicate-split-keeps-all-commands",
+    origin: "the first part of a split request has only its own commands",
+    file: runs,
+    find: "    command: { ...command, commands: command.commands.slice(0, count) } as ClientCommand<Command>,\n",
+    replace: "",
+    focus: "replicate",
+    whyItMatters: "when both parts run again, acknowledged calls run twice",
+  },
+  {
+    name: "replicate-split-request-not-done",
+    origin: "a refusal of the first part of a split request does not hold for the rest",
+    file: runs,
+    find: 'callback(isRefusal(outcome) ? { kind: "unknown", reason: "timeout" } : outcome)',
+    replace: "callback(outcome)",
+    focus: "replicate",
+    whyItMatters: "a call fails as notDone, and has run",
+  },
+  {
+    name: "replicate-entry-with-a-duplicate-counts",
+    origin: "since cluster version 7, replicas reject an entry that executes a serial number twice",
+    file: sessions,
+    find: "if (duplicate !== null && entry.rejectsDuplicates) return null;",
+    replace: "",
+    // A leader that makes such entries, only where replicas reject them.
+    also: [{
+      file: runs,
+      find: "isFull || this.#isUnderWay(place)",
+      replace:
+        "isFull || (this.#options.replica.node.clusterVersion < deduplicationVersion && this.#isUnderWay(place))",
+    }],
+    focus: "replicate",
+    whyItMatters: "a bug of the leader makes calls run twice",
+  },
+  {
+    name: "replicate-session-keeps-two-results",
+    origin: "a session has one result for each serial number",
+    file: "raft/service/session_table.ts",
+    find: "if (this.#serial === serial) return;",
+    replace: "",
+    // As an entry of release 13b5482 with a duplicate does.
+    also: [{
+      file: sessions,
+      find: "        if (result === null) return session.find(serial) ?? null;",
+      replace:
+        "        if (result === null) return session.find(serial) ?? null;\n        session.keep(serial, result);",
+    }],
+    focus: "replicate",
+    whyItMatters: "the snapshot is corrupt or never ends",
+  },
+  {
+    name: "replicate-error-messages-have-no-size",
+    origin: "error messages count towards the size of an entry",
+    file: machine,
+    find: '3 * (result.message.length + String(result.code ?? "").length)',
+    replace: "0",
+    focus: "replicate",
+    whyItMatters: "calls that throw make an entry too large, and all calls in it are refused",
+  },
+  {
+    name: "replicate-error-message-cut-anywhere",
+    origin: "an error message is truncated on a code point, and made well-formed",
+    file: machine,
+    find: "return truncate(text, maxMessageLength);",
+    replace: "return text.slice(0, maxMessageLength);",
+    focus: "replicate",
+    whyItMatters: "an error with emoji cannot be encoded, and stops the leader",
+  },
+  {
+    name: "replicate-unencodable-reply-stops-node",
+    origin: "a reply that cannot be encoded fails only its request",
+    file: "raft/wire/rpc.ts",
+    find: "      const failure = this.#reportFailure(request, error);\n",
+    replace:
+      "      if (error instanceof CborError) throw error;\n      const failure = this.#reportFailure(request, error);\n",
+    // Such a reply. By itself it violates the check "connect", and stops no node.
+    also: [{
+      file: "raft/replicate/feed_protocol.ts",
+      find: "to.array(2 * answer.changes.length);",
+      replace: "to.array(answer.changes.length > 2 ? 70_000 : 2 * answer.changes.length);",
+    }, {
+      // The second defence.
+      file: "raft/service/requests.ts",
+      find: "    } catch (error) {\n      respond(failWith(error));",
+      replace: "    } catch (error) {\n      throw error;",
+    }],
+    focus: "replicate",
+    provokes: ["node-failure"],
+    whyItMatters: "one read stops each node that it is sent to",
   },
 ];

@@ -1,0 +1,168 @@
+/**
+ * Calls the public methods of a node or a `connect()` client, and checks each outcome as far as that is possible at once.
+ *
+ * @module
+ */
+import type { Connected } from "../../../raft/replicate/connect.ts";
+import { CallError, CommandError } from "../../../raft/replicate/replicate.ts";
+import { NotDoneError } from "../../../raft/node/errors.ts";
+import type { Consistency } from "../../../raft/node/rsm.ts";
+import type { SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
+import type { Counters } from "../counters.ts";
+import { Violation } from "../violation.ts";
+import type { History } from "./history.ts";
+import type { Plan } from "./plan.ts";
+import { type Addition, type App, oddStrings, sightingOf } from "./program.ts";
+
+/** The timeout of a call that must succeed, in milliseconds: far longer than all faults together. */
+export const patientMs = 60_000;
+
+/** What all callers of a run share. */
+export interface CallerContext {
+  readonly simulation: Simulation;
+  readonly plan: Plan;
+  readonly history: History;
+  readonly counters: Counters;
+}
+
+/** When a caller gives up. */
+export interface Limits {
+  readonly timeoutMs: number;
+  readonly signal?: AbortSignal;
+}
+
+/** Limits that no fault reaches. */
+export const patient: Limits = { timeoutMs: patientMs };
+
+/** One user of a node or a client. */
+export class Caller {
+  readonly name: string;
+  readonly #app: Connected<App>;
+  readonly #context: CallerContext;
+  readonly #random: SeededRandom;
+  #calls = 0;
+  /** The highest position that this process has seen. Not even a stale read goes back. */
+  #seen = 0;
+
+  constructor(name: string, app: Connected<App>, context: CallerContext) {
+    this.name = name;
+    this.#app = app;
+    this.#context = context;
+    this.#random = context.simulation.random.stream(`caller/${name}`);
+  }
+
+  /** Draws limits: a short timeout, a signal that is soon aborted, or neither. */
+  drawLimits(): Limits {
+    const random = this.#random;
+    const afterMs = random.between(1, random.pick([10, 100, 700]));
+    if (random.chance(0.6)) return patient;
+    if (random.chance(0.6)) return { timeoutMs: afterMs };
+    const aborting = new AbortController();
+    this.#context.simulation.scheduler.after(afterMs, () => aborting.abort());
+    return { timeoutMs: patientMs, signal: aborting.signal };
+  }
+
+  /** Makes several calls in one turn, so that they share a request. */
+  async callSome(drawLimits = (): Limits => this.drawLimits()): Promise<void> {
+    const random = this.#random;
+    const isLarge = random.chance(this.#context.plan.isLarge ? 0.15 : 0.7);
+    await Promise.all(Array.from({ length: 1 + random.integer(6) }, () => {
+      const error = random.chance(0.1) ? { unit: random.pick(oddStrings), count: random.pick([1, 2500]) } : null;
+      return this.call(drawLimits(), { isLarge, error });
+    }));
+  }
+
+  /** Makes one call. */
+  async call(limits: Limits, { isLarge = false, error = null }: Partial<Addition> = {}): Promise<void> {
+    const { simulation, history, counters } = this.#context;
+    const addition = { name: `${this.name}/${++this.#calls}`, isLarge, error };
+    const [record, startMs] = [history.begin(addition), simulation.nowMs];
+    try {
+      record(await this.#app.call.add(addition, limits));
+    } catch (thrown) {
+      if (thrown instanceof CommandError && error !== null) {
+        const { message } = thrown;
+        const whole = error.unit.repeat(error.count).toWellFormed();
+        if (whole.startsWith(message) && message.length >= Math.min(whole.length, 1990)) return record("notDone");
+      }
+      this.#expectOwn(`call ${addition.name}`, thrown, limits, startMs);
+      const outcome = thrown instanceof CallError ? thrown.outcome : "unknown";
+      if (outcome === "notDone") counters.add("call of a command not done");
+      record(outcome);
+    }
+  }
+
+  /** Reads with any consistency and any limits. */
+  readSomehow(): Promise<void> {
+    return this.read(this.drawLimits(), this.#random.pick(["linearizable", "linearizable", "lease", "stale"]));
+  }
+
+  /** Reads once. */
+  async read(limits: Limits, consistency: Consistency = "linearizable"): Promise<void> {
+    const { simulation, history } = this.#context;
+    const [min, startMs] = [consistency === "stale" ? this.#seen : history.committed, simulation.nowMs];
+    const what = `a ${consistency} read of ${this.name}`;
+    const sighting = await this.#app.read(sightingOf, { ...limits, consistency })
+      .catch((error) => {
+        // A node that has just started refuses stale reads.
+        if (consistency !== "stale" || !(error instanceof NotDoneError)) this.#expectOwn(what, error, limits, startMs);
+      });
+    if (sighting === undefined) return;
+    history.saw(what, sighting, min);
+    this.#seen = Math.max(this.#seen, sighting.last);
+  }
+
+  /** Follows for a moment, and ends that in one of the possible ways. */
+  async followBriefly(): Promise<void> {
+    const random = this.#random;
+    const aborting = new AbortController();
+    const values = this.#app.follow(sightingOf, { signal: aborting.signal });
+    const end = random.pick([() => aborting.abort(), () => values.return(), () => values[Symbol.asyncDispose]()]);
+    this.#context.simulation.scheduler.after(random.between(0, random.pick([10, 500])), () => void end());
+    await this.#consume(values, () => false);
+  }
+
+  /** Follows until `isDone` accepts a position. Returns false if the cluster was reported lost before that. */
+  followUntil(isDone: (position: number) => boolean): Promise<boolean> {
+    return this.#consume(this.#app.follow(sightingOf), isDone);
+  }
+
+  async #consume(
+    values: AsyncIterable<ReturnType<typeof sightingOf>>,
+    isDone: (last: number) => boolean,
+  ): Promise<boolean> {
+    const { history } = this.#context;
+    let min = history.committed;
+    try {
+      for await (const sighting of values) {
+        history.saw(`a follower of ${this.name}`, sighting, min);
+        min = sighting.last + 1;
+        if (isDone(sighting.last)) break;
+      }
+      return true;
+    } catch (error) {
+      if (error instanceof Violation) throw error;
+      if (["timeout", "tooManyWaiting"].includes(reasonOf(error))) return false;
+      throw new Violation("connect", `a follower of ${this.name} failed: ${error}`, { cause: error });
+    }
+  }
+
+  /** Throws unless the error is due to the caller's own limits. */
+  #expectOwn(what: string, error: unknown, { timeoutMs, signal }: Limits, startMs: number): void {
+    const tookMs = this.#context.simulation.nowMs - startMs;
+    const reason = reasonOf(error);
+    if (signal?.aborted && (reason === "aborted" || error === signal.reason)) return;
+    // A node's read fails with the last reason for which it was refused.
+    const isTimeout = reason === "timeout" || error instanceof NotDoneError;
+    if (isTimeout && tookMs >= timeoutMs - 1 && timeoutMs < patientMs) return;
+    const check = isTimeout && tookMs >= patientMs - 1 ? "liveness" : "connect";
+    throw new Violation(check, `${what} failed after ${Math.round(tookMs)} of ${timeoutMs} ms: ${error}`, {
+      cause: error,
+    });
+  }
+}
+
+/** Returns the `reason` of a `CallError` or a `NotDoneError`. */
+function reasonOf(error: unknown): string {
+  return error instanceof Error ? String(Reflect.get(error, "reason")) : "";
+}

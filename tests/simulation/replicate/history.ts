@@ -1,0 +1,74 @@
+/**
+ * Records what callers were answered and what readers saw, and compares both with the final state.
+ *
+ * @module
+ */
+import { Violation } from "../violation.ts";
+import type { Plan } from "./plan.ts";
+import { type Addition, execute, type Execution, initialState, type Sighting, sightingOf } from "./program.ts";
+
+/** The position with which a call was acknowledged, or what else its caller knows. */
+export type Outcome = number | "notDone" | "unknown";
+
+/** The calls and reads of a run. */
+export class History {
+  /** The highest position that is known to be committed. A read that starts now must see it. */
+  committed = 0;
+  /** The number of calls and reads that were answered. */
+  answered = 0;
+  readonly #calls = new Map<string, { readonly addition: Addition; outcome: Outcome }>();
+  /** Each different sighting, with the first reader that had it. */
+  readonly #sightings = new Map<string, Sighting & { readonly reader: string }>();
+
+  /** Records the start of a call. Returns the function that records its outcome. */
+  begin(addition: Addition): (outcome: Outcome) => void {
+    const call = { addition, outcome: "unknown" as Outcome };
+    this.#calls.set(addition.name, call);
+    return (outcome) => {
+      call.outcome = outcome;
+      if (typeof outcome !== "number") return;
+      this.answered++;
+      this.committed = Math.max(this.committed, outcome);
+    };
+  }
+
+  /** Records a value that was read or followed. Throws if it is older than the position `min`. */
+  saw(reader: string, sighting: Sighting, min: number): void {
+    const { last, fingerprint } = sighting;
+    if (last < min) throw new Violation("linearizability", `${reader} saw position ${last} after ${min} was known`);
+    this.answered++;
+    this.committed = Math.max(this.committed, last);
+    const key = `${last} ${fingerprint}`;
+    if (!this.#sightings.has(key)) this.#sightings.set(key, { ...sighting, reader });
+  }
+
+  /** Throws unless each call ran as its caller was answered, and each sighting is of a state that existed. */
+  check(plan: Plan, executions: ReadonlyMap<string, readonly Execution[]>): void {
+    const order: (readonly [Addition, string])[] = [];
+    for (const [name, { addition, outcome }] of this.#calls) {
+      const found = executions.get(name) ?? [];
+      const isRight = typeof outcome === "number"
+        ? found.length === 1 && found[0]?.[0] === outcome
+        : found.length <= (outcome === "unknown" && addition.error === null ? 1 : 0);
+      if (!isRight) {
+        const positions = found.map(([position]) => position).join(" and ") || "no position";
+        throw new Violation("acknowledged-writes", `call ${name} was answered ${outcome}, and ran at ${positions}`);
+      }
+      for (const [position, tag] of found) order[position - 1] = [addition, tag];
+    }
+    const model = initialState(plan);
+    const states = [sightingOf(model).fingerprint];
+    for (const step of order) {
+      if (step === undefined) throw new Violation("acknowledged-writes", `no call has position ${states.length}`);
+      execute(model, ...step, plan);
+      states.push(sightingOf(model).fingerprint);
+    }
+    for (const { reader, last, fingerprint } of this.#sightings.values()) {
+      if (fingerprint === states[last]) continue;
+      throw new Violation(
+        "linearizability",
+        `${reader} saw a state that never existed: ${fingerprint} at position ${last}, which was ${states[last]}`,
+      );
+    }
+  }
+}

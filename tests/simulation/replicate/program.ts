@@ -1,0 +1,89 @@
+/**
+ * The replicated program. Its state records every call that counted, so each earlier state can be computed from the last.
+ *
+ * @module
+ */
+import { type ReadonlyState, type Replicated, ReplicatedMap } from "../../../raft/replicate/replicate.ts";
+import type { Plan } from "./plan.ts";
+
+/** One execution of a call: its position among all, and a value that only the node which ran it could know. */
+export type Execution = readonly [position: number, tag: string];
+
+/** The state. */
+export interface State {
+  /** The number of executions. */
+  last: number;
+  /** By the name of the call. */
+  readonly calls: ReplicatedMap<string, readonly Execution[]>;
+  recent: string[];
+  places: Record<string, number>;
+  text: string;
+  readonly padding: string;
+}
+
+/** The argument of `add`. */
+export interface Addition {
+  /** Unique. */
+  readonly name: string;
+  /** Whether the call writes a long string, whose length depends on the state. */
+  readonly isLarge: boolean;
+  /** The message with which the command throws, after it has changed the state; null if it does not throw. */
+  readonly error: { readonly unit: string; readonly count: number } | null;
+}
+
+/** The commands. */
+export type Commands = { add(state: State, addition: Addition): number };
+
+/** A node of the program. */
+export type App = Replicated<State, Commands>;
+
+/** Parts of strings: empty, ASCII, three bytes in UTF-8, non-BMP, misaligned non-BMP, and ill-formed. */
+export const oddStrings: readonly string[] = ["", "a", "€", "📁", "a📁", "\ud83d", "\udc01x"];
+
+/** Returns the initial state. */
+export function initialState({ paddingLength }: Plan): State {
+  return { last: 0, calls: new ReplicatedMap(), recent: [], places: {}, text: "", padding: "p".repeat(paddingLength) };
+}
+
+/** Executes a call. The reference model uses this, too, on ordinary objects. */
+export function execute(state: State, { name, isLarge }: Addition, tag: string, { maxTextLength }: Plan): number {
+  const position = ++state.last;
+  state.calls.set(name, [...state.calls.get(name) ?? [], [position, tag]]);
+  state.recent.push(tag + oddStrings[position % oddStrings.length]);
+  if (state.recent.length > 10) state.recent = state.recent.filter((_, at) => at !== position % 10 && at !== 3);
+  // The key moves to the end.
+  const key = `k${(position * position + 3 * (position >> 2)) % 11}`;
+  const { [key]: _former, ...others } = state.places;
+  state.places = { ...others, [key]: position };
+  state.text = String(position).padEnd(isLarge ? (position * 7919 % 150 + 1) * maxTextLength / 150 : 0, "x");
+  return position;
+}
+
+/**
+ * Returns the commands in one edition of the program. From edition 1 on they do what differs between nodes; edition 0 must
+ * not, because all nodes run the commands of old log entries.
+ */
+export function commandsOf(plan: Plan, edition: number, id: string): Commands {
+  let count = 0;
+  return {
+    add(state, addition) {
+      const position = execute(state, addition, edition === 0 ? "" : `${id} ${edition} ${++count}`, plan);
+      const { error } = addition;
+      if (error !== null) throw Object.assign(new Error(error.unit.repeat(error.count)), { code: error.unit });
+      return position;
+    },
+  };
+}
+
+/** What a reader has seen. */
+export interface Sighting {
+  readonly last: number;
+  /** Differs for different states. */
+  readonly fingerprint: string;
+}
+
+/** Describes a state. */
+export function sightingOf({ last, calls, recent, places, text, padding }: ReadonlyState<State>): Sighting {
+  const parts = [calls.size, calls.digest, recent, places, text.slice(0, 8), text.length, padding.length];
+  return { last, fingerprint: JSON.stringify(parts) };
+}

@@ -1,0 +1,341 @@
+/**
+ * The scenario "replicate": a cluster of `replicate()` nodes and its `connect()` clients, under faults, upgrades and edits
+ * of the program.
+ *
+ * | invariant | checked in |
+ * |---|---|
+ * | an acknowledged call ran once, any other at most once; `notDone` means not done | `history.ts` |
+ * | each value that was read or followed is a state that existed, and not stale unless that was asked for | `history.ts` |
+ * | a call or read fails only for its own signal or timeout | `caller.ts` |
+ * | no node stops by itself, no request fails in a node, and each node restarts from its disk | `nodes.ts` |
+ * | answers and the history are bounded | `feed_monitor.ts` |
+ * | after healing all loads finish, no client reloads, and followers report a lost cluster in time | this file |
+ *
+ * @module
+ */
+import { currentVersion } from "../../../raft/core/version.ts";
+import { connect } from "../../../raft/replicate/connect.ts";
+import { changesVersion } from "../../../raft/service/changes_entry.ts";
+import { LeaderLink } from "../../../raft/service/leader_link.ts";
+import { type SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
+import { Counters } from "../counters.ts";
+import { runScenario, type Scenario } from "../scenario.ts";
+import type { RunOptions, SeedReport } from "../seed_report.ts";
+import { setThresholds, shrinkThresholds } from "../thresholds.ts";
+import { Violation } from "../violation.ts";
+import { Caller, patient, patientMs } from "./caller.ts";
+import { FeedMonitor } from "./feed_monitor.ts";
+import { History } from "./history.ts";
+import { Nodes, type RunningNode } from "./nodes.ts";
+import { drawPlan, type Plan } from "./plan.ts";
+import type { App } from "./program.ts";
+
+/** The length of each of the two periods with faults, in milliseconds. */
+const chaosMs = 2_000;
+
+/** Receives each node and client before it is used, and returns what to use in its place. */
+export type Instrument = <Target extends object>(kind: "node" | "client", target: Target) => Target;
+
+/** Calls `listener` whenever a client is refused as overloaded, until the result is disposed of. */
+function onOverloaded(listener: () => void): Disposable {
+  const { hindered } = LeaderLink.prototype;
+  LeaderLink.prototype.hindered = function (reason, server, detail) {
+    if (reason === "overloaded") listener();
+    hindered.call(this, reason, server, detail);
+  };
+  return { [Symbol.dispose]: () => void (LeaderLink.prototype.hindered = hindered) };
+}
+
+class ReplicateScenario implements Scenario {
+  readonly simulation: Simulation;
+  readonly counters = new Counters();
+  readonly history = new History();
+  readonly plan: Plan;
+  readonly monitor: FeedMonitor;
+  readonly #nodes: Nodes;
+  readonly #random: SeededRandom;
+  readonly #instrument: Instrument;
+  /** The machines of the clients that live through the faults. */
+  readonly #clients: string[] = [];
+  /** Everything that was started in the background and must end. */
+  readonly #tasks: Promise<unknown>[] = [];
+  #isBusy = true;
+  #processes = 0;
+
+  constructor(seed: number, { record = false }: RunOptions, instrument: Instrument) {
+    this.simulation = new Simulation({
+      seed: `replicate ${seed}`,
+      record,
+      // Ends a snapshot that would never end.
+      disk: { capacityBytes: 50e6 },
+      network: { latency: { minMs: 1, maxMs: 4 } },
+    });
+    this.#random = this.simulation.random.stream("scenario");
+    this.#instrument = instrument;
+    this.plan = drawPlan(this.simulation.random.stream("plan"));
+    this.#nodes = new Nodes(this.simulation, this.plan, this.counters);
+    this.monitor = new FeedMonitor(
+      this.plan.thresholds,
+      this.counters,
+      (found) => this.simulation.scheduler.fail(found),
+    );
+  }
+
+  get names(): readonly string[] {
+    return this.#nodes.ids;
+  }
+
+  get answered(): number {
+    return this.history.answered;
+  }
+
+  async live(): Promise<void> {
+    const nodes = this.#nodes;
+    nodes.onStart = (node) => this.#useNode(node);
+    nodes.setStalls(false);
+    await Promise.all(nodes.ids.map((id) => nodes.start(id)));
+    const callers = this.#startClients();
+    await (this.plan.isOverloaded ? this.#overload(callers) : this.#chaos());
+    await this.#upgrade();
+    await this.#chaos();
+    this.#isBusy = false;
+    await Promise.all(this.#tasks);
+    if (this.plan.isLarge) await this.#failInBulk();
+    await this.#loadTogether();
+    await this.#followInPeace(callers);
+    await this.#loseCluster();
+    await this.#restartAndCompare();
+  }
+
+  /** Runs something in the background. Its failure ends the run at once. */
+  #spawn(task: Promise<unknown>): void {
+    this.#tasks.push(task.catch((error) => this.simulation.scheduler.fail(error)));
+  }
+
+  /** Starts `action` again and again during the faults, with pauses of up to `pauseMs`. */
+  async #repeat(pauseMs: number, action: () => Promise<unknown>, isAlive = (): boolean => true): Promise<void> {
+    for (;;) {
+      await this.simulation.sleep(this.#random.between(0, pauseMs));
+      if (!this.#isBusy || !isAlive()) return;
+      await action();
+    }
+  }
+
+  #connect(timeoutMs = patientMs): Caller & AsyncDisposable {
+    const name = `web${++this.#processes}`;
+    const { network, clock, random } = this.simulation.process(name).start();
+    const addresses = Object.values(this.#nodes.peers);
+    const client = this.#instrument("client", connect<App>(addresses, { network, clock, random, timeoutMs }));
+    return Object.assign(new Caller(name, client, this), {
+      [Symbol.asyncDispose]: () => client[Symbol.asyncDispose](),
+    });
+  }
+
+  #slowLinkTo({ name }: Caller, latencyMs: number): void {
+    for (const id of this.names) {
+      this.simulation.network.setLinkLatency(id, name, { minMs: latencyMs, maxMs: latencyMs });
+    }
+  }
+
+  #useNode({ id, app, killed }: RunningNode): void {
+    const caller = new Caller(`${id}#${++this.#processes}`, this.#instrument("node", app), this);
+    let isAlive = true;
+    const actions = [() => caller.callSome(), () => caller.readSomehow(), () => caller.followBriefly()];
+    const work = this.#repeat(800, () => this.#random.pick(actions)(), () => isAlive);
+    this.#spawn(Promise.race([work, killed.then(() => isAlive = false)]));
+  }
+
+  /** Starts clients that are busy, that are mostly idle, and that come and go. Returns those that stay. */
+  #startClients(): Caller[] {
+    const busy = Array.from({ length: 4 }, () => this.#connect());
+    for (const caller of busy) {
+      this.#spawn(this.#repeat(600, () => caller.callSome()));
+      this.#spawn(this.#repeat(600, () => Promise.all([caller.readSomehow(), caller.readSomehow()])));
+      this.#spawn(this.#repeat(1_500, () => caller.followBriefly()));
+    }
+    const idle = this.#connect();
+    this.#spawn(this.#repeat(4_000, () => idle.read(patient)));
+    this.#clients.push(...busy.map(({ name }) => name));
+    for (let count = 0; count < 2; count++) {
+      this.#spawn(this.#repeat(this.plan.isLarge ? 3_000 : 600, async () => {
+        await using caller = this.#connect();
+        if (this.#random.chance(0.5)) this.#slowLinkTo(caller, 30);
+        // These join the first load at different chunks, and some leave it.
+        const later = (): Promise<void> => this.simulation.sleep(this.#random.between(0, 60));
+        const reads = [0, 1, 2].map(() => later().then(() => caller.readSomehow()));
+        await Promise.all([caller.readSomehow(), caller.followBriefly(), ...reads]);
+      }));
+    }
+    return [...busy, idle];
+  }
+
+  /** Calls faster than slow disks can take it, so that requests queue up, are split, refused and sent again. */
+  async #overload(callers: readonly Caller[]): Promise<void> {
+    const [{ simulation }, nodes, random] = [this, this.#nodes, this.#random];
+    await Promise.all(callers.map((caller) => caller.call(patient)));
+    nodes.slowDown();
+    // Only a call that ends between a refusal and the next attempt fails as notDone after it was sent.
+    let impatient = new AbortController();
+    using _refusals = onOverloaded(() => {
+      const former = impatient;
+      impatient = new AbortController();
+      simulation.scheduler.after(5, () => former.abort());
+    });
+    // With few entries in flight, a request and its repetition wait for the same entry.
+    const resets = this.plan.thresholds["leaderRuns.maxEntries"] === 2 ? 0.5 : 0;
+    for (let round = 80; round > 0; round--) {
+      const caller = random.pick(callers);
+      this.#spawn(caller.callSome(() => random.chance(0.4) ? patient : { ...patient, signal: impatient.signal }));
+      await simulation.sleep(random.between(0, 100));
+      if (random.chance(resets)) simulation.network.resetConnections(caller.name);
+    }
+    nodes.setStalls(false);
+  }
+
+  async #chaos(): Promise<void> {
+    const [{ simulation }, nodes] = [this, this.#nodes];
+    const endMs = simulation.nowMs + chaosMs;
+    nodes.setStalls(this.plan.stalls);
+    while (simulation.nowMs < endMs) {
+      await simulation.sleep(this.#random.between(0, 1_000));
+      if (simulation.nowMs > endMs - chaosMs / 2) nodes.release = currentVersion;
+      await nodes.fault(this.#clients);
+    }
+    nodes.setStalls(false);
+  }
+
+  /** Completes the upgrade. A program can be edited only after its old entries are in a snapshot. */
+  async #upgrade(): Promise<void> {
+    const nodes = this.#nodes;
+    await nodes.upgradeAll();
+    if (nodes.isEdited) return;
+    await using caller = this.#connect();
+    const deadlineMs = this.simulation.nowMs + patientMs;
+    while (nodes.running.some(({ app }) => app.status().clusterVersion < changesVersion)) {
+      if (this.simulation.nowMs > deadlineMs) throw new Violation("liveness", "the cluster's version does not rise");
+      await caller.call(patient);
+      await this.simulation.sleep(100);
+    }
+    await caller.call(patient);
+    await Promise.all(nodes.running.map(({ app }) => app.read(() => null, patient)));
+    await this.simulation.sleep(1_000);
+    nodes.isEdited = true;
+  }
+
+  /** Makes calls whose error messages together exceed the size of a log entry. */
+  async #failInBulk(): Promise<void> {
+    await using caller = this.#connect();
+    await caller.call(patient);
+    await Promise.all(Array.from({ length: 300 }, () => caller.call(patient, { error: { unit: "€", count: 2000 } })));
+  }
+
+  /** Starts more clients than a node has transfers, each with another state, while the state keeps changing. */
+  async #loadTogether(): Promise<void> {
+    await using writer = this.#connect();
+    const loads: Promise<void>[] = [];
+    const maxTransfers = this.plan.thresholds["transfers.maxTransfers"];
+    const { dropped } = this.monitor;
+    let pending = 0;
+    const load = async (): Promise<void> => {
+      pending++;
+      await using caller = this.#connect();
+      this.#slowLinkTo(caller, 30);
+      await caller.read(patient);
+      pending--;
+    };
+    for (let count = this.plan.isLarge ? 3 : 2 + maxTransfers; count > 0; count--) {
+      loads.push(load().catch((error) => this.simulation.scheduler.fail(error)));
+      await writer.call(patient);
+    }
+    for (let calls = 0; pending > 0; calls++) {
+      await writer.call(patient);
+      // The first queries arrive during the first calls.
+      if (calls > 20) await this.simulation.sleep(150);
+    }
+    await Promise.all(loads);
+    if (this.monitor.dropped > dropped) throw new Violation("connect", "a node dropped a transfer that was in use");
+  }
+
+  /** Clients call, read and follow while followers lag. None may load the state again, and each must see the end. */
+  async #followInPeace(callers: readonly Caller[]): Promise<void> {
+    const [{ simulation, history }, nodes, monitor] = [this, this.#nodes, this.monitor];
+    const terms = (): string => nodes.running.map(({ app }) => app.status().term).join();
+    const [leader, termsBefore] = [nodes.leader, terms()];
+    const ample = { "feed.historyItems": 65_536, "feed.historyBytes": 4 * 1024 * 1024, "feed.maxWaiting": 10_000 };
+    // Restored with the thresholds of the whole run.
+    setThresholds(ample);
+    monitor.thresholds = { ...monitor.thresholds, ...ample };
+    await Promise.all(callers.map((caller) => caller.call(patient)));
+    await Promise.all(callers.map((caller) => caller.read(patient)));
+    for (const id of nodes.ids) simulation.network.setLinkLatency(leader ?? id, id, { minMs: 1, maxMs: 30 });
+    const [loads, rounds] = [monitor.loads, 4];
+    const end = history.committed + rounds * callers.length;
+    await this.#within(
+      patientMs,
+      "followers do not see the last call",
+      Promise.all(callers.flatMap((caller) => [
+        caller.followUntil((position) => position >= end).then((isDone) => {
+          if (!isDone) throw new Violation("connect", `a follower of ${caller.name} lost a healthy cluster`);
+        }),
+        (async () => {
+          for (let round = 0; round < rounds; round++) {
+            await caller.call(patient);
+            await caller.read(patient);
+          }
+        })(),
+      ])),
+    );
+    // A new leader may lack the history.
+    if (monitor.loads > loads && terms() === termsBefore) {
+      throw new Violation("connect", `clients loaded the state again ${monitor.loads - loads} times, without a fault`);
+    }
+  }
+
+  /** Disconnects a follower's machine. The follower must fail within its timeout, and not before the fault. */
+  async #loseCluster(): Promise<void> {
+    const timeoutMs = 1_000;
+    await using caller = this.#connect(timeoutMs);
+    await caller.read(patient);
+    const following = caller.followUntil(() => false);
+    const quiet = this.simulation.sleep(this.#random.between(500, 1_500));
+    if (await Promise.race([following, quiet]) === false) {
+      throw new Violation("connect", "a follower lost a healthy cluster");
+    }
+    this.simulation.network.disconnect(caller.name);
+    await this.#within(timeoutMs + 300, "a follower does not report the lost cluster", following);
+  }
+
+  async #within(limitMs: number, problem: string, task: Promise<unknown>): Promise<void> {
+    const { scheduler } = this.simulation;
+    const timer = this.simulation.clock.after(
+      limitMs,
+      () => scheduler.fail(new Violation("liveness", `${problem} within ${limitMs} ms`)),
+    );
+    await task.finally(() => timer.cancel());
+  }
+
+  /** Restarts all nodes from their disks, and compares their states with the history. */
+  async #restartAndCompare(): Promise<void> {
+    const [{ history, plan }, nodes] = [this, this.#nodes];
+    for (const id of nodes.ids) nodes.kill(id, "power");
+    await Promise.all(nodes.ids.map((id) => nodes.start(id)));
+    const apps = nodes.running.map(({ app }) => this.#instrument("node", app));
+    for (const app of apps) await new Caller(app.status().id, app, this).read(patient);
+    history.check(plan, new Map(await apps[0]?.read(({ calls }) => [...calls], patient)));
+    for (const app of apps) await app[Symbol.asyncDispose]();
+  }
+}
+
+/** Runs the scenario of a seed; never rejects for what the system under test does. */
+export async function runReplicate(
+  seed: number,
+  options: RunOptions = {},
+  instrument: Instrument = (_kind, target) => target,
+): Promise<SeedReport> {
+  const scenario = new ReplicateScenario(seed, options, instrument);
+  const { simulation, plan } = scenario;
+  using _monitor = scenario.monitor;
+  using _tiny = shrinkThresholds(simulation.random.stream("thresholds"), plan.shrinking);
+  using _known = setThresholds(plan.thresholds);
+  return await runScenario(seed, options, scenario);
+}
