@@ -55,7 +55,9 @@ test("50 clients that start while the state changes all load it, each once", asy
   assert(simulation.network.counters.bytes - before < 51 * 1_200_000);
 });
 
-test("a follower reports a lost cluster within its timeout, and not a quiet one", async (simulation) => {
+test("a follower reports a lost cluster within its timeout, and not a quiet one", async (simulation, node) => {
+  // Bootstrapping takes about as long as the client's timeout.
+  await node.call.count();
   const counts = startClient(simulation, "web", 1000).follow(({ count }) => count);
   await counts.next();
   const failedMs = assertRejects(() => counts.next(), CallError, "no node answers").then(() => simulation.nowMs);
