@@ -110,6 +110,17 @@ export class Call {
     this.#settle = null;
     settle?.(outcome, this.batch.mayHaveRun);
   }
+
+  /** Ends the call as failed. The outcome of a command that may have been executed is unknown. */
+  fail(reason: CallErrorReason, message: string, cause?: unknown): void {
+    if (this.isOver) return;
+    const { kind, mayHaveRun, isInFlight } = this.batch;
+    const isUnknown = kind === "commands" && (mayHaveRun || isInFlight && reason !== "invalid");
+    this.isLeftOut = !isUnknown;
+    this.settle(
+      new CallError(isUnknown ? "unknown" : "notDone", reason, message, cause === undefined ? {} : { cause }),
+    );
+  }
 }
 
 /** What a batch contains: commands, queries of one consistency, a query that may wait, or the request for a session. */
@@ -165,6 +176,11 @@ export class Batch implements Linked<Batch> {
     call.end = this.writer.length;
     this.calls.push(call);
     return null;
+  }
+
+  /** Ends all calls as failed. */
+  fail(reason: CallErrorReason, message: string): void {
+    for (const call of this.calls) call.fail(reason, message);
   }
 
   /** When the server should have answered, in monotonic milliseconds. */

@@ -21,22 +21,12 @@
  *
  * @module
  */
-import type { CborWriter } from "../encoding/cbor_writer.ts";
 import type { Shape } from "../encoding/shape.ts";
 import { ShapeError } from "../encoding/fields.ts";
 import type { Clock } from "../ports/clock.ts";
 import { expectAddresses } from "../ports/network.ts";
-import {
-  Batch,
-  type BatchKind,
-  Call,
-  CallError,
-  ClientSession,
-  LinkedList,
-  sweepMs,
-  Sweeps,
-  timeoutProblem,
-} from "./calls.ts";
+import { BatchQueue } from "./batch_queue.ts";
+import { Batch, type BatchKind, Call, CallError, ClientSession, sweepMs, Sweeps, timeoutProblem } from "./calls.ts";
 import {
   clientLimits,
   type ClientSettings,
@@ -53,9 +43,6 @@ import { executeRequest, openRequest, type Protocol, readRequest, waitRequest } 
 import { itemReader, itemsReader, type Refusal, type Reply, type ReplyItem, replyReader } from "./replies.ts";
 import { maxOutstanding } from "./session_table.ts";
 import type { BodyReader, BodyWriter, RpcOutcome } from "../wire/rpc.ts";
-
-/** How many buffers are kept for later batches. */
-const maxWriters = 16;
 
 /** The pause after a server reports overload, in milliseconds; between half and all of it, at random. */
 const overloadPauseMs = 50;
@@ -76,13 +63,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   readonly #sweeps: Sweeps;
   /** Makes the calls of {@link wait}; null before the first. */
   #waits: ServiceClient<Command, Result, Query, Answer> | null = null;
-  /** Batches to send again, and batches that were never sent. */
-  readonly #toRepeat = new LinkedList<Batch>();
-  readonly #unsent = new LinkedList<Batch>();
-  /** The batch of each kind that takes further calls. Not a Map, for the reason given at {@link LinkedList}. */
-  readonly #collecting: { [Kind in BatchKind]?: Batch | undefined } = {};
-  /** Writers of ended batches, for reuse. */
-  readonly #writers: CborWriter[] = [];
+  readonly #queue = new BatchQueue();
   /** Calls without an outcome. */
   #pendingCalls = 0;
   #session: ClientSession | null = null;
@@ -166,7 +147,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   async [Symbol.asyncDispose](): Promise<void> {
     this.#isClosed = true;
     this.#sweeps.close();
-    for (const call of this.#calls()) this.#giveUp(call, "closed", "the client was closed");
+    for (const call of this.#calls()) call.fail("closed", "the client was closed");
     await Promise.all([this.#link.close(), this.#waits?.[Symbol.asyncDispose]()]);
   }
 
@@ -186,11 +167,10 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
       this.#scheduleSending();
       const { sinceMs = this.#turnMs } = options;
       const onAbort = signal === undefined ? null : (): void => {
-        this.#giveUp(call, "aborted", "its signal was aborted", signal.reason);
+        call.fail("aborted", "its signal was aborted", signal.reason);
       };
-      const isAlone = isLong || options.scope !== undefined;
-      if (isAlone) this.#collecting[kind] = undefined;
-      const call = new Call(this.#collect(kind), item, sinceMs, timeoutMs, (outcome, isRepeated) => {
+      const batch = this.#queue.batchFor(kind, isLong || options.scope !== undefined);
+      const call = new Call(batch, item, sinceMs, timeoutMs, (outcome, isRepeated) => {
         if (onAbort !== null) signal?.removeEventListener("abort", onAbort);
         // The timer of a query that waits may have long to go.
         if (--this.#pendingCalls === 0 && kind === "wait") this.#sweeps.stop();
@@ -202,10 +182,9 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
           reject(error);
         }
       });
-      call.batch.waitMs = options.waitMs ?? 0;
-      call.batch.scope = options.scope;
-      const problem = call.batch.add(call, shape, item, maxCallBytes);
-      if (isAlone) this.#collecting[kind] = undefined;
+      batch.waitMs = options.waitMs ?? 0;
+      batch.scope = options.scope;
+      const problem = batch.add(call, shape, item, maxCallBytes);
       if (problem !== null) return reject(this.#error("notDone", "invalid", problem, item));
       if (this.#pendingCalls++ === 0) this.#lastProgressMs = this.#turnMs;
       if (signal?.aborted) return onAbort?.();
@@ -230,24 +209,9 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     for (const batch of this.#batches()) {
       batch.session = 0;
       if (batch.kind === "commands" && (batch.mayHaveRun || batch.isInFlight)) {
-        this.#fail(batch, "expired", replacedMessage);
+        batch.fail("expired", replacedMessage);
       }
     }
-  }
-
-  /** Returns the batch for the next call of a kind. */
-  #collect(kind: BatchKind): Batch {
-    const current = this.#collecting[kind];
-    if (
-      current !== undefined && current.calls.length < clientLimits.callsPerBatch &&
-      current.writer.length < clientLimits.bytesPerBatch
-    ) {
-      return current;
-    }
-    const batch = new Batch(kind, this.#writers.pop());
-    this.#collecting[kind] = batch;
-    this.#unsent.add(batch);
-    return batch;
   }
 
   /** Sends batches at the end of this turn. */
@@ -278,14 +242,14 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   #next(link: Link): Batch | null {
     // A server that may not be the leader gets a single batch until it has answered one.
     const isProving = !link.isConfirmed && link.inFlight.oldest !== null;
-    for (const list of [this.#toRepeat, this.#unsent]) {
+    for (const list of this.#queue.lists) {
       if (list.oldest === null) continue;
       for (const batch of list) {
         if (isProving && batch.kind !== "stale" && batch.kind !== "wait") continue;
         // The session has expired, and with it the knowledge whether the batch was executed.
         if (batch.mayHaveRun && batch.session !== 0 && batch.session !== this.#session?.id) this.#expired(batch);
         if (batch.scope !== undefined && link.client.server !== undefined && !batch.scope.admits(link.client.server)) {
-          this.#fail(batch, "expired", replacedMessage);
+          batch.fail("expired", replacedMessage);
         }
         const isWanted = !batch.isOver;
         if (isWanted && batch.kind === "commands" && this.#options.sessions && !this.#hasPlace(batch)) {
@@ -293,8 +257,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
           this.#isOpening = true;
           return new Batch("open");
         }
-        list.remove(batch);
-        if (this.#collecting[batch.kind] === batch) this.#collecting[batch.kind] = undefined;
+        this.#queue.take(list, batch);
         if (isWanted) return batch;
         this.#end(batch);
       }
@@ -364,7 +327,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
       if (outcome.kind === "lost") batch.mayHaveRun = true;
       else if (link.client.isOpen) {
         // The connection is open, so the request itself cannot be sent.
-        this.#fail(batch, "invalid", outcome.reason);
+        batch.fail("invalid", outcome.reason);
       }
       this.#repeat(batch);
     }
@@ -376,7 +339,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   #repeat(batch: Batch): void {
     if (batch.kind === "open") return;
     if (batch.isOver) this.#end(batch);
-    else this.#toRepeat.add(batch);
+    else this.#queue.repeat(batch);
   }
 
   #handleReply<Done>(link: Link, batch: Batch, reply: Reply<Done>, done: (done: Done) => void): void {
@@ -400,10 +363,10 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
       if (call === undefined) break;
       if (item === null || item === undefined) {
         batch.mayHaveRun = true;
-        this.#giveUp(call, "expired", "the cluster no longer has its result");
+        call.fail("expired", "the cluster no longer has its result");
       } else if (item instanceof ShapeError) {
         batch.mayHaveRun = true;
-        this.#giveUp(call, "invalid", `the answer cannot be read: ${item.message}`);
+        call.fail("invalid", `the answer cannot be read: ${item.message}`);
       } else if (batch.kind === "wait" && this.#protocol.isLocal?.(item as unknown as Answer)) {
         return this.#askOthers(link, batch, item);
       } else call.settle(item);
@@ -411,7 +374,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     this.#end(batch, rest);
     for (const part of rest) {
       part.mayHaveRun = true;
-      this.#toRepeat.add(part);
+      this.#queue.repeat(part);
     }
   }
 
@@ -419,9 +382,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   #end(batch: Batch, rest: readonly Batch[] = []): void {
     if (batch.session !== 0 && batch.session === this.#session?.id) this.#session.end(batch, rest);
     batch.hasEnded = true;
-    if (this.#writers.length >= maxWriters || batch.writer.length > 2 * clientLimits.bytesPerBatch) return;
-    batch.writer.reset();
-    this.#writers.push(batch.writer);
+    this.#queue.recycle(batch);
   }
 
   /** A server cannot answer a query that waits. The caller is told when all have said so, or the others do not answer. */
@@ -466,14 +427,14 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
         batch.mayHaveRun = true;
         // Without a session, sending the calls again one by one would execute them twice.
         if (batch.session !== 0) return this.#invalid(batch, "invalid", `the server failed: ${refusal.message}`);
-        this.#fail(batch, "invalid", `the server failed: ${refusal.message}`);
+        batch.fail("invalid", `the server failed: ${refusal.message}`);
         return this.#end(batch);
       case "forbidden":
         if (batch.kind !== "open") return this.#invalid(batch, "forbidden", refusal.message);
         // Without a session no command can be executed.
         for (const call of this.#calls()) {
           const { kind, isInFlight } = call.batch;
-          if (kind === "commands" && !isInFlight) this.#giveUp(call, "forbidden", refusal.message);
+          if (kind === "commands" && !isInFlight) call.fail("forbidden", refusal.message);
         }
         return;
       case "tooManyWaiting":
@@ -497,21 +458,17 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   #invalid(batch: Batch, reason: "invalid" | "forbidden", problem: string): void {
     const { calls } = batch;
     if (calls.length <= 1) {
-      this.#fail(batch, reason, problem);
+      batch.fail(reason, problem);
       return this.#end(batch);
     }
     const parts = calls.map((_, at) => batch.part(at, at + 1));
     this.#end(batch, parts);
-    for (const part of parts) this.#toRepeat.add(part);
+    for (const part of parts) this.#queue.repeat(part);
   }
 
   #expired(batch: Batch): void {
-    this.#fail(batch, "expired", "its session has expired, because it was idle for too long");
+    batch.fail("expired", "its session has expired, because it was idle for too long");
     batch.hasEnded = true;
-  }
-
-  #fail({ calls }: Batch, reason: CallError["reason"], message: string): void {
-    for (const call of calls) this.#giveUp(call, reason, message);
   }
 
   #pauseSending(): void {
@@ -525,17 +482,6 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     return this.#pausedUntilMs > 0;
   }
 
-  /** Ends a call as failed. The outcome of a command that may have been executed is unknown. */
-  #giveUp(call: Call, reason: CallError["reason"], message: string, cause?: unknown): void {
-    if (call.isOver) return;
-    const { kind, mayHaveRun, isInFlight } = call.batch;
-    const isUnknown = kind === "commands" && (mayHaveRun || isInFlight && reason !== "invalid");
-    call.isLeftOut = !isUnknown;
-    call.settle(
-      new CallError(isUnknown ? "unknown" : "notDone", reason, message, cause === undefined ? {} : { cause }),
-    );
-  }
-
   #error(outcome: CallError["outcome"], reason: CallError["reason"], message: string, item: unknown): Error {
     const error = new CallError(outcome, reason, message);
     return this.#options.explain?.(error, item) ?? error;
@@ -543,7 +489,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
 
   /** Ends a call whose time is up. */
   #timeOut(call: Call): void {
-    if (call.isRefusedForRoom) return this.#giveUp(call, "diskFull", "the leader's disk is full");
+    if (call.isRefusedForRoom) return call.fail("diskFull", "the leader's disk is full");
     if (call.refusals !== null) {
       // A server that has not refused the query may be holding it.
       const { isInFlight, dueMs } = call.batch;
@@ -556,13 +502,13 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     const known = isUnreachable ? detail : reason === "unavailable" ? `${server} says: ${detail}` : "";
     const obstacle = this.#options.obstacle?.() || call.obstacle || known;
     const within = `no answer within ${Math.round(call.timeoutMs)} ms`;
-    this.#giveUp(call, "timeout", obstacle === "" ? within : `${within}; ${obstacle}`);
+    call.fail("timeout", obstacle === "" ? within : `${within}; ${obstacle}`);
   }
 
   /** Returns all batches. Without generators, since a thousand clients do this ten times a second. */
   #batches(): Batch[] {
     const batches: Batch[] = [];
-    for (const list of [this.#toRepeat, this.#unsent, ...this.#link.links.map(({ inFlight }) => inFlight)]) {
+    for (const list of [...this.#queue.lists, ...this.#link.links.map(({ inFlight }) => inFlight)]) {
       for (let batch = list.oldest; batch !== null; batch = batch.later) batches.push(batch);
     }
     return batches;

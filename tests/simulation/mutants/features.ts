@@ -99,9 +99,9 @@ export const featureMutants: readonly Mutant[] = [
     name: "lease-counted-from-the-answer",
     origin: "Gray and Cheriton 1989: the holder must count from before it asked",
     file: "kv/client/lock.ts",
-    find: "return new HeldLock(this.#clerk, this.name, result.token, this.#leaseMs, sentAtMs);",
+    find: "return new HeldLock(this.#clerk, this.name, result.token, this.#leaseMs, sentAtMs, scope);",
     replace:
-      "return new HeldLock(this.#clerk, this.name, result.token, this.#leaseMs, clock.monotonicMs() + this.#leaseMs / 2);",
+      "return new HeldLock(this.#clerk, this.name, result.token, this.#leaseMs, clock.monotonicMs() + this.#leaseMs / 2, scope);",
     whyItMatters: "a holder goes on for a while when the lock is another's",
     focus: "features",
     provokes: ["mutual-exclusion"],

@@ -64,8 +64,8 @@ export const keyValueMutants: readonly Mutant[] = [
   {
     name: "given-up-call-sent-all-the-same",
     origin: "protocol.ts: null travels in place of a command that was given up",
-    file: client,
-    find: "    call.isLeftOut = !isUnknown;\n",
+    file: "raft/service/calls.ts",
+    find: "    this.isLeftOut = !isUnknown;\n",
     replace: "",
     whyItMatters: "a client is told that its write will never be done, and it is done with the others of its batch",
   },
