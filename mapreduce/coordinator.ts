@@ -26,7 +26,7 @@ import { CborWriter } from "../raft/encoding/cbor_writer.ts";
 import { ShapeError } from "../raft/encoding/fields.ts";
 import { valueShape } from "../raft/encoding/shape.ts";
 import { endFrame, frameOf, FrameReader } from "../raft/encoding/snapshot_frames.ts";
-import type { CommandContext, Protocol, Restoring, ServedMachine } from "../raft/service/protocol.ts";
+import type { CommandContext, Protocol, Restoring, ServedMachine, ServiceRequest } from "../raft/service/protocol.ts";
 import { Service, type ServiceOptions } from "../raft/service/server.ts";
 
 /** Encodes a coordinator's commands, results, queries and answers. */
@@ -135,12 +135,6 @@ export class CoordinatorMachine implements ServedMachine<Command, CommandResult,
 
   #submit(spec: JobSpec): CommandResult {
     if (this.#jobs.has(spec.job)) return { kind: "submitted" };
-    if (spec.parameters.length > maxParameters(spec)) {
-      const message = `it has ${spec.parameters.length} parameters, and ${
-        maxParameters(spec)
-      } fit beside its tasks; pass them in a file`;
-      return { kind: "refused", message };
-    }
     if (this.#jobs.size >= maxJobs) {
       const over = [...this.#jobs.values()].find((job) => job.isOver);
       if (over === undefined) {
@@ -213,8 +207,20 @@ function noted(isWanted: boolean): CommandResult {
 /** A running coordinator: one member of a cluster that workers and users connect to. */
 export type CoordinatorServer = Service<Command, CommandResult, CoordinatorQuery, MapReduceStatus>;
 
+/** Refuses a job that no snapshot could hold. It is checked before the log, because the meaning of an entry must not change. */
+function validate(request: ServiceRequest<Command, CoordinatorQuery>): string | null {
+  if (request.kind !== "execute" || (request.command.kind !== "batch" && request.command.kind !== "plain")) return null;
+  for (const command of request.command.commands) {
+    if (command?.kind !== "submit") continue;
+    const [count, limit] = [command.spec.parameters.length, maxParameters(command.spec)];
+    if (count > limit) return `it has ${count} parameters, and ${limit} fit beside its tasks; pass them in a file`;
+  }
+  return null;
+}
+
 /** Starts coordinators. */
 export const CoordinatorServer = {
   /** Starts one; see {@link Service.start}. */
-  start: (options: ServiceOptions): Promise<CoordinatorServer> => Service.start(new CoordinatorMachine(), options),
+  start: (options: ServiceOptions): Promise<CoordinatorServer> =>
+    Service.start(new CoordinatorMachine(), options, { objection: validate }),
 };

@@ -1,13 +1,14 @@
 /**
  * The coordinator's state machine, command by command, with the test's own clock.
  */
-import { assert, assertEquals, assertStringIncludes } from "@std/assert";
+import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import type { Counters } from "../../mapreduce/context.ts";
-import { CoordinatorMachine } from "../../mapreduce/coordinator.ts";
+import { CoordinatorMachine, CoordinatorServer } from "../../mapreduce/coordinator.ts";
 import { maxCounters, maxLosses, maxMaps, maxMessageCharacters, maxReduces } from "../../mapreduce/limits.ts";
 import type { AttemptId, Command, CommandResult, JobSpec } from "../../mapreduce/protocol.ts";
 import { type JobStatus, statusFrom } from "../../mapreduce/status.ts";
 import { decodeCbor, encodeCbor } from "../../raft/encoding/cbor.ts";
+import { Simulation } from "../../raft/testing/mod.ts";
 
 const leaseMs = 10_000;
 
@@ -311,15 +312,27 @@ Deno.test("coordinator: the longest lease leaves a state that can be restored", 
   assertEncodable(world);
 });
 
-Deno.test("coordinator: a job is refused if its parameters and tasks do not fit into a snapshot", () => {
+Deno.test("coordinator: a job is refused if its parameters and tasks do not fit into a snapshot", async () => {
   const parameters = (length: number): JobSpec["parameters"] => Array.from({ length }, (_, index) => [`${index}`, ""]);
   const largest = { maps: maxMaps, reduces: maxReduces };
   assertEncodable(started({ ...largest, parameters: parameters(2_900) }));
   assertEncodable(started({ parameters: parameters(21_000) }));
-  for (const changes of [{ ...largest, parameters: parameters(9_000) }, { parameters: parameters(21_830) }]) {
-    const world = new World();
-    const { kind } = world.submit(changes);
-    assertEncodable(world);
-    assertEquals(kind, "refused");
-  }
+  using simulation = new Simulation({ seed: 1 });
+  await simulation.run(async () => {
+    const listen = "127.0.0.1:7001";
+    const platform = simulation.process("n1").start();
+    const server = await CoordinatorServer.start({
+      id: "n1",
+      listen,
+      peers: { n1: listen },
+      dataDir: "data",
+      platform,
+    });
+    const submit = (changes: Partial<JobSpec>) =>
+      server.client().execute({ kind: "submit", spec: { ...spec, ...changes } });
+    for (const changes of [{ ...largest, parameters: parameters(9_000) }, { parameters: parameters(21_830) }]) {
+      await assertRejects(() => submit(changes), Error, "fit beside its tasks");
+    }
+    assertEquals(await submit({ parameters: parameters(21_000) }), { kind: "submitted" });
+  });
 });
