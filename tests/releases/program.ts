@@ -51,3 +51,25 @@ export function program(Orders: typeof ReplicatedMap): { state: () => State; com
     commands,
   };
 }
+
+interface Counts {
+  /** How often each call has run. */
+  readonly counts: ReplicatedMap<number, number>;
+  calls: number;
+  padding: string;
+}
+
+/** Returns the program of `write_duplicates.ts`. The size of a call's changes depends on the state. */
+export function countingProgram(
+  Counted: typeof ReplicatedMap,
+): { state: () => Counts; commands: { add(state: Counts, id: number): void } } {
+  return {
+    state: () => ({ counts: new Counted(), calls: 0, padding: "" }),
+    commands: {
+      add(state, id) {
+        state.counts.set(id, (state.counts.get(id) ?? 0) + 1);
+        state.padding = String(++state.calls).padEnd((state.calls * 7919 % 150 + 1) * 1024, "x");
+      },
+    },
+  };
+}
