@@ -6,7 +6,7 @@ import { Connection } from "../../../raft/wire/connection.ts";
 import { anonymousHello } from "../../../raft/wire/hello.ts";
 import { wireLimits } from "../../../raft/wire/limits.ts";
 import { AcceptedConnection, ConnectionSlots } from "../../../raft/wire/listener.ts";
-import { decodeCall, encodeCall, readAnyBody, RpcServer } from "../../../raft/wire/rpc.ts";
+import { decodeCall, encodeCall, failWith, readAnyBody, RpcServer } from "../../../raft/wire/rpc.ts";
 import { microtasks, ScriptedSocket } from "./scripted_network.ts";
 
 const terms = {
@@ -114,5 +114,22 @@ Deno.test("rpc server: requests that wait for an event do not stop it from readi
     assertEquals(socket.isPaused, !isHeld);
     for (const answer of answers) answer("done");
     assertEquals([bodies(socket).length, socket.isPaused], [wireLimits.maxInflightRequests, false]);
+  }
+});
+
+Deno.test("rpc server: the reply to a failed request depends on the version in the client's hello", () => {
+  const clock = new ManualClock();
+  const server = new RpcServer((_request, respond) => respond(failWith(new Error("why"))), readAnyBody, {
+    clock,
+    onFailure: ({ clientVersion, message }) => [clientVersion, message],
+  });
+  for (const version of [6, 7]) {
+    const socket = new ScriptedSocket();
+    const connection = new Connection(socket, clock, wireLimits, { frame: () => {}, closed: () => {} });
+    const slots = new ConnectionSlots(wireLimits, () => {});
+    const hello = { ...anonymousHello, version };
+    server.accept(new AcceptedConnection(slots, slots.take(connection, "127.0.0.1"), wireLimits, terms, hello));
+    socket.receive(encodeCall(1, null));
+    assertEquals(bodies(socket), [[version, "why"]]);
   }
 });
