@@ -165,3 +165,31 @@ Deno.test("parts: a message of which a part is missing, repeated or damaged does
   assertThrows(() => new PartAssembler(100).add(parts[0] ?? item), CborError, "100 is the limit");
   assert(isPart(parts[0] ?? item) && !isPart(item));
 });
+
+Deno.test("outbox: on a long link, a heartbeat during a snapshot releases the next burst", () => {
+  const roundTripMs = 400;
+  const clock = new ManualClock();
+  let lastPing = 0;
+  let parts = 0;
+  const outbox = new Outbox((frame) => {
+    const item = frame.subarray(frameHeaderBytes);
+    lastPing = numberOfPing(item) ?? lastPing;
+    if (isPart(item)) parts++;
+  }, clock);
+  const send = (message: PeerMessage): void => outbox.send(message, encodeMessageFrame(message));
+  const heartbeat = { ...append(8, 0), prevLog: { index: 0, term: 0 } };
+  let released = 0;
+  clock.advanceNow(roundTripMs);
+  outbox.answered(lastPing);
+  for (let trip = 0; trip < 20; trip++) {
+    send(chunk(trip * 500_000));
+    const [before, ping] = [parts, lastPing];
+    for (let beat = 0; beat < 4; beat++) {
+      clock.advanceNow(roundTripMs / 4);
+      send(heartbeat);
+    }
+    released += parts - before;
+    outbox.answered(ping);
+  }
+  assert(released > 0, "parts were sent only with a new chunk or an answer");
+});
