@@ -38,9 +38,13 @@ Deno.test("store ids: of related stores exactly one supersedes the other, and of
   assert(supersedes(twin, first) !== supersedes(first, twin));
 });
 
-Deno.test("store ids: the lineage is bounded", () => {
+Deno.test("store ids: the lineage is bounded, and keeps the newest stores", () => {
   let store = storeAt(nowMs);
-  for (let count = 0; count < 100; count++) store = storeAt(nowMs, store);
+  for (let count = 0; count < 100; count++) {
+    const former = store;
+    store = storeAt(nowMs, former);
+    assert(continues(store, former), `restore ${count + 1}`);
+  }
   assert(store.length < 600, store);
 });
 
