@@ -43,7 +43,7 @@ import { messageOf, StorageError } from "./ports/file_system.ts";
 import { folderOf, NoDirectorySyncError } from "./ports/real_file_system.ts";
 import { networkWith } from "./ports/tls_network.ts";
 import type { ServiceClientOptions } from "./service/client_options.ts";
-import { skippedAfterLoss } from "./service/sequence.ts";
+import { sequenceAfterLoss } from "./service/sequence.ts";
 import { skippingNumbers } from "./service/session_snapshot.ts";
 import { FetchError, fetchView } from "./service/views.ts";
 import { finishRestoring, restoringName } from "./storage/directory.ts";
@@ -330,5 +330,5 @@ export async function restoreBackup({ info, chunks }: Backup, options: RestoreOp
 async function* forNewCluster(chunks: AsyncIterable<Uint8Array>, nowMs: number): AsyncGenerator<Uint8Array> {
   const { header, chunks: machine } = await openSnapshot(chunks);
   yield encodeSnapshotHeader(header);
-  yield* skippingNumbers(machine, skippedAfterLoss(Math.abs(nowMs - header.clusterTimeMs)));
+  yield* skippingNumbers(machine, (sequence) => sequenceAfterLoss(sequence, header.clusterTimeMs, nowMs));
 }

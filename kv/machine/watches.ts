@@ -92,6 +92,8 @@ const changeOverheadBytes = 64;
 export class WatchHistory implements StoreChanges {
   /** Notified after each command; null while no watch waits. */
   listener: WatchListener | null = null;
+  /** Positions up to this index are those of other clusters, except 1, which means "from the beginning". */
+  foreignUpTo = 0;
   readonly #maxEvents: number;
   /** Present limit of the ring's capacity; <= #maxEvents. */
   #mostEvents: number;
@@ -186,6 +188,9 @@ export class WatchHistory implements StoreChanges {
     this.#mostEvents = this.#maxEvents;
     this.#mostBytes = this.#maxBytes;
     if (from.index <= this.#floor) return { kind: "compacted", firstIndex: this.#floor + 1 };
+    if (from.index > 1 && from.index <= this.foreignUpTo) {
+      return { kind: "compacted", firstIndex: this.foreignUpTo + 1 };
+    }
     const changes: KeyChange[] = [];
     let bytes = 0;
     for (let at = this.#firstOf(from.index) + from.offset; at < this.#next; at++) {

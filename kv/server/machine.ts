@@ -90,6 +90,11 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
     this.history.restart(sequence);
   }
 
+  /** Lets no watch go on from a position of another cluster. */
+  bootstrapped(sequence: number): void {
+    this.history.foreignUpTo = sequence;
+  }
+
   /** Answers a query from the present state. */
   query(query: KvQuery): KvAnswer {
     return answerOf(this.#state, query);

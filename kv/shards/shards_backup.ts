@@ -47,7 +47,7 @@ import {
   readGroupRequest,
   stepDoneReply,
 } from "./shard_protocol.ts";
-import { newStoreId, restoreSkip, storeNameOf } from "./store_identity.ts";
+import { newStoreId, restoredSequence, storeNameOf } from "./store_identity.ts";
 import { type Backup, openBackup, type SaveBackupOptions, type SavedState, saveState } from "../../raft/backup.ts";
 import type { CborValue } from "../../raft/encoding/cbor.ts";
 import { CborError } from "../../raft/encoding/cbor.ts";
@@ -407,7 +407,7 @@ class BackupSource {
     const hosted = await shardFromSnapshot(this.#backup.chunks(begin));
     // Clients may still use numbers that were issued after the backup, also by an earlier restore of it.
     const { configuration, info } = this.#backup;
-    hosted.resumeAt(hosted.sequence + restoreSkip(this.#store, configuration.shards.length, info.clusterTimeMs));
+    hosted.resumeAt(restoredSequence(this.#store, configuration.shards.length, hosted.sequence, info.clusterTimeMs));
     return { shard, frozenAt, to: noGroup, hosted };
   }
 

@@ -105,10 +105,12 @@ export function firstShardSequence(shardCount: number, clusterTimeMs: number): n
 }
 
 /**
- * Returns how many numbers each shard skips when a backup of that time is restored into `store`. It depends on the store's id and
- * not on the present time, because an interrupted restore must offer the same bytes again.
+ * Returns the sequence number with which a shard continues when a backup of that time is restored into `store`: above that of
+ * a new shard, too. It depends on the store's id and not on the present time, because an interrupted restore must offer the same
+ * bytes again.
  */
-export function restoreSkip(store: string, shardCount: number, backupTimeMs: number): number {
-  const ageMs = (startTimeOf(store) ?? backupTimeMs) - backupTimeMs;
-  return minRestoreSkip + numbersPerMs(shardCount) * modulo(ageMs, agePeriodMs);
+export function restoredSequence(store: string, shardCount: number, sequence: number, backupTimeMs: number): number {
+  const startMs = startTimeOf(store) ?? backupTimeMs;
+  const aged = sequence + numbersPerMs(shardCount) * modulo(startMs - backupTimeMs, agePeriodMs);
+  return minRestoreSkip + Math.max(aged, firstShardSequence(shardCount, startMs));
 }

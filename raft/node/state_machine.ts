@@ -89,10 +89,10 @@ export interface StateMachine<Command, Result, Query = never, Answer = never> {
   apply(command: Command, context: ApplyContext): Result;
   /**
    * Called on every node where the cluster was recovered from this state. Commands that were executed after it are lost, and
-   * clients may know their results: do not use the numbers again that those had. `ageMs` is how old the state was when it
-   * was recovered, so it differs between two recoveries; 0 for a recovery before cluster version 7.
+   * clients may know their results: do not use the numbers again that those had. `recoveredAtMs` is the wall time of
+   * the recovery, so it differs between two of them; it is missing before cluster version 7.
    */
-  recovered?(clusterTimeMs: number, ageMs: number): void;
+  recovered?(clusterTimeMs: number, recoveredAtMs?: number): void;
   /**
    * Called on every node before the first command of a new cluster, if that has cluster version 7 or later. Clients may
    * still hold numbers from another cluster that had the same addresses.

@@ -169,11 +169,9 @@ export class StateMachineDriver<Command, Result, Query, Answer> implements Appli
     if (isFirst && this.#clusterVersion >= scopedIdsVersion) this.#options.machine.bootstrapped?.(clusterTimeMs);
   }
 
-  #configure({ configuration, isRecovery, recoveredAtMs = this.#clusterTimeMs }: ConfigurationEntry): void {
+  #configure({ configuration, isRecovery, recoveredAtMs }: ConfigurationEntry): void {
     this.#clusterVersion = configuration.version;
-    if (isRecovery) {
-      this.#options.machine.recovered?.(this.#clusterTimeMs, Math.abs(recoveredAtMs - this.#clusterTimeMs));
-    }
+    if (isRecovery) this.#options.machine.recovered?.(this.#clusterTimeMs, recoveredAtMs);
   }
 
   #execute(entry: CommandEntry): Result {

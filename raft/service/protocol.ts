@@ -172,6 +172,8 @@ export interface ServedMachine<Command, Result, Query, Answer> {
   apply(command: Command, context: CommandContext): Result;
   /** Called when later commands were lost; the next one's number is greater than `sequence`, which is greater than theirs. */
   skipped?(sequence: number): void;
+  /** Called before the first command of a new cluster. Numbers up to `sequence` were issued by other clusters, if at all. */
+  bootstrapped?(sequence: number): void;
   /** Answers a query without changing the state. */
   query(query: Query): Answer;
   /**

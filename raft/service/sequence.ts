@@ -6,8 +6,8 @@
  * restored a second time. If that cluster had issued the same number, two clients would share a session or a lock.
  *
  * So wherever a state starts a new history, its sequence jumps by an amount that grows with the wall clock. A later
- * cluster then issues higher numbers than an earlier one, provided that the clock has not gone back and the earlier one
- * averaged fewer than 64,000 commands a second over its life. Otherwise the ranges can overlap, but a collision still takes
+ * cluster then issues higher numbers than an earlier one with as many restores behind it, provided that the clock has not gone
+ * back and the earlier one averaged fewer than 64,000 commands a second. Otherwise the ranges can overlap, but a collision still takes
  * two clients with exactly the same number. Current clients do not depend on this: they compare cluster ids.
  *
  * All of this is replicated: the formulas must never change.
@@ -21,9 +21,6 @@ const numbersPerMs = 64;
 /** Times are taken modulo this, the year 2091, so that a clock that is far off cannot exhaust the numbers. */
 const periodMs = 7 * 2 ** 39;
 
-/** Ages are taken modulo this, about four years, for the same reason. */
-const agePeriodMs = 2 ** 37;
-
 /**
  * The minimum that a restored or recovered state skips: a month of 100,000 commands a second. Commands between that state
  * and the loss had numbers, too, and clients may still use them.
@@ -35,7 +32,15 @@ export function firstSequence(clusterTimeMs: number): number {
   return numbersPerMs * (Math.floor(clusterTimeMs) % periodMs);
 }
 
-/** Returns how many numbers a state skips that is restored or recovered when it is `ageMs` milliseconds old. */
-export function skippedAfterLoss(ageMs: number): number {
-  return skippedNumbers + numbersPerMs * (Math.floor(ageMs) % agePeriodMs);
+/**
+ * Returns the sequence number with which a state of the cluster time `savedMs` continues when it is restored or recovered at
+ * `nowMs`: at least {@link skippedNumbers} higher, and that of a new cluster plus a lead. The lead is what the state had over the
+ * clock already, rounded, and one more step. So it is the same for all backups of a cluster, and the later restore wins.
+ */
+export function sequenceAfterLoss(sequence: number, savedMs: number, nowMs: number): number {
+  const step = 2 * skippedNumbers;
+  const steps = 1 + Math.max(0, Math.round((sequence - firstSequence(savedMs)) / step));
+  // Two restores differ also if the clock is behind the state's.
+  const resumedMs = savedMs + Math.abs(nowMs - savedMs);
+  return Math.max(sequence + skippedNumbers, firstSequence(resumedMs) + steps * step);
 }

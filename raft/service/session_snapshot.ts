@@ -58,8 +58,11 @@ export async function* innerSlices(slices: AsyncIterable<Uint8Array>): AsyncGene
   }
 }
 
-/** Returns a snapshot with a sequence number that is `count` higher. */
-export async function* skippingNumbers(slices: AsyncIterable<Uint8Array>, count: number): AsyncGenerator<Uint8Array> {
+/** Returns a snapshot whose sequence number is replaced by `next` of it. */
+export async function* skippingNumbers(
+  slices: AsyncIterable<Uint8Array>,
+  next: (sequence: number) => number,
+): AsyncGenerator<Uint8Array> {
   const [begin, writer] = [new CborWriter(), new CborWriter()];
   let isChanged = false;
   for await (const slice of slices) {
@@ -74,7 +77,7 @@ export async function* skippingNumbers(slices: AsyncIterable<Uint8Array>, count:
     if (bytes.length < end) continue;
     const item = decodeCbor(bytes.subarray(endFrame.length, end));
     const head = Array.isArray(item) ? item : [];
-    const later = integerFrom(headFrom(head).sequence + count, 0, maxCounter, "the sequence number");
+    const later = integerFrom(next(headFrom(head).sequence), 0, maxCounter, "the sequence number");
     yield frameOf(writer, () => writer.value(head.with(2, later)));
     yield bytes.slice(end);
     isChanged = true;

@@ -29,7 +29,7 @@ import {
 } from "./changes_entry.ts";
 import { type Restoring, type ServedMachine, ServiceProtocol, type SessionResult } from "./protocol.ts";
 import { replyThresholds } from "./replies.ts";
-import { firstSequence, skippedAfterLoss } from "./sequence.ts";
+import { firstSequence, sequenceAfterLoss, skippedNumbers } from "./sequence.ts";
 import { repairSessions } from "./session_repair.ts";
 import { headFrame, headFrom, SessionAssembler, sessionFrames, type SnapshotHead } from "./session_snapshot.ts";
 import {
@@ -125,13 +125,16 @@ export class Sessions<Command, Result, Query, Answer>
 
   /** See `StateMachine.bootstrapped`. */
   bootstrapped(clusterTimeMs: number): void {
-    // No command was lost, so the inner machine need not know: a watch from index 1 still gets all changes.
     this.skipTo(firstSequence(clusterTimeMs));
+    this.inner.bootstrapped?.(this.#sequence);
   }
 
   /** See `StateMachine.recovered`. */
-  recovered(_clusterTimeMs?: number, ageMs = 0): void {
-    this.skipTo(this.#sequence + skippedAfterLoss(ageMs));
+  recovered(clusterTimeMs = 0, recoveredAtMs?: number): void {
+    const later = recoveredAtMs === undefined
+      ? this.#sequence + skippedNumbers
+      : sequenceAfterLoss(this.#sequence, clusterTimeMs, recoveredAtMs);
+    this.skipTo(later);
     this.inner.skipped?.(this.#sequence);
   }
 

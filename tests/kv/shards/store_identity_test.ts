@@ -7,7 +7,7 @@ import {
   continues,
   firstShardSequence,
   newStoreId,
-  restoreSkip,
+  restoredSequence,
   supersedes,
 } from "../../../kv/shards/store_identity.ts";
 import { scopedIdsVersion } from "../../../raft/core/version.ts";
@@ -50,12 +50,14 @@ Deno.test("store ids: the lineage is bounded, and keeps the newest stores", () =
 
 Deno.test("sequence numbers: the formulas are replicated, and the sum over all shards stays exact", () => {
   assertEquals(firstShardSequence(256, nowMs), 3_534_796_800_000);
-  assertEquals(restoreSkip(storeAt(nowMs + 10), 256, nowMs), 2 ** 38 + 160);
-  assertEquals(restoreSkip("id of an earlier release", 256, nowMs), 2 ** 38);
-  assert(restoreSkip(storeAt(nowMs - 10), 256, nowMs) > 2 ** 38);
+  const saved = firstShardSequence(256, nowMs) + 5;
+  assertEquals(restoredSequence(storeAt(nowMs + 10), 256, saved, nowMs), saved + 2 ** 38 + 160);
+  assertEquals(restoredSequence("id of an earlier release", 256, saved, nowMs), saved + 2 ** 38);
+  assert(restoredSequence(storeAt(nowMs - 10), 256, saved, nowMs) > saved + 2 ** 38);
+  assertEquals(restoredSequence(storeAt(nowMs), 256, 5, nowMs), saved - 5 + 2 ** 38, "above a new shard");
   for (const count of [1, 256, 257, 1_000, maxShardCount]) {
     const [savedMs, restoredMs] = [Date.UTC(2070, 0), Date.UTC(2071, 0)];
-    const sequence = firstShardSequence(count, savedMs) + restoreSkip(storeAt(restoredMs), count, savedMs);
+    const sequence = restoredSequence(storeAt(restoredMs), count, firstShardSequence(count, savedMs), savedMs);
     assert(Number.isSafeInteger(count * sequence), `${count} shards`);
     for (const wrongMs of [0, 8e15]) assert(firstShardSequence(count, wrongMs) < maxCounter / 4);
   }

@@ -50,7 +50,7 @@ const mutants: readonly Mutant[] = [
     name: "lost-numbers-used-again",
     origin: "thesis 6.3: a session's id stands for one client",
     file: sessions,
-    find: "    this.skipTo(this.#sequence + skippedAfterLoss(ageMs));\n",
+    find: "    this.skipTo(later);\n",
     replace: "",
     whyItMatters: "after a recovery, a client gets the results of another one's calls",
   },
@@ -58,7 +58,8 @@ const mutants: readonly Mutant[] = [
     name: "saved-numbers-used-again",
     origin: "thesis 6.3: a session's id stands for one client",
     file: backup,
-    find: "  yield* skippingNumbers(machine, skippedAfterLoss(Math.abs(nowMs - header.clusterTimeMs)));\n",
+    find:
+      "  yield* skippingNumbers(machine, (sequence) => sequenceAfterLoss(sequence, header.clusterTimeMs, nowMs));\n",
     replace: "  yield* machine;\n",
     whyItMatters: "after a restore, a client gets the results of another one's calls",
   },

@@ -80,8 +80,8 @@ export const storeMutants: readonly Omit<Mutant, "swarm">[] = [
     name: "restores-skip-the-same-numbers",
     origin: "invariant 4 of store_identity.ts",
     file: backup,
-    find: "restoreSkip(this.#store, ",
-    replace: 'restoreSkip("", ',
+    find: "restoredSequence(this.#store, ",
+    replace: 'restoredSequence("", ',
     whyItMatters: "two restores of one backup issue the same sessions and fencing tokens",
   },
   {

@@ -1,0 +1,30 @@
+/** The sequence numbers with which new and restored clusters begin. */
+import { assert, assertEquals } from "@std/assert";
+import { maxCounter } from "../../../raft/encoding/fields.ts";
+import { firstSequence, sequenceAfterLoss, skippedNumbers } from "../../../raft/service/sequence.ts";
+
+const dayMs = 86_400_000;
+const nowMs = Date.UTC(2027, 0);
+
+Deno.test("sequence: the formulas are replicated, so they never change", () => {
+  assertEquals(firstSequence(nowMs), 115_120_742_400_000);
+  assertEquals(sequenceAfterLoss(7, nowMs - dayMs, nowMs), 115_120_742_400_000 + 2 ** 39);
+});
+
+Deno.test("sequence: the later restore wins, whichever backup it uses, also over a cluster that started empty", () => {
+  const first = firstSequence(nowMs - 90 * dayMs);
+  for (const sequence of [0, first, sequenceAfterLoss(first, nowMs - 9 * dayMs, nowMs - 8 * dayMs)]) {
+    const yesterdays = sequenceAfterLoss(sequence + 100, nowMs - dayMs, nowMs);
+    const todays = sequenceAfterLoss(sequence + 200, nowMs - 1000, nowMs + 1000);
+    const again = sequenceAfterLoss(sequence + 100, nowMs - dayMs, nowMs + 2000);
+    assert(firstSequence(nowMs) < yesterdays && yesterdays < todays && todays < again);
+  }
+});
+
+Deno.test("sequence: lost numbers are skipped, and numbers are left, whatever the clock says", () => {
+  const sequence = firstSequence(nowMs);
+  for (const clockMs of [0, nowMs - 1, nowMs, Date.UTC(2100, 0), 8e15]) {
+    const next = sequenceAfterLoss(sequence, nowMs, clockMs);
+    assert(next >= sequence + skippedNumbers && next < maxCounter - 2 ** 44, `at ${clockMs}`);
+  }
+});
