@@ -71,6 +71,8 @@ export class Call {
   end = 0;
   /** Whether the caller gave up before the call can have been executed. Null is then sent in its place. */
   isLeftOut = false;
+  /** The cluster in which alone the call is valid, if there is one. */
+  scope: ClusterScope | undefined = undefined;
   /** Whether a leader has refused the call because its disk is full. */
   isRefusedForRoom = false;
   /** Which server last refused the call, and why; empty if none has. */
@@ -149,8 +151,6 @@ export class Batch implements Linked<Batch> {
   session = 0;
   /** Serial number of the first call. */
   firstSerial = 0;
-  /** The scope of its call; a call with a scope has a batch of its own. */
-  scope: ClusterScope | undefined = undefined;
   /** Whether the client needs no more results of this batch. */
   hasEnded = false;
 

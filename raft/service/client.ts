@@ -169,7 +169,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
       const onAbort = signal === undefined ? null : (): void => {
         call.fail("aborted", "its signal was aborted", signal.reason);
       };
-      const batch = this.#queue.batchFor(kind, isLong || options.scope !== undefined);
+      const batch = this.#queue.batchFor(kind, isLong);
       const call = new Call(batch, item, sinceMs, timeoutMs, (outcome, isRepeated) => {
         if (onAbort !== null) signal?.removeEventListener("abort", onAbort);
         // The timer of a query that waits may have long to go.
@@ -183,7 +183,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
         }
       });
       batch.waitMs = options.waitMs ?? 0;
-      batch.scope = options.scope;
+      call.scope = options.scope;
       const problem = batch.add(call, shape, item, maxCallBytes);
       if (problem !== null) return reject(this.#error("notDone", "invalid", problem, item));
       if (this.#pendingCalls++ === 0) this.#lastProgressMs = this.#turnMs;
@@ -240,6 +240,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
 
   /** Takes the next batch to send; null if none can be sent now. */
   #next(link: Link): Batch | null {
+    const { server } = link.client;
     // A server that may not be the leader gets a single batch until it has answered one.
     const isProving = !link.isConfirmed && link.inFlight.oldest !== null;
     for (const list of this.#queue.lists) {
@@ -248,8 +249,8 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
         if (isProving && batch.kind !== "stale" && batch.kind !== "wait") continue;
         // The session has expired, and with it the knowledge whether the batch was executed.
         if (batch.mayHaveRun && batch.session !== 0 && batch.session !== this.#session?.id) this.#expired(batch);
-        if (batch.scope !== undefined && link.client.server !== undefined && !batch.scope.admits(link.client.server)) {
-          batch.fail("expired", replacedMessage);
+        for (const call of batch.calls) {
+          if (server !== undefined && call.scope?.admits(server) === false) call.fail("expired", replacedMessage);
         }
         const isWanted = !batch.isOver;
         if (isWanted && batch.kind === "commands" && this.#options.sessions && !this.#hasPlace(batch)) {
@@ -349,7 +350,6 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
       // Any server can answer a stale read, so that proves nothing.
       if (batch.kind !== "stale") this.#link.confirm(link, nowMs, Math.max(0, nowMs - batch.dueMs));
       this.#lastProgressMs = nowMs;
-      if (link.client.server !== undefined) batch.scope?.enter(link.client.server);
       return done(reply.done);
     }
     this.#refused(link, batch, reply);
@@ -361,6 +361,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     for (let at = 0; at < items.length; at++) {
       const [call, item] = [calls[at], items[at]];
       if (call === undefined) break;
+      if (link.client.server !== undefined) call.scope?.enter(link.client.server);
       if (item === null || item === undefined) {
         batch.mayHaveRun = true;
         call.fail("expired", "the cluster no longer has its result");

@@ -172,7 +172,11 @@ export type ClientSettings =
   & ServiceClientOptions
   & Required<
     Pick<ServiceClientOptions, "clusterName" | "timeoutMs" | "attemptTimeoutMs" | "sessions" | "clock" | "random">
-  >;
+  >
+  & {
+    /** The cluster that was chosen among those at the given addresses; empty for none. All connections of a client share it. */
+    readonly chosen: { clusterId: string };
+  };
 
 /** Fills in defaults. Throws a RangeError if a timeout is invalid. */
 export function settingsOf(options: ServiceClientOptions): ClientSettings {
@@ -180,5 +184,5 @@ export function settingsOf(options: ServiceClientOptions): ClientSettings {
   const { sessions = true, clock = realClock, random = realRandom } = options;
   const problem = timeoutProblem(timeoutMs) ?? timeoutProblem(attemptTimeoutMs);
   if (problem !== null) throw new RangeError(`Cannot make a client: ${problem}`);
-  return { ...options, clusterName, timeoutMs, attemptTimeoutMs, sessions, clock, random };
+  return { chosen: { clusterId: "" }, ...options, clusterName, timeoutMs, attemptTimeoutMs, sessions, clock, random };
 }

@@ -108,8 +108,6 @@ export class LeaderLink {
    * reached, as through a single forwarded port.
    */
   #lastingReason: Pick<ClientWaiting, "reason" | "server" | "detail"> | null = null;
-  /** The cluster that was compared with those of the other given servers, and accepted; empty for none. */
-  #verifiedId = "";
   /** When `onWaiting` was last called, in monotonic milliseconds. */
   #noticedMs = 0;
 
@@ -360,11 +358,11 @@ export class LeaderLink {
     return null;
   }
 
-  /** Throws if more of the given servers are in another cluster than in this server's. */
+  /** Throws if another cluster has more of the given servers than this server's, or as many and was chosen before. */
   async #verify(address: string, client: ServerConnection, others: readonly string[]): Promise<void> {
     const { server } = client;
-    if (server === undefined || server.clusterId === this.#verifiedId) return;
-    const { clock, clusterName } = this.#settings;
+    const { clock, clusterName, chosen } = this.#settings;
+    if (server === undefined || server.clusterId === chosen.clusterId) return;
     const rival = await findRival(server, others, async (other, decided) => {
       const signal = AbortSignal.any([decided, this.#closing.signal]);
       const asked = await RpcClient.connect(this.#network, other, {
@@ -380,13 +378,13 @@ export class LeaderLink {
       const found = `${address} is in cluster ${server.clusterId}, but ${
         rival.addresses.join(", ")
       } in ${rival.clusterId}`;
-      if (rival.isLarger) {
+      if (rival.isLarger || rival.clusterId === chosen.clusterId) {
         client.close("the server is in another cluster");
         throw new Error(`${found}; check the data directory of ${address}`);
       }
       console.warn(`Balsa: ${found}. This client uses the first; give it the addresses of one cluster`);
     }
-    this.#verifiedId = server.clusterId;
+    chosen.clusterId = server.clusterId;
   }
 
   /** Checks a new connection. Throws if the server is in another cluster. */

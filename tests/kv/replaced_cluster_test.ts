@@ -1,6 +1,6 @@
-/** What becomes of a held lock when another cluster answers at the same address. */
-import { assert, assertEquals } from "@std/assert";
-import { Clerk, Lock } from "../../kv/mod.ts";
+/** What becomes of locks, leases and watches when another cluster answers at the same address. */
+import { assert, assertEquals, assertRejects } from "@std/assert";
+import { Clerk, CompactedError, KvServer, Lock } from "../../kv/mod.ts";
 import { restoreBackup } from "../../raft/backup.ts";
 import { scopedIdsVersion } from "../../raft/core/version.ts";
 import { Simulation } from "../../raft/testing/mod.ts";
@@ -48,4 +48,44 @@ test("a release does not free another client's lock with the same fencing token"
   assertEquals([held.token, former.isHeld], [former.token, true], "the former holder has not noticed yet");
   assertEquals(await former.release(), false);
   assertEquals(await lockOf("third").tryAcquire(), null);
+});
+
+test("a watch index that a program has saved is void in a rebuilt cluster", async (simulation, machines) => {
+  const clerkOf = (name: string) => new Clerk(machines.addresses, simulation.process(name).start());
+  machines.start("n1");
+  const saved = await clerkOf("former").watch({ prefix: "" }).started;
+  machines.stop("n1");
+  machines.empty("n1");
+  machines.start("n1");
+  const clerk = clerkOf("later");
+  await clerk.put("key", "new");
+  await assertRejects(() => clerk.watch({ prefix: "" }, { fromIndex: saved }).next(), CompactedError);
+  assertEquals((await clerk.watch({ prefix: "" }, { fromIndex: 1 }).next()).value?.kind, "put");
+});
+
+test("leases are tied to their cluster, and still share log entries", async (simulation, machines) => {
+  machines.start("n1");
+  const clerk = new Clerk(machines.addresses, simulation.process("client").start());
+  await Promise.all(Array.from({ length: 200 }, () => clerk.lease()));
+  assert(machines.server("n1")!.status().lastApplied < 20);
+});
+
+test("a client with the addresses of two clusters watches the one that it writes to", async (simulation) => {
+  const addresses = ["127.0.0.1:7001", "127.0.0.1:7002"];
+  for (const [at, listen] of addresses.entries()) {
+    const platform = simulation.process(`machine${at}`).start();
+    const server = await KvServer.start({ id: "n1", listen, peers: { n1: listen }, dataDir, platform });
+    await server.clerk().put("ready", "");
+  }
+  const [{ warn }, warnings] = [console, [] as string[]];
+  using _restore = { [Symbol.dispose]: () => console.warn = warn };
+  console.warn = (message) => warnings.push(message);
+  for (let count = 0; count < 8; count++) {
+    const clerk = new Clerk(addresses, simulation.process(`client${count}`).start());
+    await using watch = clerk.watch({ key: "key" }, { snapshot: "first" });
+    await watch.next();
+    await clerk.put("key", "value");
+    assertEquals((await watch.next()).value?.kind, "put");
+  }
+  assertEquals(warnings.filter((message) => message.includes("addresses of one cluster")).length, 8);
 });

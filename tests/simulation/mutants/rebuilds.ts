@@ -19,8 +19,8 @@ const mutants: readonly Omit<Mutant, "origin">[] = [
   {
     name: "rebuilt-by-two-equal-restores",
     file: "raft/backup.ts",
-    find: "Math.abs(nowMs - header.clusterTimeMs)",
-    replace: "0 * nowMs",
+    find: "header.clusterTimeMs, nowMs)",
+    replace: "header.clusterTimeMs, header.clusterTimeMs)",
     whyItMatters: "two restores of one backup issue the same sessions and fencing tokens",
   },
   {
@@ -68,8 +68,8 @@ const mutants: readonly Omit<Mutant, "origin">[] = [
   {
     name: "rebuilt-node-is-foreign",
     file: "raft/service/leader_link.ts",
-    find: "if (rival.isLarger) {",
-    replace: "if (rival.addresses.length === 0) {",
+    find: "if (rival.isLarger || ",
+    replace: "if (",
     whyItMatters: "a new client reads from, and writes to, a node that was started on another cluster's directory",
   },
 ];
