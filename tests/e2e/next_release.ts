@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { keepVersionsSince } from "../../kv/limits.ts";
 import { currentVersion } from "../../raft/core/version.ts";
 import { type Edit, patched } from "../simulation/mutants/mutant.ts";
 
@@ -60,11 +61,11 @@ export class OtherRelease implements AsyncDisposable {
     this.directory = directory;
   }
 
-  /** The release before: it does not know the newest cluster version. */
+  /** An earlier release: it does not keep the versions of deleted keys. */
   static async previous(): Promise<OtherRelease> {
     const release = new OtherRelease(await Deno.makeTempDir({ prefix: "balsa-previous-" }));
     await release.copySources([
-      versionEdit(currentVersion - 1),
+      versionEdit(keepVersionsSince - 1),
       { file: "kv/operations/mod.ts", find: "  keepVersions,\n};", replace: "};" },
     ]);
     return release;

@@ -1,6 +1,7 @@
 /** An upgrade of a cluster, one node after the other, under load, and back: real processes of two releases. */
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import type { KvStatus } from "../../mod.ts";
+import { keepVersionsSince } from "../../kv/limits.ts";
 import { currentVersion } from "../../raft/core/version.ts";
 import { nodeCommandLine } from "../../shell/node_settings.ts";
 import { NextRelease, OtherRelease } from "./next_release.ts";
@@ -138,7 +139,7 @@ Deno.test("an upgraded store begins to keep versions once all nodes have run the
   };
   await nodes.leader();
   const load = new Load(nodes);
-  const [older, newer] = [currentVersion - 1, currentVersion];
+  const [older, newer] = [keepVersionsSince - 1, keepVersionsSince];
   assertEquals(await recreated(), [3, "ok"], "the old rule");
 
   for (const id of ["n1", "n2"]) {
@@ -154,7 +155,7 @@ Deno.test("an upgraded store begins to keep versions once all nodes have run the
     old.delete(id);
     await restart(nodes, id);
   }
-  assertEquals(await versionsOf(nodes), nodes.ids.map(() => [newer, older]), "nothing new is in use yet");
+  assertEquals(await versionsOf(nodes), nodes.ids.map(() => [currentVersion, older]), "nothing new is in use yet");
   const read = await clerk.getWithVersion("key");
   await clerk.delete("key");
   await until(

@@ -16,6 +16,8 @@ const notLeader = (address: string | null): Action => ({
 /** Runs a test with a cluster of `count` servers and a Clerk. */
 async function withClerk(count: number, body: (cluster: FakeCluster, clerk: Clerk) => Promise<void>): Promise<void> {
   await using cluster = await FakeCluster.start(count);
+  // Real servers name the members. Without that, a new Clerk first compares the clusters at its addresses.
+  cluster.named = cluster.addresses;
   await using clerk = cluster.clerk();
   await body(cluster, clerk);
 }
