@@ -94,9 +94,9 @@ Deno.test("hello: what a later version has added is passed over", () => {
     kind: "ok",
     hello,
   });
-  const later = { ...reply, version: 7, origin: { isBegun: true, formerIds: ["6e"] } };
+  const later = { ...reply, version: currentVersion + 1, origin: { isBegun: true, formerIds: ["6e"] } };
   const fields = [...replyFields, [true, ["6e"]]];
-  assertEquals(decodeHelloReply(encodeCbor(["balsa", 7, ...fields, [[]]])), { kind: "ok", hello: later });
+  assertEquals(decodeHelloReply(encodeCbor(["balsa", later.version, ...fields, [[]]])), { kind: "ok", hello: later });
   assertEquals(decodeHello(encodeCbor(["balsa", 4])).kind, "malformed");
 });
 
