@@ -21,7 +21,7 @@ export const keyOverheadBytes = 144;
 
 /**
  * Bytes of all keys and values, each key with {@link keyOverheadBytes}. The largest quota that a store can have
- * (`kv/server/keepers.ts`), and its quota until a leader sets one. Writes that would exceed the quota fail. Replicated.
+ * (`kv/server/leader_tasks.ts`), and its quota until a leader sets one. Writes that would exceed the quota fail. Replicated.
  */
 export const maxStoreBytes = 2 * 1024 * 1024 * 1024;
 

@@ -51,18 +51,18 @@ export { Election, type ElectionLeader, type Lead, Leadership, type LeadOptions 
 export { Barrier } from "./client/barrier.ts";
 export { ClerkError, type ClerkErrorCode, CompactedError } from "./client/errors.ts";
 export { Watch, type WatchEvent, type WatchOptions, type WatchTarget } from "./client/watch.ts";
-export type { ClientWaiting, WaitingReason } from "../raft/service/client_options.ts";
-export type { Consistency } from "../raft/node/rsm.ts";
+export type { ClientWaiting, WaitingReason } from "../raft/service/client/options.ts";
+export type { Consistency } from "../raft/embed/replicated_state_machine.ts";
 export type { PeerConnection } from "../raft/service/status.ts";
 
-export { KvServer, type KvServerOptions, type MemoryServerOptions } from "./server/server.ts";
+export { KvServer, type KvServerOptions, type MemoryServerOptions } from "./kv_server.ts";
 export type { BackupSchedule } from "./server/scheduled_backups.ts";
-export { type BackupContents, contentsOf, entriesOf } from "./server/machine.ts";
+export { type BackupContents, contentsOf, entriesOf } from "./machine/machine.ts";
 export type { KvStatus } from "./protocol.ts";
 export type { LeaseState, LockState, PrefixSize, RangeEntry } from "./operations/answers.ts";
 export type { KeyWrite } from "./operations/transaction.ts";
 export type { Append, Delete, Increment, Put, PutWithLease } from "./operations/keys.ts";
-export type { ReadResult } from "./machine/store.ts";
+export type { ReadResult } from "./state/store.ts";
 export type { Value } from "./values.ts";
 export { maxKeyBytes, maxValueBytes } from "./limits.ts";
 
@@ -72,15 +72,15 @@ export {
   type SettleOptions,
   ShardController,
   type ShardControllerOptions,
-} from "./shards/controller.ts";
-export type { FoundStore } from "./shards/controller_choice.ts";
-export { ShardTokens } from "./shards/shard_tokens.ts";
-export { ShardClerk } from "./shards/shard_clerk.ts";
-export { ShardsLease, type ShardsLeaseOptions } from "./shards/shard_clerk.ts";
-export { ShardServer, type ShardServerOptions } from "./shards/shard_server.ts";
-export { type GroupReport, type GroupWait, waitsOf, waitText } from "./shards/group_reports.ts";
-export type { ShardLoss } from "./shards/group_reports.ts";
-export type { GroupStatus, ShardStatus } from "./shards/shard_protocol.ts";
+} from "./shards/client/controller.ts";
+export type { FoundStore } from "./shards/client/controller_choice.ts";
+export { ShardTokens } from "./shards/client/tokens.ts";
+export { ShardClerk } from "./shards/client/clerk.ts";
+export { ShardsLease, type ShardsLeaseOptions } from "./shards/client/clerk.ts";
+export { ShardServer, type ShardServerOptions } from "./shards/server/server.ts";
+export { type GroupReport, type GroupWait, waitsOf, waitText } from "./shards/machine/status.ts";
+export type { ShardLoss } from "./shards/machine/status.ts";
+export type { GroupStatus, ShardStatus } from "./shards/protocol.ts";
 export {
   contentsOfShards,
   entriesOfShards,
@@ -90,8 +90,8 @@ export {
   type RestoreShardsOptions,
   saveShardsBackup,
   type ShardsBackup,
-} from "./shards/shards_backup.ts";
-export { defaultShardCount, shardOf } from "./shards/shard_config.ts";
+} from "./shards/client/backup.ts";
+export { defaultShardCount, shardOf } from "./shards/config.ts";
 export type {
   GroupId,
   Groups,
@@ -100,8 +100,8 @@ export type {
   ShardChange,
   ShardConfiguration,
   ShardRefusal,
-} from "./shards/shard_config.ts";
+} from "./shards/config.ts";
 export { ConnectDoor } from "./connect/http.ts";
 export type { ConnectClientOptions } from "./connect/http.ts";
 export type { ConnectHandlerOptions, RequestOrigin } from "./connect/http.ts";
-export type { OpenKvEntry } from "./connect/table.ts";
+export type { OpenKvEntry } from "./state/open_kv/table.ts";

@@ -61,7 +61,7 @@
  * | watch | `[7, isPrefix, key, index, offset, maxBytes]` | `[5, [[index, key, version, value], …], index, offset, isAll]`, or `[6, firstIndex]` |
  * | connect | `[8, [range, …], [[key, version], …]]` | `[7, [[[entry, …]], …]]` |
  *
- * The table of `Deno.openKv` is separate from the keys. `kv/connect/messages.ts` defines its mutations, ranges and entries,
+ * The table of `Deno.openKv` is separate from the keys. `kv/state/open_kv/messages.ts` defines its mutations, ranges and entries,
  * `kv/operations/connect.ts` the order of their fields. The limits of a query's ranges add up to at most 1,000.
  *
  * A range holds the keys that begin with `prefix`, are >= `from`, and < `to` unless that is null, ordered by UTF-16 code
@@ -75,7 +75,7 @@
  *
  * @module
  */
-import { type Outcome, outcomeShape } from "./machine/store.ts";
+import { type Outcome, outcomeShape } from "./state/store.ts";
 import { answerShape, type KvAnswer } from "./operations/answers.ts";
 import { type Operation, operations } from "./operations/mod.ts";
 import { isQuery, type KvQuery, queries } from "./operations/queries.ts";

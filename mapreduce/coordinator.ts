@@ -27,7 +27,7 @@ import { ShapeError } from "../raft/encoding/fields.ts";
 import { valueShape } from "../raft/encoding/shape.ts";
 import { endFrame, frameOf, FrameReader } from "../raft/encoding/snapshot_frames.ts";
 import type { CommandContext, Protocol, Restoring, ServedMachine, ServiceRequest } from "../raft/service/protocol.ts";
-import { Service, type ServiceOptions } from "../raft/service/server.ts";
+import { Service, type ServiceOptions } from "../raft/service/server/server.ts";
 
 /** Encodes a coordinator's commands, results, queries and answers. */
 export const coordinatorProtocol: Protocol<Command, CommandResult, CoordinatorQuery, MapReduceStatus> = {

@@ -11,10 +11,10 @@ import { maxMessageCharacters } from "./limits.ts";
 import type { Command, CommandResult, JobSettings } from "./protocol.ts";
 import type { CoordinatorQuery, MapReduceStatus } from "./status.ts";
 import { truncate } from "../raft/encoding/truncate.ts";
-import { realPlatform } from "../raft/open.ts";
-import { CallError } from "../raft/service/calls.ts";
-import { ServiceClient } from "../raft/service/client.ts";
-import type { ServiceCallOptions, ServiceClientOptions } from "../raft/service/client_options.ts";
+import { realPlatform } from "../raft/embed/open.ts";
+import { CallError } from "../raft/service/client/calls.ts";
+import { ServiceClient } from "../raft/service/client/client.ts";
+import type { ServiceCallOptions, ServiceClientOptions } from "../raft/service/client/options.ts";
 
 /** Options of a {@link CoordinatorClient}; all have defaults. The default of `timeoutMs` is 30 seconds. */
 export interface CoordinatorClientOptions extends Partial<Omit<ServiceClientOptions, "onWaiting">> {

@@ -44,8 +44,13 @@
  * @module
  */
 
-export { type Consistency, type ReadOptions, ReplicatedStateMachine, type ReplicatedStatus } from "./node/rsm.ts";
-export type { SubmitOptions } from "./node/rsm.ts";
+export {
+  type Consistency,
+  type ReadOptions,
+  ReplicatedStateMachine,
+  type ReplicatedStatus,
+} from "./embed/replicated_state_machine.ts";
+export type { SubmitOptions } from "./embed/replicated_state_machine.ts";
 export type { MachineOptions } from "./node/options.ts";
 export type { ProposeCallback, ProposeOutcome, SubmitCallback } from "./node/commands.ts";
 export {
@@ -90,17 +95,17 @@ export {
 
 export { connect, type Connected, type ConnectOptions } from "./replicate/connect.ts";
 
-export { Service, type ServiceOptions } from "./service/server.ts";
-export { ServiceClient } from "./service/client.ts";
+export { Service, type ServiceOptions } from "./service/server/server.ts";
+export { ServiceClient } from "./service/client/client.ts";
 export { exposureProblem, type KeptToken, type Token, tokenProblem, type TokenRights } from "./service/tokens.ts";
-export { TokensClient } from "./service/tokens_client.ts";
+export { TokensClient } from "./service/client/tokens_client.ts";
 export type {
   ServiceCallOptions,
   ServiceClientOptions,
   ServiceReadOptions,
   ServiceWaitOptions,
-} from "./service/client_options.ts";
-export type { ClientWaiting, WaitingReason } from "./service/client_options.ts";
+} from "./service/client/options.ts";
+export type { ClientWaiting, WaitingReason } from "./service/client/options.ts";
 export type { CommandContext, Protocol, RepeatContext, Restoring, Running } from "./service/protocol.ts";
 export type { ServedMachine, Waiter, Waiting } from "./service/protocol.ts";
 export type { PeerConnection, ServiceStatus } from "./service/status.ts";
@@ -126,7 +131,7 @@ export {
   nodeMetrics,
 } from "./monitoring/metrics.ts";
 
-export { MemoryPlatform } from "./platform.ts";
+export { MemoryPlatform } from "./embed/platform.ts";
 export {
   checkNode,
   type NodeFindings,
@@ -134,7 +139,7 @@ export {
   NodeOptionsError,
   type Platform,
   realPlatform,
-} from "./open.ts";
+} from "./embed/open.ts";
 export { TlsFilesError, type TlsOptions } from "./ports/tls_files.ts";
 export { TlsNetwork } from "./ports/tls_network.ts";
 export {
@@ -208,7 +213,7 @@ export {
   type SegmentReport,
   type SnapshotReport,
   type TermRun,
-} from "./disk.ts";
+} from "./admin/disk.ts";
 export {
   type Backup,
   BackupError,
@@ -218,7 +223,7 @@ export {
   type RestoreOptions,
   saveBackup,
   type SaveBackupOptions,
-} from "./backup.ts";
+} from "./admin/backup.ts";
 export type { Draft, Meta, Round } from "./storage/meta.ts";
 export type { ClusterOrigin } from "./encoding/origin_codec.ts";
 export type { TornTail } from "./storage/wal_recovery.ts";

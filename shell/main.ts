@@ -12,7 +12,7 @@ import { runTaskThread } from "../mapreduce/mod.ts";
 import { runCoordinatorProcess } from "./mapreduce/coordinator_process.ts";
 import { runWorkerProcess } from "./mapreduce/worker_process.ts";
 import { runNodeProcess } from "./node_process.ts";
-import { standardOutput } from "./output.ts";
+import { standardOutput } from "./common/output.ts";
 import { runProgram } from "./program.ts";
 import type { ScriptName } from "./scripts.ts";
 

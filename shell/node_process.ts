@@ -5,8 +5,8 @@
  * @module
  */
 import { KvServer, ShardServer } from "../kv/mod.ts";
-import { fromArguments } from "./node_settings.ts";
-import { runAsChild } from "./run_server.ts";
+import { fromArguments } from "./process/node_settings.ts";
+import { runAsChild } from "./process/run_server.ts";
 
 /** Runs the node that the arguments of this process describe. */
 export function runNodeProcess(): Promise<never> {

@@ -8,6 +8,7 @@ import {
   bannedNames,
   brokenImports,
   computedImports,
+  folderCycles,
   forbiddenImports,
   forbiddenPackages,
   importCycles,
@@ -23,25 +24,24 @@ import type { Source } from "./tidy/source.ts";
 
 /** What the layers above see of a node: the replicated state machine, never the driver under it. */
 const replicatedMachine = [
+  "raft/embed/replicated_state_machine.ts",
   "raft/node/errors.ts",
   "raft/node/options.ts",
-  "raft/node/rsm.ts",
   "raft/node/state_machine.ts",
   "raft/node/value_digest.ts",
 ];
 
-/** Who may import whom. A folder may also import from itself; the most specific row counts; `!` excepts. */
+/** Allowed imports. A folder may also import from itself; the most specific row applies; `!` marks an exception. */
 const mayImport: ImportRules = {
   "mod.ts": ["raft/mod.ts", "kv/mod.ts"],
 
   // The core is pure: it imports nothing but itself.
   "raft/core/": [],
-  // Clock, random numbers, network and files: what the layers above know of the world outside.
+  // Clock, random numbers, network and files: the interfaces to the outside world.
   "raft/ports/": [],
-  // What the world outside knows of a node: metrics and events. Every layer may tell; who reads it is none of its business.
+  // Metrics and events. Every layer may emit them, without knowing who listens.
   "raft/monitoring/": ["raft/ports/"],
   "raft/encoding/": ["raft/core/types.ts"],
-  // Maps: ordered ones, in which machines keep their state, and one for numbered requests.
   "raft/collections/": [],
   "raft/storage/": [
     "raft/core/types.ts",
@@ -70,7 +70,7 @@ const mayImport: ImportRules = {
     "raft/storage/storage.ts",
     "raft/wire/transport.ts",
   ],
-  // Who belongs to a cluster: what a node asks others, and what a leader changes. Above the driver, which it tells when to begin.
+  // Membership: discovery, bootstrap and configuration changes. It decides when the node's driver starts.
   "raft/members/": [
     "raft/core/",
     "raft/encoding/",
@@ -80,52 +80,48 @@ const mayImport: ImportRules = {
     "raft/wire/",
     "raft/node/",
   ],
-  // The class an embedder starts: the one place of the layer that has itself put together.
-  "raft/node/rsm.ts": [
+  // Assembles a node: the one place that names every concrete class.
+  "raft/embed/": ["raft/", "!raft/service/", "!raft/replicate/", "!raft/admin/", "!raft/testing/"],
+  "raft/embed/replicated_state_machine.ts": [
     "raft/node/",
     "raft/ports/",
     "raft/core/types.ts",
     "raft/core/message.ts",
     "raft/encoding/",
-    "raft/open.ts",
+    "raft/embed/open.ts",
   ],
-  // Clients of any replicated machine, and its nodes' end of their calls: above the replicated machine.
+  // Clients and servers of any replicated state machine.
   "raft/service/": [
-    "raft/open.ts",
+    "raft/embed/open.ts",
+    "raft/embed/replicated_state_machine.ts",
     "raft/core/types.ts",
     "raft/node/",
     "raft/encoding/",
     "raft/ports/",
     "raft/wire/rpc.ts",
     "raft/wire/limits.ts",
-    // Telling must not end what is told of.
     "raft/monitoring/events.ts",
   ],
   // A program's own state and commands, as a machine that the service layer serves.
   "raft/replicate/": [
     "raft/service/",
-    "raft/open.ts",
+    "raft/embed/open.ts",
     "raft/ports/",
     ...replicatedMachine,
     "raft/collections/",
     "raft/encoding/",
     "raft/core/invariant.ts",
   ],
+  // Offline tools.
+  "raft/admin/": ["raft/", "!raft/testing/"],
   // Simulated clocks, networks and disks: production code does not import them.
   "raft/testing/": ["raft/"],
-  // The one place that names every concrete class, what it is told, and the layer's public face.
-  "raft/open.ts": ["raft/", "!raft/testing/"],
-  "raft/monitor.ts": ["raft/", "!raft/testing/"],
-  "raft/open_options.ts": ["raft/", "!raft/testing/"],
-  "raft/platform.ts": ["raft/", "!raft/testing/"],
-  "raft/disk.ts": ["raft/core/", "raft/members/", "raft/node/", "raft/platform.ts", "raft/ports/", "raft/storage/"],
-  "raft/backup.ts": ["raft/", "!raft/testing/"],
   "raft/mod.ts": ["raft/", "!raft/testing/"],
 
   "kv/": [
     "raft/mod.ts",
-    "raft/open.ts",
-    "raft/backup.ts",
+    "raft/embed/open.ts",
+    "raft/admin/backup.ts",
     ...replicatedMachine,
     "raft/service/",
     "raft/collections/",
@@ -133,8 +129,8 @@ const mayImport: ImportRules = {
     "raft/wire/rpc.ts",
     "raft/ports/",
   ],
-  // The state, and what is done to it: pure, but for the time at which watches end.
-  "kv/machine/": [
+  // The state and its operations are pure, except for the timeouts of watches.
+  "kv/state/": [
     "kv/limits.ts",
     "kv/values.ts",
     "raft/collections/",
@@ -142,17 +138,22 @@ const mayImport: ImportRules = {
     "raft/ports/clock.ts",
     "raft/ports/thresholds.ts",
   ],
+  "kv/state/open_kv/": [
+    "kv/limits.ts",
+    "raft/collections/",
+    "raft/encoding/",
+    "raft/ports/",
+    "raft/service/protocol.ts",
+  ],
   "kv/operations/": [
     "raft/ports/thresholds.ts",
-    "kv/machine/",
-    "kv/connect/messages.ts",
-    "kv/connect/table.ts",
+    "kv/state/",
     "kv/limits.ts",
     "kv/values.ts",
     "raft/encoding/",
     "raft/service/protocol.ts",
   ],
-  "mapreduce/": ["raft/open.ts", "raft/node/state_machine.ts", "raft/service/", "raft/encoding/", "raft/ports/"],
+  "mapreduce/": ["raft/embed/open.ts", "raft/node/state_machine.ts", "raft/service/", "raft/encoding/", "raft/ports/"],
   "shell/": [
     "kv/mod.ts",
     "raft/mod.ts",
@@ -161,15 +162,15 @@ const mayImport: ImportRules = {
     "raft/encoding/text.ts",
     "raft/encoding/truncate.ts",
   ],
-  // The version that --version prints stands in one place.
+  // --version prints the version in deno.json.
   "shell/program.ts": ["shell/", "kv/mod.ts", "raft/mod.ts", "mapreduce/mod.ts", "mod.ts", "deno.json"],
 
-  // The same sources for Node, Bun and web pages.
-  "tools/": ["docs/playground/tape.ts", "package.json"],
+  // Builds for Node, Bun and web pages.
+  "tools/": ["web/tape.ts", "package.json"],
   // A release has a module for each export, and must know its names.
   "tools/release.ts": ["tools/", "raft/mod.ts", "kv/mod.ts", "raft/testing/mod.ts"],
-  // A cluster to be watched, in a page; like a test it looks into the core.
-  "docs/playground/": ["mod.ts", "raft/"],
+  // The playground, the live page and the trace replay. Like a test, they inspect the core.
+  "web/": ["mod.ts", "raft/"],
 
   // As a user would write them: from the package.
   "examples/": [],
@@ -188,7 +189,7 @@ const mayImportPackages: ImportRules = {
   "shell/": ["node:", "jsr:@cliffy/command@", "jsr:@std/cli@", "jsr:@std/encoding@"],
   "tools/": ["node:", "npm:esbuild@", "npm:marked@"],
   "tools/release.ts": ["npm:esbuild@", "npm:rollup@", "npm:rollup-plugin-dts@", "npm:typescript@"],
-  "docs/playground/": [],
+  "web/": [],
   "examples/": ["@balsa/balsa"],
   "tests/": ["anything"],
   "without_jsr/": ["anything"],
@@ -262,6 +263,10 @@ Deno.test("tidy: no files import each other in a circle", () => {
   assertEquals(importCycles(sources), []);
 });
 
+Deno.test("tidy: no import cycle between folders", () => {
+  assertEquals(folderCycles(sources.filter(({ path }) => !path.startsWith("tests/"))), []);
+});
+
 Deno.test("tidy: every module is reachable", () => {
   assertEquals(unreachable(sources, foldersInUse, entries), []);
 });
@@ -311,21 +316,21 @@ const plantedImports: [path: string, line: string, allowed: boolean][] = [
   ["raft/node/node.ts", 'import { FileStorage } from "../storage/file_storage.ts";', false],
   ["raft/node/node.ts", 'export { TcpTransport } from "../wire/tcp_transport.ts";', false],
   ["raft/node/node.ts", 'const wal = await import("../storage/wal.ts");', false],
-  ["raft/node/rsm.ts", 'import type { Storage } from "../storage/storage.ts";', false],
-  ["raft/open.ts", 'import { FileStorage } from "./storage/file_storage.ts";', true],
-  ["raft/open.ts", 'import { Simulation } from "./testing/mod.ts";', false],
+  ["raft/embed/replicated_state_machine.ts", 'import type { Storage } from "../storage/storage.ts";', false],
+  ["raft/embed/open.ts", 'import { FileStorage } from "../storage/file_storage.ts";', true],
+  ["raft/embed/open.ts", 'import { Simulation } from "../testing/mod.ts";', false],
   ["raft/testing/disk.ts", 'import { Wal } from "../storage/wal.ts";', true],
   ["kv/client/clerk.ts", 'import { Rpc } from "../../raft/wire/rpc.ts";', true],
   ["kv/client/clerk.ts", 'import {\n  Connection,\n} from "../../raft/wire/connection.ts";', false],
   ["kv/client/clerk.ts", 'export * from "../../raft/testing/mod.ts";', false],
-  ["kv/machine/store.ts", 'import { Clerk } from "../client/clerk.ts";', false],
-  ["kv/shards/controller.ts", 'import { Store } from "../machine/store.ts";', true],
+  ["kv/state/store.ts", 'import { Clerk } from "../client/clerk.ts";', false],
+  ["kv/shards/client/controller.ts", 'import { Store } from "../../state/store.ts";', true],
   ["mapreduce/worker.ts", 'import { Clerk } from "../kv/mod.ts";', false],
   ["shell/main.ts", 'import { Clerk } from "../kv/mod.ts";', true],
   ["shell/main.ts", 'import { Clerk } from "../kv/client/clerk.ts";', false],
   ["mod.ts", 'export * from "./shell/main.ts";', false],
   ["kv/mod.ts", 'import "../without_jsr/std_cli/mod.ts";', false],
-  ["tests/kv/store_test.ts", 'import { Store } from "../../kv/machine/store.ts";', true],
+  ["tests/kv/state/store_test.ts", 'import { Store } from "../../../kv/state/store.ts";', true],
   ["elsewhere/new.ts", "", false],
 ];
 
@@ -343,8 +348,8 @@ Deno.test("tidy: the package rules allow what they should and nothing else", () 
     ["raft/storage/record.ts", "node:zlib", true],
     ["raft/core/log.ts", "node:assert", false],
     ["raft/wire/frame.ts", "npm:cbor2", false],
-    ["kv/machine/store.ts", "jsr:@std/assert@^1.0.0", false],
-    ["kv/machine/store.ts", "https://example.com/mod.ts", false],
+    ["kv/state/store.ts", "jsr:@std/assert@^1.0.0", false],
+    ["kv/state/store.ts", "https://example.com/mod.ts", false],
     ["mod.ts", "node:fs", false],
     ["shell/main.ts", "jsr:@cliffy/command@^1.2.0", true],
     ["shell/main.ts", "jsr:@cliffy/command@^1.2.0/help", true],

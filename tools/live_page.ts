@@ -16,7 +16,7 @@ export async function livePageModule(): Promise<string> {
   return `// deno-fmt-ignore-file
 /**
  * The page that shows a cluster, with everything that it needs in it. \`deno task live-page\` writes this file; its sources are
- * \`docs/playground/live.*\`.
+ * \`web/live.*\`.
  *
  * @module
  */

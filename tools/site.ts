@@ -5,7 +5,7 @@
  * @module
  */
 import { marked } from "npm:marked@^16.0.0";
-import type { Film } from "../docs/playground/tape.ts";
+import type { TraceReplay } from "../web/tape.ts";
 import { forDrawing, root, scriptFor } from "./targets.ts";
 
 const entities: Readonly<Record<string, string>> = { "&": "&amp;", "<": "&lt;", ">": "&gt;", '"': "&quot;" };
@@ -38,7 +38,7 @@ function codePage(file: string, text: string): string {
   return `<h1>${escape(file)}</h1><ol class="code">${lines.join("")}</ol>`;
 }
 
-const pages = new URL("docs/playground/", root);
+const pages = new URL("web/", root);
 
 /** A file of the playground; a page has the stage where it says so. */
 async function readPage(name: string): Promise<string> {
@@ -48,17 +48,17 @@ async function readPage(name: string): Promise<string> {
 
 /** `NAME.html` with everything that it needs in it: the code of `NAME.ts`, a style, and data. */
 export async function wholePage(name: string, style: string, data = ""): Promise<string> {
-  const script = await scriptFor(`docs/playground/${name}.ts`, forDrawing);
+  const script = await scriptFor(`web/${name}.ts`, forDrawing);
   const parts: Record<string, string> = {
     "<!-- data -->": data,
     "<!-- code -->": `<script type="module">${script.trim().replaceAll("</script", "<\\/script")}</script>`,
-    "<!-- style -->": `<style>${(await scriptFor(`docs/playground/${style}`, forDrawing)).trim()}</style>`,
+    "<!-- style -->": `<style>${(await scriptFor(`web/${style}`, forDrawing)).trim()}</style>`,
   };
   return (await readPage(`${name}.html`)).replace(/<!-- (?:data|code|style) -->/g, (mark) => parts[mark] ?? "");
 }
 
 /** One page that shows a tape of the simulation, with everything that it needs in it. */
-export function filmPage(film: Film): Promise<string> {
+export function traceReplayPage(film: TraceReplay): Promise<string> {
   // In a script "</" would end it, and "<!--" change how it is read.
   const json = JSON.stringify(film).replaceAll("<", "\\u003c");
   return wholePage("film", "stage.css", `<script type="application/json" id="film">${json}</script>`);
@@ -151,10 +151,11 @@ class Site {
 
   /** The playground, with the code that its scenes name. */
   async writePlayground(): Promise<void> {
-    const script = await scriptFor("docs/playground/playground.ts");
+    const script = await scriptFor("web/playground.ts");
     for (const [, file] of script.matchAll(/file:"([\w/]+\.ts)"/g)) this.#code.add(file ?? "");
     await this.write("docs/playground/playground.js", script);
-    for (const name of ["index.html", "stage.css"]) await this.write(`docs/playground/${name}`, await readPage(name));
+    await this.write("docs/playground/index.html", await readPage("../docs/playground/index.html"));
+    await this.write("docs/playground/stage.css", await readPage("stage.css"));
   }
 
   /** The code that was named so far. */

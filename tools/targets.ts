@@ -12,7 +12,7 @@ export const root: URL = new URL("../", import.meta.url);
 
 const { engines } = manifest;
 
-/** The oldest versions of them that are promised; `raft/open.ts` has Deno's. */
+/** The oldest versions of them that are promised; `raft/embed/open.ts` has Deno's. */
 export const oldest = { node: engines.node.slice(">=".length), bun: engines.bun.slice(">=".length) };
 
 const common: BuildOptions = {

@@ -3,11 +3,11 @@
  *
  * @module
  */
-import type { OperationFailure, WriteFailure } from "../machine/store.ts";
+import type { OperationFailure, WriteFailure } from "../state/store.ts";
 import { type Operation, operationText } from "../operations/mod.ts";
 import { isQuery, type KvQuery, queryText } from "../operations/queries.ts";
-import type { CallError } from "../../raft/service/calls.ts";
-import { replacedMessage } from "../../raft/service/cluster_scope.ts";
+import type { CallError } from "../../raft/service/client/calls.ts";
+import { replacedMessage } from "../../raft/service/client/cluster_scope.ts";
 
 /** Why a call failed, for programs. */
 export type ClerkErrorCode =

@@ -21,8 +21,8 @@ import {
 } from "./options.ts";
 import { Watch, type WatchEvent, type WatchOptions, type WatchSource, type WatchTarget } from "./watch.ts";
 import { defaultPageKeys, deletedKeysPerCommand } from "../limits.ts";
-import type { Outcome, ReadResult } from "../machine/store.ts";
-import type { WatchSelection } from "../machine/watches.ts";
+import type { Outcome, ReadResult } from "../state/store.ts";
+import type { WatchSelection } from "../state/watches.ts";
 import { type KvAnswer, type LockState, mergedSizes, type PrefixSize, type RangeEntry } from "../operations/answers.ts";
 import type { Operation } from "../operations/mod.ts";
 import type { KvQuery } from "../operations/queries.ts";

@@ -18,7 +18,7 @@ import { ClerkError } from "./errors.ts";
 import type { AcquireResult, CallOptions } from "./options.ts";
 import { RenewedLease } from "./renewed_lease.ts";
 import { poll } from "./shared_time.ts";
-import { ClusterScope } from "../../raft/service/cluster_scope.ts";
+import { ClusterScope } from "../../raft/service/client/cluster_scope.ts";
 
 /** The part of a `Clerk` or `ShardClerk` that a lock uses. */
 export type LockClerk = Pick<Clerk, "clock" | "random" | "acquireLock" | "renewLock" | "releaseLock" | "lockState">;

@@ -4,16 +4,16 @@
  * @module
  */
 import { ClerkError } from "./errors.ts";
-import type { OpenKvEntry } from "../connect/table.ts";
+import type { OpenKvEntry } from "../state/open_kv/table.ts";
 import type { KeySelection } from "../operations/queries.ts";
 import type { Comparison, KeyWrite, Transaction as TransactionOperation } from "../operations/transaction.ts";
 import { numberText, typeText } from "../../raft/encoding/fields.ts";
-import type { Consistency } from "../../raft/node/rsm.ts";
+import type { Consistency } from "../../raft/embed/replicated_state_machine.ts";
 import type { Clock, Random } from "../../raft/ports/clock.ts";
 import type { Network } from "../../raft/ports/network.ts";
 import type { TlsOptions } from "../../raft/ports/tls_files.ts";
-import type { ClientWaiting, Connect } from "../../raft/service/client_options.ts";
-import type { ClusterScope } from "../../raft/service/cluster_scope.ts";
+import type { ClientWaiting, Connect } from "../../raft/service/client/options.ts";
+import type { ClusterScope } from "../../raft/service/client/cluster_scope.ts";
 
 /** Default timeout of a call, in milliseconds. */
 export const defaultTimeoutMs = 10_000;

@@ -9,7 +9,7 @@
 import { ClerkError } from "./errors.ts";
 import type { CallOptions } from "./options.ts";
 import type { Clock, Timer } from "../../raft/ports/clock.ts";
-import type { ClusterScope } from "../../raft/service/cluster_scope.ts";
+import type { ClusterScope } from "../../raft/service/client/cluster_scope.ts";
 
 /** The lease is renewed when this share of it has passed; the rest is for retries. */
 const renewalShare = 1 / 3;

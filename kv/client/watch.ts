@@ -11,7 +11,7 @@
 import { ClerkError, CompactedError } from "./errors.ts";
 import { anyOf, type Page, type RangeOptions } from "./options.ts";
 import { clerkWatchWaitMs, maxKeyBytes, maxPageKeys } from "../limits.ts";
-import type { KeyChange, WatchPosition, WatchReading, WatchSelection } from "../machine/watches.ts";
+import type { KeyChange, WatchPosition, WatchReading, WatchSelection } from "../state/watches.ts";
 import type { RangeEntry } from "../operations/answers.ts";
 import { key as keyLimits, prefix as prefixLimits } from "../operations/operation.ts";
 import { integerProblem, maxCounter, textProblem, typeText, utf8Bytes } from "../../raft/encoding/fields.ts";

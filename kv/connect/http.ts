@@ -1,6 +1,6 @@
 /**
  * KV Connect: what `Deno.openKv("http://…")` calls, served from a cluster. First the limits of requests, then the calls from the
- * bytes of a request to those of its answer, then HTTP: version 1.1 for Node's client, 2 for Deno. `messages.ts` has the messages.
+ * bytes of a request to those of its answer, then HTTP: version 1.1 for Node's client, 2 for Deno. `open_kv/messages.ts` has the messages.
  *
  * | status | when | what Deno does, found by experiment |
  * |---|---|---|
@@ -34,19 +34,19 @@ import {
   watchOutput,
   type WriteResult,
   writeStatuses,
-} from "./messages.ts";
-import { keySuffixBytes, maxQueryEntries, maxWatchedKeys } from "./table.ts";
-import type { Outcome } from "../machine/store.ts";
+} from "../state/open_kv/messages.ts";
+import { keySuffixBytes, maxQueryEntries, maxWatchedKeys } from "../state/open_kv/table.ts";
+import type { Outcome } from "../state/store.ts";
 import type { KvAnswer } from "../operations/answers.ts";
 import type { Operation } from "../operations/mod.ts";
 import type { KvQuery } from "../operations/queries.ts";
 import { kvProtocol } from "../protocol.ts";
 import { ShapeError } from "../../raft/encoding/fields.ts";
 import { CallError } from "../../raft/mod.ts";
-import { realPlatform } from "../../raft/open.ts";
+import { realPlatform } from "../../raft/embed/open.ts";
 import { defineThresholds } from "../../raft/ports/thresholds.ts";
-import { ServiceClient } from "../../raft/service/client.ts";
-import type { ServiceClientOptions } from "../../raft/service/client_options.ts";
+import { ServiceClient } from "../../raft/service/client/client.ts";
+import type { ServiceClientOptions } from "../../raft/service/client/options.ts";
 
 // Those of Deno's client, with the messages of denokv. A write is checked before it enters the log; the table applies what is there.
 

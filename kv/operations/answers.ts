@@ -4,8 +4,8 @@
  * @module
  */
 import { maxPageKeys, maxPageLeases, maxSizedKeys } from "../limits.ts";
-import type { ReadResult } from "../machine/store.ts";
-import type { KeyChange, WatchPosition } from "../machine/watches.ts";
+import type { ReadResult } from "../state/store.ts";
+import type { KeyChange, WatchPosition } from "../state/watches.ts";
 import { connectAnswer } from "./connect.ts";
 import { key, prefix, value } from "./operation.ts";
 import { maxItems } from "../../raft/encoding/cbor.ts";

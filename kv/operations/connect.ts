@@ -14,8 +14,8 @@ import {
   type TableAnswer,
   type TableQuery,
   writeStatuses,
-} from "../connect/messages.ts";
-import { keySuffixBytes, maxQueryEntries } from "../connect/table.ts";
+} from "../state/open_kv/messages.ts";
+import { keySuffixBytes, maxQueryEntries } from "../state/open_kv/table.ts";
 import type { OperationDefinition } from "./operation.ts";
 import { type Definition, type ListLimits, record } from "../../raft/encoding/shape.ts";
 import { type IntegerLimits, maxCounter, ShapeError, type TextLimits } from "../../raft/encoding/fields.ts";

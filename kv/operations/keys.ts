@@ -4,7 +4,7 @@
  * @module
  */
 import { largestNumber, maxDeletedKeys } from "../limits.ts";
-import type { Outcome } from "../machine/store.ts";
+import type { Outcome } from "../state/store.ts";
 import { key, type KvState, lease, type OperationDefinition, prefix, value, version } from "./operation.ts";
 import type { Value } from "../values.ts";
 import type { IntegerLimits, TextLimits } from "../../raft/encoding/fields.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 import { keepVersionsSince, maxLeaseMs, maxStoreBytes, maxTtlMs, minLeaseMs, minTtlMs } from "../limits.ts";
-import type { Outcome } from "../machine/store.ts";
+import type { Outcome } from "../state/store.ts";
 import { connectWrite } from "./connect.ts";
 import { append, deleteKey, deletePrefix, increment, put, putIfVersion, putWithLease, rename } from "./keys.ts";
 import { describe, type KvState, lease, lockName, type OperationDefinition, token } from "./operation.ts";
@@ -174,7 +174,7 @@ interface SetQuota {
 export const setQuota: OperationDefinition<SetQuota> = {
   kind: "setQuota",
   code: 19,
-  isLeaders: true,
+  leaderOnly: true,
   verb: "set the quota",
   fields: (io, it) => ({ kind: "setQuota", bytes: io.integer(it.bytes, bytes) }),
   apply({ store }, it) {
@@ -197,7 +197,7 @@ interface KeepVersions {
 const keepVersions: OperationDefinition<KeepVersions> = {
   kind: "keepVersions",
   code: 20,
-  isLeaders: true,
+  leaderOnly: true,
   since: keepVersionsSince,
   verb: "keep versions",
   fields: (io, it) => ({ kind: "keepVersions", above: io.integer(it.above, above) }),
@@ -246,9 +246,9 @@ export function execute(state: KvState, operation: Operation, context: CommandCo
 }
 
 /** Returns why a client's request is refused; null if it is not. Clients must not do what leaders do by themselves. */
-export function leaderObjection(request: ServiceRequest<Operation, unknown>): string | null {
+export function rejectInternalOperation(request: ServiceRequest<Operation, unknown>): string | null {
   if (request.kind !== "execute" || request.command.kind === "open" || request.command.kind === "tokens") return null;
-  const refused = request.command.commands.find((one) => one !== null && byKind.get(one.kind)?.isLeaders);
+  const refused = request.command.commands.find((one) => one !== null && byKind.get(one.kind)?.leaderOnly);
   return refused ? `only the leader may ${operationText(refused)}` : null;
 }
 

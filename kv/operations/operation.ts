@@ -5,11 +5,11 @@
  *
  * @module
  */
-import type { ConnectTable } from "../connect/table.ts";
+import type { ConnectTable } from "../state/open_kv/table.ts";
 import { maxKeyBytes, maxValueBytes } from "../limits.ts";
-import type { LeaseTable } from "../machine/leases.ts";
-import type { LockTable } from "../machine/locks.ts";
-import type { Outcome, Store } from "../machine/store.ts";
+import type { LeaseTable } from "../state/leases.ts";
+import type { LockTable } from "../state/locks.ts";
+import type { Outcome, Store } from "../state/store.ts";
 import type { Definition } from "../../raft/encoding/shape.ts";
 import { type IntegerLimits, maxCounter, type TextLimits } from "../../raft/encoding/fields.ts";
 import type { CommandContext } from "../../raft/service/protocol.ts";
@@ -44,8 +44,8 @@ export function describe({ verb, names = "key" }: Described, item: { readonly ki
 
 /** The definition of an operation. */
 export interface OperationDefinition<Item extends { readonly kind: string }> extends Definition<Item>, Described {
-  /** Whether only leaders may propose it, by themselves (`kv/server/keepers.ts`); false by default. */
-  readonly isLeaders?: true;
+  /** Whether only leaders may propose it, by themselves (`kv/server/leader_tasks.ts`); false by default. */
+  readonly leaderOnly?: true;
   /** Executes the operation; returns its outcome. */
   apply(state: KvState, item: Item, context: CommandContext): Outcome;
 }

@@ -5,8 +5,8 @@
  * @module
  */
 import { keyOverheadBytes, maxPageBytes, maxPageKeys, maxPageLeases, maxSizedKeys } from "../limits.ts";
-import type { Lease } from "../machine/leases.ts";
-import type { WatchHistory, WatchPosition, WatchSelection } from "../machine/watches.ts";
+import type { Lease } from "../state/leases.ts";
+import type { WatchHistory, WatchPosition, WatchSelection } from "../state/watches.ts";
 import type { KvAnswer, LeaseState, RangeEntry } from "./answers.ts";
 import { type ConnectQuery, connectQuery } from "./connect.ts";
 import { describe, type Described, key, type KvState, lease as leaseId, lockName, prefix } from "./operation.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 import { maxTransactionOperations } from "../limits.ts";
-import type { Outcome, Store, StoreChanges, StoreEntry } from "../machine/store.ts";
+import type { Outcome, Store, StoreChanges, StoreEntry } from "../state/store.ts";
 import {
   type Append,
   append,

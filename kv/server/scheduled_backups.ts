@@ -8,10 +8,10 @@
  * @module
  */
 import { mkdir, readdir, rename, rm, stat } from "node:fs/promises";
-import { BackupError, clusterIdOfBackup, openBackup, saveBackup } from "../../raft/backup.ts";
-import { NodeOptionsError, realPlatform } from "../../raft/open.ts";
+import { BackupError, clusterIdOfBackup, openBackup, saveBackup } from "../../raft/admin/backup.ts";
+import { NodeOptionsError, realPlatform } from "../../raft/embed/open.ts";
 import type { Clock, Random, Timer } from "../../raft/ports/clock.ts";
-import type { Service, ServiceOptions } from "../../raft/service/server.ts";
+import type { Service, ServiceOptions } from "../../raft/service/server/server.ts";
 
 /** When and where a server saves backups. */
 export interface BackupSchedule {
@@ -34,7 +34,7 @@ const longestSpreadMs = 600_000;
 const longestPauseMs = 3_600_000;
 
 /** Saves backups as long as a server runs. A failure is told, and the backup tried again. */
-export class BackupKeeper {
+export class BackupScheduler {
   readonly #schedule: BackupSchedule;
   readonly #options: ServiceOptions;
   readonly #service: SavingService;

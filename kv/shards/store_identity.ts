@@ -17,7 +17,7 @@
  *    earlier shard averaged fewer commands than {@link numbersPerMs} allows; otherwise a collision still takes two clients with
  *    exactly the same number.
  * 5. **A client carries state only into a store that continues its own**, where the sessions, locks and leases of the backup
- *    exist. In any other store it starts afresh (`shard_clerk.ts`).
+ *    exist. In any other store it starts afresh (`shards/client/clerk.ts`).
  *
  * Earlier releases treat a store's id as an opaque string, so the lineage is a part of it:
  *

@@ -158,9 +158,9 @@ export class RaftState {
   /** Draws a new election timeout (paper section 5.2), from a range that begins `extraTicks` later and is as much wider. */
   resetElectionTimer(extraTicks = 0): void {
     const { electionTimeoutTicks, random } = this.config;
-    const leastTicks = electionTimeoutTicks + extraTicks;
+    const minTicks = electionTimeoutTicks + extraTicks;
     this.electionElapsedTicks = 0;
-    this.electionDeadlineTicks = leastTicks + Math.floor(random() * leastTicks);
+    this.electionDeadlineTicks = minTicks + Math.floor(random() * minTicks);
   }
 
   /** Becomes a follower of `leader` (null if it is not known yet) in `term`, which is the current one or a later one. */

@@ -1,5 +1,5 @@
 /**
- * Clusters that continue others: recovered from a directory (`raft/disk.ts`), or restored from a backup (`raft/backup.ts`). The nodes of the
+ * Clusters that continue others: recovered from a directory (`raft/admin/disk.ts`), or restored from a backup (`raft/admin/backup.ts`). The nodes of the
  * former cluster may come back with their directories, at the addresses that clients have. Only one of the two may serve there.
  *
  * **What a node knows.** The directory of such a cluster has the ids of all former ones (`ClusterOrigin`). Members that join copy
@@ -36,7 +36,7 @@ export function originFrom(formerIds: readonly string[]): ClusterOrigin {
 }
 
 /** A node of another cluster, as this one has found it. */
-export interface Stranger {
+export interface ForeignNode {
   /** Its member id. */
   readonly nodeId: NodeId;
   /** Where it answered. */
@@ -46,30 +46,30 @@ export interface Stranger {
   /** The clusters that its own continues; undefined if there are none. */
   readonly origin?: ClusterOrigin | undefined;
   /** Whether it knows a leader. */
-  readonly isLed: boolean;
+  readonly hasLeader: boolean;
   /** Whether it leads, and a majority has just confirmed that. A leader that has lost its majority takes a while to notice. */
   readonly isConfirmed?: boolean;
 }
 
 /** Whether a node's cluster continues this one, and has begun. */
-export function continues({ clusterId, origin }: Pick<Stranger, "clusterId" | "origin">, own: string): boolean {
+export function continues({ clusterId, origin }: Pick<ForeignNode, "clusterId" | "origin">, own: string): boolean {
   return own !== "" && clusterId !== own && origin?.isBegun === true && origin.formerIds.includes(own);
 }
 
 /** Returns why a cluster that has not begun must wait for one of these nodes, with the next step; empty if it may begin. */
 export function whyNotBegin(
   { memberId, clusterId, origin }: Pick<Meta, "memberId" | "clusterId" | "origin">,
-  strangers: readonly Stranger[],
+  strangers: readonly ForeignNode[],
 ): string {
   const formerIds = origin?.formerIds ?? [];
   const name = nameOf(memberId);
-  const isInTheWay = ({ nodeId, clusterId: other, origin: its, isLed }: Stranger): boolean => {
+  const blocksStart = ({ nodeId, clusterId: other, origin: its, hasLeader }: ForeignNode): boolean => {
     if (other === "" || other === clusterId) return false;
-    if (formerIds.includes(other)) return isLed;
+    if (formerIds.includes(other)) return hasLeader;
     const isRelated = its?.formerIds.some((id) => formerIds.includes(id)) === true;
-    return isRelated && (its?.isBegun === true ? isLed : nameOf(nodeId) < name);
+    return isRelated && (its?.isBegun === true ? hasLeader : nameOf(nodeId) < name);
   };
-  const obstacles = strangers.filter(isInTheWay);
+  const obstacles = strangers.filter(blocksStart);
   const found = obstacles.find(({ isConfirmed }) => isConfirmed === true) ?? obstacles[0];
   if (found === undefined) return "";
   const isCertain = found.isConfirmed === true;
@@ -87,7 +87,7 @@ export function whyNotBegin(
  * Returns what a member says whose cluster is continued by another. `leads` names the leader there, if it is known; `own` is this
  * member's address.
  */
-export function continuedText({ memberId, clusterId }: Meta, next: Stranger, leads: string, own: string): string {
+export function continuedText({ memberId, clusterId }: Meta, next: ForeignNode, leads: string, own: string): string {
   const name = nameOf(memberId);
   const place = `${nameOf(next.nodeId)} at ${next.address}`;
   const state = leads === "" ? "" : ` (${leads})`;

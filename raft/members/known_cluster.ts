@@ -46,7 +46,7 @@ export interface MembersOptions
   /** Timeout for reaching one node, in milliseconds. */
   readonly askTimeoutMs: number;
   /** Returns why a caller may not change members; null if it may. */
-  readonly judgeOperator?: (caller: Caller) => OperatorRefusal | null;
+  readonly authorizeOperator?: (caller: Caller) => OperatorRefusal | null;
 }
 
 /** A node's knowledge of its cluster. */

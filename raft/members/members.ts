@@ -19,9 +19,9 @@
  * | repair | a node fills holes in its log from other members' copies |
  *
  * - `known_cluster.ts`: what the node knows of its cluster, for all the others.
- * - `founding.ts`, `joining.ts`: a node that is in no cluster.
+ * - `bootstrap.ts`, `discovery.ts`: a node that is in no cluster.
  * - `continued.ts`: a cluster that was recovered or restored, and the nodes of the former one.
- * - `next_membership.ts`, `leading.ts`: changes made by a leader, automatically or for operators.
+ * - `next_membership.ts`, `membership_manager.ts`: changes made by a leader, automatically or for operators.
  * - `open_storage.ts`, `repair.ts`: a damaged directory.
  * - `clocks.ts`: cluster time.
  * - `protocol.ts`: requests between nodes.
@@ -38,10 +38,10 @@ import { membersOf } from "../core/configuration.ts";
 import { type ConfigurationEntry, nameOf, type NodeId } from "../core/types.ts";
 import { MemberClocks } from "./clocks.ts";
 import { continues } from "./continued.ts";
-import { enterFounded, Founding } from "./founding.ts";
-import { Joining } from "./joining.ts";
+import { Bootstrap, enterFounded } from "./bootstrap.ts";
+import { Discovery } from "./discovery.ts";
 import { KnownCluster, type MembersOptions } from "./known_cluster.ts";
-import { Leading } from "./leading.ts";
+import { MembershipManager } from "./membership_manager.ts";
 import { addText, namesOf, olderText } from "./next_membership.ts";
 import { type About, type MemberReply, type MemberRequest, NodeClient, serveRequests } from "./protocol.ts";
 import { replyFrom, sourceOfRunning } from "./repair.ts";
@@ -58,12 +58,12 @@ const settledMs = 1_000;
 
 /** Manages the membership of one node. */
 export class Members extends KnownCluster implements MembersPort {
-  readonly #founding: Founding | null;
-  readonly #joining: Joining;
+  readonly #founding: Bootstrap | null;
+  readonly #joining: Discovery;
   /** The members' clocks. */
   readonly clocks: MemberClocks;
   #node: ManagedNode | null = null;
-  #leading: Leading | null = null;
+  #leading: MembershipManager | null = null;
   #timeoutsWithoutLeader = 0;
   /** When {@link #comparePeers} acts, in monotonic milliseconds: once this node has heard who the members are. */
   #comparePeersAtMs: number;
@@ -72,8 +72,8 @@ export class Members extends KnownCluster implements MembersPort {
   constructor(options: MembersOptions) {
     super(options);
     this.#comparePeersAtMs = options.clock.monotonicMs() + settledMs;
-    this.#founding = options.peers === null ? null : new Founding(this);
-    this.#joining = new Joining(this, this.#founding);
+    this.#founding = options.peers === null ? null : new Bootstrap(this);
+    this.#joining = new Discovery(this, this.#founding);
     this.clocks = new MemberClocks(this);
   }
 
@@ -117,7 +117,7 @@ export class Members extends KnownCluster implements MembersPort {
   /** See {@link MembersPort.attach}. */
   attach(node: ManagedNode): void {
     this.#node = node;
-    if (this.transport !== null) this.#leading = new Leading(this, node, this.transport);
+    if (this.transport !== null) this.#leading = new MembershipManager(this, node, this.transport);
   }
 
   /** See {@link MembersPort.changed}. */
@@ -139,7 +139,7 @@ export class Members extends KnownCluster implements MembersPort {
     this.clocks.look(this.view.configuration);
     // Also nodes that this one does not know as members: its configuration may be old.
     for (const id of this.transport?.connectedIds() ?? []) this.checkAddress(id);
-    void this.#tellLeaderItsAddress().catch(() => {});
+    void this.#sendLeaderItsAddress().catch(() => {});
     this.#comparePeers();
     this.#timeoutsWithoutLeader = this.view.leader === null ? this.#timeoutsWithoutLeader + 1 : 0;
     if (this.#timeoutsWithoutLeader % checkAfterTimeouts === checkAfterTimeouts - 1) void this.#joining.check();
@@ -230,7 +230,7 @@ export class Members extends KnownCluster implements MembersPort {
         this.#joining.hurry();
         return { kind: "done" };
       case "change": {
-        const refusal = this.options.judgeOperator?.(caller) ?? null;
+        const refusal = this.options.authorizeOperator?.(caller) ?? null;
         if (refusal !== null) return { round: 0, leader: "", ...refusal };
         return await this.#leading?.change(request.change, asker.nodeId) ?? notReady;
       }
@@ -270,7 +270,7 @@ export class Members extends KnownCluster implements MembersPort {
   }
 
   /** Reports the leader's new address to the leader: only other nodes can tell whether it works. */
-  async #tellLeaderItsAddress(): Promise<void> {
+  async #sendLeaderItsAddress(): Promise<void> {
     const { leader, configuration } = this.view;
     if (leader === null || leader === this.id) return;
     const address = this.transport?.connected(leader)?.hello.address ?? "";

@@ -419,8 +419,8 @@ export class NodeClient implements Disposable {
     this.#connection = connection;
     this.#clock = clock;
     this.#timeoutMs = timeoutMs;
-    const { maxPeerFrameBytes: maxFrameBytes, keepaliveMs, frameTimeoutMs, leastBytesPerMs } = wireLimits;
-    connection.open({ maxFrameBytes, keepaliveMs, frameTimeoutMs, leastBytesPerMs, idleTimeoutMs: Infinity }, {
+    const { maxPeerFrameBytes: maxFrameBytes, keepaliveMs, frameTimeoutMs, minBytesPerMs } = wireLimits;
+    connection.open({ maxFrameBytes, keepaliveMs, frameTimeoutMs, minBytesPerMs, idleTimeoutMs: Infinity }, {
       frame: (item) => {
         const waiting = this.#waiting;
         if (waiting === null) throw new CborError("a reply without a request");

@@ -246,8 +246,8 @@ export class RecentDurations {
     slice.counts[bin] = (slice.counts[bin] ?? 0) + 1;
   }
 
-  /** Returns the figures of the last minute. `underWayMs` is how long something has taken that has not ended, for the maximum. */
-  figures(nowMs: number, underWayMs = 0): LatencyFigures {
+  /** Returns the figures of the last minute. `inFlightMs` is how long something has taken that has not ended, for the maximum. */
+  figures(nowMs: number, inFlightMs = 0): LatencyFigures {
     const oldest = Math.floor(nowMs / sliceMs) - slices + 1;
     const recent = this.#slices.filter(({ number }) => number >= oldest);
     const totals = new Float64Array(bins);
@@ -257,7 +257,7 @@ export class RecentDurations {
     const count = totals.reduce((sum, one) => sum + one, 0);
     const recordedMaxMs = Math.max(0, ...recent.map(({ maxMs }) => maxMs));
     const percentile = (share: number): number => Math.min(recordedMaxMs, middleOf(totals, share * count));
-    const maxMs = Math.max(recordedMaxMs, underWayMs);
+    const maxMs = Math.max(recordedMaxMs, inFlightMs);
     return count === 0
       ? { count, p50Ms: 0, p99Ms: 0, maxMs }
       : { count, p50Ms: percentile(0.5), p99Ms: percentile(0.99), maxMs };

@@ -88,7 +88,7 @@ export interface NodeCommands
 type Slots<Result, Command> = NumberedSlots<Submitted<Result, Command>>;
 
 /** Accuracy of deadlines, in milliseconds. */
-const sweepMs = 50;
+const timeoutScanMs = 50;
 
 /** The commands that callers of one node wait for. */
 export class Commands<Result, Command = never> {
@@ -160,7 +160,7 @@ export class Commands<Result, Command = never> {
       if (slots === undefined) this.#terms.set(outcome.term, slots = new NumberedSlots());
       slots.add(outcome.index, command);
     }
-    if (this.#terms.size > 0) this.#sweep ??= this.#clock.after(sweepMs, () => this.#expire());
+    if (this.#terms.size > 0) this.#sweep ??= this.#clock.after(timeoutScanMs, () => this.#expire());
     // Callers are told when all slots are known, since they may stop the node.
     for (const { command, outcome } of proposed) {
       if (typeof outcome === "string") refuse(command, outcome, this.#leader);
@@ -249,7 +249,7 @@ export class Commands<Result, Command = never> {
     this.#sweep = null;
     const nowMs = this.#clock.monotonicMs();
     this.#giveUp("timeout", (_index, { deadlineMs }) => deadlineMs <= nowMs);
-    if (this.#terms.size > 0) this.#sweep ??= this.#clock.after(sweepMs, () => this.#expire());
+    if (this.#terms.size > 0) this.#sweep ??= this.#clock.after(timeoutScanMs, () => this.#expire());
   }
 
   #giveUp(reason: UnknownReason, isHopeless: (index: LogIndex, command: Submitted<Result, Command>) => boolean): void {

@@ -1,7 +1,7 @@
 /**
  * Writes the log, one batch at a time, and handles a disk that is full or does not answer.
  *
- * A write that found no room is retried until there is some. An fsync is never retried; see `storage/disk_room.ts`.
+ * A write that found no room is retried until there is some. An fsync is never retried; see `storage/disk_space.ts`.
  * Until the batch is durable, the node does nothing that relies on it: it acknowledges no entry of it, grants no vote,
  * does not count its own copy towards a quorum, and applies none of it. Heartbeats and reads need no disk, so they go
  * on.

@@ -87,7 +87,7 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
   #transportClosed: Promise<void> | null = null;
   #ticks = 0;
   /** Set by {@link #begin}. Before, ticks only end the patience of callers. */
-  #takesPart = false;
+  #isParticipating = false;
   /** What `members` was last told. */
   #lastView: { readonly leader: NodeId | null; readonly configuration: Configuration } | null = null;
   /** Resolves {@link handOver}. */
@@ -165,7 +165,7 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
     // Ticks that are due already must not count as silence of a leader.
     this.#ticker.stop();
     this.#ticker.start();
-    this.#takesPart = true;
+    this.#isParticipating = true;
     if (firstEntry !== null) this.#raft.step({ type: "begin", entry: firstEntry });
     this.#campaignIfAlone();
     this.wake();
@@ -386,7 +386,7 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
     const nowMs = this.#options.clock.monotonicMs();
     this.#reads.expire(nowMs);
     this.#contact.tick();
-    if (!this.#takesPart) return;
+    if (!this.#isParticipating) return;
     if (++this.#ticks % this.#timing.electionTimeoutTicks === 0) {
       this.#options.members?.tick();
       this.#replicaCheck.tick();
@@ -400,7 +400,7 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
   get #idleTicks(): number {
     const { leader, ticksToHeartbeat, ticksSinceLeader } = this.#raft;
     const isAsked = this.#commands.hasWaiting || this.#reads.isBusy;
-    if (!this.#takesPart && !isAsked) return this.#timing.electionTimeoutTicks;
+    if (!this.#isParticipating && !isAsked) return this.#timing.electionTimeoutTicks;
     if (leader === null || isAsked) return 1;
     return ticksToHeartbeat ?? Math.max(1, this.#contact.silenceTicks + 1 - ticksSinceLeader);
   }
@@ -454,7 +454,7 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
       let isDeferred = false;
       let deadlineMs: number | null = null;
       do {
-        while (this.#raft.hasReady()) this.#carryOut(this.#raft.takeReady());
+        while (this.#raft.hasReady()) this.#processReady(this.#raft.takeReady());
         // A follower acknowledges new entries first, because callers wait for that, and applies older ones later: in
         // the turn after the write, or in an earlier one when the disk is slow.
         const { writing } = this.#writer;
@@ -466,7 +466,7 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
       } while (this.#reportApplied());
       if (!this.#applyQueue.isRestoring) this.#reads.serve(this.#applyQueue.appliedIndex);
       this.#exchange.setPaused(this.#applyQueue.isRestoring);
-      this.#tellStatus();
+      this.#publishStatus();
       if (this.#applyQueue.hasWork && !isDeferred) this.#turnLater();
       this.#ticker.wakeIn(this.#idleTicks);
     } catch (error) {
@@ -514,7 +514,7 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
   }
 
   /** Carries out the effects in the order that `core/ready.ts` demands; {@link #turn} applies entries. */
-  #carryOut(ready: Ready): void {
+  #processReady(ready: Ready): void {
     const { transport } = this.#options;
     if (ready.lostEntries !== null) {
       const { leader, matchIndex, last } = ready.lostEntries;
@@ -552,7 +552,7 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
     return this.#raft.hasReady();
   }
 
-  #tellStatus(): void {
+  #publishStatus(): void {
     const { role, currentTerm: term, leader, log: { configuration } } = this.#raft;
     if (leader !== this.#lastView?.leader || configuration !== this.#lastView.configuration) {
       this.#lastView = { leader, configuration };

@@ -29,9 +29,9 @@ import { Follow } from "./follow.ts";
 import { objectProtocol } from "./object_machine.ts";
 import { callsOf, type Replicated } from "./replicate.ts";
 import { StateCopy } from "./state_copy.ts";
-import { realPlatform } from "../open.ts";
-import { ServiceClient } from "../service/client.ts";
-import { type ServiceClientOptions, settingsOf } from "../service/client_options.ts";
+import { realPlatform } from "../embed/open.ts";
+import { ServiceClient } from "../service/client/client.ts";
+import { type ServiceClientOptions, settingsOf } from "../service/client/options.ts";
 
 /** Options of {@link connect}. */
 export type ConnectOptions =

@@ -10,7 +10,7 @@
  *        | [2]                                   unknown id or transfer, no state yet, or too many transfers
  * ```
  *
- * An id is that of the log entry with the last changes (`raft/service/changes_entry.ts`). It is random, so it names one
+ * An id is that of the log entry with the last changes (`raft/service/server/changes_entry.ts`). It is random, so it names one
  * state on all nodes of all clusters. 0 names no state: it follows a command that all nodes ran.
  *
  * Nodes of release 13b5482 number their transfers from 1 and send that number in place of the checksum. They answer an

@@ -38,18 +38,18 @@ import { initialProblem, ObjectMachine, type ObjectResult, type ReplicatedComman
 import { MemberPrograms } from "./old_commands.ts";
 import { decodePlain, encodePlain } from "./state.ts";
 import { defaultUpgradeAfterMs } from "../node/options.ts";
-import { type NodeOptions, realPlatform } from "../open.ts";
-import { CallError } from "../service/calls.ts";
-import { changesVersion } from "../service/changes_entry.ts";
-import type { ServiceCallOptions, ServiceReadOptions } from "../service/client_options.ts";
-import { Service, type ServiceOptions } from "../service/server.ts";
+import { type NodeOptions, realPlatform } from "../embed/open.ts";
+import { CallError } from "../service/client/calls.ts";
+import { changesVersion } from "../service/server/changes_entry.ts";
+import type { ServiceCallOptions, ServiceReadOptions } from "../service/client/options.ts";
+import { Service, type ServiceOptions } from "../service/server/server.ts";
 import type { ServiceStatus } from "../service/status.ts";
 
 export type { CommandResult, NotAPromise, ReplicatedCommand, ReplicatedContext } from "./object_machine.ts";
 export { ReplicatedMap, type ReplicatedRange } from "./replicated_map.ts";
 export { type LargeCollection, StateError } from "./copy.ts";
 export type { Follow } from "./follow.ts";
-export { CallError, type CallErrorReason } from "../service/calls.ts";
+export { CallError, type CallErrorReason } from "../service/client/calls.ts";
 
 /** Options of {@link replicate}: the node, the state and its commands. */
 export interface ReplicateOptions<State extends object, Commands> extends ServiceOptions {
@@ -358,7 +358,7 @@ function claimProcess({ id, dataDir }: Pick<NodeOptions, "id" | "dataDir">): Dis
 const lastRequestsMs = 500;
 
 /** How often to look whether the main module has been evaluated, in milliseconds. */
-const lookMs = 100;
+const pollMs = 100;
 
 /**
  * Closes a node at SIGTERM if `deno serve` runs the program. That closes the server, and then waits until nothing else
@@ -383,6 +383,6 @@ async function isServed(): Promise<boolean> {
       // The module still waits for this node, or for something else.
       if (!(error instanceof ReferenceError)) throw error;
     }
-    await new Promise<void>((resolve) => Deno.unrefTimer(setTimeout(resolve, lookMs)));
+    await new Promise<void>((resolve) => Deno.unrefTimer(setTimeout(resolve, pollMs)));
   }
 }

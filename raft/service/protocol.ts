@@ -61,7 +61,7 @@ import { CborReader } from "../encoding/cbor_reader.ts";
 import { CborWriter, Pool } from "../encoding/cbor_writer.ts";
 import { integerFrom, maxCounter, ShapeError } from "../encoding/fields.ts";
 import type { Shape } from "../encoding/shape.ts";
-import type { Consistency } from "../node/rsm.ts";
+import type { Consistency } from "../embed/replicated_state_machine.ts";
 import type { CommandCodec } from "../node/state_machine.ts";
 import { type TokenCommand, tokenCommands, type TokensResult } from "./tokens.ts";
 import { type BodyReading, type BodyWriter, readAnyBody } from "../wire/rpc.ts";
@@ -183,7 +183,7 @@ export interface ServedMachine<Command, Result, Query, Answer> {
   excerpt?(query: Query): Iterable<Uint8Array> | null;
   /**
    * Returns a copy of the state. With this method only the leader runs commands, and they need not be deterministic; see
-   * `leader_runs.ts`. `isChecked`: the first changes contain a digest of the state, which replicas compare with theirs.
+   * `service/server/speculation.ts`. `isChecked`: the first changes contain a digest of the state, which replicas compare with theirs.
    */
   running?(isChecked: boolean): Running<Command, Result>;
   /**

@@ -59,7 +59,7 @@ export async function* innerSlices(slices: AsyncIterable<Uint8Array>): AsyncGene
 }
 
 /** Returns a snapshot whose sequence number is replaced by `next` of it. */
-export async function* skippingNumbers(
+export async function* withSequenceGap(
   slices: AsyncIterable<Uint8Array>,
   next: (sequence: number) => number,
 ): AsyncGenerator<Uint8Array> {

@@ -5,8 +5,8 @@
 import { nameOf } from "../core/types.ts";
 import type { CborValue } from "../encoding/cbor.ts";
 import { ShapeError } from "../encoding/fields.ts";
-import type { ReplicatedStatus } from "../node/rsm.ts";
-import type { OpenedRaft } from "../open.ts";
+import type { ReplicatedStatus } from "../embed/replicated_state_machine.ts";
+import type { OpenedRaft } from "../embed/open.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Network } from "../ports/network.ts";
 import { readRequest, statusRequest } from "./protocol.ts";

@@ -139,7 +139,7 @@ function noPiece(message: string): Refusal {
 }
 
 /** Returns a writer of a reply with a piece. */
-export function pieceReply({ view, isLast, bytes }: Piece): BodyWriter {
+export function chunkReply({ view, isLast, bytes }: Piece): BodyWriter {
   return (writer) => writer.value(doneToCbor([view, isLast, bytes]));
 }
 

@@ -9,7 +9,7 @@
  * 3. after the write to the sync marker: the batch is complete, and its loss would be noticed.
  *
  * After a failed write or fsync the storage refuses all calls: the kernel may have dropped what it could not write and may
- * report the next fsync as a success. Only a write that found no room can be repeated; see `disk_room.ts`.
+ * report the next fsync as a success. Only a write that found no room can be repeated; see `disk_space.ts`.
  *
  * @module
  */
@@ -177,7 +177,7 @@ export class FileStorage implements Storage {
   /** Returns figures for `status`. */
   status(): StorageStatus {
     const nowMs = this.#clock.monotonicMs();
-    const underWayMs = this.#writing === null ? 0 : nowMs - this.#writeStartedMs;
+    const inFlightMs = this.#writing === null ? 0 : nowMs - this.#writeStartedMs;
     const latency = this.#latency;
     return {
       logBytes: this.#hardStateBytes + this.#sizes.bytes,
@@ -185,7 +185,7 @@ export class FileStorage implements Storage {
       syncMs: this.#syncMs,
       // Computed on access: the size of the log is read after every command, percentiles are not.
       get sync() {
-        return latency.figures(nowMs, underWayMs);
+        return latency.figures(nowMs, inFlightMs);
       },
     };
   }

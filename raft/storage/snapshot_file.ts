@@ -22,7 +22,7 @@ import { CborWriter } from "../encoding/cbor_writer.ts";
 import { checksumOfText, crc32 } from "../encoding/checksums.ts";
 import { readSnapshotMeta, writeSnapshotMeta } from "../encoding/entry_codec.ts";
 import { corruptError, type FileSystem, type StorageError, type StorageFile } from "../ports/file_system.ts";
-import { createFile, writeFailure } from "./disk_room.ts";
+import { createFile, writeFailure } from "./disk_space.ts";
 import {
   encodePreamble,
   hasPreamble,

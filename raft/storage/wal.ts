@@ -35,7 +35,7 @@
  *   record proves that batch n was durable and is now damaged. For the very last batch the log alone cannot tell damage from a
  *   write that never finished: see `sync_marker.ts`.
  * - *After the fsync*: the batch is complete.
- * - *After a write that found no room* (`disk_room.ts`): a part of the batch, without its commit record, and so a torn tail. The
+ * - *After a write that found no room* (`disk_space.ts`): a part of the batch, without its commit record, and so a torn tail. The
  *   log truncates it and is as before; if that fails, the node stops with the torn tail as it is. But a torn tail in any segment
  *   except the newest is damage, and the repeated batch may go to a new one: so the truncation is made durable before a segment is
  *   begun.
@@ -56,7 +56,7 @@ import { CborWriter } from "../encoding/cbor_writer.ts";
 import { checksumOfText } from "../encoding/checksums.ts";
 import { readEntryId, readNodeId, readPosition, writeEntry, writeEntryId } from "../encoding/entry_codec.ts";
 import { corruptError, type FileSystem, type StorageFile } from "../ports/file_system.ts";
-import { createFile, writeFailure } from "./disk_room.ts";
+import { createFile, writeFailure } from "./disk_space.ts";
 import { encodePreamble, magics, makeFileId, preambleBytes, recordTypes, RecordWriter } from "./record.ts";
 import { DiskFullError, type WriteBatch } from "./storage.ts";
 import type { SyncNote } from "./sync_marker.ts";

@@ -86,7 +86,7 @@ export {
   type SimulationOptions,
 } from "./simulation.ts";
 
-export type { Platform } from "../platform.ts";
+export type { Platform } from "../embed/platform.ts";
 export type { Clock, Random, Timer } from "../ports/clock.ts";
 export type { Listener, Network, Socket, SocketHandler } from "../ports/network.ts";
 export type { ConnectionRole } from "../wire/hello.ts";

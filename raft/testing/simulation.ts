@@ -8,7 +8,7 @@
  * @module
  */
 import process from "node:process";
-import type { Platform } from "../platform.ts";
+import type { Platform } from "../embed/platform.ts";
 import { type Clock, sleep } from "../ports/clock.ts";
 import type { CrashPolicy } from "./disk_directory.ts";
 import { Incarnation, type LifeState } from "./incarnation.ts";

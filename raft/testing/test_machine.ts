@@ -30,11 +30,11 @@ import { type ObjectCommand, ObjectMachine, type ReplicatedCommand } from "../re
 import { type ReplicatedArgument, serveObject } from "../replicate/replicate.ts";
 import { decodePlain } from "../replicate/state.ts";
 import { StateError } from "../replicate/copy.ts";
-import { CallError } from "../service/calls.ts";
+import { CallError } from "../service/client/calls.ts";
 import type { RepeatContext, ServedMachine } from "../service/protocol.ts";
-import { realPlatform } from "../open.ts";
-import type { Platform } from "../platform.ts";
-import { Service, type ServiceOptions } from "../service/server.ts";
+import { realPlatform } from "../embed/open.ts";
+import type { Platform } from "../embed/platform.ts";
+import { Service, type ServiceOptions } from "../service/server/server.ts";
 import type { SeededRandom } from "./seeded_random.ts";
 import { Simulation } from "./simulation.ts";
 

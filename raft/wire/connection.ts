@@ -40,7 +40,7 @@ export interface ConnectionTerms {
   /** Milliseconds that one frame may take before the connection is closed. */
   readonly frameTimeoutMs: number;
   /** A frame may take longer if it arrives at this pace, in bytes per millisecond; Infinity if it may not. */
-  readonly leastBytesPerMs: number;
+  readonly minBytesPerMs: number;
 }
 
 /** Checks per keepalive interval. Timeouts are accurate to a quarter of it. */
@@ -194,7 +194,7 @@ export class Connection {
     const isSlow = this.#assembler.isInFrame && this.#assembler.frames === this.#slowFrame;
     this.#slowFrame = this.#assembler.isInFrame ? this.#assembler.frames : -1;
     this.#slowChecks = isSlow ? this.#slowChecks + 1 : 0;
-    const limitMs = terms.frameTimeoutMs + this.#assembler.partBytes / terms.leastBytesPerMs;
+    const limitMs = terms.frameTimeoutMs + this.#assembler.partBytes / terms.minBytesPerMs;
     if (this.#slowChecks * checkMs >= limitMs) this.close(`a frame took more than ${terms.frameTimeoutMs} ms`);
   }
 }
@@ -230,14 +230,14 @@ export function diallerTerms(role: "peer" | "client", limits: WireLimits): Conne
       keepaliveMs: limits.peerKeepaliveMs,
       idleTimeoutMs: Infinity,
       frameTimeoutMs: limits.peerFrameTimeoutMs,
-      leastBytesPerMs: Infinity,
+      minBytesPerMs: Infinity,
     }
     : {
       maxFrameBytes: limits.maxReplyFrameBytes,
       keepaliveMs: limits.keepaliveMs,
       idleTimeoutMs: Infinity,
       frameTimeoutMs: limits.frameTimeoutMs,
-      leastBytesPerMs: limits.leastBytesPerMs,
+      minBytesPerMs: limits.minBytesPerMs,
     };
 }
 

@@ -20,10 +20,10 @@ export interface WireLimits {
   readonly maxHelloFrameBytes: number;
   /** Longest time from the connection to the end of the handshake. */
   readonly handshakeTimeoutMs: number;
-  /** Longest time from the first to the last byte of a frame that arrives more slowly than `leastBytesPerMs`. */
+  /** Longest time from the first to the last byte of a frame that arrives more slowly than `minBytesPerMs`. */
   readonly frameTimeoutMs: number;
   /** A client's frame, or one to a client, may take as long as it needs at this pace, and frameTimeoutMs more. */
-  readonly leastBytesPerMs: number;
+  readonly minBytesPerMs: number;
   /**
    * The same between peers. Short, because after a damaged length the following frames look like the rest of one long frame,
    * and the link is deaf for this time. Enough for the longest frame at 1.4 MB/s.
@@ -71,7 +71,7 @@ export const wireLimits: WireLimits = {
   maxHelloFrameBytes: 4 * kibibyte,
   handshakeTimeoutMs: 5_000,
   frameTimeoutMs: 30_000,
-  leastBytesPerMs: 50,
+  minBytesPerMs: 50,
   peerFrameTimeoutMs: 3_000,
   idleTimeoutMs: 600_000,
   keepaliveMs: 20_000,

@@ -176,16 +176,16 @@ export class WireListener {
     const isClient = hello.role === "client";
     this.#reply(connection, { errorCode: "", message: "", addresses: isClient ? addresses?.() ?? [] : [] });
     const limits = this.#limits;
-    const { keepaliveMs, idleTimeoutMs, frameTimeoutMs, leastBytesPerMs, maxClientFrameBytes } = limits;
+    const { keepaliveMs, idleTimeoutMs, frameTimeoutMs, minBytesPerMs, maxClientFrameBytes } = limits;
     const terms = hello.role === "peer"
       ? {
         maxFrameBytes: limits.maxPeerFrameBytes,
         keepaliveMs: limits.peerKeepaliveMs,
         idleTimeoutMs: Infinity,
         frameTimeoutMs: limits.peerFrameTimeoutMs,
-        leastBytesPerMs: Infinity,
+        minBytesPerMs: Infinity,
       }
-      : { maxFrameBytes: maxClientFrameBytes, keepaliveMs, idleTimeoutMs, frameTimeoutMs, leastBytesPerMs };
+      : { maxFrameBytes: maxClientFrameBytes, keepaliveMs, idleTimeoutMs, frameTimeoutMs, minBytesPerMs };
     const accepted = new AcceptedConnection(this.#slots, slot, limits, terms, hello);
     switch (hello.role) {
       case "peer":

@@ -16,7 +16,7 @@
  * @module
  */
 import type { OpenKvEntry, RangeEntry } from "../../kv/mod.ts";
-import { CommandFailed, didYouMean } from "../failure.ts";
+import { CommandFailed, didYouMean } from "../common/failure.ts";
 import { truncate } from "../../raft/encoding/truncate.ts";
 
 /** Files that are no text, by their first bytes, and what to do with them. */

@@ -11,8 +11,8 @@ import {
   type RangeOptions,
   type Value,
 } from "../../kv/mod.ts";
-import { type Flags, inputWord, jsonOption, wideOption } from "../command.ts";
-import { CommandFailed, exitUnknown, UsageError } from "../failure.ts";
+import { type Flags, inputWord, jsonOption, wideOption } from "../common/command.ts";
+import { CommandFailed, exitUnknown, UsageError } from "../common/failure.ts";
 import {
   cut,
   palette,
@@ -22,16 +22,16 @@ import {
   renderPair,
   renderTable,
   renderValue,
-} from "../render.ts";
+} from "../common/render.ts";
 import {
   call,
   type CallOptions,
+  columnsFor,
   printDone,
   printTime,
-  roomFor,
   type ShellCommand,
   type ShellContext,
-} from "../session.ts";
+} from "../common/session.ts";
 
 /** The values of `--consistency`; the first is the default. */
 const consistencies = ["linearizable", "lease", "stale"] as const satisfies readonly Consistency[];
@@ -330,7 +330,7 @@ function printTable(context: ShellContext, flags: Flags, entries: readonly Range
   ]);
   if (rows.length > 0) {
     const table = renderTable(["key", ">version", ...(keysOnly ? [] : ["value"])], rows, colors);
-    const room = roomFor(context, flags);
+    const room = columnsFor(context, flags);
     context.output.result(table.split("\n").map((line, at) => at === 0 ? line : cut(line, room)).join("\n"));
   } else context.output.note("No keys");
 }

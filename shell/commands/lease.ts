@@ -4,10 +4,10 @@
  * @module
  */
 import { Clerk, type LeaseState } from "../../kv/mod.ts";
-import { CommandFailed, UsageError } from "../failure.ts";
-import { type Flags, jsonOption, milliseconds, readAmount } from "../command.ts";
-import { palette, renderDuration, renderTable } from "../render.ts";
-import { call, printDone, type ShellCommand, type ShellContext } from "../session.ts";
+import { CommandFailed, UsageError } from "../common/failure.ts";
+import { type Flags, jsonOption, milliseconds, readAmount } from "../common/command.ts";
+import { palette, renderDuration, renderTable } from "../common/render.ts";
+import { call, printDone, type ShellCommand, type ShellContext } from "../common/session.ts";
 
 /** The arguments of each action. */
 const usages: Readonly<Record<string, string>> = {

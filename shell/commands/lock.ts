@@ -4,10 +4,10 @@
  * @module
  */
 import { Lock } from "../../kv/mod.ts";
-import { CommandFailed, UsageError } from "../failure.ts";
-import { type Flags, milliseconds } from "../command.ts";
-import { runProgram } from "../run_program.ts";
-import { call, type ShellCommand, type ShellContext } from "../session.ts";
+import { CommandFailed, UsageError } from "../common/failure.ts";
+import { type Flags, milliseconds } from "../common/command.ts";
+import { runProgram } from "../process/run_guarded.ts";
+import { call, type ShellCommand, type ShellContext } from "../common/session.ts";
 
 /** The command. */
 export const lockCommand: ShellCommand = {

@@ -4,11 +4,11 @@
  * @module
  */
 import type { MemberList } from "../../raft/mod.ts";
-import { readAddress } from "../addresses.ts";
-import { type Flags, jsonOption, wideOption } from "../command.ts";
-import { CommandFailed, exitUnknown, UsageError } from "../failure.ts";
-import { judge, palette, renderStatus, renderTable } from "../render.ts";
-import { Interrupted, type MemberCalls, roomFor, type ShellCommand, type ShellContext } from "../session.ts";
+import { readAddress } from "../common/addresses.ts";
+import { type Flags, jsonOption, wideOption } from "../common/command.ts";
+import { CommandFailed, exitUnknown, UsageError } from "../common/failure.ts";
+import { judge, palette, renderStatus, renderTable } from "../common/render.ts";
+import { columnsFor, Interrupted, type MemberCalls, type ShellCommand, type ShellContext } from "../common/session.ts";
 
 /** The commands. */
 export const memberCommands: readonly ShellCommand[] = [
@@ -92,7 +92,7 @@ async function printStatus(context: ShellContext, flags: Flags): Promise<void> {
   const reports = await context.askServers(AbortSignal.any([context.signal, limit]));
   context.signal.throwIfAborted();
   if (flags.isSet("json")) context.output.result(JSON.stringify(reports));
-  else context.output.result(renderStatus(reports, palette(context.output.colors), roomFor(context, flags)));
+  else context.output.result(renderStatus(reports, palette(context.output.colors), columnsFor(context, flags)));
   if (!reports.some((report) => report.kind === "up")) {
     throw new CommandFailed("Cannot get the status: no server answers");
   }

@@ -4,10 +4,10 @@
  * @module
  */
 import { type Token, tokenProblem } from "../../raft/mod.ts";
-import { UsageError } from "../failure.ts";
-import { type Flags, jsonOption } from "../command.ts";
-import { palette, renderTable } from "../render.ts";
-import type { ShellCommand, ShellContext, TokenCalls } from "../session.ts";
+import { UsageError } from "../common/failure.ts";
+import { type Flags, jsonOption } from "../common/command.ts";
+import { palette, renderTable } from "../common/render.ts";
+import type { ShellCommand, ShellContext, TokenCalls } from "../common/session.ts";
 
 /** The commands. */
 export const tokenCommands: readonly ShellCommand[] = [

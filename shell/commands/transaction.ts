@@ -4,9 +4,9 @@
  * @module
  */
 import type { KeyWrite, Transaction, TransactionComparison } from "../../kv/mod.ts";
-import { jsonOption } from "../command.ts";
-import { didYouMean, UsageError } from "../failure.ts";
-import { call, type ShellCommand } from "../session.ts";
+import { jsonOption } from "../common/command.ts";
+import { didYouMean, UsageError } from "../common/failure.ts";
+import { call, type ShellCommand } from "../common/session.ts";
 
 /** The command. */
 export const transactionCommand: ShellCommand = {

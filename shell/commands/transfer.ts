@@ -6,11 +6,11 @@
  */
 import { Clerk, type OpenKvEntry, type Page, type RangeEntry } from "../../kv/mod.ts";
 import { type ImportedEntry, type ImportReader, keyLine, openKvLine, readerFor, textBytes } from "./import_formats.ts";
-import { CommandFailed, UsageError } from "../failure.ts";
-import { type Flags, inputWord } from "../command.ts";
-import { renderBar } from "../render.ts";
+import { CommandFailed, UsageError } from "../common/failure.ts";
+import { type Flags, inputWord } from "../common/command.ts";
+import { renderBar } from "../common/render.ts";
 import { eachLine, TextError } from "../../raft/encoding/text.ts";
-import { call, type CallOptions, type ShellCommand, type ShellContext } from "../session.ts";
+import { call, type CallOptions, type ShellCommand, type ShellContext } from "../common/session.ts";
 import { truncate } from "../../raft/encoding/truncate.ts";
 
 /** The commands. */

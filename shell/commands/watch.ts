@@ -7,10 +7,10 @@
  * @module
  */
 import type { RangeEntry, WatchEvent, WatchOptions, WatchTarget } from "../../kv/mod.ts";
-import { UsageError } from "../failure.ts";
-import type { Flags } from "../command.ts";
-import { palette, renderField, renderForTerminal, renderPair, renderValue } from "../render.ts";
-import type { ShellCommand, ShellContext } from "../session.ts";
+import { UsageError } from "../common/failure.ts";
+import type { Flags } from "../common/command.ts";
+import { palette, renderField, renderForTerminal, renderPair, renderValue } from "../common/render.ts";
+import type { ShellCommand, ShellContext } from "../common/session.ts";
 
 /** The command. */
 export const watchCommand: ShellCommand = {

@@ -4,7 +4,7 @@
  * @module
  */
 import { Clerk, KvServer, type KvStatus } from "../../kv/mod.ts";
-import { choosePorts } from "../local_cluster.ts";
+import { choosePorts } from "../process/local_cluster.ts";
 
 /**
  * A TCP proxy on the link from one node to another, which can cut the link. As in a network partition, neither end gets an error:

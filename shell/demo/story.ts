@@ -5,8 +5,8 @@
  */
 import { type Clerk, ClerkError } from "../../kv/mod.ts";
 import { type DemoCluster, timeUntil } from "./demo_cluster.ts";
-import type { Output } from "../output.ts";
-import { type Palette, palette, renderBytes, renderDuration, renderTable } from "../render.ts";
+import type { Output } from "../common/output.ts";
+import { type Palette, palette, renderBytes, renderDuration, renderTable } from "../common/render.ts";
 
 /** Prints chapters, sentences and checked claims, and counts these. */
 export class Narrator {

@@ -4,7 +4,7 @@
  * @module
  */
 import { CoordinatorServer } from "../../mapreduce/mod.ts";
-import { runAsChild } from "../run_server.ts";
+import { runAsChild } from "../process/run_server.ts";
 
 /** Runs the coordinator that the arguments of this process describe. */
 export const runCoordinatorProcess = (): Promise<never> => runAsChild((options) => CoordinatorServer.start(options));

@@ -27,8 +27,8 @@ import {
   heapMebibytesFor,
   type WorkerAccess,
 } from "./settings.ts";
-import type { Output } from "../output.ts";
-import { renderBar } from "../render.ts";
+import type { Output } from "../common/output.ts";
+import { renderBar } from "../common/render.ts";
 
 /**
  * Notices that no worker asks for tasks: a job that uses running coordinators may wait for workers that another user must start.
@@ -65,7 +65,7 @@ class SilentWorkers {
 }
 
 /** Sends a command to coordinators that may have ended: waits only briefly, and ignores failures. */
-export async function tellCoordinators(cluster: ClusterSettings, command: Command): Promise<void> {
+export async function notifyCoordinators(cluster: ClusterSettings, command: Command): Promise<void> {
   await using client = new CoordinatorClient(cluster.servers, { ...cluster, timeoutMs: 2000 });
   await client.command(command).catch(() => {});
 }
@@ -250,7 +250,7 @@ export class LocalJob implements AsyncDisposable {
 
   /** Cancels the job. The coordinators may be unreachable, so this waits only briefly. */
   async #tell(command: Command): Promise<void> {
-    await tellCoordinators(this.#cluster, command);
+    await notifyCoordinators(this.#cluster, command);
   }
 
   async #submit(module: string, inputs: readonly InputFile[], outputDirectory: string): Promise<void> {

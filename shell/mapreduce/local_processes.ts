@@ -3,9 +3,9 @@
  *
  * @module
  */
-import { Child } from "../child.ts";
-import { CommandFailed } from "../failure.ts";
-import { choosePorts } from "../local_cluster.ts";
+import { Child } from "../process/child.ts";
+import { CommandFailed } from "../common/failure.ts";
+import { choosePorts } from "../process/local_cluster.ts";
 import {
   coordinatorCommandLine,
   defaultMapReduceClusterName,
@@ -14,7 +14,7 @@ import {
   workerCommandLine,
   type WorkerSettings,
 } from "./settings.ts";
-import type { NodeSettings } from "../node_settings.ts";
+import type { NodeSettings } from "../process/node_settings.ts";
 
 /** A coordinator that has ended this often before it listens is not restarted. */
 const maxFailedStarts = 5;

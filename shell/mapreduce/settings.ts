@@ -8,7 +8,7 @@
 import { fileURLToPath } from "node:url";
 import { JobError } from "../../mapreduce/mod.ts";
 import type { TlsOptions } from "../../raft/mod.ts";
-import { netPermission, type NodeSettings, toArguments } from "../node_settings.ts";
+import { netPermission, type NodeSettings, toArguments } from "../process/node_settings.ts";
 import { runScript, threadSources } from "../scripts.ts";
 
 /** The default cluster name. It differs from the key/value store's, so that the two refuse each other. */

@@ -9,9 +9,9 @@
  * @module
  */
 import { loadJob, runWorker, StuckError } from "../../mapreduce/mod.ts";
-import { describeFailure, exitOk } from "../failure.ts";
+import { describeFailure, exitOk } from "../common/failure.ts";
 import { exitStuck, type WorkerSettings } from "./settings.ts";
-import { untilInputEnds } from "../run_server.ts";
+import { untilInputEnds } from "../process/run_server.ts";
 import { scriptAt } from "../scripts.ts";
 
 /**

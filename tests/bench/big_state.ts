@@ -21,7 +21,7 @@ import { parseArgs } from "node:util";
 import { realClock } from "../../raft/mod.ts";
 import { sleep } from "../../raft/ports/clock.ts";
 import { eachLine } from "../../raft/encoding/text.ts";
-import { nodeFlags } from "../../shell/node_settings.ts";
+import { nodeFlags } from "../../shell/process/node_settings.ts";
 
 /** Bounds. */
 const maxPauseMs = 50;

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { Store } from "../../kv/machine/store.ts";
+import { Store } from "../../kv/state/store.ts";
 import { reachableBytes } from "../lab/memory/reachable_bytes.ts";
 
 /** What is printed. */

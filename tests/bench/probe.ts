@@ -7,7 +7,7 @@
 import { Clerk } from "../../kv/client/clerk.ts";
 
 /** What a probe has found. */
-export interface ProbeFigures {
+export interface ProbeStatistics {
   /** Answers. */
   readonly count: number;
   /** Time that half of them, 99 of 100 of them, and all of them stayed below, in milliseconds. */
@@ -16,7 +16,7 @@ export interface ProbeFigures {
   readonly maxMs: number;
 }
 
-async function probe(address: string, seconds: number): Promise<ProbeFigures> {
+async function probe(address: string, seconds: number): Promise<ProbeStatistics> {
   await using clerk = new Clerk([address], { timeoutMs: Infinity });
   await clerk.get("warm", { consistency: "stale" });
   const durations: number[] = [];

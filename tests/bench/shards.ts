@@ -6,8 +6,8 @@
  * @module
  */
 import { Clerk } from "../../kv/client/clerk.ts";
-import { ShardClerk } from "../../kv/shards/shard_clerk.ts";
-import { LocalCluster, LocalShards } from "../../shell/local_cluster.ts";
+import { ShardClerk } from "../../kv/shards/client/clerk.ts";
+import { LocalCluster, LocalShards } from "../../shell/process/local_cluster.ts";
 import { cpuMsOf } from "./load.ts";
 import { waitMs } from "./shards_load.ts";
 

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { LocalShards } from "../../shell/local_cluster.ts";
+import type { LocalShards } from "../../shell/process/local_cluster.ts";
 
 /** Where the servers of a group listen. */
 export function serversOf(shards: LocalShards, group: number): readonly string[] {

@@ -6,8 +6,8 @@
  */
 import { KvServer } from "../../kv/mod.ts";
 import { realPlatform } from "../../raft/mod.ts";
-import { fromArguments } from "../../shell/node_settings.ts";
-import { serverOptions } from "../../shell/run_server.ts";
+import { fromArguments } from "../../shell/process/node_settings.ts";
+import { serverOptions } from "../../shell/process/run_server.ts";
 import { UnsyncedFileSystem } from "./unsynced_file_system.ts";
 
 const [kind, ...rest] = Deno.args;

@@ -5,7 +5,7 @@
  * @module
  */
 import { SeededRandom } from "../../raft/testing/mod.ts";
-import { type NodeSettings, toArguments } from "../../shell/node_settings.ts";
+import { type NodeSettings, toArguments } from "../../shell/process/node_settings.ts";
 import { Load, type LoadReport } from "./load.ts";
 import { NodeProcesses, type NodeProcessesOptions } from "../e2e/node_processes.ts";
 import { until } from "../e2e/until.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { Door, environment } from "../kv/connect/door.ts";
+import { Door, environment } from "../kv/connect/gateway.ts";
 import { countSums } from "../kv/connect/sums.ts";
 import { freePorts } from "./free_ports.ts";
 import { Machines } from "./machines.ts";

@@ -4,11 +4,11 @@
  * @module
  */
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { nodeCommandLine, toArguments } from "../../shell/node_settings.ts";
+import { nodeCommandLine, toArguments } from "../../shell/process/node_settings.ts";
 import { NodeProcesses } from "./node_processes.ts";
 
 Deno.test("a process whose state differs ends within 1,000 entries with a line that says so; the others go on", async () => {
-  const script = new URL("./spoiled_node.ts", import.meta.url).href;
+  const script = new URL("./diverging_node.ts", import.meta.url).href;
   await using nodes = await NodeProcesses.start({
     commandLine: (settings) =>
       settings.id === "n3"

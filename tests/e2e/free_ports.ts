@@ -1,11 +1,11 @@
 /**
  * Ports for tests. A test finds a port first and uses it later, often in another process, and again after a restart. Other test
  * processes look for ports meanwhile. So each test process has a block of ports for as long as it lives: it listens on the
- * block's first port. Programs that tests start look elsewhere (`shell/local_cluster.ts`).
+ * block's first port. Programs that tests start look elsewhere (`shell/process/local_cluster.ts`).
  *
  * @module
  */
-import { tryListen } from "../../shell/local_cluster.ts";
+import { tryListen } from "../../shell/process/local_cluster.ts";
 
 /** Blocks lie from here on; below, machines have services of their own. */
 const firstPort = 10_000;

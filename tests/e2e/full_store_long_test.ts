@@ -1,7 +1,7 @@
 /** A store that is full: nodes with little memory refuse what they cannot hold, and go on. */
 import { assert, assertEquals } from "@std/assert";
 import { ClerkError } from "../../mod.ts";
-import { nodeCommandLine } from "../../shell/node_settings.ts";
+import { nodeCommandLine } from "../../shell/process/node_settings.ts";
 import { NodeProcesses } from "./node_processes.ts";
 import { until } from "./until.ts";
 

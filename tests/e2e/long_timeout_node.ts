@@ -6,8 +6,8 @@
  */
 import { fileURLToPath } from "node:url";
 import { KvServer } from "../../kv/mod.ts";
-import { nodeCommandLine, type NodeSettings } from "../../shell/node_settings.ts";
-import { runAsChild } from "../../shell/run_server.ts";
+import { nodeCommandLine, type NodeSettings } from "../../shell/process/node_settings.ts";
+import { runAsChild } from "../../shell/process/run_server.ts";
 
 /** The usual command line of a node, with this module as its script. */
 export function longTimeoutCommandLine(settings: NodeSettings): string[] {

@@ -34,8 +34,8 @@ Deno.test("O12: all addresses change at once, and then one machine is replaced u
 
 Deno.test("O17: kill -9 while a cluster is founded, and while members are added, replaced and removed", async () => {
   const random = new SeededRandom(17);
-  const pause = (mostMs: number): Promise<void> =>
-    new Promise((resolve) => setTimeout(resolve, random.between(0, mostMs)));
+  const pause = (maxMs: number): Promise<void> =>
+    new Promise((resolve) => setTimeout(resolve, random.between(0, maxMs)));
   await using machines = await Machines.make("n1", "n2", "n3", "n4");
   const names = ["n1", "n2", "n3"];
   const flags = machines.peers(names);

@@ -4,7 +4,7 @@
  * @module
  */
 import { Clerk, type Member, MembersClient, realPlatform, type TlsOptions } from "../../mod.ts";
-import { defaultClusterName, nodeCommandLine, type NodeSettings } from "../../shell/node_settings.ts";
+import { defaultClusterName, nodeCommandLine, type NodeSettings } from "../../shell/process/node_settings.ts";
 import { freePorts } from "./free_ports.ts";
 import { until } from "./until.ts";
 

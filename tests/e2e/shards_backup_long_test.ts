@@ -5,7 +5,7 @@
  */
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { ClerkError, ShardClerk, ShardController, shardOf } from "../../kv/mod.ts";
-import { type NodeChild, startNode } from "../../shell/local_cluster.ts";
+import { type NodeChild, startNode } from "../../shell/process/local_cluster.ts";
 import { freePorts } from "./free_ports.ts";
 import { balsa } from "./machines.ts";
 import { until } from "./until.ts";

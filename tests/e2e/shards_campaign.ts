@@ -7,11 +7,11 @@
  * @module
  */
 import { ClerkError } from "../../kv/client/errors.ts";
-import { ShardController } from "../../kv/shards/controller.ts";
-import { ShardClerk } from "../../kv/shards/shard_clerk.ts";
-import { shardOf } from "../../kv/shards/shard_config.ts";
+import { ShardController } from "../../kv/shards/client/controller.ts";
+import { ShardClerk } from "../../kv/shards/client/clerk.ts";
+import { shardOf } from "../../kv/shards/config.ts";
 import { checkLinearizability, HistoryRecorder } from "../../raft/testing/mod.ts";
-import { LocalShards, type NodeChild, startNode } from "../../shell/local_cluster.ts";
+import { LocalShards, type NodeChild, startNode } from "../../shell/process/local_cluster.ts";
 import { median, waitMs } from "../bench/shards_load.ts";
 import { Ledger } from "../simulation/ledger.ts";
 

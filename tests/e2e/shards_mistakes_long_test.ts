@@ -1,7 +1,7 @@
 /** Operators' mistakes with a sharded store of real processes: each ends with all keys back, or with the list of what is lost. */
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { ShardClerk, ShardController, shardOf } from "../../kv/mod.ts";
-import { LocalShards, type NodeChild, startNode } from "../../shell/local_cluster.ts";
+import { LocalShards, type NodeChild, startNode } from "../../shell/process/local_cluster.ts";
 import { freePorts } from "./free_ports.ts";
 import { until } from "./until.ts";
 

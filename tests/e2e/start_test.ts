@@ -4,7 +4,7 @@
  * @module
  */
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
-import { nodeCommandLine } from "../../shell/node_settings.ts";
+import { nodeCommandLine } from "../../shell/process/node_settings.ts";
 import { freePorts } from "./free_ports.ts";
 import { NodeProcesses } from "./node_processes.ts";
 

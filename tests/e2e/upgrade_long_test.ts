@@ -3,7 +3,7 @@ import { assert, assertEquals, assertMatch } from "@std/assert";
 import type { KvStatus } from "../../mod.ts";
 import { keepVersionsSince } from "../../kv/limits.ts";
 import { currentVersion } from "../../raft/core/version.ts";
-import { nodeCommandLine } from "../../shell/node_settings.ts";
+import { nodeCommandLine } from "../../shell/process/node_settings.ts";
 import { NextRelease, OtherRelease } from "./next_release.ts";
 import { NodeProcesses } from "./node_processes.ts";
 import { until } from "./until.ts";

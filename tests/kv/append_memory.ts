@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { Store } from "../../kv/machine/store.ts";
+import { Store } from "../../kv/state/store.ts";
 import { getHeapStatistics } from "node:v8";
 
 const keys = 10;

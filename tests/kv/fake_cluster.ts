@@ -6,17 +6,17 @@
  */
 import { Clerk } from "../../kv/client/clerk.ts";
 import type { ClerkOptions } from "../../kv/client/options.ts";
-import type { Outcome } from "../../kv/machine/store.ts";
+import type { Outcome } from "../../kv/state/store.ts";
 import { answerShape, type KvAnswer } from "../../kv/operations/answers.ts";
 import type { Operation } from "../../kv/operations/mod.ts";
 import type { KvQuery } from "../../kv/operations/queries.ts";
-import { KvMachine, type KvMachineOptions } from "../../kv/server/machine.ts";
+import { KvMachine, type KvMachineOptions } from "../../kv/machine/machine.ts";
 import { setImmediate } from "node:timers";
 import type { CborValue } from "../../raft/encoding/cbor.ts";
 import type { ServiceRequest } from "../../raft/service/protocol.ts";
 import { itemReply, type Refusal, refusalToCbor } from "../../raft/service/replies.ts";
-import { answerRequest, type Served } from "../../raft/service/requests.ts";
-import { Sessions } from "../../raft/service/sessions.ts";
+import { answerRequest, type Served } from "../../raft/service/server/requests.ts";
+import { Sessions } from "../../raft/service/server/sessions.ts";
 import { ManualClock } from "../manual_clock.ts";
 import { WireListener } from "../../raft/wire/listener.ts";
 import { type BodyWriter, RpcServer } from "../../raft/wire/rpc.ts";

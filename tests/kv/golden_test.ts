@@ -7,7 +7,7 @@
  */
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { Clerk, KvServer } from "../../kv/mod.ts";
-import { adoptDataDirectory } from "../../raft/disk.ts";
+import { adoptDataDirectory } from "../../raft/admin/disk.ts";
 import { realClock, realPlatform, StorageError } from "../../raft/mod.ts";
 
 /** A copy of a golden directory, since a node writes into its own. */

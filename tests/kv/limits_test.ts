@@ -1,7 +1,7 @@
 import { assert } from "@std/assert";
 import * as limits from "../../kv/limits.ts";
 import { maxItems } from "../../raft/encoding/cbor.ts";
-import { maxCallBytes } from "../../raft/service/client_options.ts";
+import { maxCallBytes } from "../../raft/service/client/options.ts";
 import { maxWaitMs } from "../../raft/service/protocol.ts";
 import { replyThresholds } from "../../raft/service/replies.ts";
 import { wireLimits } from "../../raft/wire/limits.ts";

@@ -1,6 +1,6 @@
 /** The encoding of operations, results, queries and answers, documented in `kv/protocol.ts`. */
 import { assert, assertEquals, assertThrows } from "@std/assert";
-import type { OperationFailure, Outcome } from "../../kv/machine/store.ts";
+import type { OperationFailure, Outcome } from "../../kv/state/store.ts";
 import type { KvAnswer } from "../../kv/operations/answers.ts";
 import { type Operation, operations } from "../../kv/operations/mod.ts";
 import { type KvQuery, queries } from "../../kv/operations/queries.ts";

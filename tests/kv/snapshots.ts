@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { KvMachine, type KvMachineOptions } from "../../kv/server/machine.ts";
+import { KvMachine, type KvMachineOptions } from "../../kv/machine/machine.ts";
 
 /** Concatenates chunks. */
 export function joined(pieces: readonly Uint8Array[]): Uint8Array {

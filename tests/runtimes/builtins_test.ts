@@ -3,7 +3,7 @@
  * sources use is compared with the oldest runtimes that are promised.
  */
 import { assertEquals } from "@std/assert";
-import { oldestDeno } from "../../raft/open.ts";
+import { oldestDeno } from "../../raft/embed/open.ts";
 import { oldest } from "../../tools/targets.ts";
 import { missingBuiltins, type Oldest } from "./builtins.ts";
 

@@ -6,7 +6,7 @@
  */
 import * as fs from "node:fs";
 import process from "node:process";
-import { realPlatform } from "../../raft/open.ts";
+import { realPlatform } from "../../raft/embed/open.ts";
 import { realClock } from "../../raft/ports/clock.ts";
 import { RealFileSystem } from "../../raft/ports/real_file_system.ts";
 import { FileStorage } from "../../raft/storage/file_storage.ts";
@@ -15,9 +15,9 @@ import { networkContract } from "../raft/ports/network_contract.ts";
 import { owner } from "../raft/storage/samples.ts";
 import { storageContract } from "../raft/storage/storage_contract.ts";
 import { until } from "../raft/wire/until.ts";
-import "../kv/machine_test.ts";
-import "../kv/queries_test.ts";
-import "../raft/monitoring/http_test.ts";
+import "../kv/machine/machine_test.ts";
+import "../kv/operations/queries_test.ts";
+import "../raft/embed/monitor_http_test.ts";
 import "../raft/replicate/plain_state_test.ts";
 import "../raft/service/tokens_test.ts";
 import "./cluster.ts";
@@ -56,7 +56,7 @@ networkContract("network", () => ({
 if (process.versions["bun"] === undefined) {
   await import("../kv/connect/handler_test.ts");
   await import("../kv/connect/mutations_test.ts");
-  await import("../kv/connect/table_test.ts");
+  await import("../kv/state/open_kv/table_test.ts");
 }
 
 const { count, failures } = await runTests();

@@ -11,13 +11,13 @@
 import { parseArgs } from "node:util";
 import { build, type Plugin } from "npm:esbuild@0.25.12";
 import { Clerk, KvServer, replicate } from "../../mod.ts";
-import { oldestDeno } from "../../raft/open.ts";
+import { oldestDeno } from "../../raft/embed/open.ts";
 import { RealFileSystem } from "../../raft/ports/real_file_system.ts";
 import { runCrashCampaign } from "../campaigns/crash_campaign.ts";
 import { freePorts } from "../e2e/free_ports.ts";
 import { until } from "../e2e/until.ts";
 import { chromium, runInChromium } from "./chromium.ts";
-import type { Commands, Counter } from "./forgetful.ts";
+import type { Commands, Counter } from "./unclosed_handles.ts";
 import { traceHashes } from "./seeds.ts";
 import { buildPackage } from "../../tools/npm.ts";
 import { forBrowser, forNode, oldest, root } from "../../tools/targets.ts";
@@ -92,7 +92,7 @@ async function install(): Promise<void> {
   });
   await build({
     ...forNode,
-    entryPoints: ["tests/runtimes/node.ts", "tests/runtimes/speed.ts", "tests/runtimes/forgetful.ts"],
+    entryPoints: ["tests/runtimes/node.ts", "tests/runtimes/speed.ts", "tests/runtimes/unclosed_handles.ts"],
     outdir: work,
     plugins: [asUsers],
   });

@@ -5,10 +5,10 @@
  */
 import { Clerk, type ReadResult, ShardClerk, type Value } from "../../kv/mod.ts";
 import { type MemberList, realPlatform, TokensClient } from "../../raft/mod.ts";
-import type { Output } from "../../shell/output.ts";
-import type { ReachableServer, ServerReport } from "../../shell/render.ts";
-import type { CallOptions, MemberCallOptions, MemberCalls, ShellContext, Store } from "../../shell/session.ts";
-import { WaitingNotice } from "../../shell/waiting.ts";
+import type { Output } from "../../shell/common/output.ts";
+import type { ReachableServer, ServerReport } from "../../shell/common/render.ts";
+import type { CallOptions, MemberCallOptions, MemberCalls, ShellContext, Store } from "../../shell/common/session.ts";
+import { WaitingNotice } from "../../shell/common/waiting.ts";
 
 /** An output that remembers what was written. */
 export class RecordedOutput implements Output {

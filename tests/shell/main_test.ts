@@ -1,8 +1,8 @@
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { KvServer } from "../../kv/mod.ts";
-import { Flags } from "../../shell/command.ts";
-import { UsageError } from "../../shell/failure.ts";
-import { findServers } from "../../shell/target.ts";
+import { Flags } from "../../shell/common/command.ts";
+import { UsageError } from "../../shell/common/failure.ts";
+import { findServers } from "../../shell/common/target.ts";
 
 const root = new URL("../../", import.meta.url);
 

@@ -17,7 +17,7 @@ import { believedConfigurations } from "./believed_configurations.ts";
 import type { SimulatedCluster } from "./cluster.ts";
 import type { Counters } from "./counters.ts";
 import type { Monitor } from "./monitor.ts";
-import { OperatorsConsole } from "./operators_console.ts";
+import { OperatorsConsole } from "./operator_console.ts";
 import { type NodeFlags, Outsiders } from "./outsiders.ts";
 import type { Recovery } from "./recovery.ts";
 import type { SwarmPlan } from "./swarm_plan.ts";

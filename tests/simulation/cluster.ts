@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { KvServer } from "../../kv/server/server.ts";
+import { KvServer } from "../../kv/kv_server.ts";
 import { nameOf, type NodeId } from "../../raft/core/types.ts";
 import { isSetAside } from "../../raft/storage/directory.ts";
 import { metaName } from "../../raft/storage/meta.ts";

@@ -176,7 +176,7 @@ const focuses: Readonly<Record<PlannedFocus, Focus>> = {
   // A snapshot of several chunks is on its way; chunks are lost, repeated and late, and receivers crash in between.
   chunks: (random, { workload }) => ({
     maxRaftState: 1_000,
-    ballastBytes: random.between(1.1e6, 2.3e6),
+    paddingBytes: random.between(1.1e6, 2.3e6),
     workload: { ...workload, ...drawWorkload(random, "plain") },
     faults: {
       ...noFaults,
@@ -277,7 +277,7 @@ const focuses: Readonly<Record<PlannedFocus, Focus>> = {
     nodes: 3,
     timing: defaultTiming,
     maxRaftState: random.pick([-1, 1_000]),
-    ballastBytes: random.between(0.8e6, 1.6e6),
+    paddingBytes: random.between(0.8e6, 1.6e6),
     latency: random.pick([null, { minMs: 50, maxMs: 51 }, { minMs: 200, maxMs: 204 }]),
     bytesPerSecond: random.pick([250_000, 1_000_000]),
     workload: { ...workload, ...drawWorkload(random, "plain") },

@@ -84,9 +84,9 @@ export async function probe(
 }
 
 /** What a slow line adds: how long an answer takes, and how long all that may be on its way. Nothing in runs without one. */
-function lineOf({ latency, bytesPerSecond, ballastBytes }: SwarmPlan): { answerMs: number; backlogMs: number } {
+function lineOf({ latency, bytesPerSecond, paddingBytes }: SwarmPlan): { answerMs: number; backlogMs: number } {
   if (bytesPerSecond === Infinity) return { answerMs: 0, backlogMs: 0 };
-  return { answerMs: 2 * (latency?.maxMs ?? 0), backlogMs: 2 * 1_000 * ballastBytes / bytesPerSecond };
+  return { answerMs: 2 * (latency?.maxMs ?? 0), backlogMs: 2 * 1_000 * paddingBytes / bytesPerSecond };
 }
 
 /** Whether a promise is fulfilled in time; rejects when it does. */

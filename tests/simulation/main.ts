@@ -142,14 +142,14 @@ async function main(): Promise<number> {
   }
   if (given.film !== null) {
     // Only now: the copies of the sources in which mistakes are planted have no pages.
-    const { filmSeed } = await import("./film.ts");
+    const { replaySeed } = await import("./trace_replay.ts");
     try {
       await Deno.writeTextFile(given.film, "");
     } catch (error) {
       console.error(`Cannot write the film: ${error instanceof Error ? error.message : error}`);
       return 2;
     }
-    return tell(await filmSeed(given.seed, runOptions(given), given.film));
+    return tell(await replaySeed(given.seed, runOptions(given), given.film));
   }
   return given.trace ? await replay(given.seed, runOptions(given), runOf(given)) : await swarm(given);
 }

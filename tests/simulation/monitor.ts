@@ -3,9 +3,9 @@
  *
  * @module
  */
-import type { Outcome } from "../../kv/machine/store.ts";
+import type { Outcome } from "../../kv/state/store.ts";
 import type { Operation } from "../../kv/operations/mod.ts";
-import type { KvMachine } from "../../kv/server/machine.ts";
+import type { KvMachine } from "../../kv/machine/machine.ts";
 import { leaseIndex } from "../../raft/core/lease.ts";
 import type { Message } from "../../raft/core/message.ts";
 import type { Raft } from "../../raft/core/raft.ts";

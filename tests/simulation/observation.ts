@@ -5,11 +5,11 @@
  *
  * @module
  */
-import type { Outcome } from "../../kv/machine/store.ts";
+import type { Outcome } from "../../kv/state/store.ts";
 import type { KvAnswer } from "../../kv/operations/answers.ts";
 import type { Operation } from "../../kv/operations/mod.ts";
 import type { KvQuery } from "../../kv/operations/queries.ts";
-import { KvMachine } from "../../kv/server/machine.ts";
+import { KvMachine } from "../../kv/machine/machine.ts";
 import type { Message, ProposalOutcome, RaftEvent } from "../../raft/core/message.ts";
 import type { Membership } from "../../raft/core/configuration.ts";
 import { Raft } from "../../raft/core/raft.ts";
@@ -18,7 +18,7 @@ import { RaftNode } from "../../raft/node/node.ts";
 import type { ReadIndexCallback } from "../../raft/node/reads.ts";
 import type { ApplyContext } from "../../raft/node/state_machine.ts";
 import type { CommandContext, SessionCommand, SessionResult } from "../../raft/service/protocol.ts";
-import { Sessions } from "../../raft/service/sessions.ts";
+import { Sessions } from "../../raft/service/server/sessions.ts";
 import { FileStorage } from "../../raft/storage/file_storage.ts";
 import type { WriteBatch } from "../../raft/storage/storage.ts";
 import { TcpTransport } from "../../raft/wire/tcp_transport.ts";

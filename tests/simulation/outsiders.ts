@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { KvServer } from "../../kv/server/server.ts";
+import { KvServer } from "../../kv/kv_server.ts";
 import { idMark, type NodeId } from "../../raft/core/types.ts";
 import type { Random } from "../../raft/ports/clock.ts";
 import { StorageError } from "../../raft/ports/file_system.ts";

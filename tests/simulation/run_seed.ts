@@ -5,8 +5,8 @@
  * @module
  */
 import { checkLinearizability, SeededRandom, Simulation } from "../../raft/testing/mod.ts";
-import { runBadDay } from "./bad_day/bad_day.ts";
-import { loadBallast } from "./ballast.ts";
+import { runRecoveries } from "./recoveries/recoveries.ts";
+import { loadBallast } from "./padding.ts";
 import { ClumsyOperator } from "./clumsy_operator.ts";
 import { SimulatedCluster } from "./cluster.ts";
 import { Counters } from "./counters.ts";
@@ -91,7 +91,7 @@ class Run {
     await this.operator.found(nemesis);
     // Half of all runs begin with an election in peace, the others in the middle of the faults.
     if (simulation.random.stream("begin").chance(0.5)) await simulation.sleep(3_000);
-    await loadBallast(this, plan.ballastBytes);
+    await loadBallast(this, plan.paddingBytes);
     for (const client of workload.clients) workload.start(client);
     this.readers.start();
     this.features.start();
@@ -128,7 +128,7 @@ class Run {
 const scenarios: Readonly<Record<ScenarioName, (seed: number, options: RunOptions) => Promise<SeedReport>>> = {
   distances: runDistances,
   operations: runOperations,
-  recoveries: runBadDay,
+  recoveries: runRecoveries,
   rebuilds: runRebuilds,
   replicate: runReplicate,
 };

@@ -167,7 +167,7 @@ export interface SwarmPlan {
   /** How often in that time everything is healed for a moment, to see whether the cluster comes round; >= 0. */
   readonly truces: number;
   /** Bytes written once, in the beginning. */
-  readonly ballastBytes: number;
+  readonly paddingBytes: number;
   /** What all disks are like when nothing is wrong. */
   readonly disk: DiskProfile;
   /** When the segments of a log end, as far as that is not as in production. */
@@ -231,7 +231,7 @@ export function drawPlan(random: SeededRandom, meanChaosMs: number): SwarmPlan {
     serverTimeoutMs: random.pick([1_000, 3_000, 10_000]),
     chaosMs: meanChaosMs * (isHot ? hot.time : isBulky ? bulky.time : plainTime),
     truces: 0,
-    ballastBytes: 0,
+    paddingBytes: 0,
     disk: { ...defaultDiskProfile, sync: random.pick([defaultDiskProfile.sync, { minMs: 0.5, maxMs: 8 }]) },
     walLimits: hasSmallSegments ? drawWalLimits(segments) : {},
     latency: null,

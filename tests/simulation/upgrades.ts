@@ -5,15 +5,15 @@
  * @module
  */
 import { keepVersionsSince } from "../../kv/limits.ts";
-import type { Outcome } from "../../kv/machine/store.ts";
+import type { Outcome } from "../../kv/state/store.ts";
 import type { KvAnswer } from "../../kv/operations/answers.ts";
 import { connectWrite } from "../../kv/operations/connect.ts";
 import { type Operation, setQuota } from "../../kv/operations/mod.ts";
 import type { KvQuery } from "../../kv/operations/queries.ts";
 import { kvProtocol } from "../../kv/protocol.ts";
 import { currentVersion } from "../../raft/core/version.ts";
-import { CallError } from "../../raft/service/calls.ts";
-import { ServiceClient } from "../../raft/service/client.ts";
+import { CallError } from "../../raft/service/client/calls.ts";
+import { ServiceClient } from "../../raft/service/client/client.ts";
 import type { Simulation } from "../../raft/testing/mod.ts";
 import type { Counters } from "./counters.ts";
 import { Violation } from "./violation.ts";

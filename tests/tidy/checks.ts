@@ -66,20 +66,47 @@ function graphOf(sources: Source[], { named = false } = {}): Map<string, string[
   }));
 }
 
-/** Circles in which files import each other. */
-export function importCycles(sources: Source[]): string[] {
-  const graph = graphOf(sources);
+/** The cycles of a graph, each as the path around it. */
+function cyclesOf(graph: ReadonlyMap<string, Iterable<string>>): string[][] {
   const done = new Set<string>();
-  const cycles: string[] = [];
+  const cycles: string[][] = [];
   const visit = (path: string, trail: string[]) => {
     const begin = trail.indexOf(path);
-    if (begin >= 0) cycles.push(`Cannot import in a circle: ${[...trail.slice(begin), path].join(" -> ")}.`);
+    if (begin >= 0) cycles.push([...trail.slice(begin), path]);
     if (begin >= 0 || done.has(path)) return;
     for (const next of graph.get(path) ?? []) visit(next, [...trail, path]);
     done.add(path);
   };
   for (const path of graph.keys()) visit(path, []);
   return cycles;
+}
+
+/** Import cycles between files. */
+export function importCycles(sources: Source[]): string[] {
+  return cyclesOf(graphOf(sources)).map((cycle) => `Cannot import in a circle: ${cycle.join(" -> ")}.`);
+}
+
+/**
+ * Import cycles between folders. The entries of each directory must form layers, where a subfolder counts as one entry with
+ * everything in it. Type imports count, too.
+ */
+export function folderCycles(sources: Source[]): string[] {
+  const graph = new Map<string, Map<string, string>>();
+  for (const [path, targets] of graphOf(sources)) {
+    for (const target of targets) {
+      let common = 0;
+      while (common < path.length && path[common] === target[common]) common++;
+      const entryOf = (file: string) => file.slice(0, file.indexOf("/", common) + 1 || file.length);
+      const edges = graph.get(entryOf(path)) ?? new Map<string, string>();
+      graph.set(entryOf(path), edges.set(entryOf(target), `${path} imports ${target}`));
+    }
+  }
+  return cyclesOf(new Map([...graph].map(([entry, edges]) => [entry, [...edges.keys()]])))
+    .filter((cycle) => cycle.some((entry) => entry.endsWith("/")))
+    .map((cycle) => {
+      const imports = cycle.slice(1).map((entry, position) => graph.get(cycle[position] ?? "")?.get(entry));
+      return `Cannot have an import cycle between folders: ${imports.join("; ")}.`;
+    });
 }
 
 /** Imports of files that are not there. */

@@ -4,6 +4,7 @@ import {
   anyTypes,
   brokenImports,
   computedImports,
+  folderCycles,
   importCycles,
   longFiles,
   longFunctions,
@@ -171,4 +172,19 @@ Deno.test("tidy: code is told from comments, strings, templates and regular expr
     ["a / b; // c / d", "a / b;         "],
   ];
   for (const [text, code] of cases) assertEquals(codeOf(text), code);
+});
+
+Deno.test("tidy: a cycle between folders is found even if no files form a cycle", () => {
+  const layered = [
+    planted("kv/mod.ts", 'import "./client/clerk.ts";'),
+    planted("kv/client/clerk.ts", 'import "../state/store.ts"; import "./options.ts";'),
+    planted("kv/state/store.ts", 'import "../limits.ts";'),
+  ];
+  assertEquals(folderCycles(layered), []);
+  const upward = planted("kv/state/deep/table.ts", 'import type { A } from "../../client/options.ts";');
+  assertEquals(importCycles([...layered, upward]), []);
+  assertEquals(folderCycles([...layered, upward]), [
+    "Cannot have an import cycle between folders: kv/client/clerk.ts imports kv/state/store.ts; " +
+    "kv/state/deep/table.ts imports kv/client/options.ts.",
+  ]);
 });

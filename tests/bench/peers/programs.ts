@@ -21,7 +21,7 @@ import type { Measurement } from "../measure.ts";
 import { outputOf, PeerProcesses } from "./processes.ts";
 
 /** How long a library's cluster may take to elect its leader, in milliseconds. */
-const startPatienceMs = 20_000;
+const startTimeoutMs = 20_000;
 
 /** What is known of each number of calls in flight. */
 export type Point = Pick<Measurement, "concurrency" | "perSecond" | "p50Ms">;
@@ -56,7 +56,7 @@ export async function measureLibrary(
   for (const id of [2, 3]) processes.start(program, await argumentsOf(id), { stderr: "inherit" });
   const leader = processes.start(program, [...await argumentsOf(1), `${seconds}`, ...levels.map(String)], {
     ...{ stdout: "piped", stderr: "inherit" },
-    signal: AbortSignal.timeout(startPatienceMs + 2_000 * seconds * levels.length),
+    signal: AbortSignal.timeout(startTimeoutMs + 2_000 * seconds * levels.length),
   });
   const lines = (await new Response(leader.stdout).text()).trim().split("\n");
   if (!(await leader.status).success) {

@@ -6,7 +6,7 @@
 import { Clerk } from "../../../mod.ts";
 import { DenoNetwork } from "../../../raft/ports/real_network.ts";
 import { SeededRandom } from "../../../raft/testing/mod.ts";
-import { nodeCommandLine } from "../../../shell/node_settings.ts";
+import { nodeCommandLine } from "../../../shell/process/node_settings.ts";
 import { fail, value } from "../load.ts";
 import type { Findings } from "../report.ts";
 import type { Sizes } from "../sizes.ts";

@@ -4,10 +4,10 @@
  * @module
  */
 import { KvServer } from "../../../kv/mod.ts";
-import type { NodeSettings } from "../../../shell/node_settings.ts";
+import type { NodeSettings } from "../../../shell/process/node_settings.ts";
 import { fail, LoadedCluster, residentBytes, runCount, value } from "../load.ts";
 import { measure, type Operation } from "../measure.ts";
-import type { ProbeFigures } from "../probe.ts";
+import type { ProbeStatistics } from "../probe.ts";
 import type { Findings } from "../report.ts";
 import type { Sizes } from "../sizes.ts";
 import { until } from "../../e2e/until.ts";
@@ -136,9 +136,9 @@ export async function pauses({ seconds }: Sizes): Promise<Findings> {
 }
 
 /** Probes a server from a thread of its own, whose pauses are not those of the load. */
-async function probe(address: string, seconds: number): Promise<ProbeFigures> {
+async function probe(address: string, seconds: number): Promise<ProbeStatistics> {
   const worker = new Worker(new URL("../probe.ts", import.meta.url), { type: "module" });
-  const { promise, resolve, reject } = Promise.withResolvers<ProbeFigures>();
+  const { promise, resolve, reject } = Promise.withResolvers<ProbeStatistics>();
   worker.addEventListener("message", ({ data }) => resolve(data));
   worker.addEventListener("error", ({ message }) => reject(new Error(message)));
   worker.postMessage({ address, seconds });

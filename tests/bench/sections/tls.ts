@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { makeCertificates } from "../../../shell/commands/tls.ts";
+import { makeCertificates } from "../../../shell/cli/tls.ts";
 import { LoadedCluster, measureCost } from "../load.ts";
 import type { Findings } from "../report.ts";
 import type { Sizes } from "../sizes.ts";

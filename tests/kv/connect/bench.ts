@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { Door } from "./door.ts";
+import { Door } from "./gateway.ts";
 
 /** A program that uses only Deno's API. Prints calls per second. */
 const program = `

@@ -1,6 +1,11 @@
 import { assert, assertEquals } from "@std/assert";
 import { answer, ConnectClient } from "../../../kv/connect/http.ts";
-import { atomicWrite, atomicWriteOutput, snapshotRead, snapshotReadOutput } from "../../../kv/connect/messages.ts";
+import {
+  atomicWrite,
+  atomicWriteOutput,
+  snapshotRead,
+  snapshotReadOutput,
+} from "../../../kv/state/open_kv/messages.ts";
 import { KvServer } from "../../../kv/mod.ts";
 import { MembersClient } from "../../../raft/mod.ts";
 import { Simulation } from "../../../raft/testing/simulation.ts";

@@ -11,7 +11,7 @@ import {
   snapshotReadOutput,
   watch,
   watchOutput,
-} from "../../../kv/connect/messages.ts";
+} from "../../../kv/state/open_kv/messages.ts";
 import { CallError, type CallErrorReason } from "../../../raft/mod.ts";
 import { bytesOf, LoneTable, mutation, u64, v8, write } from "./store.ts";
 

@@ -1,6 +1,6 @@
 import { assert, assertEquals } from "@std/assert";
 import { connectHandler } from "../../../kv/connect/http.ts";
-import { atomicWrite, atomicWriteOutput, watch, watchOutput } from "../../../kv/connect/messages.ts";
+import { atomicWrite, atomicWriteOutput, watch, watchOutput } from "../../../kv/state/open_kv/messages.ts";
 import { bytesOf, LoneTable, mutation, write } from "./store.ts";
 
 function post(path: string, body: unknown, authorization: string | null = "Bearer abc"): Request {

@@ -16,8 +16,8 @@ import {
   type TableQuery,
   type WriteResult,
   writeStatuses,
-} from "../../../kv/connect/messages.ts";
-import { ConnectTable } from "../../../kv/connect/table.ts";
+} from "../../../kv/state/open_kv/messages.ts";
+import { ConnectTable } from "../../../kv/state/open_kv/table.ts";
 import { inspect } from "node:util";
 import { deserialize, serialize } from "node:v8";
 

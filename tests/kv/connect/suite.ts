@@ -5,7 +5,7 @@
  *
  * @module
  */
-import { Door, environment } from "./door.ts";
+import { Door, environment } from "./gateway.ts";
 
 const [seconds = "5", file = "kv_test.ts", ...flags] = Deno.args;
 await using door = await Door.open();

@@ -5,7 +5,7 @@
  * @module
  */
 import { assertEquals } from "@std/assert";
-import { Door } from "./door.ts";
+import { Door } from "./gateway.ts";
 
 const programs = 16;
 

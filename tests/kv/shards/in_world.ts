@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { ShardChange } from "../../../kv/shards/shard_config.ts";
+import type { ShardChange } from "../../../kv/shards/config.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { ShardedWorld, type ShardedWorldOptions } from "../../simulation/shards/sharded_world.ts";
 

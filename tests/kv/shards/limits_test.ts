@@ -1,11 +1,11 @@
 /** What a group or the controller encodes stays within the limits of CBOR, and no configuration can stop a group. */
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { transactionOf } from "../../../kv/client/options.ts";
-import { KvMachine } from "../../../kv/server/machine.ts";
-import { answerFrom, answerOf, writeOf } from "../../../kv/shards/configurations.ts";
-import { configurationsBetween, controllerRules, ControllerState } from "../../../kv/shards/controller_state.ts";
-import { firstConfiguration, maxShardCount, type ShardConfiguration } from "../../../kv/shards/shard_config.ts";
-import { groupStatusFromReply, groupStatusReply } from "../../../kv/shards/shard_protocol.ts";
+import { KvMachine } from "../../../kv/machine/machine.ts";
+import { answerFrom, answerOf, writeOf } from "../../../kv/shards/controller/configurations.ts";
+import { configurationsBetween, controllerRules, ControllerState } from "../../../kv/shards/controller/state.ts";
+import { firstConfiguration, maxShardCount, type ShardConfiguration } from "../../../kv/shards/config.ts";
+import { groupStatusFromReply, groupStatusReply } from "../../../kv/shards/protocol.ts";
 import { decodeCbor, encodeCbor } from "../../../raft/encoding/cbor.ts";
 import { configuration, known } from "./some_groups.ts";
 

@@ -4,11 +4,11 @@
  * @module
  */
 import { assertEquals } from "@std/assert";
-import { type CopyPiece, type GroupCommand, groupCommandCodec } from "../../../kv/shards/group_commands.ts";
-import { groupSlices } from "../../../kv/shards/group_snapshot.ts";
-import { firstConfiguration, type GroupId, type ShardConfiguration } from "../../../kv/shards/shard_config.ts";
-import { CopyReaders } from "../../../kv/shards/shard_copies.ts";
-import { type GroupResult, ShardGroupMachine } from "../../../kv/shards/shard_group.ts";
+import { type CopyChunk, type GroupCommand, groupCommandCodec } from "../../../kv/shards/commands.ts";
+import { groupSlices } from "../../../kv/shards/machine/snapshot.ts";
+import { firstConfiguration, type GroupId, type ShardConfiguration } from "../../../kv/shards/config.ts";
+import { CopyReaders } from "../../../kv/shards/machine/state.ts";
+import { type GroupResult, ShardGroupMachine } from "../../../kv/shards/machine/machine.ts";
 
 /** A group with the log that it has executed. */
 export class Group {
@@ -55,11 +55,11 @@ export class Group {
   }
 
   /** Returns the copy of a shard that this configuration took away, for group `by`. */
-  pieces(by: GroupId, shard: number, frozenAt: number, pieceBytes: number, since = frozenAt): CopyPiece[] {
+  pieces(by: GroupId, shard: number, frozenAt: number, pieceBytes: number, since = frozenAt): CopyChunk[] {
     const copy = this.machine.copyFor({ shard, frozenAt }, since, by);
     if (typeof copy === "string") throw new Error(`no copy of shard ${shard}: ${copy}`);
     const readers = new CopyReaders(pieceBytes);
-    const pieces: CopyPiece[] = [];
+    const pieces: CopyChunk[] = [];
     for (let offset = 0;;) {
       const piece = readers.read(copy, offset);
       if (piece === null) throw new Error(`nothing at ${offset}`);

@@ -1,8 +1,8 @@
 /** The ids of stores, and the sequence numbers that their shards begin with. */
 import { assert, assertEquals } from "@std/assert";
-import { groupCommandCodec } from "../../../kv/shards/group_commands.ts";
-import { firstConfiguration, maxShardCount } from "../../../kv/shards/shard_config.ts";
-import { ShardGroupMachine } from "../../../kv/shards/shard_group.ts";
+import { groupCommandCodec } from "../../../kv/shards/commands.ts";
+import { firstConfiguration, maxShardCount } from "../../../kv/shards/config.ts";
+import { ShardGroupMachine } from "../../../kv/shards/machine/machine.ts";
 import {
   continues,
   firstShardSequence,

@@ -1,5 +1,5 @@
 /**
- * A client of a sharded store, written from the protocol page `kv/shards/shard_protocol.ts` alone: plain sockets, and the
+ * A client of a sharded store, written from the protocol page `kv/shards/protocol.ts` alone: plain sockets, and the
  * part of CBOR that it needs.
  *
  * @module

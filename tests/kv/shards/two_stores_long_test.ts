@@ -1,7 +1,7 @@
 /** What the swarm's scenes in `replaced_stores.ts` leave out: mistakes that are taken back, and stores that are not related. */
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { ClerkError } from "../../../kv/client/errors.ts";
-import { BackupError } from "../../../raft/backup.ts";
+import { BackupError } from "../../../raft/admin/backup.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { Stage } from "../../simulation/shards/replaced_stores.ts";
 

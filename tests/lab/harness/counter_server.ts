@@ -6,7 +6,7 @@
  */
 import { encodeCbor } from "../../../raft/encoding/cbor.ts";
 import type { SubmitOutcome } from "../../../raft/node/errors.ts";
-import { ReplicatedStateMachine } from "../../../raft/node/rsm.ts";
+import { ReplicatedStateMachine } from "../../../raft/embed/replicated_state_machine.ts";
 import type { SnapshotSource, StateMachine } from "../../../raft/node/state_machine.ts";
 import type { ServerLife } from "./lab_cluster.ts";
 import { LabFailure, type ServerHost } from "./world.ts";

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { KvServer } from "../../../kv/server/server.ts";
+import { KvServer } from "../../../kv/kv_server.ts";
 import type { ServerLife } from "./lab_cluster.ts";
 import type { ServerHost } from "./world.ts";
 

@@ -9,7 +9,7 @@ import type { Entry, EntryId, SnapshotMeta } from "../../../raft/core/types.ts";
 import { decodeCbor, encodeCbor } from "../../../raft/encoding/cbor.ts";
 import type { Applier } from "../../../raft/node/options.ts";
 import { RaftNode } from "../../../raft/node/node.ts";
-import { type OpenedRaft, openRaft } from "../../../raft/open.ts";
+import { type OpenedRaft, openRaft } from "../../../raft/embed/open.ts";
 import type { AppliedObserver } from "./agreed_log.ts";
 import { type CommandIndex, IndexMap, watchStorage } from "./index_map.ts";
 import type { ServerLife } from "./lab_cluster.ts";

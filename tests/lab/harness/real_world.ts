@@ -4,8 +4,8 @@
  *
  * @module
  */
-import { realPlatform } from "../../../raft/open.ts";
-import type { Platform } from "../../../raft/platform.ts";
+import { realPlatform } from "../../../raft/embed/open.ts";
+import type { Platform } from "../../../raft/embed/platform.ts";
 import { type Clock, realClock, type Timer } from "../../../raft/ports/clock.ts";
 import { DenoNetwork } from "../../../raft/ports/real_network.ts";
 import { courseLongReordering, courseUnreliable, mergeFaults, SeededRandom } from "../../../raft/testing/mod.ts";

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { realPlatform } from "../../../raft/open.ts";
+import { realPlatform } from "../../../raft/embed/open.ts";
 import { realClock } from "../../../raft/ports/clock.ts";
 import { CounterServer } from "./counter_server.ts";
 import { KvLocal } from "./kv_server.ts";

@@ -3,16 +3,16 @@
  *
  * @module
  */
-import { ShardController } from "../../../kv/shards/controller.ts";
-import { ShardClerk } from "../../../kv/shards/shard_clerk.ts";
+import { ShardController } from "../../../kv/shards/client/controller.ts";
+import { ShardClerk } from "../../../kv/shards/client/clerk.ts";
 import {
   controllerClusterName,
   firstConfiguration,
   type GroupId,
   type ShardConfiguration,
   shardOf,
-} from "../../../kv/shards/shard_config.ts";
-import { ShardServer } from "../../../kv/shards/shard_server.ts";
+} from "../../../kv/shards/config.ts";
+import { ShardServer } from "../../../kv/shards/server/server.ts";
 import { checkLinearizability, HistoryRecorder, type MsRange } from "../../../raft/testing/mod.ts";
 import { type ClientMachine, KvClient } from "./kv_cluster.ts";
 import { addressesOf, KvLocal } from "./kv_server.ts";

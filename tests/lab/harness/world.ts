@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { Platform } from "../../../raft/platform.ts";
+import type { Platform } from "../../../raft/embed/platform.ts";
 import type { Clock } from "../../../raft/ports/clock.ts";
 import type { MsRange, SeededRandom } from "../../../raft/testing/mod.ts";
 

@@ -9,7 +9,7 @@ import {
   type Placement,
   type ShardChange,
   type ShardConfiguration,
-} from "../../../kv/shards/shard_config.ts";
+} from "../../../kv/shards/config.ts";
 import { demand } from "../harness/world.ts";
 
 /** The environment's variable that holds another number of shards for the tests of both suites. */

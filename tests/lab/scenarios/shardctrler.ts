@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { ShardController } from "../../../kv/shards/controller.ts";
+import { ShardController } from "../../../kv/shards/client/controller.ts";
 import {
   firstConfiguration,
   type GroupId,
@@ -14,7 +14,7 @@ import {
   noGroup,
   type ShardChange,
   type ShardConfiguration,
-} from "../../../kv/shards/shard_config.ts";
+} from "../../../kv/shards/config.ts";
 import { KvCluster } from "../harness/kv_cluster.ts";
 import type { LabCase } from "../harness/lab_test_case.ts";
 import { demand, type LabWorld } from "../harness/world.ts";

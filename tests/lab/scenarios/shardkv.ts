@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { type GroupId, shardOf } from "../../../kv/shards/shard_config.ts";
+import { type GroupId, shardOf } from "../../../kv/shards/config.ts";
 import type { LabCase } from "../harness/lab_test_case.ts";
 import type { ShardLab } from "../harness/shard_cluster.ts";
 import { demand } from "../harness/world.ts";

@@ -6,7 +6,7 @@
  *
  * @module
  */
-import type { GroupId } from "../../../kv/shards/shard_config.ts";
+import type { GroupId } from "../../../kv/shards/config.ts";
 import type { KvClient } from "../harness/kv_cluster.ts";
 import type { LabCase } from "../harness/lab_test_case.ts";
 import type { LabController, ShardLab } from "../harness/shard_cluster.ts";

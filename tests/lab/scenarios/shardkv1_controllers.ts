@@ -4,7 +4,7 @@
  * @module
  */
 import { ClerkError } from "../../../kv/client/errors.ts";
-import type { GroupId } from "../../../kv/shards/shard_config.ts";
+import type { GroupId } from "../../../kv/shards/config.ts";
 import type { LabCase } from "../harness/lab_test_case.ts";
 import type { LabController, ShardLab } from "../harness/shard_cluster.ts";
 import { demand } from "../harness/world.ts";

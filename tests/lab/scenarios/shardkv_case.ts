@@ -4,7 +4,7 @@
  * @module
  */
 import { ClerkError } from "../../../kv/client/errors.ts";
-import type { GroupId } from "../../../kv/shards/shard_config.ts";
+import type { GroupId } from "../../../kv/shards/config.ts";
 import type { MsRange } from "../../../raft/testing/mod.ts";
 import type { KvClient } from "../harness/kv_cluster.ts";
 import type { LabCase } from "../harness/lab_test_case.ts";

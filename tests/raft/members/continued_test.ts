@@ -1,16 +1,16 @@
 /** What a recovered node says of the cluster that it comes from. */
 import { assertEquals, assertMatch } from "@std/assert";
 import { currentVersion } from "../../../raft/core/version.ts";
-import { recoverDataDirectory } from "../../../raft/disk.ts";
-import { originFrom, type Stranger, whyNotBegin } from "../../../raft/members/continued.ts";
+import { recoverDataDirectory } from "../../../raft/admin/disk.ts";
+import { type ForeignNode, originFrom, whyNotBegin } from "../../../raft/members/continued.ts";
 import { readMeta, writeMeta } from "../../../raft/storage/meta.ts";
 import { dataDir, MembersWorld } from "./world.ts";
 
 const own = { memberId: "n3#a", clusterId: "new", origin: originFrom(["old"]) };
-const former: Stranger = { nodeId: "n1#a", address: "a:1", clusterId: "old", isLed: true };
+const former: ForeignNode = { nodeId: "n1#a", address: "a:1", clusterId: "old", hasLeader: true };
 
 Deno.test("a recovered node waits for a leader of the former cluster, and is to be emptied only if that has a majority", () => {
-  assertEquals(whyNotBegin(own, [{ ...former, isLed: false }]), "");
+  assertEquals(whyNotBegin(own, [{ ...former, hasLeader: false }]), "");
   const dying = whyNotBegin(own, [former]);
   assertMatch(
     dying,

@@ -6,7 +6,7 @@
  */
 import { Clerk } from "../../../kv/client/clerk.ts";
 import type { KvStatus } from "../../../kv/protocol.ts";
-import { KvServer } from "../../../kv/server/server.ts";
+import { KvServer } from "../../../kv/kv_server.ts";
 import { type About, type MemberChange, type MemberReply, NodeClient } from "../../../raft/members/protocol.ts";
 import type { Configuration, NodeOptions, Timing } from "../../../raft/mod.ts";
 import { type CrashPolicy, type DirectoryImage, Simulation } from "../../../raft/testing/mod.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 import type { TlsOptions } from "../../../raft/ports/tls_files.ts";
-import { makeCertificates } from "../../../shell/commands/tls.ts";
+import { makeCertificates } from "../../../shell/cli/tls.ts";
 
 /** Options of a certificate. */
 export interface CertificateWishes {

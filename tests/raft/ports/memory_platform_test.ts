@@ -1,6 +1,6 @@
 /** Files and network in memory: the contracts of their ports, and what is theirs alone. */
 import { assert, assertEquals, assertNotStrictEquals, assertRejects, assertStrictEquals } from "@std/assert";
-import { MemoryPlatform } from "../../../raft/platform.ts";
+import { MemoryPlatform } from "../../../raft/embed/platform.ts";
 import { MemoryFileSystem, MemoryNetwork } from "../../../raft/ports/memory.ts";
 import type { Socket } from "../../../raft/ports/network.ts";
 import { fileSystemContract } from "./file_system_contract.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 import { assert, assertEquals, assertRejects } from "@std/assert";
-import { syncNameOf } from "../../../raft/backup.ts";
+import { syncNameOf } from "../../../raft/admin/backup.ts";
 import { realClock } from "../../../raft/ports/clock.ts";
 import { StorageError } from "../../../raft/ports/file_system.ts";
 import { folderOf, NoDirectorySyncError, RealFileSystem } from "../../../raft/ports/real_file_system.ts";

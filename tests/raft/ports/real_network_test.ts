@@ -89,11 +89,11 @@ for (
     for (let written = 0; written < total; written += piece.length) socket.write(piece);
     // The kernel takes a few megabytes; the rest must show.
     let previous = total;
-    let steadyLooks = 0;
+    let steadyPolls = 0;
     await until(() => {
-      steadyLooks = socket.queuedBytes === previous && previous < total ? steadyLooks + 1 : 0;
+      steadyPolls = socket.queuedBytes === previous && previous < total ? steadyPolls + 1 : 0;
       previous = socket.queuedBytes;
-      return steadyLooks >= 20;
+      return steadyPolls >= 20;
     });
     assertGreater(socket.queuedBytes, 16 * 2 ** 20);
     assertLess(socket.queuedBytes, total);

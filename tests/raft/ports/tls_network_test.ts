@@ -299,11 +299,11 @@ Deno.test("tls: a receiver that pauses stops the sender, and not its own memory"
   const total = 32 * 2 ** 20;
   for (let written = 0; written < total; written += 2 ** 16) sender.write(new Uint8Array(2 ** 16));
   let previous = total;
-  let steadyLooks = 0;
+  let steadyPolls = 0;
   await until(() => {
-    steadyLooks = sender.queuedBytes === previous && previous < total ? steadyLooks + 1 : 0;
+    steadyPolls = sender.queuedBytes === previous && previous < total ? steadyPolls + 1 : 0;
     previous = sender.queuedBytes;
-    return steadyLooks >= 20;
+    return steadyPolls >= 20;
   });
   // The kernel takes a few megabytes.
   assert(sender.queuedBytes > total / 2, `${sender.queuedBytes} of ${total} bytes wait`);

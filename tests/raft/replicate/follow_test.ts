@@ -1,6 +1,6 @@
 /** `app.follow()`: an answer now, and after each change that alters it. */
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
-import { MemoryPlatform } from "../../../raft/platform.ts";
+import { MemoryPlatform } from "../../../raft/embed/platform.ts";
 import { CallError, replicate } from "../../../raft/replicate/replicate.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 

@@ -1,5 +1,5 @@
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
-import { MemoryPlatform } from "../../../raft/platform.ts";
+import { MemoryPlatform } from "../../../raft/embed/platform.ts";
 import {
   CommandError,
   replicate,

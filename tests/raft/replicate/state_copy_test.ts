@@ -6,8 +6,8 @@ import type { FeedAnswer, FeedQuery } from "../../../raft/replicate/feed_protoco
 import { ObjectMachine } from "../../../raft/replicate/object_machine.ts";
 import { encodePlain } from "../../../raft/replicate/state.ts";
 import { StateCopy } from "../../../raft/replicate/state_copy.ts";
-import { CallError } from "../../../raft/service/calls.ts";
-import type { ServiceCallOptions } from "../../../raft/service/client_options.ts";
+import { CallError } from "../../../raft/service/client/calls.ts";
+import type { ServiceCallOptions } from "../../../raft/service/client/options.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { setThresholds } from "../../simulation/thresholds.ts";
 

@@ -1,5 +1,5 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
-import { CallError } from "../../../raft/service/calls.ts";
+import { CallError } from "../../../raft/service/client/calls.ts";
 import { Simulation } from "../../../raft/testing/simulation.ts";
 import { LineCluster, names } from "./line_cluster.ts";
 

@@ -1,5 +1,5 @@
 import { assert } from "@std/assert";
-import { clientLimits, maxCallBytes } from "../../../raft/service/client_options.ts";
+import { clientLimits, maxCallBytes } from "../../../raft/service/client/options.ts";
 import { maxBatch } from "../../../raft/service/protocol.ts";
 import { replyThresholds } from "../../../raft/service/replies.ts";
 import { maxOutstanding } from "../../../raft/service/session_table.ts";

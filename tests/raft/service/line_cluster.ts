@@ -8,9 +8,9 @@ import { CborReader } from "../../../raft/encoding/cbor_reader.ts";
 import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
 import type { Shape } from "../../../raft/encoding/shape.ts";
 import { ShapeError } from "../../../raft/encoding/fields.ts";
-import { ServiceClient } from "../../../raft/service/client.ts";
+import { ServiceClient } from "../../../raft/service/client/client.ts";
 import type { Protocol, Restoring, ServedMachine } from "../../../raft/service/protocol.ts";
-import { Service } from "../../../raft/service/server.ts";
+import { Service } from "../../../raft/service/server/server.ts";
 import type { Simulation } from "../../../raft/testing/simulation.ts";
 
 const text: Shape<string> = {

@@ -1,7 +1,7 @@
 /** Tokens in the state: which are valid, how they are found, and that snapshots contain them. */
 import { assertEquals, assertNotEquals, assertStringIncludes, assertThrows } from "@std/assert";
 import { ShapeError } from "../../../raft/encoding/fields.ts";
-import { Sessions } from "../../../raft/service/sessions.ts";
+import { Sessions } from "../../../raft/service/server/sessions.ts";
 import {
   exposureProblem,
   maxTokens,

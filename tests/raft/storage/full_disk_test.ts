@@ -5,7 +5,7 @@
  */
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { StorageError } from "../../../raft/ports/file_system.ts";
-import { writeFailure } from "../../../raft/storage/disk_room.ts";
+import { writeFailure } from "../../../raft/storage/disk_space.ts";
 import { FileStorage } from "../../../raft/storage/file_storage.ts";
 import { DiskFullError } from "../../../raft/storage/storage.ts";
 import { type CrashPolicy, Simulation } from "../../../raft/testing/mod.ts";

@@ -109,12 +109,12 @@ Deno.test("backpressure: a client that never reads costs little, and is disconne
   const before = Deno.memoryUsage();
   const flooding = floodWith(raw, flood);
   let previous = 0;
-  let steadyLooks = 0;
+  let steadyPolls = 0;
   await until(() => {
     clock.advanceNow(5);
-    steadyLooks = served() > 0 && served() === previous ? steadyLooks + 1 : 0;
+    steadyPolls = served() > 0 && served() === previous ? steadyPolls + 1 : 0;
     previous = served();
-    return steadyLooks >= 50;
+    return steadyPolls >= 50;
   });
   // 5 GB were asked for. The kernel's buffers hold some megabytes of them, the server one, and then it stopped reading.
   assertLess(served(), 1_000);

@@ -12,7 +12,7 @@ const terms = {
   keepaliveMs: 20_000,
   idleTimeoutMs: 600_000,
   frameTimeoutMs: 30_000,
-  leastBytesPerMs: 50,
+  minBytesPerMs: 50,
 };
 
 /** A connection with a scripted other side. */

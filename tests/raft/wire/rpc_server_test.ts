@@ -14,7 +14,7 @@ const terms = {
   keepaliveMs: 20_000,
   idleTimeoutMs: 600_000,
   frameTimeoutMs: 30_000,
-  leastBytesPerMs: 50,
+  minBytesPerMs: 50,
 };
 
 /** A server with one client; requests wait in `answers`. */

@@ -1,12 +1,12 @@
 /** One port for several clusters: each connection comes to the node that it names, and to no other. */
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { Clerk } from "../../../kv/client/clerk.ts";
-import { KvServer } from "../../../kv/server/server.ts";
-import { ShardController } from "../../../kv/shards/controller.ts";
-import { ShardClerk } from "../../../kv/shards/shard_clerk.ts";
-import { clusterNameOf, controllerClusterName } from "../../../kv/shards/shard_config.ts";
-import { ShardServer } from "../../../kv/shards/shard_server.ts";
-import type { Platform } from "../../../raft/platform.ts";
+import { KvServer } from "../../../kv/kv_server.ts";
+import { ShardController } from "../../../kv/shards/client/controller.ts";
+import { ShardClerk } from "../../../kv/shards/client/clerk.ts";
+import { clusterNameOf, controllerClusterName } from "../../../kv/shards/config.ts";
+import { ShardServer } from "../../../kv/shards/server/server.ts";
+import type { Platform } from "../../../raft/embed/platform.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { RpcClient } from "../../../raft/wire/rpc.ts";
 import { SharedPort } from "../../../raft/wire/shared_port.ts";

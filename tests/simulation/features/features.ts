@@ -6,7 +6,7 @@
  */
 import { Clerk } from "../../../kv/client/clerk.ts";
 import { ClerkError } from "../../../kv/client/errors.ts";
-import type { Platform } from "../../../raft/platform.ts";
+import type { Platform } from "../../../raft/embed/platform.ts";
 import { sleep } from "../../../raft/ports/clock.ts";
 import type { SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import type { Counters } from "../counters.ts";

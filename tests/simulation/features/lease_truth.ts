@@ -4,10 +4,10 @@
  *
  * @module
  */
-import type { Outcome } from "../../../kv/machine/store.ts";
+import type { Outcome } from "../../../kv/state/store.ts";
 import type { Operation } from "../../../kv/operations/mod.ts";
 import type { KeyWrite } from "../../../kv/operations/transaction.ts";
-import type { KvMachine } from "../../../kv/server/machine.ts";
+import type { KvMachine } from "../../../kv/machine/machine.ts";
 import type { Operated } from "../monitor.ts";
 
 interface TrueLease {

@@ -2,10 +2,10 @@
  * The second reading of the rules of leases agrees with the machine, and tells when a machine does otherwise.
  */
 import { assertEquals, assertMatch } from "@std/assert";
-import type { Outcome } from "../../../kv/machine/store.ts";
+import type { Outcome } from "../../../kv/state/store.ts";
 import type { Operation } from "../../../kv/operations/mod.ts";
 import type { KeyWrite } from "../../../kv/operations/transaction.ts";
-import { KvMachine } from "../../../kv/server/machine.ts";
+import { KvMachine } from "../../../kv/machine/machine.ts";
 import { LeaseTruth } from "./lease_truth.ts";
 
 class Scene {

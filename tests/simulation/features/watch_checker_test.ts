@@ -2,7 +2,7 @@
 import { assertEquals } from "@std/assert";
 import type { WatchEvent } from "../../../kv/client/watch.ts";
 import type { KeyWrite } from "../../../kv/operations/transaction.ts";
-import { KvMachine } from "../../../kv/server/machine.ts";
+import { KvMachine } from "../../../kv/machine/machine.ts";
 import { WatchChecker } from "./watch_checker.ts";
 import { WatchTruth } from "./watch_truth.ts";
 

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { KvMachine } from "../../../kv/server/machine.ts";
+import type { KvMachine } from "../../../kv/machine/machine.ts";
 
 /** A key as a command has left it; version 0 if it is gone. */
 export interface TrueChange {

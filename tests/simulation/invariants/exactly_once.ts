@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Outcome } from "../../../kv/machine/store.ts";
+import type { Outcome } from "../../../kv/state/store.ts";
 import type { Execution, Invariant } from "./invariant.ts";
 
 interface First {

@@ -6,7 +6,7 @@ import { assert, assertEquals } from "@std/assert";
 import { catalogue } from "./catalogue.ts";
 import { type Edit, editsOf, locate, type Mutant } from "./mutant.ts";
 import { tryMutant } from "./trial.ts";
-import { readSource, sourcesOf, Workshop } from "./workshop.ts";
+import { readSource, sourcesOf, Workshop } from "./scratch_copy.ts";
 
 /** Mutants in groups whose edits do not touch each other, so that one run of the type checker does for a group. */
 function groupsOf(mutants: readonly Mutant[], sources: ReadonlyMap<string, string>): Edit[][] {

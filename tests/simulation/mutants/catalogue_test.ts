@@ -9,7 +9,7 @@ import { knownBugs } from "./known_bugs.ts";
 import { formatCatches, parseCatches, readCatches } from "./last_catches.ts";
 import { editsOf, locate, patched, trialName } from "./mutant.ts";
 import { verdictOf } from "./trial.ts";
-import { sourcesOf } from "./workshop.ts";
+import { sourcesOf } from "./scratch_copy.ts";
 
 Deno.test("there are enough mutants, each with a name, an origin and a reason of its own", () => {
   assert(catalogue.length >= 45);

@@ -95,7 +95,7 @@ export const readMutants: readonly Mutant[] = [
   {
     name: "read-served-locally",
     origin: "paper 8: a leader must check whether it has been deposed before it answers",
-    file: "raft/node/rsm.ts",
+    file: "raft/embed/replicated_state_machine.ts",
     find: `    if (consistency === "stale") {
       return this.#driver`,
     replace: `    if (consistency === "stale" || this.node.leader === this.node.id) {

@@ -82,7 +82,7 @@ export const divergenceMutants: readonly Mutant[] = [
   {
     name: "values-not-looked-at",
     origin: "a hash that is kept up to date does not see memory that has changed",
-    file: "kv/server/machine.ts",
+    file: "kv/machine/machine.ts",
     find: "    store.scrub(thresholds.keys, thresholds.bytes);\n",
     replace: "",
     whyItMatters: "a flipped bit in memory is served for ever",

@@ -5,10 +5,10 @@
  */
 import type { Mutant } from "./mutant.ts";
 
-const store = "kv/machine/store.ts";
+const store = "kv/state/store.ts";
 const transaction = "kv/operations/transaction.ts";
-const locks = "kv/machine/locks.ts";
-const machine = "kv/server/machine.ts";
+const locks = "kv/state/locks.ts";
+const machine = "kv/machine/machine.ts";
 
 export const featureMutants: readonly Mutant[] = [
   {

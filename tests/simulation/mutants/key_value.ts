@@ -5,11 +5,11 @@
  */
 import type { Mutant } from "./mutant.ts";
 
-const sessions = "raft/service/sessions.ts";
+const sessions = "raft/service/server/sessions.ts";
 const table = "raft/service/session_table.ts";
-const client = "raft/service/client.ts";
-const calls = "raft/service/calls.ts";
-const store = "kv/machine/store.ts";
+const client = "raft/service/client/client.ts";
+const calls = "raft/service/client/calls.ts";
+const store = "kv/state/store.ts";
 
 export const keyValueMutants: readonly Mutant[] = [
   {
@@ -24,7 +24,7 @@ export const keyValueMutants: readonly Mutant[] = [
   {
     name: "deleted-version-not-in-snapshots",
     origin: "store.ts: the number that new keys begin above is part of the state",
-    file: "kv/server/snapshot.ts",
+    file: "kv/machine/snapshot.ts",
     find: 'counterFrom(deletedVersion, 0, "the highest deleted version")',
     replace: "0 * Number(deletedVersion)",
     whyItMatters: "a replica that was restored gives new keys other versions than the others",
@@ -64,7 +64,7 @@ export const keyValueMutants: readonly Mutant[] = [
   {
     name: "given-up-call-sent-all-the-same",
     origin: "protocol.ts: null travels in place of a command that was given up",
-    file: "raft/service/calls.ts",
+    file: "raft/service/client/calls.ts",
     find: "    this.isLeftOut = !isUnknown;\n",
     replace: "",
     whyItMatters: "a client is told that its write will never be done, and it is done with the others of its batch",
@@ -147,7 +147,7 @@ export const keyValueMutants: readonly Mutant[] = [
   {
     name: "versions-lost-in-the-snapshot",
     origin: "whatever decides about results belongs into the snapshot",
-    file: "kv/machine/store.ts",
+    file: "kv/state/store.ts",
     find: "{ value: kept, version, bytes, hash }",
     replace: "{ value: kept, version: Math.min(version, 1), bytes, hash }",
     whyItMatters: "a replica that starts from a snapshot answers with other versions",

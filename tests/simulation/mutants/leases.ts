@@ -5,8 +5,8 @@
  */
 import type { Mutant } from "./mutant.ts";
 
-const leases = "kv/machine/leases.ts";
-const machine = "kv/server/machine.ts";
+const leases = "kv/state/leases.ts";
+const machine = "kv/machine/machine.ts";
 
 /** All of them show where clients of single features are. */
 export const leaseMutants: readonly Mutant[] = [
@@ -38,7 +38,7 @@ export const leaseMutants: readonly Mutant[] = [
   {
     name: "leases-ended-only-once",
     origin: "the leader must see to it that leases end, whatever became of its last attempt",
-    file: "kv/server/keepers.ts",
+    file: "kv/server/leader_tasks.ts",
     find: "      this.#isProposing = false;\n",
     replace: "",
     whyItMatters: "keys outlive their leases until there is another leader",

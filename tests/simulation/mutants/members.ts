@@ -6,8 +6,8 @@
 import type { Mutant } from "./mutant.ts";
 
 const codec = "raft/encoding/entry_codec.ts";
-const founding = "raft/members/founding.ts";
-const joining = "raft/members/joining.ts";
+const founding = "raft/members/bootstrap.ts";
+const joining = "raft/members/discovery.ts";
 const members = "raft/members/members.ts";
 const next = "raft/members/next_membership.ts";
 

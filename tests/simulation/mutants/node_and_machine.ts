@@ -9,7 +9,7 @@ const node = "raft/node/node.ts";
 const writer = "raft/node/log_writer.ts";
 const driver = "raft/node/state_machine_driver.ts";
 const commands = "raft/node/commands.ts";
-const sessions = "raft/service/sessions.ts";
+const sessions = "raft/service/server/sessions.ts";
 
 export const nodeMutants: readonly Mutant[] = [
   {
@@ -74,7 +74,7 @@ export const nodeMutants: readonly Mutant[] = [
     name: "snapshot-of-a-later-state",
     origin: "etcd 17780: what is saved is not what the index says",
     knownBug: 18,
-    file: "kv/server/machine.ts",
+    file: "kv/machine/machine.ts",
     find: `      entries: store.view(),`,
     replace: `      get entries() {
         return store.view();
@@ -161,8 +161,8 @@ export const nodeMutants: readonly Mutant[] = [
     name: "state-outlives-the-node",
     origin: "a process that starts has nothing but its disk",
     file: "raft/core/state.ts",
-    find: "this.electionDeadlineTicks = leastTicks + Math.floor(random() * leastTicks);",
-    replace: `this.electionDeadlineTicks = leastTicks + Math.floor(random() * leastTicks + drawn++) % leastTicks;`,
+    find: "this.electionDeadlineTicks = minTicks + Math.floor(random() * minTicks);",
+    replace: `this.electionDeadlineTicks = minTicks + Math.floor(random() * minTicks + drawn++) % minTicks;`,
     also: [{
       file: "raft/core/state.ts",
       find: "/** The state of one node. */",

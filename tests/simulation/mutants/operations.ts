@@ -6,7 +6,7 @@
 import type { Mutant } from "./mutant.ts";
 
 const queries = "kv/operations/queries.ts";
-const watches = "kv/machine/watches.ts";
+const watches = "kv/state/watches.ts";
 const connect = "kv/operations/connect.ts";
 
 const mutants: readonly Mutant[] = [
@@ -30,7 +30,7 @@ const mutants: readonly Mutant[] = [
   {
     name: "export-ignores-the-prefix",
     origin: "an export needs the rights that its query needs",
-    file: "raft/service/access.ts",
+    file: "raft/service/server/access.ts",
     find: ": this.#checkQueries([query]);\n    return {\n      first:",
     replace: ': this.judge("read", null);\n    return {\n      first:',
     whyItMatters: "a token for a prefix exports all keys",
@@ -39,7 +39,7 @@ const mutants: readonly Mutant[] = [
   {
     name: "last-deleted-version-kept",
     origin: "no key has the same version twice",
-    file: "kv/machine/store.ts",
+    file: "kv/state/store.ts",
     find: "this.deletedVersion = Math.max(this.deletedVersion, entry.version);",
     replace: "this.deletedVersion = entry.version;",
     whyItMatters: "putIfVersion overwrites a later key of the same name",

@@ -5,27 +5,27 @@
  */
 import type { Mutant } from "./mutant.ts";
 
-const client = "raft/service/client.ts";
+const client = "raft/service/client/client.ts";
 const origin = "an identifier is valid in one cluster; etcd-io/etcd#1225";
 
 const mutants: readonly Omit<Mutant, "origin">[] = [
   {
     name: "rebuilt-cluster-counts-from-one",
-    file: "raft/service/sessions.ts",
+    file: "raft/service/server/sessions.ts",
     find: "this.skipTo(firstSequence(clusterTimeMs));",
     replace: "this.skipTo(0 * clusterTimeMs);",
     whyItMatters: "a client of an earlier release shares its session and its lock with a new client",
   },
   {
     name: "rebuilt-by-two-equal-restores",
-    file: "raft/backup.ts",
+    file: "raft/admin/backup.ts",
     find: "header.clusterTimeMs, nowMs)",
     replace: "header.clusterTimeMs, header.clusterTimeMs)",
     whyItMatters: "two restores of one backup issue the same sessions and fencing tokens",
   },
   {
     name: "rebuilt-by-two-equal-recoveries",
-    file: "raft/disk.ts",
+    file: "raft/admin/disk.ts",
     find: "{ isRecovery: true, recoveredAtMs }",
     replace: "{ isRecovery: true }",
     whyItMatters: "two recoveries of one state issue the same sessions and fencing tokens",
@@ -67,7 +67,7 @@ const mutants: readonly Omit<Mutant, "origin">[] = [
   },
   {
     name: "rebuilt-node-is-foreign",
-    file: "raft/service/leader_link.ts",
+    file: "raft/service/client/leader_link.ts",
     find: "if (rival.isLarger || ",
     replace: "if (",
     whyItMatters: "a new client reads from, and writes to, a node that was started on another cluster's directory",

@@ -6,11 +6,11 @@
  */
 import type { Mutant } from "./mutant.ts";
 
-const backup = "raft/backup.ts";
+const backup = "raft/admin/backup.ts";
 const continued = "raft/members/continued.ts";
-const disk = "raft/disk.ts";
-const joining = "raft/members/joining.ts";
-const sessions = "raft/service/sessions.ts";
+const disk = "raft/admin/disk.ts";
+const joining = "raft/members/discovery.ts";
+const sessions = "raft/service/server/sessions.ts";
 
 const mutants: readonly Mutant[] = [
   {
@@ -42,7 +42,7 @@ const mutants: readonly Mutant[] = [
     name: "recovery-beside-a-living-cluster",
     origin: "a recovery by mistake must wait while a majority lives; Balsa's own",
     file: continued,
-    find: "if (formerIds.includes(other)) return isLed;",
+    find: "if (formerIds.includes(other)) return hasLeader;",
     replace: "if (formerIds.includes(other)) return false;",
     whyItMatters: "what the living majority goes on to acknowledge is lost, though nothing had to be",
   },
@@ -59,7 +59,7 @@ const mutants: readonly Mutant[] = [
     origin: "thesis 6.3: a session's id stands for one client",
     file: backup,
     find:
-      "  yield* skippingNumbers(machine, (sequence) => sequenceAfterLoss(sequence, header.clusterTimeMs, nowMs));\n",
+      "  yield* withSequenceGap(machine, (sequence) => sequenceAfterLoss(sequence, header.clusterTimeMs, nowMs));\n",
     replace: "  yield* machine;\n",
     whyItMatters: "after a restore, a client gets the results of another one's calls",
   },
@@ -90,7 +90,7 @@ const mutants: readonly Mutant[] = [
       },
       { file: joining, find: `      if (way !== "") return way;\n`, replace: "" },
       {
-        file: "raft/members/founding.ts",
+        file: "raft/members/bootstrap.ts",
         find: `const own = await this.hold({ kind: "hold", draft });`,
         replace: `const own = await file.update(() => ({ draft })).then(() => ({ kind: "done" }));`,
       },

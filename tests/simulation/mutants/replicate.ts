@@ -5,9 +5,9 @@
  */
 import type { Mutant } from "./mutant.ts";
 
-const runs = "raft/service/leader_runs.ts";
-const entry = "raft/service/changes_entry.ts";
-const sessions = "raft/service/sessions.ts";
+const runs = "raft/service/server/speculation.ts";
+const entry = "raft/service/server/changes_entry.ts";
+const sessions = "raft/service/server/sessions.ts";
 const machine = "raft/replicate/object_machine.ts";
 
 /** Each breaks another rule. */
@@ -64,7 +64,7 @@ export const replicateMutants: readonly Mutant[] = [
         'const begin = { kind: "begin", id: this.#newId() } as const;\n    const early = sessions.inner.running?.(false);',
     }, {
       // The check of tokens waits for the same.
-      file: "raft/service/access.ts",
+      file: "raft/service/server/access.ts",
       find: "return appliedIndex >= log.last.index || log.termAt(appliedIndex + 1) === currentTerm;",
       replace: "return appliedIndex >= 0 || log.termAt(appliedIndex + 1) === currentTerm;",
     }],
@@ -218,7 +218,7 @@ export const replicateMutants: readonly Mutant[] = [
       replace: "to.array(answer.changes.length > 2 ? 70_000 : 2 * answer.changes.length);",
     }, {
       // The second defence.
-      file: "raft/service/requests.ts",
+      file: "raft/service/server/requests.ts",
       find: "    } catch (error) {\n      respond(failWith(error));",
       replace: "    } catch (error) {\n      throw error;",
     }],

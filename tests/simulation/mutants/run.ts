@@ -10,7 +10,7 @@ import { type Catches, readCatches, writeCatches } from "./last_catches.ts";
 import { type Mutant, trialName } from "./mutant.ts";
 import { catchesOf, idleChecks, lineOf, matrix, survivors, type Tried } from "./report.ts";
 import { tryMutant } from "./trial.ts";
-import { Workshop } from "./workshop.ts";
+import { Workshop } from "./scratch_copy.ts";
 
 /** Seeds that the sources as they are must pass before anything is planted in them. */
 const controlSeeds = 25;

@@ -5,10 +5,10 @@
  */
 import type { Mutant } from "./mutant.ts";
 
-const watch = "kv/shards/configuration_watch.ts";
-const choice = "kv/shards/controller_choice.ts";
-const backup = "kv/shards/shards_backup.ts";
-const router = "kv/shards/shard_router.ts";
+const watch = "kv/shards/server/configuration_watch.ts";
+const choice = "kv/shards/client/controller_choice.ts";
+const backup = "kv/shards/client/backup.ts";
+const router = "kv/shards/client/router.ts";
 
 export const storeMutants: readonly Omit<Mutant, "swarm">[] = [
   {
@@ -39,7 +39,7 @@ export const storeMutants: readonly Omit<Mutant, "swarm">[] = [
   {
     name: "mover-ignores-group-cluster-id",
     origin: "invariant 2 of store_identity.ts",
-    file: "kv/shards/mover.ts",
+    file: "kv/shards/server/mover.ts",
     find: "clusterName: clusterNameOf(group), clusterId };",
     replace: "clusterName: clusterNameOf(group) };",
     whyItMatters: "an old group fetches shards of a rebuilt store, and has their only copies dropped",
@@ -95,7 +95,7 @@ export const storeMutants: readonly Omit<Mutant, "swarm">[] = [
   {
     name: "backup-of-group-reads-stale",
     origin: "a backup has all writes that were acknowledged before it began",
-    file: "kv/shards/group_service.ts",
+    file: "kv/shards/server/service.ts",
     find: "replica.readWith({ shard: 0, queries: [] }, consistency, ",
     replace: 'replica.readWith({ shard: 0, queries: [] }, "stale", ',
     whyItMatters: "a backup from a follower that lags lacks acknowledged writes",

@@ -6,23 +6,23 @@
 import type { Mutant } from "./mutant.ts";
 import { storeMutants } from "./shard_stores.ts";
 
-const group = "kv/shards/shard_group.ts";
-const copies = "kv/shards/shard_copies.ts";
-const snapshot = "kv/shards/group_snapshot.ts";
-const service = "kv/shards/group_service.ts";
-const sessions = "raft/service/sessions.ts";
-const controller = "kv/shards/controller.ts";
-const mover = "kv/shards/mover.ts";
-const watch = "kv/shards/configuration_watch.ts";
-const router = "kv/shards/shard_router.ts";
-const reader = "kv/shards/shard_copies.ts";
-const configurations = "kv/shards/shard_config.ts";
-const rulesOfController = "kv/shards/controller_state.ts";
-const keptByController = "kv/shards/configurations.ts";
-const formerOwners = "kv/shards/shard_copies.ts";
-const losses = "kv/shards/group_reports.ts";
+const group = "kv/shards/machine/machine.ts";
+const copies = "kv/shards/machine/state.ts";
+const snapshot = "kv/shards/machine/snapshot.ts";
+const service = "kv/shards/server/service.ts";
+const sessions = "raft/service/server/sessions.ts";
+const controller = "kv/shards/client/controller.ts";
+const mover = "kv/shards/server/mover.ts";
+const watch = "kv/shards/server/configuration_watch.ts";
+const router = "kv/shards/client/router.ts";
+const reader = "kv/shards/machine/state.ts";
+const configurations = "kv/shards/config.ts";
+const rulesOfController = "kv/shards/controller/state.ts";
+const keptByController = "kv/shards/controller/configurations.ts";
+const formerOwners = "kv/shards/machine/state.ts";
+const losses = "kv/shards/machine/status.ts";
 
-const rules = "rules of shard_group.ts";
+const rules = "rules of shards/machine/machine.ts";
 
 const mutants: readonly Omit<Mutant, "swarm">[] = [
   {
@@ -36,7 +36,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
   },
   {
     name: "lost-shard-served-on",
-    origin: "rule 2 of shard_group.ts",
+    origin: "rule 2 of shards/machine/machine.ts",
     file: group,
     find: "      serving.delete(shard);\n",
     replace: "",
@@ -44,7 +44,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
   },
   {
     name: "lost-shard-still-read",
-    origin: "rule 2 of shard_group.ts",
+    origin: "rule 2 of shards/machine/machine.ts",
     file: group,
     find: "    return this.#state.serving.get(shard)?.query(queries) ?? null;\n",
     replace: "    const lost = [...this.#state.lost.values()].find((copy) => copy.shard === shard)?.hosted;\n" +
@@ -53,7 +53,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
   },
   {
     name: "later-change-forgotten",
-    origin: "rule 1 of shard_group.ts",
+    origin: "rule 1 of shards/machine/machine.ts",
     file: group,
     find: "      coming.later.push(change);\n",
     replace: "",
@@ -61,7 +61,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
   },
   {
     name: "next-configuration-waits-for-all-shards",
-    origin: "rule 1 of shard_group.ts",
+    origin: "rule 1 of shards/machine/machine.ts",
     file: watch,
     find: "      while (leader.leads) {\n",
     replace: "      while (leader.leads && machine.state.gaining.size === 0) {\n",
@@ -90,7 +90,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
   },
   {
     name: "configuration-skipped",
-    origin: "rule 1 of shard_group.ts",
+    origin: "rule 1 of shards/machine/machine.ts",
     file: group,
     find: "    if (next.number !== (before === null ? 0 : before.number + 1))",
     replace: "    if (next.number < (before === null ? 0 : before.number + 1))",
@@ -104,7 +104,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
   },
   {
     name: "dropped-before-it-is-whole",
-    origin: "rule 3 of shard_group.ts",
+    origin: "rule 3 of shards/machine/machine.ts",
     file: group,
     find: '      case "more":\n        return accepted;\n',
     replace: '      case "more": {\n' +
@@ -114,7 +114,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
   },
   {
     name: "drop-of-another-copy",
-    origin: "rule 3 of shard_group.ts",
+    origin: "rule 3 of shards/machine/machine.ts",
     file: group,
     find: "    this.#state.lost.delete(copyKey(name));\n",
     replace:
@@ -148,7 +148,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
   },
   {
     name: "piece-taken-outside-the-log",
-    origin: "everything that happens to a shard is a command in the group's log (shard_group.ts)",
+    origin: "everything that happens to a shard is a command in the group's log (shards/machine/machine.ts)",
     file: mover,
     find: "      if (isWanted() && !await leader.submit(",
     replace: '      if (typeof answer !== "string") coming.take(answer);\n' +
@@ -157,7 +157,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
   },
   {
     name: "last-piece-taken-for-all",
-    origin: "rule 4 of shard_group.ts",
+    origin: "rule 4 of shards/machine/machine.ts",
     file: reader,
     find: "    this.#fill(1);\n    this.#latest =",
     replace: "    this.#latest =",
@@ -189,7 +189,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
   },
   {
     name: "fetch-from-who-is-behind",
-    origin: "rule 1 of shard_group.ts",
+    origin: "rule 1 of shards/machine/machine.ts",
     file: group,
     find: '    if (configuration === null || this.number < Math.max(since, name.frozenAt)) return "behind";\n' +
       "    const copy = lost.get(copyKey(name));\n",
@@ -201,7 +201,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
   },
   {
     name: "oldest-copy-given",
-    origin: "rule 3 of shard_group.ts",
+    origin: "rule 3 of shards/machine/machine.ts",
     file: group,
     find: "    if (copy !== undefined) {\n      const { to } = copy;\n",
     replace: "    const oldest = [...lost.values()].find(({ shard }) => shard === name.shard);\n" +
@@ -211,7 +211,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
   },
   {
     name: "drop-confirmed-unasked",
-    origin: "rule 3 of shard_group.ts",
+    origin: "rule 3 of shards/machine/machine.ts",
     file: mover,
     find: "isDone(reply) ? true as const : null",
     replace: "isDone(reply) ? true as const : true as const",
@@ -219,7 +219,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
   },
   {
     name: "elsewhere-taken-for-done",
-    origin: "rule 2 of shard_group.ts",
+    origin: "rule 2 of shards/machine/machine.ts",
     file: group,
     find: '      if (hosted === undefined) return { kind: "elsewhere", number: this.number };\n',
     replace: '      if (hosted === undefined && command.command.kind === "batch") {\n' +
@@ -301,7 +301,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
   },
   {
     name: "given-up-group-serves-on",
-    origin: "rule 6 of shard_group.ts",
+    origin: "rule 6 of shards/machine/machine.ts",
     file: group,
     find: "    return this.#state.openTerm === term;\n",
     replace: "    return this.#state.openTerm <= term;\n",
@@ -309,7 +309,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
   },
   {
     name: "copy-for-a-group-that-was-given-up",
-    origin: "rule 5 of shard_group.ts",
+    origin: "rule 5 of shards/machine/machine.ts",
     file: group,
     find: "isGivenUp(configuration, to) && since < lastGivenUpAt(configuration)",
     replace: "isGivenUp(configuration, to) && since < 0",
@@ -333,7 +333,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
   },
   {
     name: "copies-for-a-lost-group-kept-for-ever",
-    origin: "rule 3 of shard_group.ts",
+    origin: "rule 3 of shards/machine/machine.ts",
     file: mover,
     find: "      if (!isGivenUp(configuration, copy.to)) continue;\n",
     replace: "      if (copy.shard >= 0) continue;\n",
@@ -341,7 +341,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
   },
   {
     name: "copies-for-a-lost-group-dropped-too-soon",
-    origin: "rule 3 of shard_group.ts",
+    origin: "rule 3 of shards/machine/machine.ts",
     file: mover,
     find: 'one.shard === shard && one.state === "serving")',
     replace: "one.shard === shard)",
@@ -365,7 +365,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
   },
   {
     name: "lost-configurations-not-written-again",
-    origin: "step 3 of controller_state.ts",
+    origin: "step 3 of shards/controller/state.ts",
     file: rulesOfController,
     find: "const missing = this.#missing(latest, answers);",
     replace: "const missing = this.#missing(latest, answers).slice(0, 0);",
@@ -373,7 +373,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
   },
   {
     name: "next-owner-after-a-gap-not-noted",
-    origin: "rule 7 of shard_group.ts",
+    origin: "rule 7 of shards/machine/machine.ts",
     file: group,
     find: "      if (copy !== undefined) lost.set(key, { ...copy, to });\n",
     replace: "",
@@ -381,7 +381,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
   },
   {
     name: "copy-for-whoever-asks",
-    origin: "rule 7 of shard_group.ts",
+    origin: "rule 7 of shards/machine/machine.ts",
     file: group,
     find: 'isGivenUp(configuration, to) ? copy : "another";',
     replace: "isGivenUp(configuration, to) ? copy : copy;",
@@ -389,7 +389,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
   },
   {
     name: "forgotten-group-serves-on",
-    origin: "rule 9 of shard_group.ts",
+    origin: "rule 9 of shards/machine/machine.ts",
     file: watch,
     find: "    await this.#close(problem);\n",
     replace: "",

@@ -6,7 +6,7 @@
 import type { FocusName } from "../focused_plans.ts";
 import type { Catch } from "./last_catches.ts";
 import { editsOf, type Mutant } from "./mutant.ts";
-import type { Workshop } from "./workshop.ts";
+import type { Workshop } from "./scratch_copy.ts";
 
 /** Seeds of the first swarm on a mutant, and of the largest. */
 const firstSwarmSeeds = 10;

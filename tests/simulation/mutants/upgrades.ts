@@ -30,7 +30,7 @@ export const upgradeMutants: readonly Mutant[] = [
   {
     name: "new-command-written-at-once",
     origin: "the configuration says first that something newer may follow",
-    file: "raft/node/rsm.ts",
+    file: "raft/embed/replicated_state_machine.ts",
     find: "if (since > this.node.clusterVersion) {",
     replace: "if (since > this.node.clusterVersion + 1) {",
     whyItMatters: "the first new command stops every older node",

@@ -5,7 +5,7 @@
  */
 import type { Mutant } from "./mutant.ts";
 
-const history = "kv/machine/watches.ts";
+const history = "kv/state/watches.ts";
 
 export const watchMutants: readonly Mutant[] = [
   {

@@ -4,18 +4,18 @@
  * @module
  */
 import { Clerk } from "../../../kv/client/clerk.ts";
-import type { OpenKvEntry } from "../../../kv/connect/table.ts";
+import type { OpenKvEntry } from "../../../kv/state/open_kv/table.ts";
 import type { RangeEntry } from "../../../kv/operations/answers.ts";
 import type { Operation } from "../../../kv/operations/mod.ts";
 import { kvProtocol } from "../../../kv/protocol.ts";
-import { KvMachine } from "../../../kv/server/machine.ts";
-import { entriesIn } from "../../../kv/server/snapshot.ts";
+import { KvMachine } from "../../../kv/machine/machine.ts";
+import { entriesIn } from "../../../kv/machine/snapshot.ts";
 import { openSnapshot } from "../../../raft/node/state_machine.ts";
-import { ServiceClient } from "../../../raft/service/client.ts";
+import { ServiceClient } from "../../../raft/service/client/client.ts";
 import { excerptRequest } from "../../../raft/service/protocol.ts";
-import { Sessions } from "../../../raft/service/sessions.ts";
+import { Sessions } from "../../../raft/service/server/sessions.ts";
 import { shownToken, type Token } from "../../../raft/service/tokens.ts";
-import { TokensClient, tokensProtocol } from "../../../raft/service/tokens_client.ts";
+import { TokensClient, tokensProtocol } from "../../../raft/service/client/tokens_client.ts";
 import { fetchView } from "../../../raft/service/views.ts";
 import type { Client, Connection } from "./client.ts";
 import { codeOf } from "./error_code.ts";

@@ -5,14 +5,14 @@
  * @module
  */
 import { Clerk } from "../../../kv/client/clerk.ts";
-import type { Outcome } from "../../../kv/machine/store.ts";
+import type { Outcome } from "../../../kv/state/store.ts";
 import type { KvAnswer } from "../../../kv/operations/answers.ts";
 import type { Operation } from "../../../kv/operations/mod.ts";
 import type { KvQuery } from "../../../kv/operations/queries.ts";
 import { kvProtocol } from "../../../kv/protocol.ts";
 import { truncate } from "../../../raft/encoding/truncate.ts";
-import type { Platform } from "../../../raft/platform.ts";
-import { ServiceClient } from "../../../raft/service/client.ts";
+import type { Platform } from "../../../raft/embed/platform.ts";
+import { ServiceClient } from "../../../raft/service/client/client.ts";
 import type { SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import type { Counters } from "../counters.ts";
 import { Violation } from "../violation.ts";

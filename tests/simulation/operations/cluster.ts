@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { KvServer } from "../../../kv/server/server.ts";
+import { KvServer } from "../../../kv/kv_server.ts";
 import { decodeCbor, maxItems } from "../../../raft/encoding/cbor.ts";
 import type { SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import type { Counters } from "../counters.ts";

@@ -6,8 +6,8 @@
 import { Buffer } from "node:buffer";
 import { expectAnswer } from "../../../kv/client/key_calls.ts";
 import { answer, ConnectClient } from "../../../kv/connect/http.ts";
-import { mutationTypes, type ReadRange, snapshotRead, snapshotReadOutput } from "../../../kv/connect/messages.ts";
-import { type OpenKvEntry, settingOf } from "../../../kv/connect/table.ts";
+import { mutationTypes, type ReadRange, snapshotRead, snapshotReadOutput } from "../../../kv/state/open_kv/messages.ts";
+import { type OpenKvEntry, settingOf } from "../../../kv/state/open_kv/table.ts";
 import type { Client } from "./client.ts";
 import { expectSame } from "./model.ts";
 import { resultOf } from "./writes.ts";

@@ -6,7 +6,7 @@
 import { expectAnswer } from "../../../kv/client/key_calls.ts";
 import type { Page } from "../../../kv/client/options.ts";
 import { maxPageKeys } from "../../../kv/limits.ts";
-import type { ReadResult } from "../../../kv/machine/store.ts";
+import type { ReadResult } from "../../../kv/state/store.ts";
 import { mergedSizes, type PrefixSize, type RangeEntry } from "../../../kv/operations/answers.ts";
 import type { RangeQuery } from "../../../kv/operations/queries.ts";
 import type { Value } from "../../../kv/values.ts";

@@ -7,7 +7,7 @@ import { Buffer } from "node:buffer";
 import { expectAnswer } from "../../../kv/client/key_calls.ts";
 import type { Watch } from "../../../kv/client/watch.ts";
 import { maxPageBytes, maxTransactionOperations } from "../../../kv/limits.ts";
-import type { WatchPosition, WatchSelection } from "../../../kv/machine/watches.ts";
+import type { WatchPosition, WatchSelection } from "../../../kv/state/watches.ts";
 import type { Value } from "../../../kv/values.ts";
 import { Violation } from "../violation.ts";
 import type { Client } from "./client.ts";

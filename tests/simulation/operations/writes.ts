@@ -5,7 +5,7 @@
  */
 import { ClerkError } from "../../../kv/client/errors.ts";
 import { deletedKeysPerCommand, largestNumber, maxDeletedKeys, maxTransactionOperations } from "../../../kv/limits.ts";
-import type { Outcome } from "../../../kv/machine/store.ts";
+import type { Outcome } from "../../../kv/state/store.ts";
 import type { Comparison, KeyWrite, Transaction } from "../../../kv/operations/transaction.ts";
 import type { Client, Generator } from "./client.ts";
 import type { KeyOperation, Result } from "./model.ts";

@@ -6,11 +6,11 @@
  * @module
  */
 import { Clerk, CompactedError, KvServer } from "../../../kv/mod.ts";
-import { restoreBackup } from "../../../raft/backup.ts";
+import { restoreBackup } from "../../../raft/admin/backup.ts";
 import { currentVersion, scopedIdsVersion } from "../../../raft/core/version.ts";
-import { recoverDataDirectory } from "../../../raft/disk.ts";
+import { recoverDataDirectory } from "../../../raft/admin/disk.ts";
 import { type SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
-import { dataDir, Machines } from "../bad_day/machines.ts";
+import { dataDir, Machines } from "../recoveries/machines.ts";
 import { Counters } from "../counters.ts";
 import { runScenario, type Scenario } from "../scenario.ts";
 import type { RunOptions, SeedReport } from "../seed_report.ts";

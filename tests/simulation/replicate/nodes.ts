@@ -5,7 +5,7 @@
  */
 import { currentVersion } from "../../../raft/core/version.ts";
 import { replicate } from "../../../raft/replicate/replicate.ts";
-import { changesVersion } from "../../../raft/service/changes_entry.ts";
+import { changesVersion } from "../../../raft/service/server/changes_entry.ts";
 import type { SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import type { Counters } from "../counters.ts";
 import { Violation } from "../violation.ts";

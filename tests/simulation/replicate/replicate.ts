@@ -15,8 +15,8 @@
  */
 import { currentVersion } from "../../../raft/core/version.ts";
 import { connect } from "../../../raft/replicate/connect.ts";
-import { changesVersion } from "../../../raft/service/changes_entry.ts";
-import { LeaderLink } from "../../../raft/service/leader_link.ts";
+import { changesVersion } from "../../../raft/service/server/changes_entry.ts";
+import { LeaderLink } from "../../../raft/service/client/leader_link.ts";
 import { type SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import { Counters } from "../counters.ts";
 import { runScenario, type Scenario } from "../scenario.ts";

@@ -1,11 +1,11 @@
 /**
  * The store goes on without a group that is cut off, and that still asks for its shards. No shard may have two owners; the rules are
- * those of `kv/shards/shard_group.ts`. All other faults are over, and clients go on.
+ * those of `kv/shards/machine/machine.ts`. All other faults are over, and clients go on.
  *
  * @module
  */
-import type { ShardController } from "../../../kv/shards/controller.ts";
-import { type GroupId, groupsOf, type ShardConfiguration } from "../../../kv/shards/shard_config.ts";
+import type { ShardController } from "../../../kv/shards/client/controller.ts";
+import { type GroupId, groupsOf, type ShardConfiguration } from "../../../kv/shards/config.ts";
 import { comeToRest, finalConfiguration, inOneStep, maxStepMs, type ShardHealingContext } from "./shard_healing.ts";
 import type { ShardOperators } from "./shard_operators.ts";
 import { Violation } from "../violation.ts";

@@ -5,12 +5,12 @@
  * @module
  */
 import { Connections } from "../../../kv/shards/connections.ts";
-import { clusterNameOf, groupsOf, type ShardConfiguration, shardOf } from "../../../kv/shards/shard_config.ts";
+import { clusterNameOf, groupsOf, type ShardConfiguration, shardOf } from "../../../kv/shards/config.ts";
 import type { CborValue } from "../../../raft/encoding/cbor.ts";
 import { inOneStep, maxStepMs, type ShardHealingContext } from "./shard_healing.ts";
 import { Violation } from "../violation.ts";
 
-/** What requests begin with: for a shard (`group_commands.ts`), to execute and to wait (`raft/service/protocol.ts`). */
+/** What requests begin with: for a shard (`shards/commands.ts`), to execute and to wait (`raft/service/protocol.ts`). */
 const [forShard, execute, wait] = [16, 1, 4];
 
 /** The shard that is asked. */

@@ -5,8 +5,8 @@
  * @module
  */
 import { ClerkError, CompactedError } from "../../../kv/client/errors.ts";
-import type { ShardClerk } from "../../../kv/shards/shard_clerk.ts";
-import type { GroupId } from "../../../kv/shards/shard_config.ts";
+import type { ShardClerk } from "../../../kv/shards/client/clerk.ts";
+import type { GroupId } from "../../../kv/shards/config.ts";
 import type { Simulation } from "../../../raft/testing/mod.ts";
 import { inOneStep, maxStepMs } from "./shard_healing.ts";
 import { ShardedWorld } from "./sharded_world.ts";

@@ -4,8 +4,8 @@
  * @module
  */
 import { ClerkError } from "../../../kv/client/errors.ts";
-import type { ShardClerk } from "../../../kv/shards/shard_clerk.ts";
-import { shardOf } from "../../../kv/shards/shard_config.ts";
+import type { ShardClerk } from "../../../kv/shards/client/clerk.ts";
+import { shardOf } from "../../../kv/shards/config.ts";
 import {
   type History,
   historyOf,

@@ -9,9 +9,9 @@
  *
  * @module
  */
-import type { ShardController } from "../../../kv/shards/controller.ts";
-import { groupsOf, type ShardConfiguration } from "../../../kv/shards/shard_config.ts";
-import type { GroupStatus } from "../../../kv/shards/shard_protocol.ts";
+import type { ShardController } from "../../../kv/shards/client/controller.ts";
+import { groupsOf, type ShardConfiguration } from "../../../kv/shards/config.ts";
+import type { GroupStatus } from "../../../kv/shards/protocol.ts";
 import { defaultTiming, electionTimeoutMs } from "../../../raft/node/options.ts";
 import type { Simulation } from "../../../raft/testing/mod.ts";
 import { settlesWithin } from "../healing_context.ts";
@@ -32,7 +32,7 @@ export const maxStepMs = maxStepTimeouts * electionTimeoutMs(defaultTiming);
 const manyStepsMs = 4 * maxStepMs;
 
 /** How often is looked for a step, in milliseconds. */
-const lookMs = 25;
+const pollMs = 25;
 
 /** What healing works with. */
 export interface ShardHealingContext {
@@ -110,7 +110,7 @@ export async function comeToRest({ simulation, world }: ShardHealingContext, num
           states.join("; "),
       );
     }
-    await simulation.sleep(lookMs);
+    await simulation.sleep(pollMs);
   }
 }
 

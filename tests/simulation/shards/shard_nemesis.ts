@@ -96,8 +96,8 @@ export class ShardNemesis {
     });
   }
 
-  #later(mostMs: number, action: () => void): void {
-    this.#simulation.scheduler.after(10 + mostMs * this.#random.next() ** 2, () => {
+  #later(maxMs: number, action: () => void): void {
+    this.#simulation.scheduler.after(10 + maxMs * this.#random.next() ** 2, () => {
       if (this.#isActive) action();
     });
   }

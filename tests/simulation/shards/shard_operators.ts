@@ -8,9 +8,9 @@
  * @module
  */
 import { ClerkError } from "../../../kv/client/errors.ts";
-import type { ShardController } from "../../../kv/shards/controller.ts";
-import { askingIn, questionKey } from "../../../kv/shards/configurations.ts";
-import { type GroupId, groupsOf, noGroup, type ShardChange } from "../../../kv/shards/shard_config.ts";
+import type { ShardController } from "../../../kv/shards/client/controller.ts";
+import { askingIn, questionKey } from "../../../kv/shards/controller/configurations.ts";
+import { type GroupId, groupsOf, noGroup, type ShardChange } from "../../../kv/shards/config.ts";
 import { FetchError } from "../../../raft/service/views.ts";
 import type { SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import type { ShardClients } from "./shard_clients.ts";

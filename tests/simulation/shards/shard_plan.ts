@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { GroupId } from "../../../kv/shards/shard_config.ts";
+import type { GroupId } from "../../../kv/shards/config.ts";
 import {
   courseLongReordering,
   courseUnreliable,

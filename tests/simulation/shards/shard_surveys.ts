@@ -6,10 +6,10 @@
  */
 import { ClerkError } from "../../../kv/client/errors.ts";
 import type { RangeEntry } from "../../../kv/operations/answers.ts";
-import type { ShardClerk } from "../../../kv/shards/shard_clerk.ts";
-import { shardOf } from "../../../kv/shards/shard_config.ts";
-import { contentsOfShards, entriesOfShards } from "../../../kv/shards/shards_backup.ts";
-import { BackupError } from "../../../raft/backup.ts";
+import type { ShardClerk } from "../../../kv/shards/client/clerk.ts";
+import { shardOf } from "../../../kv/shards/config.ts";
+import { contentsOfShards, entriesOfShards } from "../../../kv/shards/client/backup.ts";
+import { BackupError } from "../../../raft/admin/backup.ts";
 import { FetchError } from "../../../raft/service/views.ts";
 import type { SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import type { ShardClients } from "./shard_clients.ts";

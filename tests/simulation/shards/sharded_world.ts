@@ -4,18 +4,18 @@
  * @module
  */
 import { Clerk } from "../../../kv/client/clerk.ts";
-import { KvServer } from "../../../kv/server/server.ts";
-import { ShardController } from "../../../kv/shards/controller.ts";
-import { ShardClerk } from "../../../kv/shards/shard_clerk.ts";
-import { controllerClusterName, type GroupId, type Groups } from "../../../kv/shards/shard_config.ts";
-import { ShardServer } from "../../../kv/shards/shard_server.ts";
+import { KvServer } from "../../../kv/kv_server.ts";
+import { ShardController } from "../../../kv/shards/client/controller.ts";
+import { ShardClerk } from "../../../kv/shards/client/clerk.ts";
+import { controllerClusterName, type GroupId, type Groups } from "../../../kv/shards/config.ts";
+import { ShardServer } from "../../../kv/shards/server/server.ts";
 import {
   restoreShardsBackup,
   type ShardsBackup,
   shardsBackupOf,
   stateOfShards,
-} from "../../../kv/shards/shards_backup.ts";
-import { type Backup, restoreBackup } from "../../../raft/backup.ts";
+} from "../../../kv/shards/client/backup.ts";
+import { type Backup, restoreBackup } from "../../../raft/admin/backup.ts";
 import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
 import type { NodeEvent } from "../../../raft/monitoring/events.ts";
 import { openSnapshot } from "../../../raft/node/state_machine.ts";

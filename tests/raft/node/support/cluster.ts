@@ -5,7 +5,7 @@
  */
 import { simpleConfiguration } from "../../../../raft/core/configuration.ts";
 import type { MachineOptions } from "../../../../raft/node/options.ts";
-import { ReplicatedStateMachine } from "../../../../raft/node/rsm.ts";
+import { ReplicatedStateMachine } from "../../../../raft/embed/replicated_state_machine.ts";
 import type { Storage, WriteBatch } from "../../../../raft/storage/storage.ts";
 import { ManualClock } from "../../../manual_clock.ts";
 import { Journal } from "./journal.ts";

@@ -13,7 +13,7 @@ export class Journal implements StateMachine<string, number, "all" | "impossible
   released = 0;
   restores = 0;
   /** Extra bytes that every snapshot carries. */
-  ballastBytes = 0;
+  paddingBytes = 0;
 
   apply(command: string, context: ApplyContext): number {
     if (command === "poison") throw new Error("cannot swallow poison");
@@ -28,7 +28,7 @@ export class Journal implements StateMachine<string, number, "all" | "impossible
 
   snapshot(): SnapshotSource {
     this.snapshots += 1;
-    const bytes = new TextEncoder().encode(JSON.stringify([this.lines, "x".repeat(this.ballastBytes)]));
+    const bytes = new TextEncoder().encode(JSON.stringify([this.lines, "x".repeat(this.paddingBytes)]));
     return {
       async *chunks() {
         for (let offset = 0; offset < bytes.length; offset += 64) {

@@ -1,0 +1,120 @@
+/**
+ * The public server of the key/value store. It assembles `server/` and, for a sharded store's controller, `shards/controller/`.
+ *
+ * @module
+ */
+import { realPlatform } from "../raft/embed/open.ts";
+import { MemoryPlatform } from "../raft/mod.ts";
+import type { Service } from "../raft/service/server/server.ts";
+import { Clerk } from "./client/clerk.ts";
+import type { ClerkOptions } from "./client/options.ts";
+import type { KvAnswer } from "./operations/answers.ts";
+import type { Operation } from "./operations/mod.ts";
+import type { KvQuery } from "./operations/queries.ts";
+import { type KvStatus, kvStatusOf } from "./protocol.ts";
+import { type BackgroundTask, type KvServerOptions, type RunningKvService, startKvService } from "./server/server.ts";
+import { controllerClusterName } from "./shards/config.ts";
+import { controllerRole } from "./shards/controller/role.ts";
+import type { Outcome } from "./state/store.ts";
+
+export type { KvServerOptions };
+
+/** A server in memory; see {@link KvServer.inMemory}. */
+export type MemoryServerOptions =
+  & Pick<KvServerOptions, "maxRaftState" | "timeoutMs" | "onStatus" | "onStopped">
+  & ConstructorParameters<typeof MemoryPlatform>[0];
+
+/** The only member of a cluster in memory. With a port in `peers` it would wait for others to call. */
+const memoryServer = { id: "n1", listen: "127.0.0.1:1", peers: { n1: "127.0.0.1:0" }, dataDir: "n1" };
+
+/**
+ * A running server. `peers` names the members of its cluster; writes and linearizable reads need a majority of them.
+ *
+ * @example Three servers in one program, to try things out
+ * ```ts
+ * import { Clerk, KvServer } from "@balsa/balsa";
+ *
+ * const peers = { n1: "127.0.0.1:17331", n2: "127.0.0.1:17332", n3: "127.0.0.1:17333" };
+ * const dir = await Deno.makeTempDir();
+ * await using n1 = await KvServer.start({ id: "n1", listen: peers.n1, peers, dataDir: `${dir}/n1` });
+ * await using n2 = await KvServer.start({ id: "n2", listen: peers.n2, peers, dataDir: `${dir}/n2` });
+ * await using n3 = await KvServer.start({ id: "n3", listen: peers.n3, peers, dataDir: `${dir}/n3` });
+ *
+ * await using clerk = new Clerk(Object.values(peers));
+ * await clerk.put("color", "blue");
+ * console.log(await clerk.get("color")); // blue
+ * console.log([n1, n2, n3].filter((server) => server.status().role === "leader").length); // 1
+ * ```
+ */
+export class KvServer implements AsyncDisposable {
+  /** The node's name. */
+  readonly id: string;
+  /** The server's address, `HOST:PORT`, with the port that the system has chosen if the option was 0. */
+  readonly address: string;
+  /**
+   * The underlying service. `service.read` reads this server's own replica, without a request.
+   *
+   * @internal
+   */
+  readonly service: Service<Operation, Outcome, KvQuery, KvAnswer>;
+  readonly #options: KvServerOptions;
+  readonly #tasks: readonly BackgroundTask[];
+
+  private constructor(options: KvServerOptions, { service, tasks }: RunningKvService) {
+    this.id = service.id;
+    this.address = service.address;
+    this.service = service;
+    this.#options = options;
+    this.#tasks = tasks;
+  }
+
+  /**
+   * Opens the data directory and the port, restores the state and joins the cluster. Resolves when the server runs, which
+   * may be before the cluster has a leader. Rejects if the options are invalid, the directory belongs to another node or
+   * process, or the port is in use; the message says what to change.
+   */
+  static async start(options: KvServerOptions): Promise<KvServer> {
+    // docs/shards.md: a controller is started as an ordinary node with this cluster name.
+    const role = options.clusterName === controllerClusterName ? controllerRole : undefined;
+    return new KvServer(options, await startKvService(options, role));
+  }
+
+  /**
+   * Starts a cluster of one server in this program's memory, for tests. It needs no permissions, opens no directory and no
+   * port, and loses its data when disposed; otherwise it is the complete server. Connect with {@link clerk}. For larger
+   * clusters see {@link MemoryPlatform}.
+   *
+   * @example In a unit test
+   * ```ts
+   * import { KvServer } from "@balsa/balsa";
+   *
+   * await using server = await KvServer.inMemory();
+   * await using clerk = server.clerk();
+   * await clerk.put("color", "blue");
+   * console.log(await clerk.get("color")); // blue
+   * ```
+   */
+  static inMemory(options: MemoryServerOptions = {}): Promise<KvServer> {
+    const platform = new MemoryPlatform(options);
+    return KvServer.start({ ...options, ...memoryServer, platform });
+  }
+
+  /** Returns a Clerk for this server's cluster, with the addresses of all members and the server's platform. */
+  clerk(options: ClerkOptions = {}): Clerk {
+    const { id, peers, join = [], clusterName = "balsa", platform = realPlatform, tls, token } = this.#options;
+    const { network, clock, random } = platform;
+    const addresses = [...Object.values({ ...peers, [id]: this.address }), ...join];
+    return new Clerk(addresses, { clusterName, network, tls, token, clock, random, ...options });
+  }
+
+  /** Returns this server's status. */
+  status(): KvStatus {
+    return kvStatusOf(this.service.status());
+  }
+
+  /** Stops the server: answers waiting requests, and closes port and directory. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    await Promise.all(this.#tasks.map((task) => task.close()));
+    await this.service[Symbol.asyncDispose]();
+  }
+}

@@ -1,0 +1,293 @@
+/**
+ * The key/value store as a state machine for the service layer: keys, locks and leases, and the latest changes for watches.
+ *
+ * @module
+ */
+import type { Backup } from "../../raft/mod.ts";
+import { openSnapshot } from "../../raft/node/state_machine.ts";
+import { ConnectTable, TableReader, tableSlices } from "../state/open_kv/table.ts";
+import { LeaseTable, type LeaseTableOptions } from "../state/leases.ts";
+import { LockTable, type LockTableOptions } from "../state/locks.ts";
+import { type Outcome, Store, type StoreOptions } from "../state/store.ts";
+import { WatchHistory, type WatchHistoryOptions, WatchRegistry } from "../state/watches.ts";
+import type { KvAnswer, RangeEntry } from "../operations/answers.ts";
+import { execute, type Operation } from "../operations/mod.ts";
+import { answerOf, boundsOf, type KvQuery, type ReadableState } from "../operations/queries.ts";
+import { kvProtocol } from "../protocol.ts";
+import { entriesIn, excerptSlices, ForeignStateError, SnapshotReader, snapshotSlices } from "./snapshot.ts";
+import { mixWord } from "../../raft/encoding/checksums.ts";
+import { type Clock, realClock } from "../../raft/ports/clock.ts";
+import { defineThresholds } from "../../raft/ports/thresholds.ts";
+import type { CommandContext, Restoring, ServedMachine, Waiter, Waiting } from "../../raft/service/protocol.ts";
+import { skippedNumbers } from "../../raft/service/sequence.ts";
+import { innerSlices } from "../../raft/service/session_snapshot.ts";
+import { Sessions } from "../../raft/service/server/sessions.ts";
+import type { OpenKvEntry } from "../state/open_kv/table.ts";
+
+/** Settings of a {@link KvMachine}; only tests change the defaults. */
+export type KvMachineOptions = StoreOptions & LockTableOptions & LeaseTableOptions & WatchHistoryOptions & {
+  /** For the remaining time of leases in answers, and the timeouts of watches. */
+  readonly clock?: Clock;
+  /** Bytes of keys that fit into this process. */
+  readonly fitBytes?: number;
+};
+
+const thresholds = defineThresholds("kvScrub", {
+  /**
+   * Keys that each checkpoint, every 256 entries, checks for memory errors: all keys of a store with up to 192 are checked
+   * within 1,000 entries.
+   */
+  keys: { normal: 64, tiny: 1 },
+  /** Bytes of their values, so that a check takes 0.1 ms unless a single value is larger. */
+  bytes: { normal: 64 * 1024, tiny: 16 },
+});
+
+/** The replicated state of a store. */
+export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvAnswer> {
+  /** See {@link kvProtocol}. */
+  readonly protocol: typeof kvProtocol = kvProtocol;
+  /** The latest changes. Not part of the replicated state: other nodes may have more or fewer. */
+  readonly history: WatchHistory;
+  /** The waiting watches. */
+  readonly waiting: Waiting<KvQuery, KvAnswer>;
+  /** Called after each command and restore while there are leases or keys that expire. */
+  onLeases: (() => void) | null = null;
+  readonly #options: KvMachineOptions;
+  readonly #state: State;
+
+  /** An empty store. */
+  constructor(options: KvMachineOptions = {}) {
+    this.#options = options;
+    this.history = new WatchHistory(options);
+    this.#state = new State(this.history, options);
+    this.#state.store.changes = this.history;
+    this.waiting = new WaitingWatches(this.history, this.#state.clock);
+  }
+
+  /** Replaces the clock. A node's own may be wrong, so a running node sets its cluster's (`ClusterClock`). */
+  set clock(clock: Clock) {
+    this.#state.clock = clock;
+  }
+
+  /** The state, for immediate reads. */
+  get state(): ReadableState {
+    return this.#state;
+  }
+
+  /** Executes an operation. */
+  apply(operation: Operation, context: CommandContext): Outcome {
+    const state = this.#state;
+    state.clusterTimeMs = context.clusterTimeMs;
+    this.history.begin(context.sequence);
+    const outcome = execute(state, operation, context);
+    this.history.end();
+    this.#wakeKeeper();
+    return outcome;
+  }
+
+  /** Lets no watch go on: clients may have seen changes that were lost. */
+  skipped(sequence: number): void {
+    this.history.restart(sequence);
+  }
+
+  /** Lets no watch go on from a position of another cluster. */
+  bootstrapped(sequence: number): void {
+    this.history.foreignUpTo = sequence;
+  }
+
+  /** Answers a query from the present state. */
+  query(query: KvQuery): KvAnswer {
+    return answerOf(this.#state, query);
+  }
+
+  /**
+   * Returns a digest of keys, values, types and versions. Locks and leases are left out: a difference in them shows in the
+   * results of commands. Each call also checks some values for memory errors, and throws if it finds one.
+   */
+  digest(): number {
+    const { store, table } = this.#state;
+    store.scrub(thresholds.keys, thresholds.bytes);
+    return table.size === 0 ? store.digest() : mixWord(store.digest(), table.digest);
+  }
+
+  /** Returns a digest of the versions that new keys begin above; 0 before the store keeps versions. */
+  newerDigest(): number {
+    const { keepsVersions, deletedVersion } = this.#state.store;
+    return keepsVersions ? mixWord(1, deletedVersion) : 0;
+  }
+
+  /** Figures for the node's status. `hash` is equal on replicas that have applied the same commands; see `Store.hash`. */
+  figures(): {
+    readonly keys: number;
+    readonly storeBytes: number;
+    readonly quotaBytes: number;
+    readonly fitBytes?: number;
+    readonly hash: string;
+    /** Number of keys that were written through `Deno.openKv`. */
+    readonly openKvKeys?: number;
+  } {
+    const { store, table } = this.#state;
+    const { fitBytes } = this.#options;
+    return {
+      openKvKeys: table.size,
+      keys: store.size,
+      storeBytes: store.bytes,
+      quotaBytes: store.quotaBytes,
+      ...(fitBytes === undefined ? {} : { fitBytes }),
+      hash: store.hash(),
+    };
+  }
+
+  /** Returns a snapshot of the present state without expired locks. Takes O(1) for the keys; the slices are made when read. */
+  snapshot(): Iterable<Uint8Array> {
+    const { store, locks, leases, table, clusterTimeMs } = this.#state;
+    const slices = snapshotSlices({
+      entries: store.view(),
+      locks: locks.freeze(clusterTimeMs),
+      leases: leases.freeze(),
+      hash: store.hash(),
+      quotaBytes: store.quotaBytes,
+      deletedVersion: store.keepsVersions ? store.deletedVersion : null,
+      index: this.history.index,
+      clusterTimeMs,
+    });
+    return table.size === 0 ? slices : concatenated(slices, tableSlices(table));
+  }
+
+  /** See {@link ServedMachine}. Of a range of keys; with the table of `Deno.openKv` if that has no bounds. */
+  excerpt(query: KvQuery): Iterable<Uint8Array> | null {
+    if (query.kind !== "range") return null;
+    const { store, table } = this.#state;
+    const [from, until] = boundsOf(query);
+    const entries = store.view();
+    const slices = excerptSlices({ size: entries.count(from, until), range: () => entries.range(from, until) });
+    return table.size === 0 || from !== "" || until !== undefined ? slices : concatenated(slices, tableSlices(table));
+  }
+
+  /** See {@link ServedMachine}. */
+  restoring(): Restoring {
+    let tableReader: TableReader | null = null;
+    const reader = new SnapshotReader(this.#options, (rest) => (tableReader ??= new TableReader()).push(rest));
+    return {
+      push: (bytes) => reader.push(bytes),
+      end: (sequence = 0) => {
+        const { index, ...restored } = reader.end();
+        Object.assign(this.#state, restored, { table: tableReader?.end() ?? new ConnectTable() });
+        restored.store.changes = this.history;
+        // If this is a restored backup, clients may have seen changes that no longer exist: let no watch go on across it.
+        this.history.restart(sequence - index < skippedNumbers ? index : sequence);
+        this.#wakeKeeper();
+      },
+    };
+  }
+
+  /** Returns the cluster time before which no lease and no key of the table expires; Infinity if there are none. */
+  nextExpiryMs(nowMs: number): number {
+    const { leases, table } = this.#state;
+    return Math.min(leases.nextExpiryMs(nowMs), table.nextExpiryMs);
+  }
+
+  #wakeKeeper(): void {
+    const { leases, table } = this.#state;
+    if (leases.size > 0 || table.nextExpiryMs < Infinity) this.onLeases?.();
+  }
+}
+
+function* concatenated(...parts: readonly Iterable<Uint8Array>[]): Iterable<Uint8Array> {
+  for (const part of parts) yield* part;
+}
+
+/** The state of operations and queries. */
+class State implements ReadableState {
+  readonly history: WatchHistory;
+  clock: Clock;
+  store: Store;
+  locks: LockTable;
+  leases: LeaseTable;
+  table = new ConnectTable();
+  clusterTimeMs = 0;
+
+  constructor(history: WatchHistory, options: KvMachineOptions) {
+    this.history = history;
+    this.clock = options.clock ?? realClock;
+    this.store = new Store(options);
+    this.locks = new LockTable(options);
+    this.leases = new LeaseTable(options);
+  }
+
+  get nowMs(): number {
+    return Math.max(this.clusterTimeMs, this.clock.wallMs());
+  }
+}
+
+/** Lets watches wait, the only queries that do. */
+class WaitingWatches implements Waiting<KvQuery, KvAnswer> {
+  readonly #history: WatchHistory;
+  readonly #registry: WatchRegistry;
+
+  constructor(history: WatchHistory, clock: Clock) {
+    this.#history = history;
+    this.#registry = new WatchRegistry({ history, clock });
+  }
+
+  look(query: KvQuery): KvAnswer | null {
+    // Index 0 asks for the present position and never waits.
+    if (query.kind !== "watch" || query.index === 0) return null;
+    const found = this.#history.read(query, query, query.maxBytes);
+    return found.kind === "compacted" || found.changes.length > 0 ? found : null;
+  }
+
+  wait(query: KvQuery, waiter: Waiter<KvAnswer>): boolean {
+    if (query.kind !== "watch") return false;
+    // `look` has found no change up to now.
+    const from = { index: Math.max(query.index, this.#history.index + 1), offset: 0 };
+    return this.#registry.wait({ ...waiter, selection: query, from, maxBytes: query.maxBytes });
+  }
+
+  close(): void {
+    this.#registry.close();
+  }
+}
+
+/** The contents of a backup. */
+export interface BackupContents {
+  /** Number of keys. */
+  readonly keys: number;
+  /** Number of held locks. */
+  readonly locks: number;
+  /** Number of leases. */
+  readonly leases: number;
+  /** Number of keys that were written through `Deno.openKv`; `keys` does not contain them. */
+  readonly openKvKeys: number;
+}
+
+/**
+ * Restores a backup as a node would, and returns its contents; null if it is of another state machine. Throws if it is
+ * damaged.
+ */
+export async function contentsOf({ chunks }: Backup): Promise<BackupContents | null> {
+  const machine = new KvMachine();
+  try {
+    await new Sessions(machine).restore((await openSnapshot(chunks())).chunks);
+  } catch (error) {
+    if (error instanceof ForeignStateError) return null;
+    throw error;
+  }
+  const { store, locks, leases, table } = machine.state;
+  return { keys: store.size, locks: locks.size, leases: leases.size, openKvKeys: table.size };
+}
+
+/**
+ * Yields the keys of a backup that begin with `prefix`, in order, with their values, and keeps none of them in memory.
+ * `onOpenKvEntry` gets those that were written through `Deno.openKv`, after the others. Throws if the backup is of another state
+ * machine.
+ */
+export async function* entriesOf(
+  { chunks }: Backup,
+  { prefix = "", onOpenKvEntry }: { readonly prefix?: string; readonly onOpenKvEntry?: (entry: OpenKvEntry) => void } =
+    {},
+): AsyncGenerator<RangeEntry> {
+  for await (const entry of entriesIn(innerSlices((await openSnapshot(chunks())).chunks), onOpenKvEntry)) {
+    if (entry.key.startsWith(prefix)) yield entry;
+  }
+}

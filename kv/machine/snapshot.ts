@@ -1,0 +1,373 @@
+/**
+ * The encoding of a snapshot of the store. Equal states have equal bytes.
+ *
+ * A snapshot is a sequence of frames (`raft/encoding/snapshot_frames.ts`), each with one of these items, in this order:
+ *
+ * | frame | item |
+ * |---|---|
+ * | first, exactly one | `["balsa-kv", version]`, version being 4 |
+ * | entries, any number | `[1, [key, version, value, key, version, value, …]]`: keys ascending over the whole snapshot |
+ * | locks, any number | `[4, [name, token, leaseMs, expiresAtMs, …]]`: names ascending over the whole snapshot |
+ * | leases, any number | `[5, [lease, ttlMs, expiresAtMs, …]]`: ids ascending over the whole snapshot |
+ * | ties, any number | `[6, [key, lease, …]]`: the keys that are tied to leases, ascending over the whole snapshot |
+ * | last, exactly one | `[3, keys, hash, locks, index, clusterTimeMs, leases, ties, quota, deletedVersion]`: `keys`, `locks`, `leases` and `ties` are their numbers |
+ *
+ * The table of `Deno.openKv` follows if it has keys (`kv/state/open_kv/table.ts`).
+ *
+ * A text value is a CBOR text, a value of bytes a byte string. `hash` is `Store.hash()`; `index` and `clusterTimeMs` are
+ * those of the last command, 0 if there was none. `quota` is `Store.quotaBytes`; `deletedVersion` is there if the store keeps
+ * versions, and if it does not, a quota of `maxStoreBytes` is omitted, too. Releases before cluster version 6 ignore
+ * `deletedVersion`, so they can open new backups. Frames have about 64 KiB.
+ *
+ * The reader accepts the bytes in chunks of any size. It rejects everything that the writer would not have written, except
+ * other frame sizes. The storage layer detects damaged bytes by checksums; the hash detects wrong contents in intact bytes.
+ *
+ * @module
+ */
+import { type OpenKvEntry, OpenKvEntryReader } from "../state/open_kv/table.ts";
+import { maxStoreBytes, snapshotThresholds as thresholds } from "../limits.ts";
+import { type FrozenLeases, LeaseTable, type LeaseTableOptions } from "../state/leases.ts";
+import { type LockEntry, LockTable, type LockTableOptions } from "../state/locks.ts";
+import { Store, type StoreEntry, type StoreOptions } from "../state/store.ts";
+import type { RangeEntry } from "../operations/answers.ts";
+import { key as keyLimits, value as valueLimits } from "../operations/operation.ts";
+import type { Value } from "../values.ts";
+import type { OrderedMapView } from "../../raft/collections/ordered_map.ts";
+import type { CborValue } from "../../raft/encoding/cbor.ts";
+import { CborWriter } from "../../raft/encoding/cbor_writer.ts";
+import {
+  arrayFrom,
+  counterFrom,
+  integerFrom,
+  ShapeError,
+  shown,
+  type TextLimits,
+  textProblem,
+  valueProblem,
+} from "../../raft/encoding/fields.ts";
+import { endFrame, frameOf, FrameReader } from "../../raft/encoding/snapshot_frames.ts";
+
+const magic = "balsa-kv";
+const formatVersion = 4;
+const entriesFrame = 1;
+const lastFrame = 3;
+const locksFrame = 4;
+const leasesFrame = 5;
+const tiesFrame = 6;
+
+/** The state to write into a snapshot, as of one moment. */
+interface FrozenState {
+  /** The entries. */
+  readonly entries: OrderedMapView<StoreEntry>;
+  /** See `LockTable.freeze`. */
+  readonly locks: Iterable<LockEntry>;
+  /** See `LeaseTable.freeze`. */
+  readonly leases: FrozenLeases;
+  /** See `Store.hash`. */
+  readonly hash: string;
+  /** See `Store.quotaBytes`. */
+  readonly quotaBytes: number;
+  /** See `Store.deletedVersion`; null if the store does not keep versions. */
+  readonly deletedVersion: number | null;
+  /** Number of the last command; 0 before the first. */
+  readonly index: number;
+  /** Cluster time of the last command; 0 before the first. */
+  readonly clusterTimeMs: number;
+}
+
+/** The state that was read from a snapshot. */
+interface RestoredState {
+  /** The keys and values. */
+  readonly store: Store;
+  /** The locks. */
+  readonly locks: LockTable;
+  /** The leases. */
+  readonly leases: LeaseTable;
+  /** Number of the last command. */
+  readonly index: number;
+  /** Cluster time of the last command. */
+  readonly clusterTimeMs: number;
+}
+
+/** Yields the frames of a snapshot; each takes about a millisecond to make. */
+export function* snapshotSlices(state: FrozenState): IterableIterator<Uint8Array> {
+  const writer = new CborWriter(2 * thresholds.frameBytes);
+  const frame = (item: CborValue): Uint8Array => frameOf(writer, () => writer.value(item));
+  yield frame([magic, formatVersion]);
+  yield* entrySlices(writer, state.entries);
+  const locks = yield* lockSlices(frame, state.locks);
+  yield* leaseSlices(frame, state.leases);
+  const { entries, hash, index, clusterTimeMs, leases, quotaBytes, deletedVersion } = state;
+  const last = [
+    lastFrame,
+    entries.size,
+    hash,
+    locks,
+    index,
+    clusterTimeMs,
+    leases.numbers.length / 3,
+    leases.byKey.size,
+  ];
+  if (deletedVersion !== null) yield frame([...last, quotaBytes, deletedVersion]);
+  else yield frame(quotaBytes === maxStoreBytes ? last : [...last, quotaBytes]);
+  yield endFrame;
+}
+
+/** Some entries of a store. */
+type SomeEntries = Pick<OrderedMapView<StoreEntry>, "size" | "range">;
+
+/** Yields the first frames of a snapshot, and as the last one `[3, keys]`: what {@link entriesIn} reads. */
+export function* excerptSlices(entries: SomeEntries): IterableIterator<Uint8Array> {
+  const writer = new CborWriter(2 * thresholds.frameBytes);
+  yield frameOf(writer, () => writer.value([magic, formatVersion]));
+  yield* entrySlices(writer, entries);
+  yield frameOf(writer, () => writer.value([lastFrame, entries.size]));
+  yield endFrame;
+}
+
+function* entrySlices(writer: CborWriter, entries: SomeEntries): IterableIterator<Uint8Array> {
+  let batch: (readonly [string, StoreEntry])[] = [];
+  let batchBytes = 0;
+  const flush = (): Uint8Array => {
+    const slice = frameOf(writer, () => writeEntries(writer, batch));
+    batch = [];
+    batchBytes = 0;
+    return slice;
+  };
+  for (const pair of entries.range()) {
+    const bytes = pair[0].length + pair[1].bytes + 10;
+    // Start a new frame for a large value instead of appending it to many small ones.
+    if (batchBytes > 0 && batchBytes + bytes > thresholds.frameBytes) yield flush();
+    batch.push(pair);
+    batchBytes += bytes;
+    if (batch.length === thresholds.frameEntries) yield flush();
+  }
+  if (batch.length > 0) yield flush();
+}
+
+function writeEntries(writer: CborWriter, batch: readonly (readonly [string, StoreEntry])[]): void {
+  writer.array(2);
+  writer.integer(entriesFrame);
+  writer.array(3 * batch.length);
+  for (const [key, { value, version }] of batch) {
+    writer.text(key);
+    writer.integer(version);
+    if (typeof value === "string") writer.text(value);
+    else writer.bytes(value);
+  }
+}
+
+type FrameOf = (item: CborValue) => Uint8Array;
+
+/** Yields the frames of the locks; returns the number of locks. */
+function* lockSlices(frame: FrameOf, locks: Iterable<LockEntry>): Generator<Uint8Array, number> {
+  let count = 0;
+  let fields: CborValue[] = [];
+  for (const { name, token, leaseMs, expiresAtMs } of locks) {
+    fields.push(name, token, leaseMs, expiresAtMs);
+    if (++count % thresholds.frameLocks !== 0) continue;
+    yield frame([locksFrame, fields]);
+    fields = [];
+  }
+  if (fields.length > 0) yield frame([locksFrame, fields]);
+  return count;
+}
+
+function* leaseSlices(frame: FrameOf, { numbers, byKey }: FrozenLeases): IterableIterator<Uint8Array> {
+  for (let from = 0; from < numbers.length; from += 3 * thresholds.frameLeases) {
+    yield frame([leasesFrame, [...numbers.subarray(from, from + 3 * thresholds.frameLeases)]]);
+  }
+  let fields: CborValue[] = [];
+  let bytes = 0;
+  for (const [key, lease] of byKey.range()) {
+    fields.push(key, lease);
+    bytes += key.length + 10;
+    if (bytes < thresholds.frameBytes) continue;
+    yield frame([tiesFrame, fields]);
+    fields = [];
+    bytes = 0;
+  }
+  if (fields.length > 0) yield frame([tiesFrame, fields]);
+}
+
+/** The snapshot is of another state machine. */
+export class ForeignStateError extends ShapeError {
+  constructor() {
+    super("this is not a snapshot of the key/value store");
+  }
+}
+
+/**
+ * Yields the entries of a snapshot in the order of keys, as the bytes arrive, without building a store. `onOpenKvEntry` gets the
+ * entries of the table behind them. Throws a {@link ForeignStateError} for another machine's.
+ */
+export async function* entriesIn(
+  chunks: AsyncIterable<Uint8Array>,
+  onOpenKvEntry: (entry: OpenKvEntry) => void = () => {},
+): AsyncGenerator<RangeEntry> {
+  let entries: RangeEntry[] = [];
+  let count = 0;
+  let [isForeign, expectedCount] = [true, -1];
+  let openKvEntries: OpenKvEntry[] = [];
+  let table: OpenKvEntryReader | null = null;
+  const frames = new FrameReader((item) => {
+    const [kind, fields] = arrayFrom(item, "a snapshot frame");
+    if (isForeign && kind !== magic) throw new ForeignStateError();
+    isForeign = false;
+    if (kind === lastFrame) expectedCount = counterFrom(fields, 0, "the number of keys");
+    if (kind !== entriesFrame) return;
+    const items = arrayFrom(fields, "a snapshot frame");
+    for (let at = 0; at + 2 < items.length; at += 3) {
+      const value = items[at + 2];
+      const kept = value instanceof Uint8Array ? value.slice() : String(value);
+      entries.push({ key: String(items[at]), version: Number(items[at + 1]), value: kept });
+    }
+  }, (rest) => (table ??= new OpenKvEntryReader((entry) => openKvEntries.push(entry))).push(rest));
+  for await (const chunk of chunks) {
+    try {
+      frames.push(chunk);
+    } catch (error) {
+      throw isForeign ? new ForeignStateError() : error;
+    }
+    count += entries.length;
+    yield* entries;
+    openKvEntries.forEach(onOpenKvEntry);
+    [entries, openKvEntries] = [[], []];
+  }
+  if (isForeign) throw new ForeignStateError();
+  const { hasEnded: isTableWhole } = table ?? frames;
+  if (!frames.hasEnded || !isTableWhole || expectedCount !== count) throw new ShapeError("the snapshot is cut short");
+}
+
+/** Reads a snapshot in chunks; throws a {@link ShapeError} or a CborError if it is invalid. */
+export class SnapshotReader {
+  readonly #store: Store;
+  readonly #locks: LockTable;
+  readonly #leases: LeaseTable;
+  readonly #frames: FrameReader;
+  /** The kind of the previous frame; kinds come in a fixed order. */
+  #kind = 0;
+  #lastKey = "";
+  #lastLock = "";
+  #lastLease = 0;
+  #lastTiedKey = "";
+  #lockCount = 0;
+  #index = 0;
+  #clusterTimeMs = 0;
+
+  /** `onRest` gets the bytes after the snapshot. Only tests give `options`. */
+  constructor(options: StoreOptions & LockTableOptions & LeaseTableOptions = {}, onRest?: (bytes: Uint8Array) => void) {
+    this.#frames = new FrameReader((item) => this.#frame(item), onRest);
+    this.#store = new Store(options);
+    this.#locks = new LockTable(options);
+    this.#leases = new LeaseTable(options);
+  }
+
+  /** Reads the next bytes. */
+  push(chunk: Uint8Array): void {
+    try {
+      this.#frames.push(chunk);
+    } catch (error) {
+      throw this.#kind === 0 ? new ForeignStateError() : error;
+    }
+  }
+
+  /** Returns the restored state. Throws a {@link ShapeError} if the snapshot is incomplete. */
+  end(): RestoredState {
+    if (this.#kind === 0) throw new ForeignStateError();
+    if (this.#kind !== lastFrame || !this.#frames.hasEnded) throw new ShapeError("the snapshot is cut short");
+    const [store, locks, leases] = [this.#store, this.#locks, this.#leases];
+    return { store, locks, leases, index: this.#index, clusterTimeMs: this.#clusterTimeMs };
+  }
+
+  #frame(item: CborValue): void {
+    const [kind, ...fields] = arrayFrom(item, "a snapshot frame");
+    if (this.#kind === 0) return this.#header(kind, fields[0]);
+    const order = [entriesFrame, locksFrame, leasesFrame, tiesFrame, lastFrame];
+    const isInOrder = typeof kind === "number" && order.indexOf(kind) >= Math.max(0, order.indexOf(this.#kind));
+    if (!isInOrder || this.#kind === lastFrame) {
+      throw new ShapeError(`a snapshot frame of kind ${shown(kind)} is unknown or out of place`);
+    }
+    this.#kind = kind;
+    if (kind === lastFrame) return this.#last(fields);
+    const items = arrayFrom(fields[0], "a snapshot frame");
+    const width = kind === locksFrame ? 4 : kind === tiesFrame ? 2 : 3;
+    if (items.length === 0 || items.length % width !== 0) {
+      throw new ShapeError(`items of a snapshot frame of kind ${kind} must come in groups of ${width}`);
+    }
+    for (let at = 0; at < items.length; at += width) {
+      if (kind === entriesFrame) this.#entry(items[at], items[at + 1], items[at + 2]);
+      else if (kind === locksFrame) this.#lock(items.slice(at, at + width));
+      else if (kind === leasesFrame) this.#lease(items[at], items[at + 1], items[at + 2]);
+      else this.#tie(items[at], items[at + 1]);
+    }
+  }
+
+  #header(found: CborValue | undefined, version: CborValue | undefined): void {
+    if (found !== magic) throw new ForeignStateError();
+    this.#kind = entriesFrame;
+    if (version !== formatVersion) {
+      throw new ShapeError(`the snapshot has format ${shown(version)}; this version of Balsa reads ${formatVersion}`);
+    }
+  }
+
+  #entry(keyField: CborValue | undefined, versionField: CborValue | undefined, value: CborValue | undefined): void {
+    const key = this.#ascending(keyField, keyLimits, this.#lastKey);
+    const problem = valueProblem(value, valueLimits);
+    if (problem !== null) throw new ShapeError(problem);
+    this.#lastKey = key;
+    this.#store.load(key, value as Value, counterFrom(versionField, 1, "a version"));
+  }
+
+  #lock([nameField, tokenField, leaseMs, expiresAtMs]: readonly CborValue[]): void {
+    const name = this.#ascending(nameField, { ...keyLimits, name: "a lock" }, this.#lastLock);
+    this.#lastLock = name;
+    this.#lockCount++;
+    this.#locks.load({
+      name,
+      token: counterFrom(tokenField, 1, "a token"),
+      leaseMs: counterFrom(leaseMs, 1, "leaseMs"),
+      expiresAtMs: counterFrom(expiresAtMs, 1, "expiresAtMs"),
+    });
+  }
+
+  #lease(id: CborValue | undefined, ttlMs: CborValue | undefined, expiresAtMs: CborValue | undefined): void {
+    this.#lastLease = counterFrom(id, this.#lastLease + 1, "a lease");
+    this.#leases.load(this.#lastLease, counterFrom(ttlMs, 1, "ttlMs"), counterFrom(expiresAtMs, 1, "expiresAtMs"));
+  }
+
+  #tie(keyField: CborValue | undefined, leaseField: CborValue | undefined): void {
+    const key = this.#ascending(keyField, keyLimits, this.#lastTiedKey);
+    const lease = counterFrom(leaseField, 1, "a lease");
+    if (this.#store.entry(key) === undefined) throw new ShapeError("a key that is tied to a lease is missing");
+    if (!this.#leases.has(lease)) throw new ShapeError(`a key is tied to lease ${lease}, which is missing`);
+    this.#lastTiedKey = key;
+    this.#leases.tie(key, lease);
+  }
+
+  #ascending(field: CborValue | undefined, limits: TextLimits, last: string): string {
+    const problem = textProblem(field, limits);
+    if (problem !== null || typeof field !== "string") throw new ShapeError(problem ?? "");
+    if (field <= last) throw new ShapeError(`${limits.name} is not greater than the one before it`);
+    return field;
+  }
+
+  #last(fields: readonly CborValue[]): void {
+    const [keys, hash, locks, index, clusterTimeMs, leases, ties, quota, deletedVersion] = fields;
+    const found = [this.#store.size, this.#store.hash(), this.#lockCount, this.#leases.size, this.#leases.keyCount];
+    const expected = [keys, hash, locks, leases, ties];
+    if (expected.some((figure, at) => figure !== found[at])) {
+      throw new ShapeError(
+        `the snapshot should hold ${expected.map(shown).join(", ")} (keys, hash, locks, leases, ties), but it holds ${
+          found.map(shown).join(", ")
+        }`,
+      );
+    }
+    if (quota !== undefined) this.#store.quotaBytes = integerFrom(quota, 1, maxStoreBytes, "the quota");
+    if (deletedVersion !== undefined) {
+      this.#store.keepVersions(counterFrom(deletedVersion, 0, "the highest deleted version"));
+    }
+    this.#index = counterFrom(index, this.#lastLease, "the index");
+    this.#clusterTimeMs = counterFrom(clusterTimeMs, 0, "clusterTimeMs");
+  }
+}

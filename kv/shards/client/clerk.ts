@@ -1,0 +1,508 @@
+/**
+ * The client of a sharded store: a `Clerk` for all groups.
+ *
+ * It has a separate client for each shard that it uses, with a session at that shard. The session moves with the shard, so a
+ * write during a move is executed exactly once, by the old or the new owner.
+ *
+ * @module
+ */
+import { Clerk, StoreCalls, type StoreCallsOptions } from "../../client/clerk.ts";
+import { ClerkError, operationError } from "../../client/errors.ts";
+import { KeyCalls, type ToResult } from "../../client/key_calls.ts";
+import {
+  type CallOptions,
+  type ClerkOptions,
+  type CountOptions,
+  defaultAttemptTimeoutMs,
+  defaultTimeoutMs,
+  defaultTtlMs,
+  type GetOptions,
+  type KeyAndVersion,
+  type LeaseOptions,
+  type Page,
+  type RangeOptions,
+  type SizesOptions,
+} from "../../client/options.ts";
+import type { HeldLease } from "../../client/renewed_lease.ts";
+import { sharedTime } from "../../client/shared_time.ts";
+import type { Watch, WatchOptions, WatchSource, WatchTarget } from "../../client/watch.ts";
+import { defaultPageKeys, maxTtlMs, minTtlMs } from "../../limits.ts";
+import type { WatchSelection } from "../../state/watches.ts";
+import { type KvAnswer, mergedSizes, type PrefixSize, type RangeEntry } from "../../operations/answers.ts";
+import { type Operation, operations, operationText } from "../../operations/mod.ts";
+import { isQuery, type KvQuery, queries, queryText } from "../../operations/queries.ts";
+import type { KeyWrite } from "../../operations/transaction.ts";
+import type { KvStatus } from "../../protocol.ts";
+import { Connections } from "../connections.ts";
+import { ConfigurationReader } from "../controller/configurations.ts";
+import { ControllerChoice } from "./controller_choice.ts";
+import { type ShardConfiguration, shardOf } from "../config.ts";
+import { ShardRouter } from "./router.ts";
+import { limitPerShard, mergedPage, ShardsWatch, StoreReplacedError } from "./watch.ts";
+import { integerProblem, maxCounter } from "../../../raft/encoding/fields.ts";
+import { realPlatform } from "../../../raft/embed/open.ts";
+import { type Clock, type Random, realClock, realRandom } from "../../../raft/ports/clock.ts";
+import { defineThresholds } from "../../../raft/ports/thresholds.ts";
+import { networkWith } from "../../../raft/ports/tls_network.ts";
+import { notifyWaiting } from "../../../raft/service/client/options.ts";
+
+const thresholds = defineThresholds("shardClerk", {
+  /** Shards that a call for all shards asks at a time. */
+  shardsAtOnce: { normal: 32, tiny: 1 },
+});
+
+const replacedText = "the sharded store was replaced by another one";
+
+/**
+ * A client of a sharded store, with the calls of a `Clerk`. Calls for one key are linearizable, and each write is executed
+ * exactly once, also while its shard moves to another group.
+ *
+ * `range`, `keys`, `scan`, `count` and `deletePrefix` ask all shards and merge the answers. They see each shard at one
+ * moment between call and answer, but not all shards at the same moment. The `index` of a page is the sum of the
+ * sequence numbers of all shards: if two consecutive pages have equal indexes, nothing has changed in between. All keys of a
+ * transaction must belong to one shard; otherwise it fails with "crossShard".
+ *
+ * If the controller's addresses come to lead to a store that does not continue this Clerk's, the Clerk starts afresh there:
+ * writes in flight fail with "unknown", leases and locks are lost, and watches are compacted.
+ */
+export class ShardClerk extends KeyCalls implements AsyncDisposable {
+  /** This Clerk's clock. */
+  readonly clock: Clock;
+  /** This Clerk's source of random numbers. */
+  readonly random: Random;
+  readonly #options: StoreCallsOptions;
+  readonly #configurations: ConfigurationReader;
+  readonly #connections: Connections;
+  readonly #router: ShardRouter;
+  readonly #controllerClerk: Clerk;
+  readonly #shards = new Map<number, OneShard>();
+  /** Leases that this Clerk holds, by the ids that its callers use. */
+  readonly #leases = new Map<number, ShardsLease>();
+  readonly #signal: AbortSignal | undefined;
+  readonly #onSignal = (): void => void this.close();
+  #isClosed = false;
+
+  /** `controllers` are the servers of the controller, `HOST:PORT`. Connects at the first call. */
+  constructor(controllers: readonly string[], options: ClerkOptions = {}) {
+    super();
+    const { network: below = realPlatform.network, tls, clock = realClock, random = realRandom, signal, ...rest } =
+      options;
+    const network = networkWith(tls, below);
+    const { attemptTimeoutMs = defaultAttemptTimeoutMs, timeoutMs = defaultTimeoutMs } = options;
+    const ports = { network, clock, random };
+    this.clock = clock;
+    this.random = random;
+    this.#options = { ...rest, ...ports, timeoutMs, attemptTimeoutMs, clusterName: "" };
+    const { connect } = new ControllerChoice(
+      controllers,
+      { ...rest, ...ports },
+      () => this.#router.configuration?.store,
+    );
+    this.#configurations = new ConfigurationReader(controllers, { connect, ...rest, ...ports });
+    this.#controllerClerk = new Clerk(controllers, { ...ports, attemptTimeoutMs, sessions: false });
+    this.#connections = new Connections({ network, clock, connectTimeoutMs: attemptTimeoutMs, token: rest.token });
+    const [configurations, connections] = [this.#configurations, this.#connections];
+    this.#router = new ShardRouter({
+      ...{ configurations, connections, clock, random, refreshTimeoutMs: attemptTimeoutMs },
+      onEmpty: (detail, sinceMs) =>
+        notifyWaiting(options, { reason: "unavailable", server: controllers.join(), detail, attempts: 0, sinceMs }),
+      onOtherStore: () => this.#startAfresh(),
+    });
+    this.#signal = signal;
+    if (signal?.aborted) this.#onSignal();
+    signal?.addEventListener("abort", this.#onSignal, { once: true });
+  }
+
+  /** Returns the newest configuration. */
+  async configuration(options: CallOptions = {}): Promise<ShardConfiguration> {
+    return await this.#router.latest(sharedTime(options, this.clock, this.#options.timeoutMs));
+  }
+
+  /** See {@link KeyCalls.range}, and the class about its consistency. A page may end before it is full. */
+  override range(options: RangeOptions = {}): Promise<Page<RangeEntry>> {
+    return this.#page(options, (shard, rest) => shard.range(rest));
+  }
+
+  /** See {@link KeyCalls.keys}, and the class about its consistency. */
+  override keys(options: RangeOptions = {}): Promise<Page<KeyAndVersion>> {
+    return this.#page(options, (shard, rest) => shard.keys(rest));
+  }
+
+  /** See {@link KeyCalls.count}, and the class about its consistency. */
+  override count(options: CountOptions = {}): Promise<number> {
+    return this.#sum(options, (shard, rest) => shard.count(rest));
+  }
+
+  /** See {@link KeyCalls.sizes}, and the class about its consistency. */
+  override async sizes(options: SizesOptions = {}): Promise<PrefixSize[]> {
+    return mergedSizes(await this.#everywhere(options, (shard, rest) => shard.sizes(rest)));
+  }
+
+  /** See {@link KeyCalls.deletePrefix}; shard by shard. */
+  override deletePrefix(prefix: string, options: CallOptions = {}): Promise<number> {
+    return this.#sum(options, (shard, rest) => shard.deletePrefix(prefix, rest));
+  }
+
+  /**
+   * See {@link KeyCalls.watch}. Changes of one shard come in order, each once; changes of different shards have no order.
+   * The watch goes on when a shard moves. But the new owner does not have the earlier changes: a watch that has not read
+   * them soon after the move, or whose shard was lost with its group, fails with a `CompactedError`, or yields a snapshot if
+   * the options ask for one.
+   *
+   * For one key, indexes are those of its shard. For a prefix each shard counts separately, so `fromIndex` is invalid, and a
+   * snapshot may show each shard at a different moment.
+   */
+  override watch(target: WatchTarget, options: WatchOptions = {}): Watch {
+    if (options.fromIndex !== undefined && !("key" in target)) {
+      const problem = "Cannot watch a prefix from an index: each shard counts separately; ask for a snapshot";
+      throw new ClerkError("invalid", problem);
+    }
+    return super.watch(target, options);
+  }
+
+  /**
+   * Returns a lease that is renewed in the background until it is released; its `signal` is aborted if it is lost. Put keys
+   * with its id as with a `Clerk`. Only this Clerk can use the id.
+   */
+  lease(options: Pick<LeaseOptions, "ttlMs"> = {}): Promise<ShardsLease> {
+    const { ttlMs = defaultTtlMs } = options;
+    const problem = integerProblem(ttlMs, { name: "ttlMs", least: minTtlMs, most: maxTtlMs });
+    if (problem !== null) return Promise.reject(new ClerkError("invalid", `Cannot grant a lease: ${problem}`));
+    // A random id, so that another client's lease is not mistaken for one of this client.
+    const id = 1 + Math.floor(this.random.next() * maxCounter);
+    const grant = (shard: number, limits: LeaseOptions) => this.#shard(shard).lease(limits);
+    const lease = new ShardsLease({ id, ttlMs, grant, onEnded: () => void this.#leases.delete(id) });
+    this.#leases.set(id, lease);
+    return Promise.resolve(lease);
+  }
+
+  /** See `Clerk.status`; the server may belong to the controller or to any group. */
+  status(address: string, options: CallOptions = {}): Promise<KvStatus> {
+    return this.#controllerClerk.status(address, options);
+  }
+
+  /** Ends all calls and closes all connections. Writes in flight fail with "unknown". */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    this.#signal?.removeEventListener("abort", this.#onSignal);
+    const clients = [...this.#shards.values(), this.#controllerClerk].map((client) => client.close());
+    await Promise.all([this.#connections.close(), this.#configurations[Symbol.asyncDispose](), ...clients]);
+  }
+
+  /** Same as {@link close}. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  /** @internal */
+  protected override execute<Result>(
+    operation: Operation,
+    options: CallOptions,
+    toResult: ToResult<Result>,
+  ): Promise<Result> {
+    const keys = operations.keysOf(operation);
+    const leases = leasesOf(operation);
+    return this.#at(keys, operation, options, (shard, rest) => {
+      if (leases.length === 0) return shard.execute(operation, rest, toResult);
+      const limits = sharedTime(rest, this.clock, this.#options.timeoutMs);
+      return this.#leasesAt(shard.number, leases, operation, limits)
+        .then((ids) => shard.execute(withLeases(operation, ids), limits, toResult));
+    });
+  }
+
+  /** @internal */
+  protected override ask<Result>(
+    query: KvQuery,
+    options: GetOptions,
+    toResult: (answer: KvAnswer) => Result,
+  ): Promise<Result> {
+    return this.#at(queries.keysOf(query), query, options, (shard, rest) => shard.ask(query, rest, toResult));
+  }
+
+  /** @internal */
+  protected override watchSource(selection: WatchSelection): WatchSource {
+    const { isPrefix, key } = selection;
+    return new ShardsWatch(async (signal) => {
+      const { shardCount } = await this.#ready({ timeoutMs: Infinity, signal });
+      const shards = isPrefix ? Array.from({ length: shardCount }, (_, shard) => shard) : [shardOf(key, shardCount)];
+      return shards.map((shard) => this.#shard(shard).watchSource(selection));
+    });
+  }
+
+  /** Returns the ids that this Clerk's leases have at a shard; grants those that the shard does not have yet. */
+  async #leasesAt(
+    shard: number,
+    leases: readonly number[],
+    operation: Operation,
+    limits: CallOptions,
+  ): Promise<ReadonlyMap<number, number>> {
+    const ids = new Map<number, number>();
+    for (const lease of leases) {
+      const id = await this.#leases.get(lease)?.idAt(shard, limits);
+      if (id === undefined || id === null) throw operationError({ kind: "failed", reason: "unknownLease" }, operation);
+      ids.set(lease, id);
+    }
+    return ids;
+  }
+
+  /** Drops everything that belongs to the previous store: invariant 5 of `store_identity.ts`. */
+  #startAfresh(): void {
+    for (const shard of this.#shards.values()) shard.retire();
+    this.#shards.clear();
+    for (const lease of [...this.#leases.values()]) lease.lose(`The lease is lost: ${replacedText}`);
+  }
+
+  #shard(number: number): OneShard {
+    let shard = this.#shards.get(number);
+    if (shard === undefined) {
+      shard = new OneShard(number, { ...this.#options, connect: this.#router.connector(number) });
+      this.#shards.set(number, shard);
+      if (this.#isClosed) void shard.close();
+    }
+    return shard;
+  }
+
+  /** Calls the shard that has these keys. Without keys the item is invalid, and the first shard's client rejects it. */
+  #at<Options extends CallOptions, Result>(
+    keys: readonly string[],
+    item: Operation | KvQuery,
+    options: Options,
+    call: (shard: OneShard, options: Options) => Promise<Result>,
+  ): Promise<Result> {
+    const shardCount = this.#router.configuration?.shards.length;
+    if (shardCount === undefined) {
+      return this.#ready(options).then(({ rest }) => this.#at(keys, item, rest, call));
+    }
+    const [first = ""] = keys;
+    const number = keys.length === 0 ? 0 : shardOf(first, shardCount);
+    if (keys.length > 1) {
+      const { size } = new Set(keys.map((key) => shardOf(key, shardCount)));
+      if (size > 1) {
+        const text = isQuery(item) ? queryText(item) : operationText(item);
+        const problem = `Cannot ${text}: its keys belong to ${size} shards; use keys of one`;
+        return Promise.reject(new ClerkError("crossShard", problem));
+      }
+    }
+    const shard = this.#shard(number);
+    const sinceMs = options.sinceMs ?? this.clock.monotonicMs();
+    return call(shard, options).catch((error) => {
+      if (shard.wasNotSent(error)) return this.#at(keys, item, { ...options, sinceMs }, call);
+      if (!(shard.isRetired && error instanceof ClerkError && error.code === "unknown") || isQuery(item)) throw error;
+      const text = `Cannot tell whether the call to ${operationText(item)} was executed: ${replacedText}`;
+      throw new ClerkError("unknown", text, { cause: error });
+    });
+  }
+
+  /** Waits until the number of shards is known; returns it with the call's options, which keep the start of the timeout. */
+  async #ready<Options extends CallOptions>(
+    options: Options,
+  ): Promise<{ readonly shardCount: number; readonly rest: Options }> {
+    const known = this.#router.configuration?.shards.length;
+    if (known !== undefined) return { shardCount: known, rest: options };
+    const rest = sharedTime(options, this.clock, this.#options.timeoutMs);
+    const { shards } = await this.#router.latest(rest);
+    return { shardCount: shards.length, rest };
+  }
+
+  /** Calls all shards; returns their results in order. */
+  async #everywhere<Options extends CallOptions, Result>(
+    options: Options,
+    call: (shard: OneShard, options: Options) => Promise<Result>,
+  ): Promise<Result[]> {
+    const { shardCount, rest } = await this.#ready(options);
+    const sinceMs = rest.sinceMs ?? this.clock.monotonicMs();
+    // All of one store, so that a result never mixes two.
+    const shards = Array.from({ length: shardCount }, (_, number) => this.#shard(number));
+    const results: Result[] = [];
+    const remaining = shards.values();
+    const work = async (): Promise<void> => {
+      for (let next = remaining.next(); !next.done; next = remaining.next()) {
+        results[next.value.number] = await call(next.value, rest);
+      }
+    };
+    try {
+      await Promise.all(Array.from({ length: thresholds.shardsAtOnce }, work));
+    } catch (error) {
+      if (shards[0]?.wasNotSent(error)) return await this.#everywhere({ ...rest, sinceMs }, call);
+      throw error;
+    }
+    return results;
+  }
+
+  async #sum<Options extends CallOptions>(
+    options: Options,
+    call: (shard: OneShard, options: Options) => Promise<number>,
+  ): Promise<number> {
+    return (await this.#everywhere(options, call)).reduce((sum, count) => sum + count, 0);
+  }
+
+  async #page<Entry extends KeyAndVersion>(
+    options: RangeOptions,
+    call: (shard: OneShard, options: RangeOptions) => Promise<Page<Entry>>,
+  ): Promise<Page<Entry>> {
+    const { limit = defaultPageKeys, reverse = false } = options;
+    const { shardCount, rest } = await this.#ready(options);
+    const pages = await this.#everywhere({ ...rest, limit: limitPerShard(limit, shardCount) }, call);
+    return mergedPage(pages, limit, reverse);
+  }
+}
+
+/** The client of one shard; makes protected calls available to {@link ShardClerk}. */
+class OneShard extends StoreCalls {
+  readonly number: number;
+  /** Whether it belongs to a store that was replaced. */
+  isRetired = false;
+
+  constructor(number: number, options: StoreCallsOptions) {
+    super([`shard ${number}`], options);
+    this.number = number;
+  }
+
+  override execute<Result>(operation: Operation, options: CallOptions, toResult: ToResult<Result>): Promise<Result> {
+    return super.execute(operation, options, toResult);
+  }
+
+  override ask<Result>(query: KvQuery, options: GetOptions, toResult: (answer: KvAnswer) => Result): Promise<Result> {
+    return super.ask(query, options, toResult);
+  }
+
+  /** A watch of a retired shard is compacted, and its snapshot is read from the new store. */
+  override watchSource(selection: WatchSelection): WatchSource {
+    const source = super.watchSource(selection);
+    const orReplaced = (error: unknown): never => {
+      throw this.wasNotSent(error) ? new StoreReplacedError() : error;
+    };
+    return {
+      ask: (from, waitMs, signal) => source.ask(from, waitMs, signal).catch(orReplaced),
+      readAll: (signal) => source.readAll(signal).catch(orReplaced),
+    };
+  }
+
+  /** Ends all calls, because the store was replaced. */
+  retire(): void {
+    this.isRetired = true;
+    void this.close();
+  }
+
+  /** Returns whether {@link retire} has ended a call that was certainly not executed, so that it can go to the new store. */
+  wasNotSent(error: unknown): boolean {
+    return this.isRetired && error instanceof ClerkError && error.code === "closed";
+  }
+}
+
+/** Options of a {@link ShardsLease}. */
+export interface ShardsLeaseOptions {
+  /** Its id in the calls of its client. */
+  readonly id: number;
+  /** How long it lasts without a renewal, in milliseconds. */
+  readonly ttlMs: number;
+  /** Grants a lease at a shard, which is renewed in the background. */
+  readonly grant: (shard: number, options: LeaseOptions) => Promise<HeldLease>;
+  /** Called once, when it is released or lost. */
+  readonly onEnded: () => void;
+}
+
+/**
+ * See `ShardClerk.lease`. Keys that are put with its id exist as long as it is held.
+ *
+ * There is one lease at each shard that has such a key, granted with the first one. All of them are renewed, and end
+ * together. Leases move with their shard. If a shard loses data because its group was given up, its lease may be lost too;
+ * then all end.
+ */
+export class ShardsLease implements AsyncDisposable {
+  /** The id, for the option `lease` of `ShardClerk.put`; valid only for the client that made it. */
+  readonly id: number;
+  /** How long it lasts without a renewal, in milliseconds. */
+  readonly ttlMs: number;
+  readonly #options: ShardsLeaseOptions;
+  /** The leases at the shards, by shard. */
+  readonly #leases = new Map<number, HeldLease>();
+  readonly #lost = new AbortController();
+  #hasEnded = false;
+
+  /** Made by `ShardClerk.lease`. */
+  constructor(options: ShardsLeaseOptions) {
+    this.id = options.id;
+    this.ttlMs = options.ttlMs;
+    this.#options = options;
+  }
+
+  /** Whether the lease is still held at all shards, by this client's clock. */
+  get isHeld(): boolean {
+    return !this.#hasEnded && [...this.#leases.values()].every(({ isHeld }) => isHeld);
+  }
+
+  /** Aborted when the lease is lost before {@link release}: its keys are deleted, or soon will be. */
+  get signal(): AbortSignal {
+    return this.#lost.signal;
+  }
+
+  /** Ends the lease and deletes its keys; returns false if it was lost before. Rejects if a shard does not answer in time. */
+  async release(options: CallOptions = {}): Promise<boolean> {
+    const { isHeld } = this;
+    this.#end();
+    const ends = await Promise.all([...this.#leases.values()].map((lease) => lease.release(options)));
+    return isHeld && ends.every((end) => end);
+  }
+
+  /** Releases the lease. If a shard does not answer, its lease expires by itself; that is no error here. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#end();
+    await Promise.all([...this.#leases.values()].map((lease) => lease[Symbol.asyncDispose]()));
+  }
+
+  /**
+   * Returns the id of this lease at a shard, granting it there if needed; null if the lease is no longer held.
+   *
+   * @internal
+   */
+  async idAt(shard: number, options: CallOptions): Promise<number | null> {
+    if (!this.isHeld) return null;
+    const known = this.#leases.get(shard);
+    if (known !== undefined) return known.id;
+    const lease = await this.#options.grant(shard, { ...options, ttlMs: this.ttlMs });
+    const first = this.#leases.get(shard);
+    if (first === undefined && this.isHeld) {
+      this.#leases.set(shard, lease);
+      lease.signal.addEventListener("abort", () => {
+        const { reason } = lease.signal;
+        this.lose(`The lease is lost at shard ${shard}: ${reason instanceof Error ? reason.message : reason}`, reason);
+      }, { once: true });
+      return lease.id;
+    }
+    // Another call was faster, or the lease has ended meanwhile.
+    void lease[Symbol.asyncDispose]();
+    return first?.id ?? null;
+  }
+
+  /**
+   * Reports the lease as lost, and ends it at all shards.
+   *
+   * @internal
+   */
+  lose(message: string, cause?: unknown): void {
+    if (this.#hasEnded) return;
+    this.#lost.abort(new ClerkError("leaseLost", message, { cause }));
+    void this[Symbol.asyncDispose]();
+  }
+
+  #end(): void {
+    this.#hasEnded = true;
+    this.#options.onEnded();
+  }
+}
+
+/** Returns the ids of all leases in an operation. */
+function leasesOf(operation: Operation): readonly number[] {
+  if (operation.kind === "putWithLease") return [operation.lease];
+  if (operation.kind !== "transaction") return [];
+  return [...operation.then, ...operation.else].flatMap((write) => write.kind === "putWithLease" ? [write.lease] : []);
+}
+
+/** Returns the operation with other ids for its leases. */
+function withLeases(operation: Operation, ids: ReadonlyMap<number, number>): Operation {
+  const changed = <Write extends Operation | KeyWrite>(write: Write): Write =>
+    write.kind === "putWithLease" ? { ...write, lease: ids.get(write.lease) ?? write.lease } : write;
+  if (operation.kind !== "transaction") return changed(operation);
+  return { ...operation, then: operation.then.map(changed), else: operation.else.map(changed) };
+}

@@ -1,0 +1,505 @@
+/**
+ * The client of the shard controller, which reads and changes configurations.
+ *
+ * The controller is a key/value cluster called {@link controllerClusterName} that stores only configurations (see
+ * `shards/controller/state.ts`). A change is one transaction: it writes the next configuration if the newest is still the one that the
+ * change was computed from. Otherwise the client computes the change again. So any number of clients may make changes at a time,
+ * even after a long pause, and a call that is sent twice makes its change once, by the Clerk's session.
+ *
+ * The controller is not involved in calls for keys: groups and clients read the configurations when they change.
+ *
+ * @module
+ */
+import { Clerk } from "../../client/clerk.ts";
+import { ClerkError } from "../../client/errors.ts";
+import { type CallOptions, type ClerkOptions, defaultTimeoutMs } from "../../client/options.ts";
+import { type SharedTime, sharedTime } from "../../client/shared_time.ts";
+import { Connections } from "../connections.ts";
+import {
+  answerFrom,
+  answerOf,
+  askingIn,
+  configurationAt,
+  newestConfiguration,
+  questionKey,
+  recoveryOf,
+  writeOf,
+} from "../controller/configurations.ts";
+import { ControllerChoice, type FoundStore } from "./controller_choice.ts";
+import { identityFrom, introductionsOf } from "../server/addresses.ts";
+import {
+  type GroupReport,
+  type GroupWait,
+  lossOf,
+  reportOf,
+  reportsOf,
+  type ShardLoss,
+  waitFor,
+  waitsOf,
+  waitText,
+} from "../machine/status.ts";
+import {
+  changeTokens,
+  controllerClusterName,
+  defaultShardCount,
+  firstConfiguration,
+  giveUp,
+  type GroupId,
+  type Groups,
+  groupsOf,
+  isGivenUp,
+  join,
+  leave,
+  maxShardCount,
+  move,
+  rebalance,
+  type ShardChange,
+  type ShardConfiguration,
+  type ShardRefusal,
+} from "../config.ts";
+import { newStoreId } from "../store_identity.ts";
+import { realPlatform } from "../../../raft/embed/open.ts";
+import { type Clock, sleep } from "../../../raft/ports/clock.ts";
+import { networkWith } from "../../../raft/ports/tls_network.ts";
+import { type TokenCommand } from "../../../raft/service/tokens.ts";
+
+/** Settings of a {@link ShardController}. */
+export interface ShardControllerOptions extends ClerkOptions {
+  /** Number of shards, used when the first group joins: 1 to 4096; 256 by default. */
+  readonly shardCount?: number;
+}
+
+/** Settings of a join. */
+export interface JoinOptions extends CallOptions {
+  /**
+   * Whether to check first that a majority of the groups' servers answers and belongs to the group and to this sharded
+   * store; true by default. Without the check, shards that are given to a wrong address are out of service.
+   */
+  readonly asksServers?: boolean;
+  /** Called about once a second with the reasons why a group cannot join yet. */
+  readonly onWaiting?: (waits: readonly GroupWait[]) => void;
+}
+
+/** Settings of a leave. */
+export interface LeaveOptions extends CallOptions {
+  /**
+   * Whether to refuse with "noGroups" if no other group is there to take the shards; false by default. Then no key can be read,
+   * and only the servers of the groups that leave have the data, until a group joins.
+   */
+  readonly needsSuccessor?: boolean;
+}
+
+/** Settings of calls that wait for the groups. */
+export interface SettleOptions extends CallOptions {
+  /** The shards to wait for; all by default. */
+  readonly shards?: readonly number[];
+  /** Called about once a second with the groups that wait, and for whom. */
+  readonly onWaiting?: (waits: readonly GroupWait[]) => void;
+}
+
+/** Default timeout of a request for a server's status, in milliseconds. */
+const defaultStatusTimeoutMs = 1_000;
+
+/** Interval between two looks of {@link ShardController.settled}, in milliseconds. */
+const settlePollMs = 50;
+
+/** Interval between two calls of `onWaiting`, in milliseconds. */
+const noticeMs = 1_000;
+
+/**
+ * Reads and changes configurations. A call fails with a {@link ClerkError} if the controller does not answer in time. With
+ * code "unknown" the change may have been made; {@link query} shows whether it was.
+ *
+ * @example A controller on one server, and two groups
+ * ```ts
+ * import { KvServer, ShardController } from "@balsa/balsa";
+ *
+ * const dataDir = await Deno.makeTempDir();
+ * const node = { id: "c1", listen: "127.0.0.1:0", peers: { c1: "127.0.0.1:0" }, clusterName: "shard-controller" };
+ * await using server = await KvServer.start({ ...node, dataDir });
+ * await using controller = new ShardController([server.address], { shardCount: 6 });
+ * // The servers of these groups do not run yet, so do not ask them.
+ * await controller.join({ 1: ["127.0.0.1:7101"], 2: ["127.0.0.1:7201"] }, { asksServers: false });
+ * console.log((await controller.query())?.shards); // [ 1, 1, 1, 2, 2, 2 ]
+ * console.log((await controller.leave([3])).kind); // unknownGroup
+ * ```
+ */
+export class ShardController implements AsyncDisposable {
+  readonly #choice: ControllerChoice;
+  readonly #newClerk: () => Clerk;
+  readonly #clerk: Clerk;
+  readonly #connections: Connections;
+  readonly #statusTimeoutMs: number;
+  readonly #timeoutMs: number;
+  readonly #shardCount: number;
+
+  /** `servers` are the controller's, `HOST:PORT`: at least one, better all. */
+  constructor(servers: readonly string[], options: ShardControllerOptions = {}) {
+    const { shardCount = defaultShardCount, ...clerkOptions } = options;
+    if (!Number.isInteger(shardCount) || shardCount < 1 || shardCount > maxShardCount) {
+      throw new ClerkError("invalid", `Cannot make ${shardCount} shards: use 1 to ${maxShardCount}`);
+    }
+    this.#shardCount = shardCount;
+    this.#choice = new ControllerChoice(servers, clerkOptions);
+    const { connect } = this.#choice;
+    this.#newClerk = () => new Clerk(servers, { clusterName: controllerClusterName, connect, ...clerkOptions });
+    this.#clerk = this.#newClerk();
+    const { attemptTimeoutMs = defaultStatusTimeoutMs } = options;
+    const network = networkWith(options.tls, options.network ?? realPlatform.network);
+    this.#statusTimeoutMs = attemptTimeoutMs;
+    this.#timeoutMs = options.timeoutMs ?? defaultTimeoutMs;
+    this.#connections = new Connections({ network, clock: this.#clerk.clock, connectTimeoutMs: attemptTimeoutMs });
+  }
+
+  /**
+   * Adds groups, and gives them their share of the shards. First waits until a majority of each group's servers has
+   * confirmed its identity.
+   */
+  async join(groups: Groups, options: JoinOptions = {}): Promise<ShardChange> {
+    const limits = this.#shared(options);
+    if (options.asksServers === false) return await this.#change((latest) => join(latest, groups), limits);
+    const before = await newestConfiguration(this.#clerk, limits);
+    const attempt = join(before ?? this.#first(), groups);
+    if (attempt.kind !== "changed") return attempt;
+    // Check the addresses before the first configuration is written, which cannot be undone.
+    if (before === null) {
+      const identities = await this.#identitiesOf(groups, null, limits);
+      if ("kind" in identities) return identities;
+    }
+    const { store } = before ?? await this.#latest(limits);
+    const identities = await this.#identitiesOf(groups, store, limits);
+    if ("kind" in identities) return identities;
+    return await this.#change((latest) => join(latest, groups, identities.clusterIds), limits);
+  }
+
+  /**
+   * Removes groups, and gives their shards to the others. Their servers must run until the others have the data; see
+   * {@link passedOn}.
+   */
+  leave(groups: readonly GroupId[], options: LeaveOptions = {}): Promise<ShardChange> {
+    return this.#change((configuration) => {
+      const change = leave(configuration, groups);
+      const isEmpty = change.kind === "changed" && groupsOf(change.configuration).length === 0;
+      return isEmpty && options.needsSuccessor === true ? { kind: "noGroups" } : change;
+    }, this.#shared(options));
+  }
+
+  /** Moves one shard to a group, until the next change of the groups. */
+  move(shard: number, group: GroupId, options: CallOptions = {}): Promise<ShardChange> {
+    return this.#change((configuration) => move(configuration, shard, group), this.#shared(options));
+  }
+
+  /** Distributes the shards evenly again, after moves. */
+  rebalance(options: CallOptions = {}): Promise<ShardChange> {
+    return this.#change(rebalance, this.#shared(options));
+  }
+
+  /**
+   * Changes the access tokens; for `ShardTokens`.
+   *
+   * @internal
+   */
+  changeTokens(command: TokenCommand, options: CallOptions = {}): Promise<ShardChange> {
+    return this.#change((configuration) => changeTokens(configuration, command), this.#shared(options));
+  }
+
+  /**
+   * Gives up a group that is lost: no group waits for it any more, and its data is never used again, even if it comes back.
+   * {@link lossOf} tells what its shards lose. Refused while a majority of the group's servers answers.
+   */
+  async giveUp(group: GroupId, options: CallOptions = {}): Promise<ShardChange> {
+    const limits = this.#shared(options);
+    const latest = await newestConfiguration(this.#clerk, limits);
+    if (latest !== null) {
+      const { servers } = await reportOf(latest, group, this.#connections, this.#statusTimeoutMs);
+      const { clusterId = "" } = latest.known[group] ?? {};
+      const living = servers.filter((status) =>
+        status !== null && (clusterId || status.clusterId) === status.clusterId
+      );
+      if (2 * living.length > servers.length) return { kind: "livingGroup", group };
+    }
+    // The change may have to wait until the group is answered for, and a Clerk sends its calls in order.
+    await using clerk = this.#newClerk();
+    let isOver = false;
+    const change = this.#change((configuration) => giveUp(configuration, group), limits).finally(() => isOver = true);
+    while (!isOver && latest?.known[group] !== undefined) {
+      await Promise.race([change, answerFor(group, clerk, limits).then(() => sleep(clerk.clock, settlePollMs))]);
+    }
+    return await change;
+  }
+
+  /** Returns the shards that would lose data if the group were given up now. */
+  async lossOf(group: GroupId, options: CallOptions = {}): Promise<readonly ShardLoss[]> {
+    const limits = this.#shared(options);
+    const newest = await newestConfiguration(this.#clerk, limits);
+    if (newest?.known[group] === undefined || isGivenUp(newest, group)) return [];
+    const history = remembered(async (number: number) => {
+      const found = await configurationAt(this.#clerk, number, limits);
+      if (found === null) throw new ClerkError("invalid", `Cannot find configuration ${number} at the controller`);
+      return found;
+    });
+    const statuses = remembered(async (asked: GroupId) => {
+      const { latest } = await reportOf(newest, asked, this.#connections, this.#statusTimeoutMs);
+      // Only the serving leader's state is certainly up to date.
+      return latest?.isServing === true ? latest : null;
+    });
+    const context = { newest, at: history, statusOf: statuses };
+    const losses = await Promise.all([...newest.shards.keys()].map(async (shard) => {
+      try {
+        return await lossOf(shard, group, context);
+      } catch (error) {
+        // A restored controller may lack configurations as long as this group is silent. Then the worst case is announced.
+        if (!(error instanceof ClerkError && error.code === "invalid")) throw error;
+        return { shard, from: null, isUncertain: false };
+      }
+    }));
+    return losses.filter((loss) => loss !== null);
+  }
+
+  /** Returns the configuration with this number, the newest by default; null if there is none. */
+  async query(number?: number, options: CallOptions = {}): Promise<ShardConfiguration | null> {
+    const limits = this.#shared(options);
+    return number === undefined
+      ? await newestConfiguration(this.#clerk, limits)
+      : await configurationAt(this.#clerk, number, limits);
+  }
+
+  /**
+   * Returns the stores whose controllers answer at the given addresses. More than one is a mistake, such as an old store that still
+   * runs beside the restored one.
+   */
+  stores(options: Pick<CallOptions, "signal"> = {}): Promise<readonly FoundStore[]> {
+    return this.#choice.stores(options.signal);
+  }
+
+  /** Returns the reports of all groups in a configuration, the newest by default, and of those that they still wait for. */
+  async statuses(configuration?: ShardConfiguration, options: CallOptions = {}): Promise<readonly GroupReport[]> {
+    const asked = configuration ?? await newestConfiguration(this.#clerk, this.#shared(options));
+    return asked === null ? [] : await reportsOf(asked, this.#connections, this.#statusTimeoutMs);
+  }
+
+  /**
+   * Waits until the owners in the newest configuration, which must have at least this number, serve all shards; resolves
+   * with that configuration. If a group that still has a shard is down, this waits until the timeout or an abort.
+   */
+  async settled(number = 0, options: SettleOptions = {}): Promise<ShardConfiguration> {
+    const { clock } = this.#clerk;
+    const limits = sharedTime(options, clock);
+    let noticedMs = clock.monotonicMs();
+    for (;;) {
+      const lookedMs = clock.monotonicMs();
+      const configuration = await newestConfiguration(this.#clerk, limits) ?? this.#first();
+      const reports = await reportsOf(configuration, this.#connections, this.#statusTimeoutMs);
+      const waits = waitsOf(reports, configuration).filter((wait) => concerns(wait, configuration, options.shards));
+      if (configuration.number >= number && waits.length === 0) return configuration;
+      if (clock.monotonicMs() >= noticedMs + noticeMs) {
+        noticedMs = clock.monotonicMs();
+        options.onWaiting?.(waits);
+      }
+      const isLate = await pauseIn(limits, clock, clock.monotonicMs() - lookedMs);
+      if (limits.signal?.aborted) {
+        throw new ClerkError("aborted", "Cannot wait for the shards to be moved: the signal was aborted");
+      }
+      if (isLate) {
+        const text = waits.map(waitText).join("; ");
+        throw new ClerkError("timeout", `Cannot see all shards moved within ${limits.timeoutMs} ms: ${text}`);
+      }
+    }
+  }
+
+  /**
+   * Waits until all groups that answer have a configuration with at least this number, so that its access tokens are in
+   * force. Returns the groups that have not confirmed it. One without a leader will start serving with the newest
+   * configuration; a partitioned one may still serve with an old one.
+   */
+  async known(number: number, options: CallOptions = {}): Promise<readonly GroupId[]> {
+    const limits = this.#shared(options);
+    for (;;) {
+      const newest = await newestConfiguration(this.#clerk, limits) ?? this.#first();
+      const reports = await reportsOf(newest, this.#connections, this.#statusTimeoutMs);
+      const late = reports.filter(({ group, latest }) =>
+        Object.hasOwn(newest.groups, group) && !(latest?.isServing && latest.number >= number)
+      );
+      const isHopeless = late.every(({ latest }) => latest === null);
+      if (isHopeless || await pauseIn(limits, this.#clerk.clock)) return late.map(({ group }) => group);
+    }
+  }
+
+  /**
+   * Waits until no group needs the servers of a group that has left for the data of any shard, whenever that shard was given to
+   * another group. Fails with "timeout" if one still does, or if that cannot be found out.
+   */
+  async passedOn(group: GroupId, options: SettleOptions = {}): Promise<void> {
+    const { clock } = this.#clerk;
+    const limits = sharedTime(options, clock);
+    let noticedMs = clock.monotonicMs();
+    for (;;) {
+      const [wait] = await this.#waitsFor(group, limits);
+      if (wait === undefined) return;
+      if (clock.monotonicMs() >= noticedMs + noticeMs) {
+        noticedMs = clock.monotonicMs();
+        options.onWaiting?.([wait]);
+      }
+      if (await pauseIn(limits, clock)) {
+        const text = `Cannot tell that group ${group}'s servers can be stopped: keep them running; ${waitText(wait)}`;
+        throw new ClerkError(limits.signal?.aborted ? "aborted" : "timeout", text);
+      }
+    }
+  }
+
+  /** Returns why a group that has left is still needed. */
+  async #waitsFor(group: GroupId, limits: SharedTime<CallOptions>): Promise<readonly GroupWait[]> {
+    const newest = await newestConfiguration(this.#clerk, limits) ?? this.#first();
+    const { latest } = await reportOf(newest, group, this.#connections, this.#statusTimeoutMs);
+    if (newest.abandoned?.includes(group)) return [waitFor(group, "no other group is there to take its shards")];
+    if (latest !== null) {
+      if (latest.number < newest.number) return [waitFor(group, `it is at configuration ${latest.number}`)];
+      const { length } = latest.shards;
+      return length === 0 ? [] : [waitFor(group, `it has ${length} shards that other groups have yet to fetch`)];
+    }
+    // The group does not answer. So the others must say that they need nothing of it.
+    const reports = await reportsOf(newest, this.#connections, this.#statusTimeoutMs);
+    return waitsOf(reports, newest).filter((wait) => wait.for === group || wait.for === null);
+  }
+
+  /**
+   * Makes an empty controller get the configurations back from the groups that follow it: for a controller that has lost its
+   * disks, without a backup. Returns false if it has a configuration already.
+   */
+  recover(options: CallOptions = {}): Promise<boolean> {
+    return this.#clerk.transaction(recoveryOf(), this.#shared(options));
+  }
+
+  /**
+   * Waits until a group that has left has passed on its shards, and the former owners of its shards have dropped their
+   * copies. Resolves to true when its servers are no longer needed, also if the group does not answer; to false after the
+   * timeout.
+   */
+  async released(group: GroupId, options: CallOptions = {}): Promise<boolean> {
+    const limits = sharedTime(options, this.#clerk.clock);
+    for (;;) {
+      const newest = await newestConfiguration(this.#clerk, limits) ?? this.#first();
+      const { latest } = await reportOf(newest, group, this.#connections, this.#statusTimeoutMs);
+      if (latest === null || (latest.shards.length === 0 && latest.obligations === 0)) return true;
+      if (await pauseIn(limits, this.#clerk.clock)) return false;
+    }
+  }
+
+  /** Ends all calls. A change in flight may still be made. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    await Promise.all([this.#clerk.close(), this.#connections.close()]);
+  }
+
+  async #change(
+    change: (configuration: ShardConfiguration) => ShardChange,
+    limits: SharedTime<CallOptions>,
+  ): Promise<ShardChange> {
+    for (;;) {
+      const found = await newestConfiguration(this.#clerk, limits);
+      const outcome = change(found ?? this.#first());
+      if (outcome.kind !== "changed") return outcome;
+      // The change was computed from the first configuration, so write that before.
+      if (found === null) await this.#latest(limits);
+      else if (await this.#write(outcome.configuration, limits)) return outcome;
+    }
+  }
+
+  /** Returns the newest configuration; writes the first one if there is none. */
+  async #latest(limits: SharedTime<CallOptions>): Promise<ShardConfiguration> {
+    for (;;) {
+      const found = await newestConfiguration(this.#clerk, limits);
+      if (found !== null) return found;
+      await this.#write(this.#first(), limits);
+    }
+  }
+
+  /** Writes a configuration; returns false if the previous one is no longer the newest. */
+  async #write(configuration: ShardConfiguration, limits: SharedTime<CallOptions>): Promise<boolean> {
+    try {
+      return await this.#clerk.transaction(writeOf(configuration), limits);
+    } catch (error) {
+      if (!(error instanceof ClerkError && error.code === "forbidden")) throw error;
+      const text = "Cannot change the sharded store's configuration: this takes a token with the right admin";
+      throw new ClerkError("forbidden", text, { cause: error });
+    }
+  }
+
+  /** Makes the first configuration, with a random name for the store. */
+  #first(): ShardConfiguration {
+    return firstConfiguration(this.#shardCount, newStoreId(this.#clerk));
+  }
+
+  /** Asks the groups' servers for their identity, until they are ready or the call times out. */
+  async #identitiesOf(
+    groups: Groups,
+    store: string | null,
+    limits: SharedTime<JoinOptions>,
+  ): Promise<{ readonly clusterIds: Readonly<Record<GroupId, string>> } | ShardRefusal> {
+    const clusterIds: Record<GroupId, string> = {};
+    const { clock } = this.#clerk;
+    let noticedMs = clock.monotonicMs();
+    for (const group of groupsOf({ groups })) {
+      for (;;) {
+        const servers = groups[group] ?? [];
+        const introductions = await introductionsOf(group, servers, this.#connections, this.#statusTimeoutMs);
+        const identity = identityFrom(group, introductions, store);
+        if (typeof identity === "string") {
+          clusterIds[group] = identity;
+          break;
+        }
+        if (identity.kind !== "silentGroup") return identity;
+        const { problem: reason } = identity;
+        if (clock.monotonicMs() >= noticedMs + noticeMs) {
+          noticedMs = clock.monotonicMs();
+          limits.onWaiting?.([waitFor(group, reason)]);
+        }
+        if (await pauseIn(limits, clock)) return identity;
+      }
+    }
+    return { clusterIds };
+  }
+
+  #shared<Options extends CallOptions>(options: Options): SharedTime<Options> {
+    return sharedTime(options, this.#clerk.clock, this.#timeoutMs);
+  }
+}
+
+/** Answers for a lost group, which knows nothing, if the controller continues an older one and waits for its groups. */
+async function answerFor(group: GroupId, clerk: Clerk, limits: CallOptions): Promise<void> {
+  const clusterId = askingIn(await clerk.get(questionKey, limits));
+  if (clusterId === null) return;
+  const { key, value } = answerOf(group, { clusterId, configuration: null, moves: [] });
+  const { value: before } = await clerk.getValue(key, limits);
+  if (typeof before === "string" || answerFrom(before).clusterId !== clusterId) await clerk.put(key, value, limits);
+}
+
+/** Returns whether a group's wait concerns one of these shards. */
+function concerns(
+  { group, for: other, shards }: GroupWait,
+  { shards: owners, abandoned }: ShardConfiguration,
+  meant: readonly number[] = [...owners.keys()],
+): boolean {
+  return meant.some((shard) => other === null ? (abandoned ?? owners)[shard] === group : shards.includes(shard));
+}
+
+/** Returns a function that calls `ask` once for each argument and remembers the results. */
+function remembered<Key, Value>(ask: (key: Key) => Promise<Value>): (key: Key) => Promise<Value> {
+  const known = new Map<Key, Promise<Value>>();
+  return (key) => {
+    const found = known.get(key) ?? ask(key);
+    known.set(key, found);
+    return found;
+  };
+}
+
+/** Pauses between two looks, each of which takes `pollMs`; returns whether there is no time for another look. */
+async function pauseIn(
+  { timeoutMs, sinceMs, signal }: SharedTime<CallOptions>,
+  clock: Clock,
+  pollMs = 0,
+): Promise<boolean> {
+  const restMs = sinceMs + timeoutMs - clock.monotonicMs();
+  const isLate = restMs <= settlePollMs + pollMs;
+  await sleep(clock, isLate ? Math.max(0, restMs) : settlePollMs, signal).catch(() => {});
+  return isLate || signal?.aborted === true;
+}

@@ -1,0 +1,149 @@
+/**
+ * Chooses a controller when a client's addresses lead to those of several stores: invariant 3 of `store_identity.ts`.
+ *
+ * A server names its cluster's members in the handshake. Usually they include all given addresses, and there is nothing to choose.
+ * Otherwise the client probes the remaining addresses once, before its first request. It compares stores again whenever a later
+ * connection leads to a cluster that it has not seen.
+ *
+ * @module
+ */
+import { Clerk } from "../../client/clerk.ts";
+import { ClerkError } from "../../client/errors.ts";
+import { type ClerkOptions, defaultAttemptTimeoutMs } from "../../client/options.ts";
+import { configurationAt, latestKey } from "../controller/configurations.ts";
+import { controllerClusterName } from "../config.ts";
+import { storeNameOf, supersedes } from "../store_identity.ts";
+import { realPlatform } from "../../../raft/embed/open.ts";
+import { realClock } from "../../../raft/ports/clock.ts";
+import type { Network } from "../../../raft/ports/network.ts";
+import { networkWith } from "../../../raft/ports/tls_network.ts";
+import type { Connect, ServerConnection } from "../../../raft/service/client/options.ts";
+import { RpcClient } from "../../../raft/wire/rpc.ts";
+
+/** A sharded store that was found at some of the given addresses. */
+export interface FoundStore {
+  /** Its id; see `ShardConfiguration.store`. */
+  readonly store: string;
+  /** The servers of its controller, `HOST:PORT`. */
+  readonly servers: readonly string[];
+  /** Whether clients avoid it, because a store that was restored later was found too. */
+  readonly isSuperseded: boolean;
+}
+
+/** Connects a client to controllers, except those whose store is superseded. */
+export class ControllerChoice {
+  readonly #given: readonly string[];
+  readonly #options: ClerkOptions;
+  readonly #network: Network;
+  readonly #timeoutMs: number;
+  /** An address of each cluster that has answered, by cluster id. */
+  readonly #clusters = new Map<string, string>();
+  /** The store of each cluster, by cluster id; read only once there is a choice. */
+  readonly #stores = new Map<string, string>();
+  readonly #storeInUse: () => string | undefined;
+  #survey: Promise<void> | null = null;
+
+  /** `storeInUse` returns the store that the client has used so far, whose controller may be gone. */
+  constructor(given: readonly string[], options: ClerkOptions, storeInUse: () => string | undefined = () => undefined) {
+    const { network = realPlatform.network, tls, attemptTimeoutMs = defaultAttemptTimeoutMs } = options;
+    this.#given = given;
+    this.#options = options;
+    this.#network = networkWith(tls, network);
+    this.#timeoutMs = attemptTimeoutMs;
+    this.#storeInUse = storeInUse;
+  }
+
+  /** For the option `connect` of a Clerk. */
+  readonly connect: Connect = async (address, options) => {
+    const client = await this.#dial(address, options);
+    const { clusterId, addresses } = client.server;
+    if (clusterId === "") return client;
+    this.#clusters.set(clusterId, address);
+    const unknown = this.#given.filter((one) => one !== address && !addresses.includes(one));
+    await (this.#survey ??= this.#findOthers(unknown, clusterId, options.signal));
+    if (this.#clusters.size === 1) return client;
+    const store = await this.#storeOf(clusterId, options.signal);
+    if (store === null) return client;
+    const inUse = this.#storeInUse();
+    const newer = [...this.#stores.values(), inUse ?? store].find((other) => supersedes(other, store));
+    if (newer !== undefined) {
+      client.close("its store is superseded");
+      throw new Error(`${address} is the controller of a store that the restored store ${storeNameOf(newer)} replaces`);
+    }
+    const formerIds = [...this.#clusters.keys()].filter((id) =>
+      id !== clusterId && supersedes(store, this.#stores.get(id) ?? inUse ?? store)
+    );
+    return formerIds.length === 0 ? client : continuing(client, formerIds);
+  };
+
+  /** Returns the stores at the given addresses, as far as their controllers answer. */
+  async stores(signal?: AbortSignal): Promise<FoundStore[]> {
+    const ids = await Promise.all(this.#given.map((address) => this.#probe(address, signal)));
+    const clusters = [...new Set(ids)].filter((id) => id !== "");
+    await Promise.all(clusters.map((id) => this.#storeOf(id, signal)));
+    const byStore = Map.groupBy(this.#given, (_, at) => this.#stores.get(ids[at] ?? ""));
+    const stores = [...byStore.keys()].filter((store) => store !== undefined);
+    return stores.map((store) => ({
+      store,
+      servers: byStore.get(store) ?? [],
+      isSuperseded: stores.some((other) => supersedes(other, store)),
+    }));
+  }
+
+  async #findOthers(addresses: readonly string[], own: string, signal: AbortSignal): Promise<void> {
+    await Promise.all(addresses.map(async (address) => {
+      const id = await this.#probe(address, signal);
+      if (id !== "" && id !== own) await this.#storeOf(id, signal);
+    }));
+  }
+
+  /** Returns the id of the cluster at an address; empty if there is none, or no answer. */
+  async #probe(address: string, signal: AbortSignal | undefined): Promise<string> {
+    const client = await this.#dial(address, { timeoutMs: this.#timeoutMs, signal }).catch(() => null);
+    client?.close();
+    const id = client?.server.clusterId ?? "";
+    if (id !== "") this.#clusters.set(id, address);
+    return id;
+  }
+
+  /** Returns the store of a cluster; null if it has none yet, or does not answer. */
+  async #storeOf(clusterId: string, signal: AbortSignal | undefined): Promise<string | null> {
+    const known = this.#stores.get(clusterId);
+    if (known !== undefined) return known;
+    await using clerk = new Clerk([this.#clusters.get(clusterId) ?? ""], {
+      ...this.#options,
+      clusterName: controllerClusterName,
+      sessions: false,
+    });
+    // A store's id never changes, so the controller needs no leader for this.
+    const limits = { consistency: "stale", timeoutMs: this.#timeoutMs, signal } as const;
+    try {
+      const number = await clerk.get(latestKey, limits);
+      const found = number === "" ? null : await configurationAt(clerk, Number(number), limits);
+      if (found !== null) this.#stores.set(clusterId, found.store);
+      return found?.store ?? null;
+    } catch (error) {
+      if (error instanceof ClerkError) return null;
+      throw error;
+    }
+  }
+
+  #dial(address: string, options: Omit<Parameters<typeof RpcClient.connect>[2], "clock">): Promise<RpcClient> {
+    const { clock = realClock, clusterName = controllerClusterName, token } = this.#options;
+    return RpcClient.connect(this.#network, address, { clock, clusterName, token, ...options });
+  }
+}
+
+/** Presents a connection as one to a cluster that continues those others, so that a Clerk leaves them for it. */
+function continuing(client: RpcClient, formerIds: readonly string[]): ServerConnection {
+  const { server } = client;
+  const origin = { isBegun: true, formerIds: [...server.origin?.formerIds ?? [], ...formerIds] };
+  return {
+    server: { ...server, origin },
+    get isOpen(): boolean {
+      return client.isOpen;
+    },
+    call: client.call.bind(client),
+    close: client.close.bind(client),
+  };
+}

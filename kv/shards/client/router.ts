@@ -1,0 +1,266 @@
+/**
+ * Routes calls for a shard to the leader of the group that serves it.
+ *
+ * The client of a shard connects through the router instead of opening its own connection; the clients of all shards share
+ * one connection to each server. If a group does not serve the shard, its client closes the connection and connects again.
+ * The router then leads it to the owner in the newest configuration, and the client repeats its calls with the same session
+ * and serials.
+ *
+ * @module
+ */
+import { ClerkError } from "../../client/errors.ts";
+import type { CallOptions } from "../../client/options.ts";
+import { poll } from "../../client/shared_time.ts";
+import type { Connections, SharedConnection } from "../connections.ts";
+import type { ConfigurationReader } from "../controller/configurations.ts";
+import { clusterNameOf, type GroupId, noGroup, type ShardConfiguration } from "../config.ts";
+import { forShard } from "../protocol.ts";
+import { continues, supersedes } from "../store_identity.ts";
+import { CborError, type CborValue } from "../../../raft/encoding/cbor.ts";
+import { ShapeError } from "../../../raft/encoding/fields.ts";
+import type { Clock, Random } from "../../../raft/ports/clock.ts";
+import { type Connect, noticeMs, type ServerConnection } from "../../../raft/service/client/options.ts";
+import type { Reply } from "../../../raft/service/replies.ts";
+import { type BodyReader, type BodyWriter, readAnyBody, type RpcOutcome } from "../../../raft/wire/rpc.ts";
+
+interface ShardRouterOptions {
+  /** Reads configurations from the controller. */
+  readonly configurations: ConfigurationReader;
+  /** Connections to the servers of groups. */
+  readonly connections: Connections;
+  readonly clock: Clock;
+  readonly random: Random;
+  /** Timeout of reading the newest configuration, in milliseconds; after it, calls use the known one. */
+  readonly refreshTimeoutMs: number;
+  /** Called about once a second while the controller answers that it has no configuration, with the reason for people. */
+  readonly onEmpty: (obstacle: string, waitedMs: number) => void;
+  /** Called when the controller's store has changed to one that does not continue the previous one. */
+  readonly onOtherStore: () => void;
+}
+
+/** Minimum time between two reads of the newest configuration, in milliseconds. */
+const refreshPauseMs = 20;
+
+/** Knows which group has which shard, and connects there. */
+export class ShardRouter {
+  readonly #options: ShardRouterOptions;
+  #configuration: ShardConfiguration | null = null;
+  /** "suspect" if there may be a newer configuration, "stale" if there must be one. */
+  #freshness: "fresh" | "suspect" | "stale" = "stale";
+  #refreshing: Promise<void> | null = null;
+  #refreshedMs = -Infinity;
+  /** When `onEmpty` was last called. */
+  #noticedMs = -Infinity;
+  /** The probable leader of each group: it acted as leader, or another server named it. */
+  readonly #leaders = new Map<GroupId, string>();
+  /** Number of attempts for each group without a known leader; selects the next server. */
+  readonly #turns = new Map<GroupId, number>();
+
+  constructor(options: ShardRouterOptions) {
+    this.#options = options;
+  }
+
+  /** The newest known configuration; null before the first read. */
+  get configuration(): ShardConfiguration | null {
+    return this.#configuration;
+  }
+
+  /** Reads the newest configuration; waits until there is one. */
+  async latest(options: CallOptions): Promise<ShardConfiguration> {
+    const attempt = "find out who has the shards";
+    const obstacle = "the controller has no configuration yet; let a group join: balsa shards join GROUP ADDRESSES";
+    const { clock, onEmpty } = this.#options;
+    return await poll(this.#options, { ...options, attempt, obstacle }, async (limits) => {
+      const found = await this.#read(limits);
+      if (found !== null) return found;
+      const nowMs = clock.monotonicMs();
+      if (nowMs - Math.max(limits.sinceMs, this.#noticedMs) >= noticeMs) {
+        this.#noticedMs = nowMs;
+        onEmpty(obstacle, nowMs - limits.sinceMs);
+      }
+      return undefined;
+    });
+  }
+
+  /**
+   * Returns the function that connects the client of a shard. If `address` is not a server of the owner, the router chooses
+   * one.
+   */
+  connector(shard: number): Connect {
+    return async (address, { onClosed }) => {
+      await this.#refreshIfSuspect();
+      const group = this.#configuration?.shards[shard] ?? noGroup;
+      const servers = this.#configuration?.groups[group] ?? [];
+      if (servers.length === 0) {
+        this.#freshness = "stale";
+        throw new Error(`no group has shard ${shard}`);
+      }
+      const target = servers.includes(address) ? address : this.#leaders.get(group) ?? this.#nextInTurn(group, servers);
+      const clusterId = this.#configuration?.known[group]?.clusterId;
+      try {
+        const shared = await this.#options.connections.open({
+          address: target,
+          clusterName: clusterNameOf(group),
+          clusterId,
+        });
+        return new ShardConnection(shard, shared, this.#options.clock, {
+          onReply: (reply) => this.#note(group, servers, target, reply),
+          onLost: () => this.#failed(group, target),
+          onClosed,
+        });
+      } catch (error) {
+        this.#failed(group, target);
+        throw error;
+      }
+    };
+  }
+
+  /** Learns the leader, or that the configuration is old, from a reply. */
+  #note(group: GroupId, servers: readonly string[], server: string, reply: Reply<unknown>): void {
+    if (reply.kind === "elsewhere") {
+      const isNewer = reply.number > (this.#configuration?.number ?? 0);
+      this.#suspect(isNewer ? "stale" : "suspect");
+    } else if (reply.kind === "notLeader") {
+      if (this.#leaders.get(group) === server) this.#leaders.delete(group);
+      // Servers may use other addresses for each other than clients do.
+      if (reply.address !== null && servers.includes(reply.address)) this.#leaders.set(group, reply.address);
+      else if (reply.leader === null) this.#suspect("suspect");
+    } else this.#leaders.set(group, server);
+  }
+
+  /** A server does not answer: the server may be down, or the group may have left. */
+  #failed(group: GroupId, server: string): void {
+    if (this.#leaders.get(group) === server) this.#leaders.delete(group);
+    this.#suspect("suspect");
+  }
+
+  #suspect(suspicion: "suspect" | "stale"): void {
+    if (this.#freshness !== "stale") this.#freshness = suspicion;
+  }
+
+  #nextInTurn(group: GroupId, servers: readonly string[]): string {
+    const turn = this.#turns.get(group) ?? 0;
+    this.#turns.set(group, turn + 1);
+    return servers[turn % servers.length] ?? "";
+  }
+
+  /** Reads the newest configuration if there may be a newer one; waits for it only if there must be one. */
+  async #refreshIfSuspect(): Promise<void> {
+    const { clock } = this.#options;
+    if (this.#freshness === "fresh" || clock.monotonicMs() < this.#refreshedMs + refreshPauseMs) return;
+    this.#refreshing ??= this.#refresh().finally(() => this.#refreshing = null);
+    // If the controller does not answer, calls to groups that have not changed must still work.
+    if (this.#freshness === "stale") await this.#refreshing;
+  }
+
+  async #refresh(): Promise<void> {
+    const { clock, refreshTimeoutMs } = this.#options;
+    try {
+      await this.#read({ timeoutMs: refreshTimeoutMs });
+    } catch (error) {
+      // Use the known configuration; if it is wrong, the next attempt reads again.
+      if (!(error instanceof ClerkError || error instanceof ShapeError || error instanceof CborError)) throw error;
+    } finally {
+      this.#refreshedMs = clock.monotonicMs();
+    }
+  }
+
+  /** Reads the newest configuration, and keeps it. */
+  async #read(options: CallOptions): Promise<ShardConfiguration | null> {
+    const { configurations } = this.#options;
+    const found = await configurations.latest(options);
+    if (found === null) return null;
+    const { number = 0, store = found.store } = this.#configuration ?? {};
+    // The old store's controller may return at the same addresses.
+    if (supersedes(store, found.store)) return this.#configuration;
+    const isOlder = found.store === store && found.number < number;
+    // A restored controller knows less than this client until its groups have answered. What it lacks then is lost.
+    if (!isOlder || !await configurations.isAsking(options)) this.#configuration = found;
+    this.#freshness = "fresh";
+    if (found.store !== store) {
+      this.#leaders.clear();
+      if (!continues(found.store, store)) this.#options.onOtherStore();
+    }
+    return found;
+  }
+}
+
+/** The callbacks of a {@link ShardConnection}. */
+interface ShardConnectionEvents {
+  /** Called with each reply. */
+  readonly onReply: (reply: Reply<unknown>) => void;
+  /** Called when the shared connection has closed. */
+  readonly onLost: () => void;
+  /** Called when this connection has closed, after the outcomes of all calls. */
+  readonly onClosed: (reason: string) => void;
+}
+
+/** One shard's view of a shared connection. */
+class ShardConnection implements ServerConnection {
+  readonly #shard: number;
+  readonly #shared: SharedConnection;
+  readonly #clock: Clock;
+  readonly #events: ShardConnectionEvents;
+  /** Calls without an outcome: the callback of each, and the function that cancels it. */
+  readonly #calls = new Map<(outcome: RpcOutcome<never>) => void, () => void>();
+  readonly #onSharedClosed = (reason: string): void => {
+    if (!this.#isOpen) return;
+    this.#isOpen = false;
+    this.#shared.onClosed.delete(this.#onSharedClosed);
+    this.#events.onLost();
+    this.#events.onClosed(reason);
+  };
+  #isOpen = true;
+  /** When the first call was sent after a time without any. */
+  #waitingSinceMs = 0;
+
+  constructor(shard: number, shared: SharedConnection, clock: Clock, events: ShardConnectionEvents) {
+    this.#shard = shard;
+    this.#shared = shared;
+    this.#clock = clock;
+    this.#events = events;
+    shared.onClosed.add(this.#onSharedClosed);
+  }
+
+  get isOpen(): boolean {
+    return this.#isOpen && this.#shared.client.isOpen;
+  }
+
+  call<Body = CborValue>(
+    body: CborValue | BodyWriter,
+    callback: (outcome: RpcOutcome<Body>) => void,
+    readBody: BodyReader<Body> = readAnyBody as BodyReader<Body>,
+  ): () => void {
+    if (this.#calls.size === 0) this.#waitingSinceMs = this.#clock.monotonicMs();
+    const giveUp = this.#shared.client.call<Body>(forShard(this.#shard, body), (outcome) => {
+      this.#calls.delete(callback);
+      if (outcome.kind === "reply") {
+        this.#shared.lastHeardMs = this.#clock.monotonicMs();
+        // All callers use the body readers of service replies.
+        this.#events.onReply(outcome.body as Reply<unknown>);
+      }
+      callback(outcome);
+    }, readBody);
+    this.#calls.set(callback, giveUp);
+    return () => {
+      giveUp();
+      this.#calls.delete(callback);
+    };
+  }
+
+  /** Closes this view. Also closes the shared connection if no message has arrived since this shard's calls have waited. */
+  close(reason = "closed by the client"): void {
+    if (!this.#isOpen) return;
+    const isSilent = this.#calls.size > 0 && this.#shared.lastHeardMs < this.#waitingSinceMs;
+    if (isSilent) return this.#shared.client.close(reason);
+    // First, so that the callbacks cannot send calls here.
+    this.#isOpen = false;
+    this.#shared.onClosed.delete(this.#onSharedClosed);
+    for (const [callback, giveUp] of [...this.#calls]) {
+      giveUp();
+      callback({ kind: "lost", reason });
+    }
+    this.#calls.clear();
+    this.#events.onClosed(reason);
+  }
+}

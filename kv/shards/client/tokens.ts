@@ -1,0 +1,75 @@
+/**
+ * The access tokens of a sharded store, which are a part of its configuration.
+ *
+ * @module
+ */
+import { ClerkError } from "../../client/errors.ts";
+import type { CallOptions } from "../../client/options.ts";
+import { ShardController, type ShardControllerOptions } from "./controller.ts";
+import { newToken, type Token, type TokenCommand } from "../../../raft/service/tokens.ts";
+
+/**
+ * Lists and changes the access tokens of a sharded store, as `TokensClient` does for a cluster. The controller and all
+ * groups have the same tokens. A change is in force when the call resolves, except in a group that is partitioned from the
+ * controller: {@link remove} then rejects and names the group.
+ */
+export class ShardTokens implements AsyncDisposable {
+  readonly #controllers: readonly string[];
+  readonly #options: ShardControllerOptions;
+  readonly #controller: ShardController;
+
+  /** `controllers` are the servers of the controller, `HOST:PORT`. Connects at the first call. */
+  constructor(controllers: readonly string[], options: ShardControllerOptions = {}) {
+    this.#controllers = controllers;
+    this.#options = options;
+    this.#controller = new ShardController(controllers, options);
+  }
+
+  /** Adds a token, and returns its secret text for the client. The text cannot be read again later. */
+  async add(token: Token, options: CallOptions = {}): Promise<string> {
+    const attempt = `Cannot add the token ${JSON.stringify(token.name)}`;
+    const made = newToken(token, this.#controllers, this.#options.tls);
+    if ("problem" in made) throw new ClerkError("invalid", `${attempt}: ${made.problem}`);
+    await this.#change(attempt, made.command, options);
+    return made.text;
+  }
+
+  /** Removes a token, also for connections that use it already. Returns the remaining tokens. */
+  async remove(name: string, options: CallOptions = {}): Promise<readonly Token[]> {
+    const silent = await this.#change(
+      `Cannot remove the token ${JSON.stringify(name)}`,
+      { kind: "remove", name },
+      options,
+    );
+    if (silent.length === 0) return await this.list(options);
+    const text =
+      `The token ${name} is removed, but group ${silent.join(", ")} has not said that it knows: if it runs, and is ` +
+      "cut off from the controller, the token opens its keys until it hears of it";
+    throw new ClerkError("timeout", text);
+  }
+
+  /** Returns all tokens, in the order in which they were added. */
+  async list(options: CallOptions = {}): Promise<readonly Token[]> {
+    const configuration = await this.#controller.query(undefined, options);
+    return (configuration?.tokens ?? []).map(({ hash: _, ...token }) => token);
+  }
+
+  /** Ends all calls and closes all connections. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.#controller[Symbol.asyncDispose]();
+  }
+
+  /** Changes the tokens; returns the groups that may not have the change yet. */
+  async #change(attempt: string, command: TokenCommand, options: CallOptions): Promise<readonly number[]> {
+    const change = await this.#controller.changeTokens(command, options);
+    switch (change.kind) {
+      case "changed":
+      case "unchanged":
+        return await this.#controller.known(change.configuration.number, options);
+      case "invalidToken":
+        throw new ClerkError("invalid", `${attempt}: ${change.problem}`);
+      default:
+        throw new ClerkError("invalid", `${attempt}: the sharded store has no group yet; let one join first`);
+    }
+  }
+}

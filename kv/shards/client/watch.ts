@@ -1,0 +1,204 @@
+/**
+ * What several shards answer together: a watch made from one of each, and a page of a range.
+ *
+ * Changes of one log entry come together; changes of different shards have no order. A snapshot merges the snapshots of all
+ * shards, each from its own moment. If one shard has forgotten changes, the watch starts again for all shards, so that a
+ * snapshot always contains all watched keys.
+ *
+ * A shard's history does not move with it. The former owner returns the changes up to the move as long as it keeps its copy,
+ * so the watch continues at the new owner without a gap. A watch that asks later gets "compacted".
+ *
+ * The index is the sum of the shards' indexes, as in pages of a range.
+ *
+ * @module
+ */
+import { anyOf, type KeyAndVersion, type Page } from "../../client/options.ts";
+import { fromNow, type WatchedState, type WatchSource } from "../../client/watch.ts";
+import { clerkWatchWaitMs, maxPageKeys } from "../../limits.ts";
+import type { KeyChange, WatchPosition, WatchReading } from "../../state/watches.ts";
+import { defineThresholds } from "../../../raft/ports/thresholds.ts";
+
+/** The watch of one shard. */
+interface Place {
+  readonly source: WatchSource;
+  /** The next position; never within an entry when its changes are returned. */
+  position: WatchPosition;
+  /** Whether a request is in flight, or its result was not consumed yet. */
+  isBusy: boolean;
+}
+
+/** The result of asking a shard. */
+type Received =
+  | { readonly kind: "reading"; readonly place: Place; readonly reading: WatchReading }
+  | { readonly kind: "failed"; readonly error: unknown };
+
+/** Thrown by the source of a shard whose store was replaced by another one, where its positions mean nothing. */
+export class StoreReplacedError extends Error {
+  override readonly name = "StoreReplacedError";
+}
+
+/** The source of a watch over several shards. */
+export class ShardsWatch implements WatchSource {
+  readonly #open: (signal: AbortSignal) => Promise<readonly WatchSource[]>;
+  #places: readonly Place[] = [];
+  /** Cancels the requests in flight. */
+  #asking = new AbortController();
+  /** Results that were not consumed yet. */
+  #received: Received[] = [];
+  #wake: () => void = () => {};
+
+  /** `open` returns the sources of all shards. */
+  constructor(open: (signal: AbortSignal) => Promise<readonly WatchSource[]>) {
+    this.#open = open;
+  }
+
+  /** See {@link WatchSource}. Waits without a time limit. */
+  async ask(from: WatchPosition, waitMs: number, signal: AbortSignal): Promise<WatchReading> {
+    try {
+      return await this.#ask(from, signal);
+    } catch (error) {
+      if (!(error instanceof StoreReplacedError)) throw error;
+      // A watch that has not started has missed nothing.
+      if (this.#places.length === 0) return await this.ask(from, waitMs, signal);
+      return { kind: "compacted", firstIndex: this.#index + 1 };
+    }
+  }
+
+  /** See {@link WatchSource}. */
+  async readAll(signal: AbortSignal): Promise<WatchedState> {
+    for (;;) {
+      try {
+        return await this.#readAll(signal);
+      } catch (error) {
+        if (!(error instanceof StoreReplacedError)) throw error;
+      }
+    }
+  }
+
+  async #ask(from: WatchPosition, signal: AbortSignal): Promise<WatchReading> {
+    if (this.#places.length === 0) {
+      const sources = await this.#open(signal);
+      const positions = from.index > 0 ? sources.map(() => from) : await Promise.all(
+        sources.map(async (source) => positionOf(await source.ask(fromNow, 0, signal))),
+      );
+      this.#begin(sources, positions);
+      if (from.index === 0) return this.#reading([]);
+    }
+    for (const place of this.#places) if (!place.isBusy) void this.#follow(place, signal);
+    while (this.#received.length === 0) await new Promise<void>((resolve) => this.#wake = resolve);
+    const [received] = this.#received.splice(0, 1) as [Received];
+    if (received.kind === "failed") {
+      this.#asking.abort();
+      throw received.error;
+    }
+    const { place, reading } = received;
+    if (reading.kind === "compacted") {
+      this.#asking.abort();
+      return { kind: "compacted", firstIndex: this.#index + reading.firstIndex - place.position.index };
+    }
+    place.isBusy = false;
+    place.position = positionOf(reading);
+    return this.#reading(reading.changes);
+  }
+
+  async #readAll(signal: AbortSignal): Promise<WatchedState> {
+    this.#asking.abort();
+    const sources = await this.#open(signal);
+    const states = await Promise.all(sources.map((source) => source.readAll(signal)));
+    this.#begin(sources, states.map(({ index }) => ({ index: index + 1, offset: 0 })));
+    const entries = states.flatMap((state) => state.entries).sort((left, right) => left.key < right.key ? -1 : 1);
+    return { entries, index: this.#index - 1 };
+  }
+
+  /** The number of commands of all shards up to their positions, plus 1. */
+  get #index(): number {
+    return this.#places.reduce((sum, { position }) => sum + position.index - 1, 1);
+  }
+
+  #begin(sources: readonly WatchSource[], positions: readonly WatchPosition[]): void {
+    this.#asking = new AbortController();
+    this.#received = [];
+    this.#places = sources.map((source, at) => ({ source, position: positions[at] ?? fromNow, isBusy: false }));
+  }
+
+  #reading(changes: readonly KeyChange[]): WatchReading {
+    return { kind: "changes", changes, index: this.#index, offset: 0, isAll: true };
+  }
+
+  /** Waits for the next changes of a shard. */
+  async #follow(place: Place, signal: AbortSignal): Promise<void> {
+    const asking = this.#asking;
+    place.isBusy = true;
+    const add = (received: Received): void => {
+      // Ignore the results of cancelled requests.
+      if (asking !== this.#asking || asking.signal.aborted) return;
+      this.#received.push(received);
+      this.#wake();
+    };
+    try {
+      const reading = await nextOf(place, anyOf(asking.signal, signal));
+      add({ kind: "reading", place, reading });
+    } catch (error) {
+      add({ kind: "failed", error });
+    }
+  }
+}
+
+/** Returns the next changes, of complete entries. */
+async function nextOf({ source, position }: Place, signal: AbortSignal): Promise<WatchReading> {
+  const changes: KeyChange[] = [];
+  for (let from = position;;) {
+    const reading = await source.ask(from, clerkWatchWaitMs, signal);
+    if (reading.kind === "compacted") return reading;
+    for (const change of reading.changes) changes.push(change);
+    if (changes.length > 0 && reading.offset === 0) return { ...reading, changes };
+    from = positionOf(reading);
+  }
+}
+
+function positionOf(reading: WatchReading): WatchPosition {
+  return reading.kind === "changes" ? { index: reading.index, offset: reading.offset } : fromNow;
+}
+
+// Merges the pages of all shards into one.
+
+const thresholds = defineThresholds("shardPages", {
+  /** Entries that each shard is asked for beyond its expected share. */
+  extraEntries: { normal: 8, tiny: 0 },
+});
+
+/**
+ * Returns how many entries to request from each shard. Any shard may have the first keys of the range, so all are asked. But
+ * keys are distributed at random: a shard's part of a page rarely exceeds its share by more than four standard deviations
+ * (of a Poisson distribution). If it does, the page ends sooner, which is allowed.
+ */
+export function limitPerShard(limit: number, shardCount: number): number {
+  // The shards reject invalid limits.
+  if (!Number.isInteger(limit) || limit < 1 || limit > maxPageKeys) return limit;
+  const share = limit / shardCount;
+  return Math.min(limit, Math.ceil(share + 4 * Math.sqrt(share)) + thresholds.extraEntries);
+}
+
+/** Returns the first `limit` entries of all pages, up to the point where a shard may have keys that were not read. */
+export function mergedPage<Entry extends KeyAndVersion>(
+  pages: readonly Page<Entry>[],
+  limit: number,
+  reverse: boolean,
+): Page<Entry> {
+  const isBefore = (left: string, right: string): boolean => reverse ? left > right : left < right;
+  // After the end of a shard's page it may have more keys.
+  let end: string | null = null;
+  for (const { cursor } of pages) {
+    if (cursor !== null && (end === null || isBefore(cursor, end))) end = cursor;
+  }
+  const known = pages.flatMap(({ entries }) => entries)
+    .filter(({ key }) => end === null || key === end || isBefore(key, end))
+    .sort((left, right) => isBefore(left.key, right.key) ? -1 : 1);
+  const entries = known.slice(0, limit);
+  const isAll = end === null && entries.length === known.length;
+  return {
+    entries,
+    cursor: isAll ? null : entries.at(-1)?.key ?? null,
+    index: pages.reduce((sum, { index }) => sum + index, 0),
+  };
+}

@@ -1,0 +1,436 @@
+/**
+ * Configurations: which group owns which shards. Pure functions make one configuration from another.
+ *
+ * The hash of a key decides its shard, and the configuration decides the shard's group. The number of shards is fixed in the
+ * first configuration. A change returns a new configuration with the next number, or why there is none. It is deterministic:
+ * groups and shards are processed in the order of their numbers.
+ *
+ * After a join, a leave or a rebalance the groups' shares differ by at most one shard, with as few moves as possible: groups
+ * that had more shards before keep the extra ones. A move assigns a single shard, even if the shares become uneven; the next
+ * change of the groups balances them again.
+ *
+ * When the last group leaves, its shards have no owner, but the data stays where it was. Such a configuration remembers the
+ * last owners, so that a group that joins later can fetch the shards.
+ *
+ * A group's number is used once. The configuration remembers the cluster id of every group that has ever joined; the id is
+ * created with the data directories. So a group that has left may join again, but one with empty directories needs a new
+ * number. A group that was given up can never join again.
+ *
+ * The access tokens are in the configuration too. So all groups have the same ones, and a group that may have missed a
+ * change does not start serving.
+ *
+ * @module
+ */
+import { continueHash, emptyHash } from "../values.ts";
+import type { CborValue } from "../../raft/encoding/cbor.ts";
+import {
+  arrayFrom,
+  arrayOf,
+  booleanFrom,
+  counterFrom,
+  integerFrom,
+  ShapeError,
+  textFrom,
+} from "../../raft/encoding/fields.ts";
+import { type KeptToken, type TokenCommand, TokenTable } from "../../raft/service/tokens.ts";
+
+/** Number of a group: 1 to 2^31; 0 means no group. */
+export type GroupId = number;
+
+/** The addresses of each group's servers, `HOST:PORT`. */
+export type Groups = Readonly<Record<GroupId, readonly string[]>>;
+
+/** The owner of a shard that belongs to no group. */
+export const noGroup: GroupId = 0;
+
+/** The largest number of a group. */
+export const maxGroupId = 2 ** 31;
+
+/** The number of the group that a backup is while its shards move to the groups of a new store; see `shards/client/backup.ts`. */
+export const backupGroup: GroupId = maxGroupId;
+
+/** Default number of shards. */
+export const defaultShardCount = 256;
+
+/** Most shards. */
+export const maxShardCount = 4096;
+
+/** Most groups, servers of a group, and characters of a server's address. */
+const maxGroups = 1024;
+export const maxServersPerGroup = 16;
+export const maxAddressLength = 256;
+
+/** The owners of the shards, and their addresses. */
+export interface Placement {
+  /** The owner of each shard: a group in `groups`, or {@link noGroup}. */
+  readonly shards: readonly GroupId[];
+  /** The groups. */
+  readonly groups: Groups;
+}
+
+/** A group that is or was in the configuration. */
+export interface KnownGroup {
+  /** The id of its cluster; empty if its servers were not asked. */
+  readonly clusterId: string;
+  /** The addresses of its servers, those at its leave if it has left. */
+  readonly servers: readonly string[];
+  /** The number of the configuration that gave it up; 0 if none did. */
+  readonly givenUpAt: number;
+}
+
+/** A configuration. */
+export interface ShardConfiguration extends Placement {
+  /** 0 for the first configuration, which has no groups; each change adds 1. */
+  readonly number: number;
+  /** Identifies the sharded store, and those that it continues; the same in all its configurations. */
+  readonly store: string;
+  /** All groups that have ever joined, including those in `groups`. */
+  readonly known: Readonly<Record<GroupId, KnownGroup>>;
+  /** The access tokens; without any, all clients have all rights. */
+  readonly tokens: readonly KeptToken[];
+  /** In a configuration without groups, the last owner of each shard, or null if there never was one. Otherwise null. */
+  readonly abandoned: readonly GroupId[] | null;
+}
+
+/** A copy of a shard that a group has lost. */
+export interface ShardCopy {
+  /** The group that has the copy. */
+  readonly group: GroupId;
+  /** The number of the configuration that took the shard from that group. */
+  readonly frozenAt: number;
+}
+
+/** The result of a change. */
+export type ShardChange =
+  /** A new configuration with the next number. */
+  | { readonly kind: "changed"; readonly configuration: ShardConfiguration }
+  /** The configuration already is as requested. */
+  | { readonly kind: "unchanged"; readonly configuration: ShardConfiguration }
+  | ShardRefusal;
+
+/** Why a change is impossible. */
+export type ShardRefusal =
+  /** No group was given, or the configuration has none, or would have none. */
+  | { readonly kind: "noGroups" }
+  /** The group has joined already. */
+  | { readonly kind: "alreadyJoined"; readonly group: GroupId }
+  /** The group is not in the configuration. */
+  | { readonly kind: "unknownGroup"; readonly group: GroupId }
+  /** A group must have servers. */
+  | { readonly kind: "noServers"; readonly group: GroupId }
+  /** The group's number, its servers or the number of groups exceed a limit. */
+  | { readonly kind: "invalidGroup"; readonly group: GroupId; readonly problem: string }
+  /** Another group has used that number. */
+  | { readonly kind: "usedNumber"; readonly group: GroupId }
+  /** The group was given up. */
+  | { readonly kind: "givenUp"; readonly group: GroupId }
+  /** A majority of its servers does not answer, or is not ready. */
+  | { readonly kind: "silentGroup"; readonly group: GroupId; readonly problem: string }
+  /** A server does not belong to the group, or the group belongs to another store. */
+  | { readonly kind: "foreignGroup"; readonly group: GroupId; readonly problem: string }
+  /** The group cannot be given up, because a majority of its servers answers. */
+  | { readonly kind: "livingGroup"; readonly group: GroupId }
+  /** There is no shard with that number. */
+  | { readonly kind: "unknownShard"; readonly shard: number }
+  /** This change of the tokens is impossible. */
+  | { readonly kind: "invalidToken"; readonly problem: string };
+
+/** Why controller and groups refuse the commands for tokens that other clusters accept. */
+export const tokensElsewhere =
+  "a sharded store has its tokens in its configuration; use balsa shards token, or ShardTokens";
+
+/** The name of the controller's cluster. */
+export const controllerClusterName = "shard-controller";
+
+/** Returns the name of a group's cluster. */
+export function clusterNameOf(group: GroupId): string {
+  return `shard-group-${group}`;
+}
+
+/** Returns configuration 0. */
+export function firstConfiguration(shardCount: number, store = ""): ShardConfiguration {
+  const shards = new Array<GroupId>(shardCount).fill(noGroup);
+  return { number: 0, store, shards, groups: {}, known: {}, tokens: [], abandoned: null };
+}
+
+/** Returns the shard of a key: FNV-1a over its UTF-16 code units, modulo the number of shards. */
+export function shardOf(key: string, shardCount: number): number {
+  return (continueHash(emptyHash, key) >>> 0) % shardCount;
+}
+
+/** Returns the numbers of all groups, ascending. */
+export function groupsOf({ groups }: Pick<Placement, "groups">): GroupId[] {
+  return Object.keys(groups).map(Number).sort((left, right) => left - right);
+}
+
+/** Returns the copy that the shard's next owner fetches; null if the shard never had an owner. */
+export function copyAfter({ number, shards, abandoned }: ShardConfiguration, shard: number): ShardCopy | null {
+  const owner = shards[shard] ?? noGroup;
+  if (owner !== noGroup) return { group: owner, frozenAt: number + 1 };
+  // A configuration without groups can only be followed by one with groups.
+  const last = abandoned?.[shard] ?? noGroup;
+  return last === noGroup ? null : { group: last, frozenAt: number };
+}
+
+/** Returns whether a group owns the same shards in two configurations. */
+export function ownsSame(group: GroupId, left: Placement, right: Placement): boolean {
+  return left.shards.every((owner, shard) => (owner === group) === (right.shards[shard] === group));
+}
+
+/** Returns whether a group was given up, as of this configuration. */
+export function isGivenUp({ known }: Pick<ShardConfiguration, "known">, group: GroupId): boolean {
+  return (known[group]?.givenUpAt ?? 0) > 0;
+}
+
+/** Returns the number of the latest configuration that gave a group up; 0 for none. */
+export function lastGivenUpAt({ known }: Pick<ShardConfiguration, "known">): number {
+  return Math.max(0, ...Object.values(known).map(({ givenUpAt }) => givenUpAt));
+}
+
+/** Adds groups; `clusterIds` has the ids of their clusters, as far as they are known. */
+export function join(
+  configuration: ShardConfiguration,
+  joining: Groups,
+  clusterIds: Readonly<Record<GroupId, string>> = {},
+): ShardChange {
+  const ids = groupsOf({ groups: joining });
+  if (ids.length === 0) return { kind: "noGroups" };
+  const known: Record<GroupId, KnownGroup> = { ...configuration.known };
+  for (const group of ids) {
+    const servers = joining[group] ?? [];
+    const clusterId = clusterIds[group] ?? "";
+    const problem = joinProblem(configuration, group, servers) ?? identityProblem(configuration, group, clusterId);
+    if (problem !== null) return problem;
+    known[group] = { clusterId: clusterId || (known[group]?.clusterId ?? ""), servers, givenUpAt: 0 };
+  }
+  const groups = { ...configuration.groups, ...joining };
+  const count = Object.keys(groups).length;
+  if (count > maxGroups) {
+    return {
+      kind: "invalidGroup",
+      group: ids[0] ?? noGroup,
+      problem: `there would be ${count} groups; ${maxGroups} is the limit`,
+    };
+  }
+  return next(configuration, balanced(configuration.shards, groups), { groups, known });
+}
+
+/** Removes groups; gives their shards to the others. */
+export function leave(configuration: ShardConfiguration, leaving: readonly GroupId[]): ShardChange {
+  if (leaving.length === 0) return { kind: "noGroups" };
+  for (const group of leaving) {
+    if (!Object.hasOwn(configuration.groups, group)) return { kind: "unknownGroup", group };
+  }
+  const groups = without(configuration.groups, leaving);
+  return next(configuration, balanced(configuration.shards, groups), { groups });
+}
+
+/**
+ * Gives up a lost group, which may have left before: no group waits for it any more, and its data is never used again.
+ * Another group must exist to take its shards.
+ */
+export function giveUp(configuration: ShardConfiguration, group: GroupId): ShardChange {
+  const lost = configuration.known[group];
+  if (lost === undefined) return { kind: "unknownGroup", group };
+  if (lost.givenUpAt > 0) return { kind: "unchanged", configuration };
+  const groups = without(configuration.groups, [group]);
+  if (Object.keys(groups).length === 0) return { kind: "noGroups" };
+  const known = { ...configuration.known, [group]: { ...lost, givenUpAt: configuration.number + 1 } };
+  return next(configuration, balanced(configuration.shards, groups), { groups, known });
+}
+
+/** Assigns one shard to a group. */
+export function move(configuration: ShardConfiguration, shard: number, group: GroupId): ShardChange {
+  if (!Number.isInteger(shard) || configuration.shards[shard] === undefined) return { kind: "unknownShard", shard };
+  if (!Object.hasOwn(configuration.groups, group)) return { kind: "unknownGroup", group };
+  if (configuration.shards[shard] === group) return { kind: "unchanged", configuration };
+  return next(configuration, configuration.shards.with(shard, group));
+}
+
+/** Balances the shares after moves. */
+export function rebalance(configuration: ShardConfiguration): ShardChange {
+  if (Object.keys(configuration.groups).length === 0) return { kind: "noGroups" };
+  const shards = balanced(configuration.shards, configuration.groups);
+  const isSame = shards.every((group, shard) => group === configuration.shards[shard]);
+  return isSame ? { kind: "unchanged", configuration } : next(configuration, shards);
+}
+
+/**
+ * Changes the tokens. Needs a group: the number of a configuration without groups identifies the last copies, so it must not
+ * change.
+ */
+export function changeTokens(configuration: ShardConfiguration, command: TokenCommand): ShardChange {
+  if (Object.keys(configuration.groups).length === 0) return { kind: "noGroups" };
+  const table = new TokenTable(configuration.tokens);
+  const { problem } = table.apply(command);
+  if (problem !== null) return { kind: "invalidToken", problem };
+  const { tokens } = table;
+  const isSame = tokens.length === configuration.tokens.length;
+  return isSame ? { kind: "unchanged", configuration } : next(configuration, configuration.shards, { tokens });
+}
+
+/** Returns why a group cannot join; null if it can. */
+function joinProblem({ groups }: Placement, group: GroupId, servers: readonly string[]): ShardRefusal | null {
+  if (!Number.isInteger(group) || group < 1 || group > maxGroupId) {
+    return { kind: "invalidGroup", group, problem: `its number must be from 1 to ${maxGroupId}` };
+  }
+  if (Object.hasOwn(groups, group)) return { kind: "alreadyJoined", group };
+  if (servers.length === 0) return { kind: "noServers", group };
+  if (servers.length > maxServersPerGroup) {
+    return {
+      kind: "invalidGroup",
+      group,
+      problem: `it has ${servers.length} servers; ${maxServersPerGroup} is the limit`,
+    };
+  }
+  const bad = servers.find((server) => server.length === 0 || server.length > maxAddressLength);
+  return bad === undefined ? null : { kind: "invalidGroup", group, problem: `${JSON.stringify(bad)} is no address` };
+}
+
+/** Returns why a group cannot be the former group with its number; null if it can. */
+function identityProblem({ known }: ShardConfiguration, group: GroupId, clusterId: string): ShardRefusal | null {
+  const before = known[group];
+  if (before === undefined) return null;
+  if (before.givenUpAt > 0) return { kind: "givenUp", group };
+  const isOther = before.clusterId !== "" && clusterId !== "" && before.clusterId !== clusterId;
+  return isOther ? { kind: "usedNumber", group } : null;
+}
+
+function without(groups: Groups, leaving: readonly GroupId[]): Groups {
+  return Object.fromEntries(Object.entries(groups).filter(([group]) => !leaving.includes(Number(group))));
+}
+
+/** Returns the configuration after `from`, with these owners and changes. */
+export function next(
+  from: ShardConfiguration,
+  shards: readonly GroupId[],
+  changes: Partial<Pick<ShardConfiguration, "groups" | "known" | "tokens">> = {},
+): ShardChange {
+  const { groups } = { ...from, ...changes };
+  const abandoned = Object.keys(groups).length === 0 ? from.shards : null;
+  return { kind: "changed", configuration: { ...from, ...changes, number: from.number + 1, shards, abandoned } };
+}
+
+/** Maximum CBOR items of a configuration. Log entries and snapshots wrap it, and a CBOR value has at most 65,536. */
+const maxConfigurationItems = 60_000;
+
+/**
+ * Returns why groups could not apply a configuration after `previous`, which is null if it is not known; null if they can. Such a
+ * configuration would stop all their servers, or keep them from following the controller.
+ */
+export function successorProblem(previous: ShardConfiguration | null, next: ShardConfiguration): string | null {
+  const { number, store, shards, groups, abandoned } = next;
+  const items = itemsOf(configurationToCbor(next));
+  if (items > maxConfigurationItems) {
+    return `configuration ${number} has ${items} items, and ${maxConfigurationItems} is the limit: too many groups have joined`;
+  }
+  const hasGroups = Object.keys(groups).length > 0;
+  if (number === 0) return hasGroups || abandoned !== null ? "configuration 0 must have no groups" : null;
+  if (previous === null) return null;
+  if (store !== previous.store || shards.length !== previous.shards.length) {
+    return `configuration ${number} is another sharded store's`;
+  }
+  const isValid = hasGroups
+    ? abandoned === null && !shards.includes(noGroup)
+    : previous.abandoned === null && abandoned?.join() === previous.shards.join();
+  return isValid ? null : `configuration ${number} does not say where the data of each shard is`;
+}
+
+function itemsOf(value: CborValue): number {
+  return Array.isArray(value) ? value.reduce((sum: number, item) => sum + itemsOf(item), 1) : 1;
+}
+
+/** Distributes the shards evenly over the groups, with as few moves as possible. */
+function balanced(shards: readonly GroupId[], groups: Groups): readonly GroupId[] {
+  const ids = groupsOf({ groups });
+  if (ids.length === 0) return shards.map(() => noGroup);
+  const owned = new Map<GroupId, number>(ids.map((group) => [group, 0]));
+  for (const group of shards) {
+    const count = owned.get(group);
+    if (count !== undefined) owned.set(group, count + 1);
+  }
+  // The groups with the most shards may keep one more than the others. The order is total, so the result is deterministic.
+  const byLoad = ids.toSorted((left, right) => (owned.get(right) ?? 0) - (owned.get(left) ?? 0) || left - right);
+  const [share, extra] = [Math.floor(shards.length / ids.length), shards.length % ids.length];
+  const room = new Map<GroupId, number>(byLoad.map((group, place) => [group, share + (place < extra ? 1 : 0)]));
+  const kept = shards.map((group) => {
+    const left = room.get(group) ?? 0;
+    if (left === 0) return noGroup;
+    room.set(group, left - 1);
+    return group;
+  });
+  const free = ids.flatMap((group) => new Array<GroupId>(room.get(group) ?? 0).fill(group));
+  return kept.map((group) => group === noGroup ? free.shift() ?? noGroup : group);
+}
+
+// The encoding of a configuration, at the controller and in a group's log.
+//
+// ```text
+// configuration = [number, store, shards, groups, tokens, abandoned]
+//   number     unsigned
+//   store      a text that identifies the sharded store; the same in all its configurations
+//   shards     an array of group numbers, one for each shard, 0 for none
+//   groups     every group that has ever joined, ascending: [group, [address, …], clusterId, isThere, givenUpAt]
+//                clusterId  a text, empty if it is not known
+//                isThere    whether the group is in the configuration; only then can it own shards
+//                givenUpAt  the number of the configuration that gave the group up; 0 for none
+//   tokens     the access tokens, as in a snapshot: [name, hash in hexadecimal, read, write, admin, prefix | null]
+//   abandoned  in a configuration without groups: the last owner of each shard, as in shards; null if there never was one.
+//              Otherwise null
+// ```
+
+/** Encodes a configuration. */
+export function configurationToCbor(configuration: ShardConfiguration): CborValue {
+  const { number, store, shards, groups, known, tokens, abandoned } = configuration;
+  const rows = Object.entries(known).map((
+    [group, { servers, clusterId, givenUpAt }],
+  ): CborValue => [Number(group), servers, clusterId, Object.hasOwn(groups, group), givenUpAt]);
+  return [number, store, shards, rows, new TokenTable(tokens).toCbor(), abandoned];
+}
+
+/** Decodes a configuration; throws {@link ShapeError} if it is invalid. */
+export function configurationFromCbor(cbor: CborValue | undefined): ShardConfiguration {
+  const [number, store, shards, rows, tokens, abandoned] = arrayOf(cbor, 6, "a configuration");
+  const groups: Record<GroupId, readonly string[]> = {};
+  const known: Record<GroupId, KnownGroup> = {};
+  for (const row of arrayFrom(rows, "the groups")) {
+    const [group, addresses, clusterId, isThere, givenUpAt] = arrayOf(row, 5, "a group");
+    const [id, servers] = [groupFrom(group), serversFrom(addresses)];
+    if (booleanFrom(isThere, "isThere")) groups[id] = servers;
+    known[id] = {
+      servers,
+      clusterId: textFrom(clusterId, "a group's cluster id"),
+      givenUpAt: counterFrom(givenUpAt, 0, "givenUpAt"),
+    };
+  }
+  return {
+    number: counterFrom(number, 0, "a configuration's number"),
+    store: textFrom(store, "the store"),
+    shards: ownersFrom(shards, groups),
+    groups,
+    known,
+    tokens: TokenTable.fromCbor(tokens).tokens,
+    abandoned: abandoned === null ? null : ownersFrom(abandoned, known),
+  };
+}
+
+/** Decodes the number of a group. */
+export function groupFrom(cbor: CborValue | undefined, least: GroupId = 1): GroupId {
+  return integerFrom(cbor, least, maxGroupId, "a group's number");
+}
+
+/** Decodes the addresses of servers. */
+function serversFrom(cbor: CborValue | undefined): readonly string[] {
+  return arrayFrom(cbor, "a group's servers").map((server) => textFrom(server, "an address"));
+}
+
+/** Decodes the owner of each shard; each must be in `among`. */
+function ownersFrom(cbor: CborValue | undefined, among: Readonly<Record<GroupId, unknown>>): readonly GroupId[] {
+  const shards = arrayFrom(cbor, "the shards").map((group) => groupFrom(group, noGroup));
+  if (shards.length === 0 || shards.length > maxShardCount) {
+    throw new ShapeError(`a configuration must have 1 to ${maxShardCount} shards; it has ${shards.length}`);
+  }
+  const stray = shards.find((group) => group !== noGroup && !Object.hasOwn(among, group));
+  if (stray !== undefined) throw new ShapeError(`group ${stray} owns a shard, but is not in the configuration`);
+  return shards;
+}

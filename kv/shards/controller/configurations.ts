@@ -1,0 +1,214 @@
+/**
+ * The configurations of a sharded store, as its controller keeps them and as groups and clients read them.
+ *
+ * | key | value |
+ * |---|---|
+ * | `shards/N` | configuration N in CBOR, see `shards/config.ts`; it never changes |
+ * | `shards/latest` | the number of the newest one, as text |
+ * | `shards/question` | the id of the controller's cluster while it asks the groups, followed by ` done` afterwards |
+ * | `shards/answer/GROUP` | what a group has answered, in CBOR |
+ *
+ * `state.ts` has the reason for questions.
+ *
+ * @module
+ */
+import { Clerk } from "../../client/clerk.ts";
+import { ClerkError } from "../../client/errors.ts";
+import {
+  type CallOptions,
+  type ClerkOptions,
+  defaultTimeoutMs,
+  type GetOptions,
+  type Transaction,
+} from "../../client/options.ts";
+import { type SharedTime, sharedTime } from "../../client/shared_time.ts";
+import { isReplacement, shardFrom } from "../commands.ts";
+import {
+  configurationFromCbor,
+  configurationToCbor,
+  controllerClusterName,
+  groupFrom,
+  type GroupId,
+  noGroup,
+  type ShardConfiguration,
+} from "../config.ts";
+import type { GroupState } from "../machine/state.ts";
+import { decodeCbor, encodeCbor } from "../../../raft/encoding/cbor.ts";
+import { CborReader } from "../../../raft/encoding/cbor_reader.ts";
+import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
+import { arrayOf, counterFrom } from "../../../raft/encoding/fields.ts";
+
+export const prefix = "shards/";
+
+/** The key with the number of the newest configuration, as text. */
+export const latestKey = `${prefix}latest`;
+
+/** The key with the controller's question. */
+export const questionKey = `${prefix}question`;
+
+/** An operator's word that an empty controller should ask the groups that follow it. */
+export const askText = "ask";
+
+export const answerPrefix = `${prefix}answer/`;
+
+/** Returns the key of a configuration. */
+export function keyOf(number: number): string {
+  return `${prefix}${number}`;
+}
+
+/** Returns the transaction that writes a configuration if the previous one is still the newest. */
+export function writeOf(configuration: ShardConfiguration): Transaction {
+  const { number } = configuration;
+  const before = { key: latestKey, ...number === 0 ? { absent: true as const } : { value: String(number - 1) } };
+  const value = encodeCbor(configurationToCbor(configuration));
+  return {
+    compare: [before],
+    then: [{ kind: "put", key: keyOf(number), value }, { kind: "put", key: latestKey, value: String(number) }],
+  };
+}
+
+/** Returns the transaction that makes an empty controller ask the groups that follow it. */
+export function recoveryOf(): Transaction {
+  return { compare: [{ key: latestKey, absent: true }], then: [{ kind: "put", key: questionKey, value: askText }] };
+}
+
+/** Returns the id of the cluster that asks; null if the question is closed, or there is none. */
+export function askingIn(question: string): string | null {
+  return question === "" || question === askText || question.endsWith(doneText) ? null : question;
+}
+
+export const doneText = " done";
+
+/** A change of a shard's owner whose data the next owner does not have yet, or has not confirmed. */
+export interface UnfinishedMove {
+  readonly shard: number;
+  /** The number of the configuration that took the shard from `from`. */
+  readonly at: number;
+  readonly from: GroupId;
+  /** The next owner; {@link noGroup} if it is not known. */
+  readonly to: GroupId;
+}
+
+/** What a group answers. */
+export interface GroupAnswer {
+  /** The id of the cluster that has asked. */
+  readonly clusterId: string;
+  /** The group's configuration; null before the first. */
+  readonly configuration: ShardConfiguration | null;
+  readonly moves: readonly UnfinishedMove[];
+}
+
+/** Returns the unfinished moves that a group knows. */
+export function unfinishedMovesOf(group: GroupId, { gaining, lost }: Readonly<GroupState>): UnfinishedMove[] {
+  const moves: UnfinishedMove[] = [];
+  for (const [shard, { source, later }] of gaining) {
+    // The replacement of a lost copy was not taken from its owner for this group.
+    if (!isReplacement(source)) moves.push({ shard, at: source.frozenAt, from: source.group, to: group });
+    for (const change of later) {
+      if (change.kind === "lost") moves.push({ shard, at: change.frozenAt, from: group, to: change.to });
+      else if (change.source !== null) {
+        moves.push({ shard, at: change.source.frozenAt, from: change.source.group, to: group });
+      }
+    }
+  }
+  for (const { shard, frozenAt, to } of lost.values()) moves.push({ shard, at: frozenAt, from: group, to });
+  return moves;
+}
+
+/** Returns the write of a group's answer; `shards/answer/GROUP` is its key. */
+export function answerOf(group: GroupId, { clusterId, configuration, moves }: GroupAnswer): AnswerWrite {
+  // Row by row, because all moves together may exceed the items of one CBOR value.
+  const writer = new CborWriter();
+  writer.array(3);
+  writer.text(clusterId);
+  writer.value(configuration && configurationToCbor(configuration));
+  writer.array(moves.length);
+  for (const { shard, at, from, to } of moves) writer.value([shard, at, from, to]);
+  return { kind: "put", key: `${answerPrefix}${group}`, value: writer.finish() };
+}
+
+export interface AnswerWrite {
+  readonly kind: "put";
+  readonly key: string;
+  readonly value: Uint8Array;
+}
+
+/** Decodes an answer; throws a CborError or a {@link ShapeError}. */
+export function answerFrom(value: Uint8Array): GroupAnswer {
+  const reader = new CborReader(value);
+  reader.expectArray(3);
+  const [clusterId, configuration] = [reader.text(), reader.value()];
+  const rows = Array.from({ length: reader.array() }, () => reader.value());
+  reader.end();
+  return {
+    clusterId,
+    configuration: configuration === null ? null : configurationFromCbor(configuration),
+    moves: rows.map((row) => {
+      const [shard, at, from, to] = arrayOf(row, 4, "an unfinished move");
+      return {
+        shard: shardFrom(shard),
+        at: counterFrom(at, 1, "a configuration's number"),
+        from: groupFrom(from),
+        to: groupFrom(to, noGroup),
+      };
+    }),
+  };
+}
+
+/** Reads configurations, without a session at the controller. */
+export class ConfigurationReader implements AsyncDisposable {
+  /** The client of the controller's cluster. */
+  protected readonly clerk: Clerk;
+  readonly #timeoutMs: number;
+
+  /** `servers` are the controller's, `HOST:PORT`. */
+  constructor(servers: readonly string[], options: ClerkOptions = {}) {
+    this.clerk = new Clerk(servers, { clusterName: controllerClusterName, ...options, sessions: false });
+    this.#timeoutMs = options.timeoutMs ?? defaultTimeoutMs;
+  }
+
+  /** Returns the newest configuration; null if there is none yet. */
+  async latest(options: CallOptions = {}): Promise<ShardConfiguration | null> {
+    return await newestConfiguration(this.clerk, sharedTime(options, this.clerk.clock, this.#timeoutMs));
+  }
+
+  /** Returns the configuration with this number; null if there is none. */
+  async at(number: number, options: GetOptions = {}): Promise<ShardConfiguration | null> {
+    return await configurationAt(this.clerk, number, options);
+  }
+
+  /** Returns whether the controller continues an older one, and still asks the groups for configurations that it may lack. */
+  async isAsking(options: GetOptions = {}): Promise<boolean> {
+    return askingIn(await this.clerk.get(questionKey, options)) !== null;
+  }
+
+  /** Ends all calls. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.clerk.close();
+  }
+}
+
+/** Returns the newest configuration; null if there is none yet. */
+export async function newestConfiguration(
+  clerk: Clerk,
+  limits: SharedTime<CallOptions>,
+): Promise<ShardConfiguration | null> {
+  try {
+    const text = await clerk.get(latestKey, limits);
+    return text === "" ? null : await configurationAt(clerk, Number(text), limits);
+  } catch (error) {
+    if (!(error instanceof ClerkError && error.code === "timeout")) throw error;
+    const text = `Cannot find out who has the shards: no answer from the controller within ${limits.timeoutMs} ms`;
+    throw new ClerkError("timeout", text, { cause: error });
+  }
+}
+
+/** Returns the configuration with this number; null if there is none. */
+export async function configurationAt(
+  clerk: Clerk,
+  number: number,
+  options: GetOptions,
+): Promise<ShardConfiguration | null> {
+  const { value } = await clerk.getValue(keyOf(number), options);
+  return typeof value === "string" ? null : configurationFromCbor(decodeCbor(value));
+}

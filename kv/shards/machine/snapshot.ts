@@ -1,0 +1,356 @@
+/**
+ * The encoding of a snapshot of a shard group. Equal states have equal bytes.
+ *
+ * A snapshot is a sequence of frames (`raft/encoding/snapshot_frames.ts`), each with one of these items:
+ *
+ * | frame | item |
+ * |---|---|
+ * | first, exactly one | `["balsa-shards", version, group, configuration, openTerm, quotaBytes]`, version being 4, configuration null for none; then `true` if the group keeps versions |
+ * | a served shard | `[1, shard]`; its content follows |
+ * | a lost shard | `[2, shard, frozenAt, to]`; its content follows |
+ * | a gained shard | `[3, shard, source, [change, …]]`; the pieces that have arrived follow |
+ * | content, any number; none for a shard that has executed nothing and keeps no versions | `[4, bytes]`: a part of the shard's own snapshot (`raft/service/server/sessions.ts`) |
+ * | a copy that another group has yet to drop | `[5, shard, source]` |
+ * | last, exactly one | `[6, number of frames before it]` |
+ *
+ * `shards/commands.ts` defines sources. A change is `[source]` if the group gained the shard, `[frozenAt, to]` if it lost it.
+ * The frames of each kind are ordered by shard, then by `frozenAt`.
+ *
+ * @module
+ */
+import type { KvMachineOptions } from "../../machine/machine.ts";
+import { type CopyName, copyNameFrom, shardFrom, someSourceFrom, sourceFrom, sourceToCbor } from "../commands.ts";
+import {
+  configurationFromCbor,
+  configurationToCbor,
+  groupFrom,
+  type GroupId,
+  noGroup,
+  type ShardConfiguration,
+} from "../config.ts";
+import { copyKey, emptyGroupState, GainingShard, type GroupState, HostedShard, type OwnerChange } from "./state.ts";
+import type { CborValue } from "../../../raft/encoding/cbor.ts";
+import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
+import { arrayFrom, arrayOf, counterFrom, ShapeError, shown } from "../../../raft/encoding/fields.ts";
+import { endFrame, frameOf, FrameReader } from "../../../raft/encoding/snapshot_frames.ts";
+
+const magic = "balsa-shards";
+const formatVersion = 4;
+const servingFrame = 1;
+const lostFrame = 2;
+const gainingFrame = 3;
+const contentFrame = 4;
+const obligationFrame = 5;
+const lastFrame = 6;
+
+/** A frame's item, and the content that follows it. */
+interface Part {
+  readonly item: CborValue;
+  readonly content: Iterable<Uint8Array>;
+}
+
+/** Returns a snapshot of the present state; its slices are made when they are read. */
+export function groupSlices(group: GroupId, state: Readonly<GroupState>): Iterable<Uint8Array> {
+  const { configuration } = state;
+  const header: CborValue = [
+    magic,
+    formatVersion,
+    group,
+    configuration === null ? null : configurationToCbor(configuration),
+    state.openTerm,
+    state.quotaBytes,
+    ...(state.keepsVersions ? [true] : []),
+  ];
+  const parts = partsOf(state);
+  return { [Symbol.iterator]: () => slicesOf(header, parts) };
+}
+
+function partsOf({ serving, lost, gaining, obligations }: Readonly<GroupState>): Part[] {
+  const byShard = ([left]: [number, unknown], [right]: [number, unknown]): number => left - right;
+  return [
+    ...[...serving].sort(byShard).map(([shard, hosted]): Part => ({
+      item: [servingFrame, shard],
+      content: contentOf(hosted),
+    })),
+    ...[...lost.values()].sort(byName).map(({ shard, frozenAt, to, hosted }): Part => ({
+      item: [lostFrame, shard, frozenAt, to],
+      content: contentOf(hosted),
+    })),
+    ...[...gaining].sort(byShard).map(([shard, copy]): Part => ({
+      item: [gainingFrame, shard, sourceToCbor(copy.source), copy.later.map(changeToCbor)],
+      content: copy.pieces,
+    })),
+    ...[...obligations.values()].sort(byName).map((obligation): Part => ({
+      item: [obligationFrame, obligation.shard, sourceToCbor(obligation)],
+      content: [],
+    })),
+  ];
+}
+
+function contentOf(hosted: HostedShard): Iterable<Uint8Array> {
+  return hosted.sequence === 0 && !hosted.store.state.store.keepsVersions ? [] : hosted.slices();
+}
+
+function byName(left: CopyName, right: CopyName): number {
+  return left.shard - right.shard || left.frozenAt - right.frozenAt;
+}
+
+function* slicesOf(header: CborValue, parts: readonly Part[]): IterableIterator<Uint8Array> {
+  const writer = new CborWriter(64 * 1024);
+  let frames = 0;
+  const frame = (item: CborValue): Uint8Array => {
+    frames++;
+    return frameOf(writer, () => writer.value(item));
+  };
+  yield frame(header);
+  for (const { item, content } of parts) {
+    yield frame(item);
+    for (const bytes of content) yield frame([contentFrame, bytes]);
+  }
+  yield frameOf(writer, () => writer.value([lastFrame, frames]));
+  yield endFrame;
+}
+
+function changeToCbor(change: OwnerChange): CborValue {
+  return change.kind === "gained" ? [sourceToCbor(change.source)] : [change.frozenAt, change.to];
+}
+
+function changeFromCbor(cbor: CborValue): OwnerChange {
+  const items = arrayFrom(cbor, "a change of a shard's owner");
+  if (items.length === 1) return { kind: "gained", source: sourceFrom(items[0]) };
+  const [frozenAt, to] = arrayOf(items, 2, "the loss of a shard");
+  return { kind: "lost", frozenAt: counterFrom(frozenAt, 1, "frozenAt"), to: groupFrom(to, noGroup) };
+}
+
+function headerFrom(items: readonly CborValue[]): {
+  readonly group: CborValue | undefined;
+  readonly configuration: ShardConfiguration | null;
+  readonly openTerm: CborValue | undefined;
+  readonly quotaBytes: CborValue | undefined;
+  readonly keepsVersions: boolean;
+} {
+  const keepsVersions = items.length === 7 && items[6] === true;
+  const fields = arrayOf(keepsVersions ? items.slice(0, 6) : items, 6, "the snapshot's header");
+  const [found, version, group, configuration, openTerm, quotaBytes] = fields;
+  if (found !== magic || version !== formatVersion) {
+    throw new ShapeError(`this is not a snapshot of a shard group, or of a later version of Balsa: ${shown(version)}`);
+  }
+  return {
+    ...{ group, openTerm, quotaBytes, keepsVersions },
+    configuration: configuration === null ? null : configurationFromCbor(configuration),
+  };
+}
+
+/** Reads a snapshot in chunks; throws {@link ShapeError} or a CborError if it is invalid. */
+export class GroupSnapshotReader {
+  readonly #group: GroupId;
+  readonly #options: KvMachineOptions;
+  readonly #state: GroupState = emptyGroupState();
+  readonly #frames = new FrameReader((item) => this.#frame(item));
+  /** Receives the content of the present shard; `#finish` runs when it is complete. */
+  #content: ((bytes: Uint8Array) => void) | null = null;
+  #finish: () => void = () => {};
+  #count = 0;
+  #isDone = false;
+
+  /** Reads a snapshot of `group`. */
+  constructor(group: GroupId, options: KvMachineOptions = {}) {
+    this.#group = group;
+    this.#options = options;
+  }
+
+  /** Reads the next bytes. */
+  push(chunk: Uint8Array): void {
+    this.#frames.push(chunk);
+  }
+
+  /** Returns the restored state; throws {@link ShapeError} if the snapshot is incomplete. */
+  end(): GroupState {
+    if (!this.#isDone || !this.#frames.hasEnded) throw new ShapeError("the snapshot is cut short");
+    return this.#state;
+  }
+
+  #frame(item: CborValue): void {
+    const items = arrayFrom(item, "a snapshot frame");
+    if (this.#isDone) throw new ShapeError("the snapshot has bytes after its last frame");
+    if (this.#count === 0) this.#header(items);
+    else if (items[0] === contentFrame) this.#takeContent(items);
+    else {
+      this.#finish();
+      this.#finish = () => {};
+      this.#content = null;
+      this.#part(items);
+    }
+    this.#count++;
+  }
+
+  #header(items: readonly CborValue[]): void {
+    const { group, configuration, openTerm, quotaBytes, keepsVersions } = headerFrom(items);
+    if (group !== this.#group) throw new ShapeError(`this is a snapshot of group ${shown(group)}, not ${this.#group}`);
+    this.#state.configuration = configuration;
+    this.#state.openTerm = counterFrom(openTerm, 0, "openTerm");
+    this.#state.quotaBytes = counterFrom(quotaBytes, 0, "quotaBytes");
+    this.#state.keepsVersions = keepsVersions;
+  }
+
+  #part(items: readonly CborValue[]): void {
+    switch (items[0]) {
+      case servingFrame: {
+        const shard = shardFrom(arrayOf(items, 2, "a shard")[1]);
+        return this.#hosted((hosted) => this.#state.serving.set(shard, hosted));
+      }
+      case lostFrame: {
+        const [, shard, frozenAt, to] = arrayOf(items, 4, "a lost shard");
+        const name = copyNameFrom(shard, frozenAt);
+        const owner = groupFrom(to, noGroup);
+        return this.#hosted((hosted) => {
+          this.#state.lost.set(copyKey(name), { ...name, to: owner, hosted });
+        });
+      }
+      case gainingFrame: {
+        const [, shard, source, later] = arrayOf(items, 4, "a gained shard");
+        const changes = arrayFrom(later, "later changes").map(changeFromCbor);
+        const copy = new GainingShard(someSourceFrom(source), changes, this.#options);
+        this.#state.gaining.set(shardFrom(shard), copy);
+        this.#content = (bytes) => copy.load(bytes.slice());
+        return;
+      }
+      case obligationFrame: {
+        const [, shard, source] = arrayOf(items, 3, "a copy to be dropped");
+        const obligation = { shard: shardFrom(shard), ...someSourceFrom(source) };
+        this.#state.obligations.set(copyKey(obligation), obligation);
+        return;
+      }
+      case lastFrame: {
+        const [, frames] = arrayOf(items, 2, "the snapshot's last frame");
+        if (frames !== this.#count) {
+          throw new ShapeError(`the snapshot should have ${shown(frames)} frames, but it has ${this.#count}`);
+        }
+        this.#isDone = true;
+        return;
+      }
+      default:
+        throw new ShapeError(`a snapshot frame of kind ${shown(items[0])} is unknown`);
+    }
+  }
+
+  /** Restores a shard from the content that follows, then calls `keep`. */
+  #hosted(keep: (hosted: HostedShard) => void): void {
+    const hosted = new HostedShard(this.#options);
+    const restoring = hosted.restoring();
+    let hasContent = false;
+    this.#content = (bytes) => {
+      hasContent = true;
+      restoring.push(bytes);
+    };
+    this.#finish = () => {
+      if (hasContent) restoring.end();
+      keep(hosted);
+    };
+  }
+
+  #takeContent(items: readonly CborValue[]): void {
+    const [, bytes] = arrayOf(items, 2, "content");
+    if (!(bytes instanceof Uint8Array) || this.#content === null) throw new ShapeError("content is out of place");
+    this.#content(bytes);
+  }
+}
+
+// A backup has the snapshot of a group that serves all shards. It is put together from those of the groups that do, and its shards are
+// read one at a time, since no single machine may have the memory for all of them.
+
+/** Writes the snapshot of a group that serves what several groups serve, each shard once. */
+export class MergedSnapshot {
+  /** The shards that it has. */
+  readonly shards: Set<number> = new Set<number>();
+  readonly #writer = new CborWriter(64 * 1024);
+  #frames = 0;
+
+  /** Returns its first bytes. */
+  begin(group: GroupId, configuration: ShardConfiguration): Uint8Array {
+    return this.#frame([magic, formatVersion, group, configurationToCbor(configuration), 0, 0]);
+  }
+
+  /** Returns the bytes of those shards of a group's snapshot that it does not have yet. */
+  async *add(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+    const ready: Uint8Array[] = [];
+    let isWanted = false;
+    let isFirst = true;
+    const frames = new FrameReader((item) => {
+      const items = arrayFrom(item, "a snapshot frame");
+      if (isFirst) headerFrom(items);
+      isFirst = false;
+      if (items[0] === servingFrame) {
+        const shard = shardFrom(items[1]);
+        isWanted = !this.shards.has(shard);
+        this.shards.add(shard);
+      } else if (items[0] !== contentFrame) isWanted = false;
+      if (isWanted) ready.push(this.#frame(item));
+    });
+    for await (const chunk of chunks) {
+      frames.push(chunk);
+      yield* ready.splice(0);
+    }
+    if (!frames.hasEnded) throw new ShapeError("the snapshot is cut short");
+  }
+
+  /** Returns its last bytes. */
+  end(): Uint8Array[] {
+    return [this.#frame([lastFrame, this.#frames]), endFrame];
+  }
+
+  #frame(item: CborValue): Uint8Array {
+    this.#frames++;
+    return frameOf(this.#writer, () => this.#writer.value(item));
+  }
+}
+
+/** Where the shards are in a merged snapshot. */
+export interface SnapshotIndex {
+  /** A configuration of the time of the snapshot. */
+  readonly configuration: ShardConfiguration;
+  /** The offset of each shard's content. */
+  readonly offsets: ReadonlyMap<number, number>;
+}
+
+/** Finds the shards in a merged snapshot. Throws {@link ShapeError} or a CborError if it is invalid, or lacks one. */
+export async function indexOfSnapshot(chunks: AsyncIterable<Uint8Array>): Promise<SnapshotIndex> {
+  let configuration: ShardConfiguration | null = null;
+  let [count, expected] = [0, -1];
+  const offsets = new Map<number, number>();
+  const frames = new FrameReader((item) => {
+    const items = arrayFrom(item, "a snapshot frame");
+    if (count === 0) ({ configuration } = headerFrom(items));
+    else if (items[0] === servingFrame) offsets.set(shardFrom(items[1]), frames.end);
+    else if (items[0] === lastFrame) expected = counterFrom(items[1], 0, "the number of frames");
+    else if (items[0] !== contentFrame) throw new ShapeError(`a frame of kind ${shown(items[0])} is out of place`);
+    if (expected < 0) count++;
+  });
+  for await (const chunk of chunks) frames.push(chunk);
+  // Set by the callback, which the compiler does not see.
+  const found = configuration as ShardConfiguration | null;
+  if (found === null || !frames.hasEnded || count !== expected) throw new ShapeError("the snapshot is cut short");
+  const missing = found.shards.findIndex((_, shard) => !offsets.has(shard));
+  if (missing >= 0) throw new ShapeError(`the snapshot lacks shard ${missing}`);
+  return { configuration: found, offsets };
+}
+
+/** Restores a shard from the bytes from its offset on. */
+export async function shardFromSnapshot(chunks: AsyncIterable<Uint8Array>): Promise<HostedShard> {
+  const hosted = new HostedShard({});
+  const restoring = hosted.restoring();
+  let [hasContent, isOver] = [false, false];
+  const frames = new FrameReader((item) => {
+    const [kind, bytes] = arrayFrom(item, "a snapshot frame");
+    isOver ||= kind !== contentFrame;
+    if (isOver || !(bytes instanceof Uint8Array)) return;
+    hasContent = true;
+    restoring.push(bytes);
+  });
+  for await (const chunk of chunks) {
+    frames.push(chunk);
+    if (isOver) break;
+  }
+  if (hasContent) restoring.end();
+  return hosted;
+}

@@ -1,0 +1,322 @@
+/**
+ * Collects the status of all groups in a configuration from their servers, and finds out which groups wait, and for whom.
+ *
+ * @module
+ */
+import type { KvMachine } from "../../machine/machine.ts";
+import type { Connections } from "../connections.ts";
+import {
+  backupGroup,
+  clusterNameOf,
+  copyAfter,
+  type GroupId,
+  groupsOf,
+  isGivenUp,
+  noGroup,
+  type ShardConfiguration,
+  type ShardCopy,
+} from "../config.ts";
+import { type ConfigurationAt, type Gain, gainOf, type GroupState } from "./state.ts";
+import type { ShardGroupMachine } from "./machine.ts";
+import { type GroupStatus, groupStatusFromReply, groupStatusRequest, type ShardStatus } from "../protocol.ts";
+import { CborError } from "../../../raft/encoding/cbor.ts";
+import { ShapeError } from "../../../raft/encoding/fields.ts";
+import type { ReplicatedStatus } from "../../../raft/embed/replicated_state_machine.ts";
+
+/** The report of a group. */
+export interface GroupReport {
+  /** The group. */
+  readonly group: GroupId;
+  /** The status of each server, in the order of their addresses; null for one that has not answered. */
+  readonly servers: readonly (GroupStatus | null)[];
+  /**
+   * The status of the most up-to-date server, the leader's if it is one of those. Null if none has answered, or only servers
+   * with other data directories than when the group joined.
+   */
+  readonly latest: GroupStatus | null;
+}
+
+/** A group that waits. */
+export interface GroupWait {
+  /** The group. */
+  readonly group: GroupId;
+  /** The group that has the shards; null if the group does not wait for shards. */
+  readonly for: GroupId | null;
+  /** The shards, ascending. */
+  readonly shards: readonly number[];
+  /** Bytes of them that have arrived. */
+  readonly bytes: number;
+  /** Bytes of all of them, as reported by the other group. */
+  readonly allBytes: number;
+  /** Why it must wait, for operators; empty if the move makes progress. */
+  readonly reason: string;
+  /** The group of which no server answers, if that is the reason; otherwise null. */
+  readonly silent: GroupId | null;
+}
+
+/**
+ * Asks all servers of all groups at once, each with the same timeout. Also asks groups that have left if another group waits
+ * for them.
+ */
+export async function reportsOf(
+  configuration: ShardConfiguration,
+  connections: Connections,
+  timeoutMs: number,
+): Promise<GroupReport[]> {
+  const reports = new Map<GroupId, GroupReport>();
+  // In a configuration without groups, the last owners have the data, or wait for it.
+  const { abandoned } = configuration;
+  let groups = abandoned === null
+    ? groupsOf(configuration)
+    : [...new Set(abandoned)].filter((group) => group !== noGroup);
+  while (groups.length > 0) {
+    const asked = await Promise.all(
+      groups.map((group) => reportOf(configuration, group, connections, timeoutMs)),
+    );
+    for (const report of asked) reports.set(report.group, report);
+    const waitedFor = new Set(asked.flatMap(({ latest }) => gainingOf(latest).map(({ peer }) => peer)));
+    groups = [...waitedFor].filter((group) => !reports.has(group) && !isGivenUp(configuration, group));
+  }
+  return [...reports.values()].sort((left, right) => left.group - right.group);
+}
+
+/** Asks all servers of a group, which may have left. */
+export async function reportOf(
+  { known }: Pick<ShardConfiguration, "known">,
+  group: GroupId,
+  connections: Connections,
+  timeoutMs: number,
+): Promise<GroupReport> {
+  const { servers: addresses = [], clusterId = "" } = known[group] ?? {};
+  const servers = await Promise.all(addresses.map((address) => askStatus(group, address, connections, timeoutMs)));
+  const [latest = null] = servers
+    .filter((status) => status?.group === group && (clusterId === "" || status.clusterId === clusterId))
+    .sort((left, right) => rank(right) - rank(left));
+  return { group, servers, latest };
+}
+
+/** Returns the groups that wait, for whom and why: everything that keeps the shards from their owners. */
+export function waitsOf(reports: readonly GroupReport[], configuration: ShardConfiguration): GroupWait[] {
+  return reports.flatMap((report): GroupWait[] => {
+    const { group, latest } = report;
+    if (latest === null) {
+      const { groups, abandoned } = configuration;
+      const isNeeded = Object.hasOwn(groups, group) || abandoned?.includes(group);
+      return isNeeded ? [{ ...waitFor(group, silenceOf(report)), silent: group }] : [];
+    }
+    const waits = [...Map.groupBy(gainingOf(latest), ({ peer }) => peer)].map(([peer, rows]): GroupWait => {
+      const other = reports.find((one) => one.group === peer);
+      const reason = silenceOf(other);
+      const shards = rows.map(({ shard }) => shard);
+      const there = other?.latest?.shards.filter(({ shard, state }) => shards.includes(shard) && state !== "gaining");
+      return {
+        group,
+        for: peer,
+        shards,
+        bytes: bytesOf(rows),
+        allBytes: bytesOf(there ?? []),
+        reason,
+        silent: reason === "" ? null : peer,
+      };
+    });
+    const { problem, number, isServing } = latest;
+    const lateness = number === configuration.number
+      ? ""
+      : number < configuration.number
+      ? `it is at configuration ${number}, not ${configuration.number}`
+      : `it knows configuration ${number}, and the controller only ${configuration.number}`;
+    const reason = problem || lateness || (isServing ? "" : "it has no leader that serves");
+    return reason === "" ? waits : [waitFor(group, reason), ...waits];
+  });
+}
+
+/** Returns the wait of a group that does not wait for shards. */
+export function waitFor(group: GroupId, reason: string): GroupWait {
+  return { group, for: null, shards: [], bytes: 0, allBytes: 0, reason, silent: null };
+}
+
+/** Describes a wait, without a full stop. */
+export function waitText({ group, for: other, shards, reason }: GroupWait): string {
+  if (other === null) return `group ${group}: ${reason}`;
+  const [first, second] = shards;
+  const which = shards.length === 1
+    ? `shard ${first}`
+    : `${shards.length} shards (${first}, ${second}${shards.length > 2 ? ", …" : ""})`;
+  const owner = other === backupGroup ? "the backup" : `group ${other}`;
+  return `group ${group} waits for ${which} of ${owner}${reason === "" ? "" : `: ${reason}`}`;
+}
+
+function gainingOf(status: GroupStatus | null): GroupStatus["shards"] {
+  return status?.shards.filter(({ state }) => state === "gaining") ?? [];
+}
+
+function bytesOf(rows: GroupStatus["shards"]): number {
+  return rows.reduce((sum, { bytes }) => sum + bytes, 0);
+}
+
+/** Returns why a group's status is unknown; empty if it is known. */
+function silenceOf(report: GroupReport | undefined): string {
+  if (report === undefined || report.latest !== null) return "";
+  return report.servers.some((status) => status !== null)
+    ? "its servers have other directories than when it joined"
+    : "none of its servers answers";
+}
+
+async function askStatus(
+  group: GroupId,
+  address: string,
+  connections: Connections,
+  timeoutMs: number,
+): Promise<GroupStatus | null> {
+  const reply = await connections.ask({ address, clusterName: clusterNameOf(group) }, groupStatusRequest, timeoutMs);
+  if (reply === null) return null;
+  try {
+    return groupStatusFromReply(reply);
+  } catch (error) {
+    if (error instanceof ShapeError || error instanceof CborError) return null;
+    throw error;
+  }
+}
+
+/** Ranks later configurations first, then the leader, then servers that wait for no shard. */
+function rank(status: GroupStatus | null): number {
+  if (status === null) return -1;
+  return 4 * status.number + (status.isServing ? 2 : 0) + (gainingOf(status).length === 0 ? 1 : 0);
+}
+
+// Finds out which data is lost when a group is given up: some shards lose everything, others only the writes since the group
+// had them.
+//
+// The configurations tell the owners of a shard, one after the other; each may still wait for the one before. So ask them in
+// turn, from the last one back, until one has the data. If that one comes after the lost group, the shard loses nothing.
+
+/** A shard whose newest data is lost with a group. */
+export interface ShardLoss {
+  /** The shard. */
+  readonly shard: number;
+  /**
+   * The group that still has the shard as it was before the lost group gained it; the writes since then are lost. Null if
+   * there is none: the shard then starts without data.
+   */
+  readonly from: GroupId | null;
+  /** Whether that group does not answer either, so that it is not known whether it has the data. */
+  readonly isUncertain: boolean;
+}
+
+/** The input of {@link lossOf}. */
+interface LossContext {
+  /** The newest configuration. */
+  readonly newest: ShardConfiguration;
+  /** All configurations. */
+  readonly at: ConfigurationAt;
+  /** Returns a group's status from its serving leader; null if there is none. */
+  readonly statusOf: (group: GroupId) => Promise<GroupStatus | null>;
+}
+
+/** Where a copy is that a group has made, or will make. */
+type CopyState =
+  /** The group has the shard, or the copy. */
+  | "here"
+  /** The group still waits for the shard itself. */
+  | "coming"
+  /** The next owner has fetched it. */
+  | "gone"
+  /** The group does not answer. */
+  | "silent"
+  /** The group is given up, or would be. */
+  | "lost";
+
+/** Returns what a shard loses if this group is given up; null for nothing. */
+export async function lossOf(
+  shard: number,
+  lost: GroupId,
+  { newest, at, statusOf }: LossContext,
+): Promise<ShardLoss | null> {
+  const owners: { readonly group: GroupId; readonly state: CopyState }[] = [];
+  for (let copy = copyAfter(newest, shard); copy !== null;) {
+    const { group } = copy;
+    const isLost = group === lost || isGivenUp(newest, group);
+    const status = isLost ? null : await statusOf(group);
+    // The usual case: the owner serves the shard.
+    if (owners.length === 0 && status !== null && isServed(status, shard, newest)) return null;
+    const gain = await gainOf(shard, copy, at);
+    const state = isLost ? "lost" : status === null ? "silent" : stateOf(status, shard, copy, gain);
+    owners.push({ group, state });
+    if (state === "here" || state === "gone") break;
+    copy = gain.source;
+  }
+  if (!owners.some(({ group }) => group === lost)) return null;
+  const holder = owners.find(({ state }) => state === "here" || state === "silent");
+  return { shard, from: holder?.group ?? null, isUncertain: holder?.state === "silent" };
+}
+
+function isServed({ number, shards }: GroupStatus, shard: number, newest: ShardConfiguration): boolean {
+  return number >= newest.number && shards.some((row) => row.shard === shard && row.state === "serving");
+}
+
+function stateOf(
+  { number, shards }: GroupStatus,
+  shard: number,
+  { frozenAt }: ShardCopy,
+  { gainedAt, source }: Gain,
+): CopyState {
+  const rows = shards.filter((row) => row.shard === shard);
+  if (rows.some((row) => row.state === "lost" && row.frozenAt === frozenAt)) return "here";
+  if (number < gainedAt) return "coming";
+  const [current] = rows.filter(({ state }) => state !== "lost");
+  if (current?.state === "serving" && number < frozenAt) return "here";
+  // The group may still wait for an earlier copy, and fetch this one later.
+  return current?.state === "gaining" && source !== null && current.frozenAt <= source.frozenAt ? "coming" : "gone";
+}
+
+// The status of a shard group, as one of its servers knows it.
+
+/** Returns the group's status. `server` is the part that only the server knows. */
+export function groupStatusOf(
+  server: Pick<GroupStatus, "id" | "clusterId" | "problem">,
+  machine: ShardGroupMachine,
+  node: ReplicatedStatus,
+): GroupStatus {
+  const { group, number, state } = machine;
+  const shards: ShardStatus[] = [
+    ...[...state.serving].map(([shard, hosted]): ShardStatus => {
+      const { keys, storeBytes } = hosted.store.figures();
+      return { shard, state: "serving", keys, bytes: storeBytes, peer: noGroup, frozenAt: 0 };
+    }),
+    ...[...state.gaining].map(([shard, copy]): ShardStatus => (
+      { shard, state: "gaining", keys: 0, bytes: copy.bytes, peer: copy.source.group, frozenAt: copy.source.frozenAt }
+    )),
+    ...[...state.lost.values()].map(({ shard, hosted, to, frozenAt }): ShardStatus => {
+      const { keys, storeBytes } = hosted.store.figures();
+      return { shard, state: "lost", keys, bytes: storeBytes, peer: to, frozenAt };
+    }),
+  ];
+  return {
+    ...server,
+    group,
+    store: state.configuration?.store ?? "",
+    role: node.role,
+    number,
+    isServing: node.role === "leader" && machine.isOpenIn(node.currentTerm),
+    obligations: state.obligations.size,
+    logBytes: node.storage.logBytes,
+    snapshotBytes: node.storage.snapshotBytes,
+    shards: shards.sort((left, right) => left.shard - right.shard),
+  };
+}
+
+/** Returns the sum of the figures of all served shards; the hash is a digest of theirs. */
+export function sumOfFigures({ serving, quotaBytes }: Readonly<GroupState>): ReturnType<KvMachine["figures"]> {
+  const sum = { keys: 0, storeBytes: 0 };
+  let [high, low] = [0, 0];
+  for (const [shard, hosted] of serving) {
+    const { keys, storeBytes, hash } = hosted.store.figures();
+    sum.keys += keys;
+    sum.storeBytes += storeBytes;
+    // A sum does not depend on the order of the shards; the factor makes it change if two shards swap their contents.
+    high = (high + Math.imul(Number.parseInt(hash.slice(0, 8), 16) | 0, 2 * shard + 1)) | 0;
+    low = (low + Math.imul(Number.parseInt(hash.slice(8), 16) | 0, 2 * shard + 1)) | 0;
+  }
+  const hex = (word: number): string => (word >>> 0).toString(16).padStart(8, "0");
+  return { ...sum, quotaBytes, hash: hex(high) + hex(low) };
+}

@@ -1,0 +1,362 @@
+/**
+ * The protocol of a sharded store. This page, `kv/protocol.ts` and those it refers to are enough to write a client in any
+ * language. A group has the protocol of a cluster, but each request names a shard.
+ *
+ * **Clusters.** The controller is the cluster `shard-controller`, group 7 is the cluster `shard-group-7`. A client sends the
+ * name in the handshake, so that a server of another cluster at the same address refuses it.
+ *
+ * **The owners of the shards** are in configurations, which the controller stores under ordinary keys. The value of the key
+ * `shards/latest` is the number of the newest one, a text in decimal digits; the key is missing while there is no sharded
+ * store. The value of the key `shards/NUMBER` is a byte string with one CBOR item:
+ *
+ * ```text
+ * configuration = [number, store, [owner, …], [group, …], tokens, abandoned]
+ *   owner  the number of the group that owns this shard, 0 for none; shards are numbered from 0
+ *   group  [number, [address, …], clusterId, isThere, givenUpAt]: the addresses of its servers, HOST:PORT
+ * ```
+ *
+ * A client needs only these parts; `config.ts` describes the rest. A configuration never changes, and all have
+ * the same number of shards. The controller accepts only writes of the next configuration (`shards/controller/state.ts`).
+ *
+ * **The shard of a key** is `hash(key) mod number of shards`. The hash is FNV-1a with 32 bits, over the key's UTF-16 code
+ * units instead of bytes: start with 2166136261; for each unit, exclusive-or with the unit, then multiply by 16777619 modulo
+ * 2^32. With 256 shards, "color" belongs to shard 88 and "é" to shard 68. All keys of a request must belong to the shard
+ * that it names, including both keys of a rename and all keys of a transaction. The shard of a lock is that of its name. For
+ * ranges, counts and watches of a prefix, the client asks every shard and merges the answers.
+ *
+ * **A call** is a request for one shard, sent to the leader of the group that owns it. The reply `[1, …]` names the leader,
+ * as in any cluster. The reply `[9, number]` means that the group does not serve the shard, as of that configuration: read
+ * the newest configuration, and send the same bytes to the shard's owner. That group may still be fetching the shard, and
+ * then answers 9 too. Sessions and leases belong to a shard and move with it: open a session at each shard that you write
+ * to, and keep using it with its serial numbers wherever the shard is. The index in an answer grows by one with each command
+ * that the shard executes, in any group; it begins at a large number. All of these are valid in one store only: see
+ * `store_identity.ts` for what a client must do when `store` changes.
+ *
+ * **A watch** continues at the new owner with the same index. First ask the former owner until it answers 9: the new owner
+ * does not have the earlier changes, and answers `[6, firstIndex]` to a client that has not seen all of them.
+ *
+ * The requests to a group's server:
+ *
+ * ```text
+ * request = [16, shard, request]               for one shard; the inner request as for a cluster
+ *         | [3]                                status, as for a cluster
+ *         | [21, shard, source, offset, by]    fetch: a piece of the copy that this group has kept since it lost the shard, for
+ *                                              group `by`; servers of version 5 and less expect no `by`
+ *         | [19, shard, source]                drop: the requesting group has that copy
+ *         | [22]                               groupStatus
+ *         | [23, view]                         view: a snapshot of the group (`shards/machine/snapshot.ts`), piece by piece as a cluster's
+ *
+ * source = [group, frozenAt, since]            the copy of the shard that configuration frozenAt has taken from the group
+ *
+ * reply = as for a cluster, and
+ *       | [0, frozenAt, offset, bytes, isLast] to fetch
+ *       | [65, reason]                         to fetch: "behind", "coming", "givenUp", "gone" or "another", see CopyFailure
+ *       | [0]                                  to drop: the copy is gone
+ *       | [0, [group, id, clusterId, store, role, isServing, problem, number, obligations, logBytes, snapshotBytes,
+ *              [[shard, state, keys, bytes, peer, frozenAt], …]]]
+ *                                              to groupStatus, see GroupStatus
+ * ```
+ *
+ * Clients need the first two; groups send each other the next three; the last one is for backups.
+ *
+ * A server refuses a source with another group than its own. `since` is the number of the configuration that tells the
+ * requesting group to fetch that copy; the group with the copy must have that configuration too. Any of its servers that has
+ * it answers a fetch, since a copy never changes. Fetch a copy from offset 0, each piece from the end of the last one; all
+ * servers return the same bytes.
+ *
+ * @module
+ */
+import type { Operation } from "../operations/mod.ts";
+import type { KvQuery } from "../operations/queries.ts";
+import {
+  type CopyChunk,
+  copyNameFrom,
+  type CopySource,
+  isForShardAt,
+  pieceFrom,
+  pieceToCbor,
+  shardAt,
+  shardCode,
+  shardFrom,
+  shardProtocol,
+  someSourceFrom,
+  sourceToCbor,
+} from "./commands.ts";
+import { groupFrom, type GroupId } from "./config.ts";
+import { type CborValue, maxItems } from "../../raft/encoding/cbor.ts";
+import {
+  arrayFrom,
+  arrayOf,
+  booleanFrom,
+  counterFrom,
+  ShapeError,
+  shown,
+  textFrom,
+} from "../../raft/encoding/fields.ts";
+import { type ServiceRequest, statusCode } from "../../raft/service/protocol.ts";
+import { type BodyReading, type BodyWriter, readAnyBody } from "../../raft/wire/rpc.ts";
+
+/** A request to a group's server. */
+export type GroupRequest =
+  /** A request for the store in one shard. */
+  | { readonly kind: "shard"; readonly shard: number; readonly request: ServiceRequest<Operation, KvQuery> }
+  /** Requests a piece of a lost shard. */
+  | {
+    readonly kind: "fetch";
+    readonly shard: number;
+    readonly source: CopySource;
+    readonly offset: number;
+    /** The requesting group; null for a server of the first release. */
+    readonly by: GroupId | null;
+  }
+  /** The copy is no longer needed. */
+  | { readonly kind: "drop"; readonly shard: number; readonly source: CopySource }
+  /** Requests the group's status. */
+  | { readonly kind: "groupStatus" }
+  /** Requests a piece of a view of the whole group; see `raft/service/views.ts`. */
+  | { readonly kind: "view"; readonly view: number }
+  /** Requests the server's status. */
+  | { readonly kind: "status" }
+  /** Well-formed, but not a valid request. */
+  | { readonly kind: "badRequest"; readonly problem: string };
+
+/** The reasons why a copy is not sent. */
+const copyObstacles = [
+  /** The group does not have the configuration yet that makes the copy or tells who fetches it. */
+  "behind",
+  /** The group is still fetching the shard itself. */
+  "coming",
+  /** The requesting group was given up, or does not have the latest configuration that gave a group up. */
+  "givenUp",
+  /** The copy was dropped, and will never exist again. */
+  "gone",
+  /** Another group is the next owner. */
+  "another",
+] as const;
+
+/** Why a copy is not sent. */
+export type CopyFailure = typeof copyObstacles[number];
+
+/** The status of a shard on a server. */
+export interface ShardStatus {
+  /** The shard. */
+  readonly shard: number;
+  /** "serving", "gaining" (still fetched) or "lost" (kept until the new owner has it). */
+  readonly state: string;
+  /** Number of keys; 0 for a shard that is still fetched. */
+  readonly keys: number;
+  /** Bytes of keys and values; for a shard that is still fetched, the bytes that have arrived. */
+  readonly bytes: number;
+  /** The former owner of a gained shard, the next owner of a lost one; 0 for none. */
+  readonly peer: GroupId;
+  /** The number of the configuration that took the shard from the copy's owner; 0 for a served shard. */
+  readonly frozenAt: number;
+}
+
+/** The status of a group, as one of its servers knows it. */
+export interface GroupStatus {
+  /** The group. */
+  readonly group: GroupId;
+  /** The server's name. */
+  readonly id: string;
+  /** The id of its cluster; empty while it has none. */
+  readonly clusterId: string;
+  /** The sharded store that it belongs to; empty before the first configuration. */
+  readonly store: string;
+  /** "leader" or another role. */
+  readonly role: string;
+  /** Whether the server leads the group and the group serves. It has then applied all entries committed before its term. */
+  readonly isServing: boolean;
+  /** Why the group cannot follow the controller, for operators; empty if it can, and on followers. */
+  readonly problem: string;
+  /** The number of the group's configuration. */
+  readonly number: number;
+  /** Number of copies that other groups have yet to drop. */
+  readonly obligations: number;
+  /** Bytes of the log after the newest snapshot. */
+  readonly logBytes: number;
+  /** Bytes of the newest snapshot. */
+  readonly snapshotBytes: number;
+  /** Shards by number. */
+  readonly shards: readonly ShardStatus[];
+}
+
+const dropCode = 19;
+const fetchCode = 21;
+const groupStatusCode = 22;
+const viewCode = 23;
+/** A cluster's request for a view. */
+const clusterViewCode = 5;
+
+const notGivenCode = 65;
+
+/** The reply to a drop. */
+export const stepDoneReply: CborValue = [0];
+
+/** Decodes a request. Throws a CborError if it is not well-formed. */
+export function readGroupRequest(item: Uint8Array, offset: number, isOwn: boolean): BodyReading<GroupRequest> {
+  if (isForShardAt(item, offset)) {
+    const { shard, begin } = shardAt(item, offset);
+    const { body: request, end } = shardProtocol.readRequest(item, begin, isOwn);
+    return { body: { kind: "shard", shard, request }, end };
+  }
+  const { body, end } = readAnyBody(item, offset, isOwn);
+  return { body: requestOrProblem(body), end };
+}
+
+function requestOrProblem(body: CborValue): GroupRequest {
+  try {
+    return requestFromCbor(arrayFrom(body, "a request"));
+  } catch (error) {
+    if (!(error instanceof ShapeError)) throw error;
+    return { kind: "badRequest", problem: error.message };
+  }
+}
+
+function requestFromCbor(items: readonly CborValue[]): GroupRequest {
+  switch (items[0]) {
+    case statusCode:
+      arrayOf(items, 1, "status");
+      return { kind: "status" };
+    case clusterViewCode:
+      throw new ShapeError(
+        "a group has only some of the shards; save all of them with: balsa shards snapshot save FILE",
+      );
+    case viewCode:
+      return { kind: "view", view: counterFrom(arrayOf(items, 2, "view")[1], 0, "view") };
+    case fetchCode: {
+      const [, shard, source, offset, by] = arrayOf(items, items.length === 4 ? 4 : 5, "fetch");
+      return {
+        kind: "fetch",
+        shard: shardFrom(shard),
+        source: someSourceFrom(source),
+        offset: counterFrom(offset, 0, "offset"),
+        by: by === undefined ? null : groupFrom(by),
+      };
+    }
+    case dropCode: {
+      const [, shard, source] = arrayOf(items, 3, "drop");
+      return { kind: "drop", shard: shardFrom(shard), source: someSourceFrom(source) };
+    }
+    case groupStatusCode:
+      arrayOf(items, 1, "groupStatus");
+      return { kind: "groupStatus" };
+    default:
+      throw new ShapeError(`method ${shown(items[0])} is unknown to a server of a shard group`);
+  }
+}
+
+/** Returns a writer for a request to a shard. */
+export function forShard(shard: number, request: CborValue | BodyWriter): BodyWriter {
+  return (writer) => {
+    writer.array(3);
+    writer.integer(shardCode);
+    writer.integer(shard);
+    if (typeof request === "function") request(writer);
+    else writer.value(request);
+  };
+}
+
+/** The first version whose servers understand who fetches a copy; see `raft/core/version.ts`. */
+const namedSince = 6;
+
+/** Encodes the request of group `by` for a piece, for a server of that version. */
+export function fetchToCbor(
+  { shard, source, offset, by }: Omit<Extract<GroupRequest, { readonly kind: "fetch" }>, "kind">,
+  version: number,
+): CborValue {
+  const request = [fetchCode, shard, sourceToCbor(source), offset];
+  return by === null || version < namedSince ? request : [...request, by];
+}
+
+/** Encodes the request to drop a copy. */
+export function dropToCbor(shard: number, source: CopySource): CborValue {
+  return [dropCode, shard, sourceToCbor(source)];
+}
+
+/** The request for a group's status. */
+export const groupStatusRequest: CborValue = [groupStatusCode];
+
+/** Returns the request for the next piece of a view of the group; 0 for a new view. */
+export function groupViewRequest(view: number): CborValue {
+  return [viewCode, view];
+}
+
+/** Returns the reply to a fetch. */
+export function chunkReply(piece: CopyChunk): CborValue {
+  return [0, piece.frozenAt, ...pieceToCbor(piece)];
+}
+
+/** Returns the reply to a fetch of a copy that is not sent. */
+export function notGivenReply(reason: CopyFailure): CborValue {
+  return [notGivenCode, reason];
+}
+
+/** Decodes the reply to a fetch of `shard`: the piece, or why there is none; null for any other reply. */
+export function chunkFromReply(shard: number, reply: CborValue): CopyChunk | CopyFailure | null {
+  const items = arrayFrom(reply, "a reply");
+  if (items[0] === notGivenCode) return copyObstacles.find((reason) => reason === items[1]) ?? null;
+  if (items[0] !== 0) return null;
+  const [, frozenAt, ...fields] = arrayOf(items, 5, "a piece");
+  return pieceFrom(copyNameFrom(shard, frozenAt), fields);
+}
+
+/** Returns whether a reply means success. */
+export function isDone(reply: CborValue): boolean {
+  return arrayFrom(reply, "a reply")[0] === 0;
+}
+
+/** Maximum rows of a status: each is an array of six items, and the rest of the reply needs a few. */
+const maxStatusRows = Math.floor(maxItems / 7) - 8;
+
+/** A group may keep several copies of each shard. If they are too many for a reply, the oldest are left out. */
+function fittingRows(shards: readonly ShardStatus[]): readonly ShardStatus[] {
+  if (shards.length <= maxStatusRows) return shards;
+  const copies = shards.filter(({ state }) => state === "lost").sort((left, right) => left.frozenAt - right.frozenAt);
+  const omitted = new Set(copies.slice(0, shards.length - maxStatusRows));
+  return shards.filter((row) => !omitted.has(row));
+}
+
+/** Returns the reply to a request for the group's status. */
+export function groupStatusReply(status: GroupStatus): CborValue {
+  const { group, id, clusterId, store, role, isServing, problem, number, obligations } = status;
+  const { logBytes, snapshotBytes, shards } = status;
+  const rows = fittingRows(shards).map((
+    { shard, state, keys, bytes, peer, frozenAt },
+  ): CborValue => [shard, state, keys, bytes, peer, frozenAt]);
+  const first = [group, id, clusterId, store, role, isServing, problem];
+  return [0, [...first, number, obligations, logBytes, snapshotBytes, rows]];
+}
+
+/** Decodes a group's status; throws {@link ShapeError} if the reply is invalid. */
+export function groupStatusFromReply(reply: CborValue): GroupStatus {
+  const [code, status] = arrayOf(reply, 2, "a reply");
+  if (code !== 0) throw new ShapeError(`the server answered ${shown(code)}`);
+  const items = arrayOf(status, 12, "a group's status");
+  const [group, id, clusterId, store, role, isServing, problem, ...figures] = items;
+  const [number, obligations, logBytes, snapshotBytes, shards] = figures;
+  return {
+    group: groupFrom(group),
+    id: textFrom(id, "id"),
+    clusterId: textFrom(clusterId, "clusterId"),
+    store: textFrom(store, "store"),
+    role: textFrom(role, "role"),
+    isServing: booleanFrom(isServing, "isServing"),
+    problem: textFrom(problem, "problem"),
+    number: counterFrom(number, 0, "number"),
+    obligations: counterFrom(obligations, 0, "obligations"),
+    logBytes: counterFrom(logBytes, 0, "logBytes"),
+    snapshotBytes: counterFrom(snapshotBytes, 0, "snapshotBytes"),
+    shards: arrayFrom(shards, "shards").map((row) => {
+      const [shard, state, keys, bytes, peer, frozenAt] = arrayOf(row, 6, "a shard");
+      return {
+        shard: shardFrom(shard),
+        state: textFrom(state, "state"),
+        keys: counterFrom(keys, 0, "keys"),
+        bytes: counterFrom(bytes, 0, "bytes"),
+        peer: groupFrom(peer, 0),
+        frozenAt: counterFrom(frozenAt, 0, "frozenAt"),
+      };
+    }),
+  };
+}

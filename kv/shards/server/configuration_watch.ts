@@ -1,0 +1,296 @@
+/**
+ * Brings the controller's configurations into the log of a group, on the group's leader.
+ *
+ * @module
+ */
+import { Clerk } from "../../client/clerk.ts";
+import { ClerkError } from "../../client/errors.ts";
+import type { CallOptions, ClerkOptions, GetOptions } from "../../client/options.ts";
+import {
+  answerOf,
+  askingIn,
+  ConfigurationReader,
+  type GroupAnswer,
+  latestKey,
+  questionKey,
+  unfinishedMovesOf,
+  writeOf,
+} from "../controller/configurations.ts";
+import type { Connections } from "../connections.ts";
+import { type GroupLeader, Pause } from "./mover.ts";
+import {
+  controllerClusterName,
+  type GroupId,
+  isGivenUp,
+  ownsSame,
+  type ShardChange,
+  type ShardConfiguration,
+} from "../config.ts";
+import type { ShardGroupMachine } from "../machine/machine.ts";
+import { scopedShardsSince, storeNameOf } from "../store_identity.ts";
+import { CborError } from "../../../raft/encoding/cbor.ts";
+import { ShapeError } from "../../../raft/encoding/fields.ts";
+import type { OpenedRaft } from "../../../raft/embed/open.ts";
+import type { Clock } from "../../../raft/ports/clock.ts";
+import type { Network } from "../../../raft/ports/network.ts";
+import type { Connect } from "../../../raft/service/client/options.ts";
+import { RpcClient } from "../../../raft/wire/rpc.ts";
+
+/** Settings of a {@link ConfigurationWriter}. */
+interface WriterOptions extends ClerkOptions {
+  readonly network: Network;
+  readonly clock: Clock;
+  /** The member id of the node. */
+  readonly nodeId: string;
+}
+
+/** What the controller tells the groups. */
+interface ControllerNews {
+  /** The number of the newest configuration; null if there is none. */
+  readonly newest: number | null;
+  /** The value of {@link questionKey}; empty if there is none. */
+  readonly question: string;
+  /** Number of connections so far. Each may have led to another controller, with the same number and question. */
+  readonly connects: number;
+}
+
+/** The controller's client in a group's server: it answers the controller's question, and may make changes, as nodes may. */
+export class ConfigurationWriter extends ConfigurationReader {
+  /** Writes need a session, which is opened with the first one. */
+  readonly #writer: Clerk;
+  readonly #connects: { count: number };
+
+  /** `servers` are the controller's, `HOST:PORT`. */
+  constructor(servers: readonly string[], { nodeId, ...options }: WriterOptions) {
+    const { network, clock } = options;
+    const common = { clock, clusterName: controllerClusterName, nodeId };
+    const connects = { count: 0 };
+    const connect: Connect = async (address, connecting) => {
+      const client = await RpcClient.connect(network, address, { ...common, ...connecting });
+      connects.count++;
+      return client;
+    };
+    super(servers, { ...options, connect });
+    this.#connects = connects;
+    this.#writer = new Clerk(servers, { ...options, clusterName: controllerClusterName, connect });
+  }
+
+  /** Returns the number of the newest configuration, and the controller's question. */
+  async news(options: GetOptions = {}): Promise<ControllerNews> {
+    const [newest, question] = await Promise.all([
+      this.clerk.get(latestKey, options),
+      this.clerk.get(questionKey, options),
+    ]);
+    return { newest: newest === "" ? null : Number(newest), question, connects: this.#connects.count };
+  }
+
+  /** Writes a group's answer to the controller's question. */
+  async answer(group: GroupId, answer: GroupAnswer, options: CallOptions = {}): Promise<void> {
+    const { key, value } = answerOf(group, answer);
+    await this.#writer.put(key, value, options);
+  }
+
+  /** Makes a change; computes it again if another one comes first. */
+  async change(
+    change: (configuration: ShardConfiguration) => ShardChange,
+    options: CallOptions = {},
+  ): Promise<ShardChange> {
+    for (;;) {
+      const found = await this.latest(options);
+      const outcome: ShardChange = found === null ? { kind: "noGroups" } : change(found);
+      if (outcome.kind !== "changed" || await this.#writer.transaction(writeOf(outcome.configuration), options)) {
+        return outcome;
+      }
+    }
+  }
+
+  /** Ends all calls. */
+  override async [Symbol.asyncDispose](): Promise<void> {
+    await Promise.all([super[Symbol.asyncDispose](), this.#writer.close()]);
+  }
+}
+
+/** What the leader of a group needs to follow the controller. */
+export interface WatchOptions {
+  readonly machine: ShardGroupMachine;
+  readonly leader: GroupLeader;
+  /** This server's name. */
+  readonly id: string;
+  /** What it knows of its cluster. */
+  readonly members: OpenedRaft["members"];
+  /** The controller. */
+  readonly controller: ConfigurationWriter;
+  /** Connections to the servers of groups. */
+  readonly connections: Connections;
+  readonly clock: Clock;
+  /** Interval between two checks for a new configuration, in milliseconds. */
+  readonly pollMs: number;
+  /** The quota that fits this node. */
+  readonly quotaBytes: number;
+  /** Timeout of a request to another group's server, in milliseconds; the controller has four times as long. */
+  readonly askTimeoutMs: number;
+  /** Reports events. */
+  readonly tell: OpenedRaft["tell"];
+}
+
+const otherStore = "its controller is another sharded store's";
+
+const unheard =
+  "changed before it had heard of this group, which has no shards any more. To use its servers again, start them " +
+  "on empty directories, with a number that was never used";
+
+/**
+ * Brings each new configuration into a group's log, and answers the controller's question (`shards/controller/state.ts`). In each term it
+ * also checks that the group has the newest configuration; the group serves nothing before that (rule 6 of `shards/machine/machine.ts`).
+ *
+ * A controller whose configurations contradict the group's is not followed, and the group stops serving.
+ */
+export class ConfigurationWatch {
+  readonly #options: WatchOptions;
+  readonly #pause: Pause;
+  #problem = "";
+  /** The last question that was answered, and the configuration in the answer. */
+  #answered = "";
+  /** The last term in which the controller had the group's configuration, with its question and the connection then. */
+  #confirmed = "";
+
+  /** Does nothing before {@link run}. */
+  constructor(options: WatchOptions) {
+    this.#options = options;
+    this.#pause = new Pause(options.clock);
+  }
+
+  /** Why the group cannot follow the controller, for operators; empty if it can, and on followers. */
+  get problem(): string {
+    return this.#options.leader.leads ? this.#problem : "";
+  }
+
+  /** Call it when the leader may have changed: a new leader checks at once. */
+  wake(): void {
+    const { machine, leader } = this.#options;
+    if (leader.stopped.aborted || !machine.isOpenIn(leader.term)) this.#pause.wake();
+  }
+
+  /** Runs until the server stops. */
+  async run(): Promise<void> {
+    const { leader, pollMs } = this.#options;
+    while (!leader.stopped.aborted) {
+      if (leader.leads) this.#problem = await this.#follow();
+      if (!leader.stopped.aborted) await this.#pause.wait(pollMs);
+    }
+  }
+
+  /** Submits all new configurations; returns why it cannot, empty if it can. */
+  async #follow(): Promise<string> {
+    const { machine, leader, controller, askTimeoutMs, quotaBytes } = this.#options;
+    try {
+      while (leader.leads) {
+        const { term } = leader;
+        const { configuration } = machine.state;
+        const news = await controller.news({ timeoutMs: 4 * askTimeoutMs });
+        const { newest, question } = news;
+        const asking = askingIn(question);
+        if (asking !== null) await this.#answer(asking);
+        if (configuration !== null) {
+          const difference = await this.#difference(configuration, news);
+          if (difference !== "") return difference;
+        }
+        if (newest === null || newest <= (configuration?.number ?? -1)) {
+          if (configuration !== null && !machine.isOpenIn(term)) {
+            await leader.submit({ kind: "open", term, quotaBytes });
+          }
+          return "";
+        }
+        const problem = await this.#takeNext(configuration);
+        if (problem !== null) return problem;
+      }
+      return "";
+    } catch (error) {
+      if (error instanceof ClerkError) {
+        const isRefused = error.code === "forbidden" || error.code === "invalid";
+        return isRefused ? `the controller refuses this group: ${error.message}` : "the controller does not answer";
+      }
+      // Keep the present configuration if the next one is invalid.
+      if (error instanceof ShapeError || error instanceof CborError) {
+        return `the next configuration cannot be read: ${error.message}`;
+      }
+      throw error;
+    }
+  }
+
+  /** Submits the configuration after this one; returns null if that was accepted, otherwise why not. */
+  async #takeNext(configuration: ShardConfiguration | null): Promise<string | null> {
+    const { leader, controller, askTimeoutMs } = this.#options;
+    const number = configuration === null ? 0 : configuration.number + 1;
+    const next = await controller.at(number, { timeoutMs: 4 * askTimeoutMs });
+    if (next === null) return `its controller lacks configuration ${number}, and waits for other groups that know it`;
+    const problem = this.#mismatch(next);
+    if (problem !== "") return problem;
+    const isScoped = leader.clusterVersion >= scopedShardsSince;
+    return await leader.submit({ kind: "configure", configuration: next, isScoped }) ? null : "";
+  }
+
+  /**
+   * Returns how the controller's configurations contradict the group's; empty if they do not. Checks in each term, on each new
+   * connection, and whenever the controller continues an older one, which changes its question: rules 6 and 9 of `shards/machine/machine.ts`.
+   */
+  async #difference(configuration: ShardConfiguration, news: ControllerNews): Promise<string> {
+    const { newest, question, connects } = news;
+    const { machine, leader, controller, askTimeoutMs } = this.#options;
+    const [{ group }, { number, store }] = [machine, configuration];
+    const confirmed = `${leader.term} ${question} ${connects}`;
+    if (newest === null) return "its controller knows no sharded store; if it has lost its disks: balsa shards recover";
+    if (newest >= number && this.#confirmed === confirmed) return "";
+    const limits = { timeoutMs: 4 * askTimeoutMs };
+    const found = await controller.at(number, limits);
+    const latest = await controller.latest(limits) ?? configuration;
+    if (latest.store !== store) {
+      const names = `${storeNameOf(latest.store)}, not ${storeNameOf(store)}`;
+      await this.#close(`${otherStore} (${names}). Stop its servers, or correct their controller addresses`);
+      return otherStore;
+    }
+    if (found === null && !isGivenUp(latest, group)) {
+      return newest < number
+        ? `its controller has lost configurations: it knows ${newest}, the group ${number}. If that stays, it was ${unheard}`
+        : `its controller lacks configuration ${number}`;
+    }
+    if (found !== null && ownsSame(group, configuration, found)) {
+      this.#confirmed = confirmed;
+      return "";
+    }
+    const problem = `its controller was restored from an older backup, and ${unheard}`;
+    await this.#close(problem);
+    return problem;
+  }
+
+  /** Stops serving until the controller confirms the group's configuration again. */
+  async #close(reason: string): Promise<void> {
+    const { machine, leader, tell } = this.#options;
+    this.#confirmed = "";
+    if (machine.isOpenIn(leader.term)) await leader.submit({ kind: "close" });
+    tell?.("groupClosed", `group ${machine.group} serves no keys: ${reason}`);
+  }
+
+  /** Tells the controller what the group knows, unless it has. */
+  async #answer(clusterId: string): Promise<void> {
+    const { machine, leader, controller, askTimeoutMs } = this.#options;
+    // A new leader may not have applied all that was committed before.
+    if (!await leader.isCurrent()) return;
+    const { configuration } = machine.state;
+    const answered = `${clusterId} ${configuration?.number}`;
+    if (answered === this.#answered) return;
+    const moves = unfinishedMovesOf(machine.group, machine.state);
+    await controller.answer(machine.group, { clusterId, configuration, moves }, { timeoutMs: 4 * askTimeoutMs });
+    this.#answered = answered;
+  }
+
+  /** Returns why a configuration is not for this group; empty if it is. */
+  #mismatch({ store, known }: ShardConfiguration): string {
+    const { machine, members } = this.#options;
+    const { group, state: { configuration } } = machine;
+    if (configuration !== null && configuration.store !== store) return otherStore;
+    const expected = known[group]?.clusterId ?? "";
+    if (expected === "" || expected === members.clusterId) return "";
+    return `another group had number ${group}: start this one with a number that was never used`;
+  }
+}

@@ -1,0 +1,423 @@
+/**
+ * Moves shards, on the leader of a group: fetches the shards that the group gains, tells their former owners to drop their
+ * copies, and finds replacements for copies that were lost with a group that was given up.
+ *
+ * The mover keeps no state of its own: the group's state tells what to do. Each step ends with a command in the group's log,
+ * which is refused if it does not fit the state. So two leaders at a time, or one that resumes after a pause, do no harm.
+ *
+ * @module
+ */
+import { ClerkError } from "../../client/errors.ts";
+import { keepVersionsSince } from "../../limits.ts";
+import type { Connections, RequestFor } from "../connections.ts";
+import type { ConfigurationReader } from "../controller/configurations.ts";
+import { type CopyChunk, type GroupCommand, isReplacement } from "../commands.ts";
+import type { GroupReplica } from "./service.ts";
+import { clusterNameOf, type GroupId, isGivenUp, noGroup, ownsSame, type ShardConfiguration } from "../config.ts";
+import {
+  copyKey,
+  type GainingShard,
+  keepsVersionsIn,
+  type LostShard,
+  type Obligation,
+  replacementFor,
+} from "../machine/state.ts";
+import type { ShardGroupMachine } from "../machine/machine.ts";
+import {
+  chunkFromReply,
+  dropToCbor,
+  fetchToCbor,
+  groupStatusFromReply,
+  groupStatusRequest,
+  isDone,
+} from "../protocol.ts";
+import type { CborValue } from "../../../raft/encoding/cbor.ts";
+import { ShapeError } from "../../../raft/encoding/fields.ts";
+import { NotDoneError, UnknownOutcomeError } from "../../../raft/node/errors.ts";
+import type { VersionObstacle } from "../../../raft/node/options.ts";
+import { type Clock, sleep } from "../../../raft/ports/clock.ts";
+import { defineThresholds } from "../../../raft/ports/thresholds.ts";
+
+interface MoverOptions {
+  readonly machine: ShardGroupMachine;
+  readonly leader: GroupLeader;
+  /** Reads configurations from the controller. */
+  readonly configurations: ConfigurationReader;
+  /** Connections to the servers of other groups. */
+  readonly connections: Connections;
+  readonly clock: Clock;
+  /** Pause after a failed step, in milliseconds. */
+  readonly pollMs: number;
+  /** Timeout of a request to another group's server, in milliseconds. */
+  readonly askTimeoutMs: number;
+  /** Called on an error that no retry can solve: the node must stop. */
+  readonly onFailed: (error: unknown) => void;
+}
+
+/** A step of a move. */
+interface Step {
+  /** The group to ask; {@link noGroup} for the controller. */
+  readonly group: GroupId;
+  /** A unique name. */
+  readonly name: string;
+  readonly run: () => Promise<AttemptEnd>;
+}
+
+/** Does what the state of a group requires, while this server leads it. */
+export class Mover {
+  readonly #options: MoverOptions;
+  readonly #attempts: Attempts;
+  readonly #pause: Pause;
+  /** The server of each group that gave the last useful answer; it is asked first. */
+  readonly #answering = new Map<GroupId, string>();
+
+  /** Does nothing before {@link run}. */
+  constructor(options: MoverOptions) {
+    this.#options = options;
+    this.#attempts = new Attempts(options.clock, options.pollMs);
+    this.#pause = new Pause(options.clock);
+  }
+
+  /** Call it when the group's state has changed. */
+  wake(): void {
+    this.#pause.wake();
+  }
+
+  /** Runs until the server stops. */
+  async run(): Promise<void> {
+    const { leader, pollMs } = this.#options;
+    while (!leader.stopped.aborted) {
+      if (leader.leads) {
+        for (const step of this.#steps()) this.#begin(step);
+      }
+      await this.#pause.wait(pollMs);
+    }
+  }
+
+  /** Yields all steps that the group's state requires. */
+  *#steps(): Iterable<Step> {
+    const { machine, leader } = this.#options;
+    const { configuration, gaining, obligations, lost } = machine.state;
+    if (configuration === null || isGivenUp(configuration, machine.group)) return;
+    // A group whose configuration may not be the controller's must not take a copy that is for another one.
+    if (!machine.isOpenIn(leader.term)) return;
+    for (const [shard, coming] of gaining) {
+      const { group } = coming.source;
+      yield isGivenUp(configuration, group)
+        ? { group: noGroup, name: `replace ${shard}`, run: () => this.#replace(shard, coming, configuration) }
+        : { group, name: `fetch ${shard}`, run: () => this.#fetch(shard, coming) };
+    }
+    for (const [key, obligation] of obligations) {
+      yield { group: obligation.group, name: `drop ${key}`, run: () => this.#drop(obligation) };
+    }
+    for (const [key, copy] of lost) {
+      if (!isGivenUp(configuration, copy.to)) continue;
+      const owner = configuration.shards[copy.shard] ?? noGroup;
+      yield { group: owner, name: `release ${key}`, run: () => this.#release(copy, owner, configuration) };
+    }
+  }
+
+  /** Runs a step if it may run now. A failed step runs again after a pause, since the state still requires it. */
+  #begin({ group, name, run }: Step): void {
+    if (!this.#attempts.begin(group, name)) return;
+    run().then((end) => {
+      this.#attempts.end(group, name, end);
+      this.wake();
+    }).catch((error) => this.#options.onFailed(error));
+  }
+
+  /** Fetches a shard, piece by piece. */
+  async #fetch(shard: number, coming: GainingShard): Promise<AttemptEnd> {
+    const { machine, leader } = this.#options;
+    const { source } = coming;
+    const isWanted = (): boolean => leader.leads && machine.state.gaining.get(shard) === coming;
+    while (isWanted()) {
+      const wanted = { shard, source, offset: coming.bytes, by: machine.group };
+      const answer = await this.#askAll(source.group, (version) => fetchToCbor(wanted, version), (reply) => {
+        const found = chunkFromReply(shard, reply);
+        if (typeof found !== "string") return found;
+        // A regular copy exists, or will exist: only a replacement can be gone.
+        return isReplacement(source) && (found === "gone" || found === "givenUp") ? found : null;
+      });
+      if (answer === "later" || answer === "silent") return answer;
+      const isWhole = typeof answer !== "string" && answer.isLast;
+      if (isWhole && isReplacement(source) && !await this.#isConfirmed()) return "later";
+      if (isWhole && !await this.#prepareVersions(coming, answer)) return "later";
+      if (isWanted() && !await leader.submit(this.#stepAfter(answer, shard, coming))) return "later";
+    }
+    return "done";
+  }
+
+  /**
+   * A shard that keeps versions would forget that in a group which does not. So the group begins to keep them before it installs the
+   * last piece. If a member is down or of an older release it cannot, and the move goes on. Returns false to try again later.
+   */
+  async #prepareVersions(coming: GainingShard, last: CopyChunk): Promise<boolean> {
+    const { machine, leader } = this.#options;
+    if (machine.state.keepsVersions || !keepsVersionsIn([...coming.pieces, last.bytes])) return true;
+    const reason = await leader.raiseVersion(keepVersionsSince);
+    if (reason !== null) return reason === "notUnderstood";
+    return await leader.submit({ kind: "versions", above: machine.versionToKeep ?? 0 });
+  }
+
+  /** Returns the command that follows from the answer to a fetch. */
+  #stepAfter(answer: CopyChunk | "gone" | "givenUp", shard: number, { source }: GainingShard): GroupCommand {
+    if (typeof answer !== "string") return { kind: "install", piece: answer };
+    const { frozenAt } = source;
+    if (answer === "gone") return { kind: "replace", shard, frozenAt, source: null };
+    // Another group was given up meanwhile: show the owner of the copy that this group has that configuration.
+    return { kind: "replace", shard, frozenAt, source: { ...source, since: this.#options.machine.number } };
+  }
+
+  /** Returns whether the controller has the group's configuration: rule 8 of `shards/machine/machine.ts`. */
+  async #isConfirmed(): Promise<boolean> {
+    const { machine: { group, state: { configuration } }, configurations, askTimeoutMs } = this.#options;
+    if (configuration === null) return false;
+    const limits = { timeoutMs: 4 * askTimeoutMs };
+    try {
+      const found = await configurations.at(configuration.number, limits);
+      const newest = await configurations.latest(limits);
+      if (found?.store !== configuration.store) return false;
+      return ownsSame(group, configuration, found) && newest !== null && !isGivenUp(newest, group);
+    } catch (error) {
+      if (error instanceof ClerkError) return false;
+      throw error;
+    }
+  }
+
+  /** Finds the replacement for a lost copy. */
+  async #replace(shard: number, { source }: GainingShard, newest: ShardConfiguration): Promise<AttemptEnd> {
+    const { leader, configurations, askTimeoutMs } = this.#options;
+    const at = async (number: number): Promise<ShardConfiguration> => {
+      const found = await configurations.at(number, { timeoutMs: 4 * askTimeoutMs });
+      if (found?.store !== newest.store) {
+        throw new ClerkError("invalid", `the controller has no configuration ${number}`);
+      }
+      return found;
+    };
+    try {
+      const replacement = await replacementFor(shard, source, newest, at);
+      const { frozenAt } = source;
+      return await leader.submit({ kind: "replace", shard, frozenAt, source: replacement }) ? "done" : "later";
+    } catch (error) {
+      if (error instanceof ClerkError) return "silent";
+      throw error;
+    }
+  }
+
+  /** Tells a former owner to drop its copy, and records that it has. */
+  async #drop(obligation: Obligation): Promise<AttemptEnd> {
+    const { machine, leader } = this.#options;
+    const { shard, frozenAt, group } = obligation;
+    const answer = await this.#askAll(
+      group,
+      dropToCbor(shard, obligation),
+      (reply) => isDone(reply) ? true as const : null,
+    );
+    if (answer !== true) return answer;
+    if (!machine.state.obligations.has(copyKey(obligation))) return "done";
+    return await leader.submit({ kind: "confirmed", shard, frozenAt, group }) ? "done" : "later";
+  }
+
+  /**
+   * Drops a copy that was meant for a group that was given up, as soon as the shard's owner serves the shard: then no group
+   * waits for this copy any more.
+   */
+  async #release({ shard, frozenAt }: LostShard, owner: GroupId, newest: ShardConfiguration): Promise<AttemptEnd> {
+    const { machine, leader } = this.#options;
+    if (owner === machine.group) {
+      if (!machine.state.serving.has(shard)) return "later";
+    } else {
+      const answer = await this.#askAll(owner, groupStatusRequest, (reply) => {
+        const { number, shards } = groupStatusFromReply(reply);
+        const isThere = shards.some((one) => one.shard === shard && one.state === "serving");
+        return isThere && number >= newest.number ? true as const : null;
+      });
+      if (answer !== true) return answer;
+    }
+    return await leader.submit({ kind: "drop", shard, frozenAt, since: newest.number }) ? "done" : "later";
+  }
+
+  /**
+   * Asks the servers of a group in turn until `read` accepts an answer. Starts with the server that gave the last accepted
+   * one, so that a dead server does not cost a timeout for each piece of a shard.
+   */
+  async #askAll<Answer>(
+    group: GroupId,
+    request: RequestFor,
+    read: (reply: CborValue) => Answer | null,
+  ): Promise<Answer | "later" | "silent"> {
+    const { machine, leader, connections, askTimeoutMs } = this.#options;
+    const { servers = [], clusterId = "" } = machine.state.configuration?.known[group] ?? {};
+    const answering = this.#answering.get(group);
+    const inTurn = answering === undefined || !servers.includes(answering)
+      ? servers
+      : [answering, ...servers.filter((address) => address !== answering)];
+    let end: "later" | "silent" = "silent";
+    for (const address of inTurn) {
+      if (!leader.leads) return "later";
+      const destination = { address, clusterName: clusterNameOf(group), clusterId };
+      const reply = await connections.ask(destination, request, askTimeoutMs);
+      if (reply === null) continue;
+      try {
+        const answer = read(reply);
+        end = "later";
+        if (answer === null) continue;
+        this.#answering.set(group, address);
+        return answer;
+      } catch (error) {
+        // The reply is invalid: try the next server.
+        if (!(error instanceof ShapeError)) throw error;
+      }
+    }
+    return end;
+  }
+}
+
+/** The result of a step. */
+type AttemptEnd =
+  /** It is done. */
+  | "done"
+  /** The group has answered, but the step is not possible yet. */
+  | "later"
+  /** No server of the group has answered. */
+  | "silent";
+
+const thresholds = defineThresholds("mover", {
+  /** Steps that one group may have in flight. */
+  maxStepsInFlight: { normal: 8, tiny: 1 },
+});
+
+/**
+ * Limits the requests to other groups. Each group has its own slots, and a failed step pauses without holding one. So a dead
+ * or slow group delays no other group, and no other shard.
+ */
+export class Attempts {
+  readonly #clock: Clock;
+  readonly #restMs: number;
+  /** Names of the steps in flight, by group. */
+  readonly #inFlight = new Map<GroupId, Set<string>>();
+  /** When a failed step may run again, by name; and when a silent group may be asked again, one step at a time. */
+  readonly #resting = new Map<string, number>();
+  readonly #silent = new Map<GroupId, number>();
+
+  /** A failed step pauses for `restMs`. */
+  constructor(clock: Clock, restMs: number) {
+    this.#clock = clock;
+    this.#restMs = restMs;
+  }
+
+  /** Starts a step if it may run now; returns whether it may. `name` must be unique. */
+  begin(group: GroupId, name: string): boolean {
+    const nowMs = this.#clock.monotonicMs();
+    const inFlight = this.#inFlight.get(group) ?? new Set();
+    if (inFlight.has(name) || (this.#resting.get(name) ?? 0) > nowMs) return false;
+    const silentUntilMs = this.#silent.get(group);
+    if (silentUntilMs !== undefined && (inFlight.size > 0 || silentUntilMs > nowMs)) return false;
+    if (inFlight.size >= thresholds.maxStepsInFlight) return false;
+    this.#inFlight.set(group, inFlight.add(name));
+    return true;
+  }
+
+  /** Records the result of a step. */
+  end(group: GroupId, name: string, end: AttemptEnd): void {
+    const restUntilMs = this.#clock.monotonicMs() + this.#restMs;
+    this.#inFlight.get(group)?.delete(name);
+    if (end === "done") this.#resting.delete(name);
+    else this.#resting.set(name, restUntilMs);
+    if (end === "silent") this.#silent.set(group, restUntilMs);
+    else this.#silent.delete(group);
+  }
+}
+
+/** Timeout of a command of the group itself, in milliseconds. */
+const submitTimeoutMs = 5_000;
+
+/** The leader's side of a group: submits the commands that the group itself needs, while this server leads. */
+export class GroupLeader {
+  readonly #replica: GroupReplica;
+  readonly #stop = new AbortController();
+
+  /** `replica` is the group's replicated machine. */
+  constructor(replica: GroupReplica) {
+    this.#replica = replica;
+  }
+
+  /** Aborted when this server stops. */
+  get stopped(): AbortSignal {
+    return this.#stop.signal;
+  }
+
+  /** Whether this server leads the group and is not stopping. */
+  get leads(): boolean {
+    return !this.stopped.aborted && this.#replica.leader === this.#replica.id;
+  }
+
+  /** The present term. */
+  get term(): number {
+    return this.#replica.node.readableState.currentTerm;
+  }
+
+  /** The version that the group's cluster uses. */
+  get clusterVersion(): number {
+    return this.#replica.node.clusterVersion;
+  }
+
+  /** See `ReplicatedStateMachine.raiseVersion`. */
+  raiseVersion(version: number): Promise<VersionObstacle | null> {
+    return this.#replica.raiseVersion(version);
+  }
+
+  /** Stops; call it when the server stops. */
+  stop(): void {
+    this.#stop.abort(new Error("the server has stopped"));
+  }
+
+  /** Returns whether this server leads, and has applied all that was committed before its term. */
+  async isCurrent(): Promise<boolean> {
+    try {
+      await this.#replica.read({ shard: 0, queries: [] }, { timeoutMs: submitTimeoutMs, signal: this.stopped });
+      return this.leads;
+    } catch (error) {
+      if (error instanceof NotDoneError) return false;
+      throw error;
+    }
+  }
+
+  /**
+   * Submits a command; returns whether it was accepted. False also if the outcome is unknown; the group's state then shows
+   * it.
+   */
+  async submit(command: GroupCommand): Promise<boolean> {
+    try {
+      const options = { timeoutMs: submitTimeoutMs, signal: this.stopped };
+      return (await this.#replica.submit(command, options)).kind === "accepted";
+    } catch (error) {
+      if (error instanceof NotDoneError || error instanceof UnknownOutcomeError) return false;
+      throw error;
+    }
+  }
+}
+
+/** A pause that can be cut short. */
+export class Pause {
+  readonly #clock: Clock;
+  #wake: (() => void) | null = null;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** Resolves after `pauseMs`, or at {@link wake}. */
+  async wait(pauseMs: number): Promise<void> {
+    const woken = new AbortController();
+    this.#wake = () => woken.abort();
+    await sleep(this.#clock, pauseMs, woken.signal).catch(() => {});
+    this.#wake = null;
+  }
+
+  /** Ends the present wait, if any. */
+  wake(): void {
+    this.#wake?.();
+  }
+}

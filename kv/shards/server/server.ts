@@ -1,0 +1,249 @@
+/**
+ * A server of a shard group: a member of the group's cluster that serves the group's shards, and moves shards when the
+ * configuration changes.
+ *
+ * @module
+ */
+import type { Operation } from "../../operations/mod.ts";
+import { type KvStatus, kvStatusOf } from "../../protocol.ts";
+import { LeaseExpirer, quotaOn, VersionUpgrader } from "../../server/leader_tasks.ts";
+import { Connections } from "../connections.ts";
+import { ConfigurationWatch, ConfigurationWriter } from "./configuration_watch.ts";
+import { GroupAddresses } from "./addresses.ts";
+import { type GroupReplica, GroupService } from "./service.ts";
+import { GroupLeader, Mover } from "./mover.ts";
+import { clusterNameOf, type GroupId, maxGroupId } from "../config.ts";
+import { copyThresholds } from "../machine/state.ts";
+import type { GroupCommand } from "../commands.ts";
+import { type GroupAnswer, type GroupQuery, type GroupResult, ShardGroupMachine } from "../machine/machine.ts";
+import { type GroupRequest, type GroupStatus, readGroupRequest } from "../protocol.ts";
+import { NodeOptionsError, type RaftNode } from "../../../raft/mod.ts";
+import { realPlatform } from "../../../raft/embed/open.ts";
+import type { Clock } from "../../../raft/ports/clock.ts";
+import { networkWith } from "../../../raft/ports/tls_network.ts";
+import { type RequestHandler, type ServiceOptions, ServingNode } from "../../../raft/service/server/server.ts";
+
+/** Options of a {@link ShardServer}; see `NodeOptions` and `MachineOptions` for the inherited ones. */
+export type ShardServerOptions =
+  & Omit<ServiceOptions, "clusterName" | "token">
+  & {
+    /** The number of the group: 1 to 2^31. */
+    readonly group: GroupId;
+    /** Servers of the controller, `HOST:PORT`. */
+    readonly controllers: readonly string[];
+    /** Interval at which the group's leader checks for a new configuration, in milliseconds; 100 by default. */
+    readonly pollMs?: number;
+    /** Timeout of a request to another group's server, in milliseconds; 1000 by default. */
+    readonly askTimeoutMs?: number;
+    /** Size of the pieces of a moving shard, in bytes: up to 1 MiB; 512 KiB by default. */
+    readonly pieceBytes?: number;
+    /** See `KvServerOptions.upgradeAfterMs`. */
+    readonly upgradeAfterMs?: number | undefined;
+  };
+
+const defaultPollMs = 100;
+
+const defaultAskTimeoutMs = 1_000;
+
+/**
+ * A running server of a shard group. `peers` names the group's members, as for a `KvServer`. It serves no shard until the
+ * group has joined: call `ShardController.join` with the addresses of its servers.
+ *
+ * @example A controller, two groups of one server each, and a client
+ * ```ts
+ * import { KvServer, ShardClerk, ShardController, ShardServer } from "@balsa/balsa";
+ *
+ * const dir = await Deno.makeTempDir();
+ * const start = { listen: "127.0.0.1:0", peers: { n1: "127.0.0.1:0" }, id: "n1" };
+ * await using server = await KvServer.start({ ...start, clusterName: "shard-controller", dataDir: `${dir}/controller` });
+ * const controllers = [server.address];
+ * await using one = await ShardServer.start({ ...start, group: 1, controllers, dataDir: `${dir}/1` });
+ * await using two = await ShardServer.start({ ...start, group: 2, controllers, dataDir: `${dir}/2` });
+ *
+ * await using controller = new ShardController(controllers, { shardCount: 8 });
+ * await controller.join({ 1: [one.address] });
+ * await using clerk = new ShardClerk(controllers);
+ * await clerk.put("color", "blue");
+ *
+ * await controller.join({ 2: [two.address] });
+ * await controller.leave([1]);
+ * await clerk.append("color", "-green");
+ * console.log(await clerk.get("color")); // blue-green
+ * ```
+ */
+export class ShardServer implements AsyncDisposable {
+  /** The node's name. */
+  readonly id: string;
+  /** The group. */
+  readonly group: GroupId;
+  /** The server's address, `HOST:PORT`, with the port that the system has chosen if the option was 0. */
+  readonly address: string;
+  /** The underlying node. */
+  readonly node: RaftNode;
+  readonly #serving: ServingNode<GroupCommand, GroupResult, GroupQuery, GroupAnswer>;
+  readonly #service: GroupService;
+  readonly #controller: ConfigurationWriter;
+  readonly #connections: Connections;
+  readonly #leader: GroupLeader;
+  readonly #watch: ConfigurationWatch;
+  readonly #addresses: GroupAddresses;
+  readonly #mover: Mover;
+  readonly #keeper: LeaseExpirer;
+  readonly #versions: VersionUpgrader;
+  readonly #running: Promise<void>;
+
+  private constructor(
+    options: ShardServerOptions,
+    machine: ShardGroupMachine,
+    serving: ServingNode<GroupCommand, GroupResult, GroupQuery, GroupAnswer>,
+  ) {
+    const { opened, replica } = serving;
+    this.id = options.id;
+    this.group = options.group;
+    this.address = opened.address;
+    this.node = replica.node;
+    this.#serving = serving;
+    const { platform = realPlatform, controllers, pollMs = defaultPollMs, askTimeoutMs = defaultAskTimeoutMs } =
+      options;
+    const { clock, random } = platform;
+    const network = networkWith(options.tls, platform.network);
+    const attemptTimeoutMs = askTimeoutMs;
+    this.#controller = new ConfigurationWriter(controllers, {
+      ...{ clock, network, random, attemptTimeoutMs, nodeId: opened.id },
+    });
+    this.#connections = new Connections({ clock, network, connectTimeoutMs: askTimeoutMs, nodeId: opened.id });
+    const [controller, connections, leader] = [this.#controller, this.#connections, new GroupLeader(replica)];
+    const onFailed = (error: unknown): void => replica.node.fail(error);
+    const common = { machine, leader, connections, clock, pollMs };
+    this.#leader = leader;
+    const quotaBytes = quotaOn(options.platform);
+    const { members, tell } = opened;
+    const watching = { ...common, id: this.id, controller, members, quotaBytes, askTimeoutMs, tell };
+    this.#watch = new ConfigurationWatch(watching);
+    this.#addresses = new GroupAddresses(watching);
+    this.#mover = new Mover({ ...common, configurations: controller, askTimeoutMs, onFailed });
+    this.#keeper = keepLeases(machine, replica, opened.clock);
+    this.#versions = new VersionUpgrader({
+      ...{ clock: opened.clock, upgradeAfterMs: options.upgradeAfterMs },
+      due: () => machine.versionToKeep,
+      isLeader: () => leader.leads,
+      raiseVersion: (version, forMs) => replica.raiseVersion(version, forMs),
+      propose(above, onEnded) {
+        const command = { kind: "versions", above } as const;
+        replica.submitDecoded(command, machine.commandCodec.encode(command), onEnded);
+      },
+    });
+    this.#service = new GroupService({
+      machine,
+      node: serving,
+      problem: () => this.#watch.problem,
+      pieceBytes: options.pieceBytes ?? copyThresholds.pieceBytes,
+    });
+    this.#running = Promise.all([this.#watch.run(), this.#addresses.run(), this.#mover.run()]).then(() => {}, onFailed);
+  }
+
+  /**
+   * Opens the data directory and the port, restores the state and joins the group's cluster. Rejects if the options are
+   * invalid, the directory belongs to another node or process, or the port is in use; the message says what to change.
+   */
+  static async start(options: ShardServerOptions): Promise<ShardServer> {
+    validateShardOptions(options);
+    const { group } = options;
+    let machine: ShardGroupMachine;
+    let wake = (): void => {};
+    const { server } = await ServingNode.start({ ...options, clusterName: clusterNameOf(group) }, {
+      readRequest: readGroupRequest,
+      isCommand: (request) => request.kind === "shard" && request.request.kind === "execute",
+      machine: (clock) => machine = new ShardGroupMachine(group, () => wake(), { clock }),
+      front: (node) => {
+        const server = new ShardServer(options, machine, node);
+        wake = () => server.wake();
+        return server.#front;
+      },
+    });
+    return server;
+  }
+
+  get #front(): RequestHandler<GroupRequest> & { readonly server: ShardServer } {
+    const service = this.#service;
+    return {
+      server: this,
+      handle: (request, respond, client, hold) => service.handle(request, respond, client, hold),
+      authorizeOperator: (caller) => service.authorizeOperator(caller),
+      figures: () => service.figures(),
+      onStatus: () => this.wake(),
+    };
+  }
+
+  /** Returns this server's status; its keys are those of all served shards. */
+  status(): KvStatus {
+    return kvStatusOf(this.#serving.status());
+  }
+
+  /** Returns the group's status, as this server knows it. */
+  groupStatus(): GroupStatus {
+    return this.#service.groupStatus();
+  }
+
+  /** Makes the group's leader check at once whether there are steps to do. */
+  wake(): void {
+    this.#versions.check();
+    this.#watch.wake();
+    this.#addresses.wake();
+    this.#mover.wake();
+  }
+
+  /** Stops the server: answers waiting requests, and closes port and directory. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#leader.stop();
+    this.#keeper.close();
+    this.#versions.close();
+    this.#service.close();
+    this.wake();
+    await this.#controller[Symbol.asyncDispose]();
+    await this.#connections.close();
+    await this.#running;
+    await this.#serving[Symbol.asyncDispose]();
+  }
+}
+
+/** Throws a NodeOptionsError if an option that `openRaft` does not check is invalid. */
+function validateShardOptions(
+  { id, group, controllers, pollMs = 1, askTimeoutMs = 1, pieceBytes = 1 }: ShardServerOptions,
+): void {
+  const fail = (text: string): never => {
+    throw new NodeOptionsError(`Cannot start server ${id} of a shard group: ${text}`);
+  };
+  if (!Number.isInteger(group) || group < 1 || group > maxGroupId) {
+    fail(`group ${group} is not from 1 to ${maxGroupId}`);
+  }
+  if (controllers.length === 0) fail("no server of the controller is given");
+  if (!(pollMs > 0 && askTimeoutMs > 0)) fail("pollMs and askTimeoutMs must be positive");
+  if (!(pieceBytes >= 1 && pieceBytes <= 1024 * 1024)) fail(`pieceBytes is ${pieceBytes}; use 1 to 1048576`);
+}
+
+/** Deletes the keys of expired leases in all shards that a group serves, with one {@link LeaseExpirer}. */
+function keepLeases(machine: ShardGroupMachine, replica: GroupReplica, clock: Clock): LeaseExpirer {
+  const propose = (operation: Operation, onEnded: () => void): void => {
+    const nowMs = Math.max(clock.wallMs(), replica.clusterTimeMs);
+    // Before the group is open it would not execute the command.
+    const isOpen = machine.isOpenIn(replica.node.readableState.currentTerm);
+    const due = isOpen ? [...machine.state.serving].filter(([, { store }]) => store.nextExpiryMs(nowMs) <= nowMs) : [];
+    let inFlight = due.length;
+    if (inFlight === 0) return onEnded();
+    for (const [shard] of due) {
+      const command = { kind: "shard", shard, command: { kind: "plain", commands: [operation] } } as const;
+      replica.submitDecoded(command, machine.commandCodec.encode(command), () => {
+        if (--inFlight === 0) onEnded();
+      });
+    }
+  };
+  const service = {
+    node: replica.node,
+    get clusterTimeMs(): number {
+      return replica.clusterTimeMs;
+    },
+    propose,
+  };
+  return new LeaseExpirer({ machine, service, clock });
+}

@@ -1,0 +1,291 @@
+/**
+ * Answers the requests of clients and other groups to a server of a shard group.
+ *
+ * @module
+ */
+import type { Outcome } from "../../state/store.ts";
+import type { KvAnswer } from "../../operations/answers.ts";
+import { type Operation, operations, rejectInternalOperation } from "../../operations/mod.ts";
+import { type KvQuery, queries } from "../../operations/queries.ts";
+import { kvProtocol } from "../../protocol.ts";
+import { encodeForShard, type GroupCommand } from "../commands.ts";
+import { groupStatusOf, sumOfFigures } from "../machine/status.ts";
+import { type ShardConfiguration, shardOf, tokensElsewhere } from "../config.ts";
+import { CopyReaders, type HostedShard } from "../machine/state.ts";
+import type { Elsewhere, GroupAnswer, GroupQuery, GroupResult, ShardGroupMachine } from "../machine/machine.ts";
+import {
+  chunkReply,
+  type GroupRequest,
+  type GroupStatus,
+  groupStatusReply,
+  notGivenReply,
+  stepDoneReply,
+} from "../protocol.ts";
+import type { CborValue } from "../../../raft/encoding/cbor.ts";
+import type { SubmitOutcome } from "../../../raft/node/errors.ts";
+import type { ReplicatedStateMachine } from "../../../raft/embed/replicated_state_machine.ts";
+import type { OperatorRefusal } from "../../../raft/embed/open.ts";
+import { Access } from "../../../raft/service/server/access.ts";
+import type { ServiceRequest, Waiting } from "../../../raft/service/protocol.ts";
+import { doneToCbor, itemReply, refusalToCbor } from "../../../raft/service/replies.ts";
+import { answerRequest, refusalOfInvalid, type Served } from "../../../raft/service/server/requests.ts";
+import type { ServingNode } from "../../../raft/service/server/server.ts";
+import { type ServiceStatus, statusToCbor } from "../../../raft/service/status.ts";
+import { TokenTable } from "../../../raft/service/tokens.ts";
+import { Views } from "../../../raft/service/views.ts";
+import type { BodyWriter, Caller, RpcServerConnection } from "../../../raft/wire/rpc.ts";
+import { truncate } from "../../../raft/encoding/truncate.ts";
+
+/** The replicated state machine of a group. */
+export type GroupReplica = ReplicatedStateMachine<GroupCommand, GroupResult, GroupQuery, GroupAnswer>;
+
+interface GroupServiceOptions {
+  readonly machine: ShardGroupMachine;
+  readonly node: ServingNode<GroupCommand, GroupResult, GroupQuery, GroupAnswer>;
+  /** Why the group cannot follow the controller; see {@link GroupStatus}. */
+  readonly problem: () => string;
+  /** Size of the pieces of a shard for other groups, in bytes. */
+  readonly pieceBytes: number;
+}
+
+type Respond = (reply: CborValue | BodyWriter) => void;
+type Client = Pick<RpcServerConnection, "isOpen" | "caller">;
+
+/** Answers the requests to one server. */
+export class GroupService {
+  readonly #options: GroupServiceOptions;
+  readonly #copies: CopyReaders;
+  readonly #views: Views<KvQuery>;
+  /** The access tokens of the group's configuration. */
+  #tokens = { number: -1, table: new TokenTable() };
+
+  constructor(options: GroupServiceOptions) {
+    this.#options = options;
+    this.#copies = new CopyReaders(options.pieceBytes);
+    const { opened: { clock, random }, replica } = options.node;
+    this.#views = new Views({ clock, random, take: (query) => query === undefined ? replica.view() : null });
+  }
+
+  /** Releases what is held for clients. */
+  close(): void {
+    this.#views.close();
+  }
+
+  /** Answers a request, now or later, by calling `respond` once. */
+  handle(request: GroupRequest, respond: Respond, client: Client, hold: () => void): void {
+    if (request.kind === "fetch" || request.kind === "drop") {
+      // These reach all data of a shard: only for other groups' nodes, and for clients that may take snapshots.
+      const refusal = this.#access(client.caller).judge("admin", null);
+      if (refusal !== null) return respond(refusalToCbor(refusal));
+    }
+    switch (request.kind) {
+      case "badRequest":
+        return respond(refusalToCbor(refusalOfInvalid(request.problem, this.#served(0, undefined))));
+      case "shard":
+        return this.#forShard(request, respond, client, hold);
+      case "fetch":
+        return this.#fetch(request, respond);
+      case "drop":
+        return this.#drop(request, respond);
+      case "view":
+        return answerRequest(this.#access(client.caller, this.#whole), request, respond, client);
+      case "status":
+        return respond(doneToCbor(statusToCbor(this.#options.node.status())));
+      case "groupStatus":
+        return respond(groupStatusReply(this.groupStatus()));
+    }
+  }
+
+  /** Returns why a caller must not change the group's members; null if it may. */
+  authorizeOperator(caller: Caller): OperatorRefusal | null {
+    return this.#access(caller).authorizeOperator();
+  }
+
+  /** See `RequestHandler`. The keys are those of all served shards. */
+  figures(): Pick<ServiceStatus, "sessions" | "figures"> {
+    const { state } = this.#options.machine;
+    const sessions = [...state.serving.values()].reduce((sum, { size }) => sum + size, 0);
+    return { sessions, figures: sumOfFigures(state) };
+  }
+
+  /** Returns the group's status, as this server knows it. */
+  groupStatus(): GroupStatus {
+    const { machine, node: { id, replica, opened }, problem } = this.#options;
+    const { clusterId } = opened.members;
+    return groupStatusOf({ id, clusterId, problem: problem() }, machine, replica.status());
+  }
+
+  /** Checks what a caller may do with a shard, or with the group by default. */
+  #access(
+    caller: Caller,
+    served: Served<Operation, Outcome, KvQuery, KvAnswer> = this.#served(0, undefined),
+  ): Access<Operation, Outcome, KvQuery, KvAnswer> {
+    return new Access({ served, tokens: () => this.#tokenTable, node: this.#options.node.replica.node }, caller);
+  }
+
+  get #tokenTable(): TokenTable {
+    const { configuration } = this.#options.machine.state;
+    if (configuration !== null && configuration.number !== this.#tokens.number) {
+      this.#tokens = { number: configuration.number, table: new TokenTable(configuration.tokens) };
+    }
+    return this.#tokens.table;
+  }
+
+  #forShard(
+    { shard, request }: Extract<GroupRequest, { readonly kind: "shard" }>,
+    respond: Respond,
+    client: Client,
+    hold: () => void,
+  ): void {
+    const { machine } = this.#options;
+    const problem = rejectInternalOperation(request) ?? misplacedIn(shard, request, machine.state.configuration);
+    if (problem !== null) return respond(refusalToCbor({ kind: "badRequest", message: problem }));
+    const hosted = machine.state.serving.get(shard);
+    if (request.kind === "wait" && hosted === undefined) {
+      const refusal = this.#access(client.caller).judge("read", [request.query]);
+      if (refusal !== null) return respond(refusalToCbor(refusal));
+      const rest = this.#restOf(shard, request.query);
+      return respond(rest === null ? refusalToCbor(this.#elsewhere) : itemReply(rest, kvProtocol.answer));
+    }
+    answerRequest(this.#access(client.caller, this.#served(shard, hosted)), request, respond, client, hold);
+  }
+
+  /** Lets queries wait while the group serves the shard. */
+  #waitingAt(shard: number, hosted: HostedShard): Waiting<KvQuery, KvAnswer> {
+    const { waiting } = hosted.store;
+    return {
+      look: (query) => waiting.look(query),
+      wait: (query, waiter) => {
+        if (this.#options.machine.state.serving.get(shard) === hosted) return waiting.wait(query, waiter);
+        waiter.answer(this.#restOf(shard, query));
+        return true;
+      },
+      close: () => waiting.close(),
+    };
+  }
+
+  /**
+   * Returns the changes of a lost shard that a watch has not seen yet, since the new owner does not have them. Null if there
+   * are none, or if the copy was dropped.
+   */
+  #restOf(shard: number, query: KvQuery): KvAnswer | null {
+    if (query.kind !== "watch" || query.index === 0) return null;
+    const copies = [...this.#options.machine.state.lost.values()].filter((copy) => copy.shard === shard);
+    const newest = copies.sort((left, right) => right.frozenAt - left.frozenAt)[0];
+    const found = newest?.hosted.store.history.read(query, query, query.maxBytes);
+    const isNews = found?.kind === "changes" && (found.changes.length > 0 || found.index > query.index);
+    return isNews ? found : null;
+  }
+
+  /** Serves one shard like a separate state machine. */
+  #served(
+    shard: number,
+    hosted: HostedShard | undefined,
+  ): Served<Operation, Outcome, KvQuery, KvAnswer> {
+    const { machine, node } = this.#options;
+    const { replica } = node;
+    return {
+      machine: { protocol: kvProtocol, waiting: hosted && this.#waitingAt(shard, hosted) },
+      submit: (command, entry, callback) => {
+        // The leader can refuse in advance; only the log decides that a command is executed.
+        if (replica.leader === replica.id && !(this.#isOpen && machine.state.serving.has(shard))) {
+          return callback({ kind: "done", result: this.#elsewhere });
+        }
+        // A command for a shard never has the result of a group's own command.
+        const onDone = callback as (outcome: SubmitOutcome<GroupResult>) => void;
+        replica.submitDecoded({ kind: "shard", shard, command }, encodeForShard(shard, entry), onDone);
+      },
+      read: (queries, consistency, callback) =>
+        replica.readWith({ shard, queries }, consistency, (outcome) => {
+          if (outcome.kind !== "done") return callback(outcome);
+          const answer = this.#isOpen ? outcome.answer : null;
+          const [first] = queries;
+          const rest = answer === null && first !== undefined ? this.#restOf(shard, first) : null;
+          callback({ kind: "done", answer: answer ?? (rest === null ? this.#elsewhere : [rest]) });
+        }),
+      node: replica.node,
+      refusal: (reason, leader) => node.refusal(reason, leader),
+      status: () => node.status(),
+    };
+  }
+
+  /** Serves views of the whole group. They show what the group serves, so it must be open, as for a query. */
+  get #whole(): Served<Operation, Outcome, KvQuery, KvAnswer> {
+    const { replica } = this.#options.node;
+    return {
+      ...this.#served(0, undefined),
+      views: this.#views,
+      read: (_queries, consistency, callback) =>
+        replica.readWith({ shard: 0, queries: [] }, consistency, (outcome) => {
+          callback(outcome.kind === "done" ? { kind: "done", answer: this.#isOpen ? [] : this.#elsewhere } : outcome);
+        }),
+    };
+  }
+
+  get #elsewhere(): Elsewhere {
+    return { kind: "elsewhere", number: this.#options.machine.number };
+  }
+
+  /** Whether the group may serve in the present term. */
+  get #isOpen(): boolean {
+    const { machine, node: { replica } } = this.#options;
+    return machine.isOpenIn(replica.node.readableState.currentTerm);
+  }
+
+  #drop({ shard, source }: Extract<GroupRequest, { readonly kind: "drop" }>, respond: Respond): void {
+    const { machine, node } = this.#options;
+    const { group, frozenAt, since } = source;
+    if (group !== machine.group) return respond(this.#notThisGroup(group));
+    const command = { kind: "drop", shard, frozenAt, since } as const;
+    node.replica.submitDecoded(command, machine.commandCodec.encode(command), (outcome) => {
+      if (outcome.kind === "notDone") return respond(refusalToCbor(node.refusal(outcome.reason, outcome.leader)));
+      if (outcome.kind === "done" && outcome.result.kind === "accepted") return respond(stepDoneReply);
+      const why = outcome.kind === "unknown"
+        ? outcome.reason
+        : `the group refused it: ${JSON.stringify(outcome.result)}`;
+      respond(refusalToCbor({ kind: "unavailable", message: why }));
+    });
+  }
+
+  #notThisGroup(group: number): CborValue {
+    const message = `this is group ${this.#options.machine.group}, not ${group}`;
+    return refusalToCbor({ kind: "unavailable", message });
+  }
+
+  #fetch({ shard, source, offset, by }: Extract<GroupRequest, { readonly kind: "fetch" }>, respond: Respond): void {
+    const { machine } = this.#options;
+    const { group, frozenAt, since } = source;
+    if (group !== machine.group) return respond(this.#notThisGroup(group));
+    const copy = machine.copyFor({ shard, frozenAt }, since, by);
+    if (typeof copy === "string") return respond(notGivenReply(copy));
+    const piece = this.#copies.read(copy, offset);
+    if (piece !== null) return respond(chunkReply(piece));
+    respond(refusalToCbor({ kind: "unavailable", message: `shard ${shard} has no byte ${offset}` }));
+  }
+}
+
+/** Returns why a request for a shard has keys of another one, or is not for shards; null if neither is so. */
+function misplacedIn(
+  shard: number,
+  request: ServiceRequest<Operation, KvQuery>,
+  configuration: ShardConfiguration | null,
+): string | null {
+  if (request.kind === "execute" && request.command.kind === "tokens") return tokensElsewhere;
+  if (configuration === null) return null;
+  for (const key of keysOf(request)) {
+    const right = shardOf(key, configuration.shards.length);
+    if (right !== shard) return `${JSON.stringify(truncate(key, 40))} belongs to shard ${right}, not ${shard}`;
+  }
+  return null;
+}
+
+/** Returns the keys that decide the shard of a request. */
+function* keysOf(request: ServiceRequest<Operation, KvQuery>): Iterable<string> {
+  if (request.kind === "execute") {
+    const { command } = request;
+    if (command.kind === "open" || command.kind === "tokens") return;
+    for (const one of command.commands) if (one !== null) yield* operations.keysOf(one);
+  } else if (request.kind === "read") {
+    for (const query of request.queries) yield* queries.keysOf(query);
+  } else if (request.kind === "wait") yield* queries.keysOf(request.query);
+}

@@ -1,0 +1,258 @@
+/**
+ * The messages of KV Connect, version 3, with the numbers of `datapath.proto` in denoland/denokv; and the queries and
+ * answers of the table, which have the same parts.
+ *
+ * A key is a string with one character per byte, which takes no more memory than the bytes and sorts like them. A version is
+ * a number >= 1; on the wire it is a versionstamp of 10 bytes, the number in the first 8, big-endian.
+ *
+ * @module
+ */
+import { binary, bytes, type Field, flag, integer, many, Message, one } from "./protobuf.ts";
+import { ShapeError } from "../../../raft/encoding/fields.ts";
+
+/** How a value is encoded. */
+export const encodings = { v8: 1, le64: 2, bytes: 3 } as const;
+
+/** The types of mutations. */
+export const mutationTypes = { set: 1, delete: 2, sum: 3, max: 4, min: 5, setVersionstampedKey: 9 } as const;
+
+/** The statuses of an atomic write. */
+export const writeStatuses = { success: 1, checkFailure: 2 } as const;
+
+/** The status of a successful read. */
+export const readSuccess = 1;
+
+/** A condition: the key has this version. */
+export interface Check {
+  /** The key. */
+  readonly key: string;
+  /** The version; 0 if the key must be missing, -1 for a versionstamp that Balsa never makes. */
+  readonly version: number;
+}
+
+/** A value. */
+export interface KvValue {
+  /** The value's bytes. */
+  readonly data: Uint8Array;
+  /** One of {@link encodings}. */
+  readonly encoding: number;
+}
+
+/** A change of a key. */
+export interface Mutation {
+  /** The key. */
+  readonly key: string;
+  /** The value to set, or the operand of a calculation. */
+  readonly value: KvValue | null;
+  /** One of {@link mutationTypes}. */
+  readonly type: number;
+  /** When the key expires, in milliseconds since the Unix epoch by the caller's clock; 0 for never. */
+  readonly expireAtMs: number;
+  /** The smallest allowed sum, a number as serialized by V8; empty for no limit. */
+  readonly sumMin: Uint8Array;
+  /** The largest allowed sum. */
+  readonly sumMax: Uint8Array;
+  /** Whether a sum beyond the limits is replaced by the nearest limit instead of failing. */
+  readonly sumClamp: boolean;
+}
+
+/** A message for a queue; KV Connect does not support queues. */
+export type Enqueue = Record<never, never>;
+
+/** Mutations that are applied together if all checks hold. */
+export interface AtomicWrite {
+  /** The conditions. */
+  readonly checks: readonly Check[];
+  /** The mutations, in this order. */
+  readonly mutations: readonly Mutation[];
+  /** Must be empty. */
+  readonly enqueues: readonly Enqueue[];
+}
+
+/** The result of an {@link AtomicWrite}. */
+export interface AtomicWriteOutput {
+  /** One of {@link writeStatuses}; 0 if the write is impossible. */
+  readonly status: number;
+  /** The version of all keys that it has written; 0 if it was not done. */
+  readonly version: number;
+}
+
+/** A range of keys. */
+export interface ReadRange {
+  /** The first key. */
+  readonly start: string;
+  /** The end, exclusive. */
+  readonly end: string;
+  /** Most entries to return. */
+  readonly limit: number;
+  /** Whether keys descend. */
+  readonly reverse: boolean;
+}
+
+/** Reads ranges as of one moment. */
+export interface SnapshotRead {
+  /** The ranges. */
+  readonly ranges: readonly ReadRange[];
+}
+
+/** A key with its value. */
+export interface KvEntry {
+  /** The key. */
+  readonly key: string;
+  /** The value's bytes. */
+  readonly value: Uint8Array;
+  /** One of {@link encodings}. */
+  readonly encoding: number;
+  /** The version of the write that set it. */
+  readonly version: number;
+}
+
+/** The entries of a range. */
+export interface ReadRangeOutput {
+  /** In the requested order. */
+  readonly values: readonly KvEntry[];
+}
+
+/** The result of a {@link SnapshotRead}. */
+export interface SnapshotReadOutput {
+  /** One for each requested range. */
+  readonly ranges: readonly ReadRangeOutput[];
+  /** Whether the read is linearizable. */
+  readonly isStronglyConsistent: boolean;
+  /** {@link readSuccess}. */
+  readonly status: number;
+}
+
+/** A key that is watched. */
+export interface WatchKey {
+  /** The key. */
+  readonly key: string;
+}
+
+/** Reads keys now, and again after each change. */
+export interface Watch {
+  /** The keys. */
+  readonly keys: readonly WatchKey[];
+}
+
+/** The state of a watched key. */
+export interface WatchKeyOutput {
+  /** Whether it may have changed. */
+  readonly changed: boolean;
+  /** Its entry; null if it is missing. */
+  readonly entry: KvEntry | null;
+}
+
+/** The watched keys as of one moment. */
+export interface WatchOutput {
+  /** {@link readSuccess}. */
+  readonly status: number;
+  /** One for each key, in the order of the {@link Watch}. */
+  readonly keys: readonly WatchKeyOutput[];
+}
+
+/** The table's result of an {@link AtomicWrite}. */
+export interface WriteResult extends AtomicWriteOutput {
+  /** Why the write is impossible, in the words of denokv; empty if it is not. */
+  readonly problem: string;
+}
+
+/** Reads ranges of the table. */
+export interface TableQuery extends SnapshotRead {
+  /** The versions that a watch has seen: if there are any and all still hold, the answer has no ranges. */
+  readonly unless: readonly Check[];
+}
+
+/** The table's answer to a {@link TableQuery}. */
+export interface TableAnswer {
+  /**
+   * One for each requested range; none if nothing has changed since {@link TableQuery.unless}. If the values are too long
+   * for one answer, it has those that were written last; the others are empty and have the encoding 0.
+   */
+  readonly ranges: readonly ReadRangeOutput[];
+}
+
+/** Returns the versionstamp of a version. */
+export function versionstampOf(version: number): Uint8Array {
+  const stamp = new Uint8Array(10);
+  for (let at = 7, rest = version; rest > 0; at--, rest = Math.floor(rest / 256)) stamp[at] = rest % 256;
+  return stamp;
+}
+
+function versionOf(stamp: Uint8Array): number {
+  if (stamp.length === 0) return 0;
+  if (stamp.length !== 10) throw new ShapeError(`a versionstamp has ${stamp.length} bytes`);
+  const version = stamp.subarray(0, 8).reduce((sum, byte) => sum * 256 + byte, 0);
+  // Clients of npm up to 0.8.1 write zeros for a key that must be missing.
+  return stamp[8] !== 0 || stamp[9] !== 0 ? -1 : version;
+}
+
+function versionstamp(number: number): Field<number> {
+  const stamp = bytes(number);
+  return {
+    number,
+    initial: () => 0,
+    take: (_before, content) => versionOf(stamp.take(noBytes, content)),
+    write: (writer, version) => stamp.write(writer, version === 0 ? noBytes : versionstampOf(version)),
+  };
+}
+
+/** Reads -1 as 0; both mean never. */
+function expiry(number: number): Field<number> {
+  const time = integer(number);
+  return { ...time, take: (before, content) => content === -1 ? 0 : time.take(before, content) };
+}
+
+const noBytes = new Uint8Array(0);
+
+const check = new Message<Check>({ key: binary(1), version: versionstamp(2) });
+const kvValue = new Message<KvValue>({ data: bytes(1), encoding: integer(2) });
+const mutation = new Message<Mutation>({
+  key: binary(1),
+  value: one(2, kvValue),
+  type: integer(3),
+  expireAtMs: expiry(4),
+  sumMin: bytes(5),
+  sumMax: bytes(6),
+  sumClamp: flag(7),
+});
+const enqueue = new Message<Enqueue>({});
+const readRange = new Message<ReadRange>({ start: binary(1), end: binary(2), limit: integer(3), reverse: flag(4) });
+const kvEntry = new Message<KvEntry>({
+  key: binary(1),
+  value: bytes(2),
+  encoding: integer(3),
+  version: versionstamp(4),
+});
+const readRangeOutput = new Message<ReadRangeOutput>({ values: many(1, kvEntry) });
+const watchKey = new Message<WatchKey>({ key: binary(1) });
+const watchKeyOutput = new Message<WatchKeyOutput>({ changed: flag(1), entry: one(2, kvEntry) });
+
+/** See {@link AtomicWrite}. */
+export const atomicWrite: Message<AtomicWrite> = new Message({
+  checks: many(1, check),
+  mutations: many(2, mutation),
+  enqueues: many(3, enqueue),
+});
+
+/** See {@link AtomicWriteOutput}. */
+export const atomicWriteOutput: Message<AtomicWriteOutput> = new Message({
+  status: integer(1),
+  version: versionstamp(2),
+});
+
+/** See {@link SnapshotRead}. */
+export const snapshotRead: Message<SnapshotRead> = new Message({ ranges: many(1, readRange) });
+
+/** See {@link SnapshotReadOutput}. */
+export const snapshotReadOutput: Message<SnapshotReadOutput> = new Message({
+  ranges: many(1, readRangeOutput),
+  isStronglyConsistent: flag(4),
+  status: integer(8),
+});
+
+/** See {@link Watch}. */
+export const watch: Message<Watch> = new Message({ keys: many(1, watchKey) });
+
+/** See {@link WatchOutput}. */
+export const watchOutput: Message<WatchOutput> = new Message({ status: integer(1), keys: many(2, watchKeyOutput) });

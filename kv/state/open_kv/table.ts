@@ -1,0 +1,507 @@
+/**
+ * The keys and values of Deno KV, as a deterministic table: the same writes in the same order make the same table on every
+ * node.
+ *
+ * The version of a write is its number among all commands, so versions only grow. All keys that a write sets get its
+ * version. A key that is deleted and set again never has an earlier version again.
+ *
+ * The next write deletes expired keys, by cluster time. Until then reads still return them, since reads use no clock. So a
+ * write is needed at {@link ConnectTable.nextExpiryMs}, even an empty one.
+ *
+ * After the table come what a mutation makes of a value, numbers as V8 writes them, and the table's snapshot.
+ *
+ * @module
+ */
+import {
+  type AtomicWrite,
+  type Check,
+  encodings,
+  type KvEntry,
+  type KvValue,
+  type Mutation,
+  mutationTypes,
+  type ReadRange,
+  type TableAnswer,
+  type TableQuery,
+  versionstampOf,
+  type WriteResult,
+  writeStatuses,
+} from "./messages.ts";
+import { snapshotThresholds } from "../../limits.ts";
+import { Buffer } from "node:buffer";
+import { OrderedMap, type OrderedMapView } from "../../../raft/collections/ordered_map.ts";
+import type { CborValue } from "../../../raft/encoding/cbor.ts";
+import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
+import { crc32, finishMix, mixWord } from "../../../raft/encoding/checksums.ts";
+import { integerFrom, ShapeError } from "../../../raft/encoding/fields.ts";
+import { endFrame, frameOf, FrameReader } from "../../../raft/encoding/snapshot_frames.ts";
+import { defineThresholds } from "../../../raft/ports/thresholds.ts";
+import type { CommandContext } from "../../../raft/service/protocol.ts";
+
+/** A key's value. Immutable, so that views may share it. */
+export interface TableEntry extends KvValue {
+  /** The version of the write that set it; >= 1. */
+  readonly version: number;
+  /** Cluster time at which it expires; 0 for never. */
+  readonly expiresAtMs: number;
+}
+
+const thresholds = defineThresholds("connectTable", {
+  /** Expired keys that one write deletes at most, so that it does not take long. Replicated. */
+  expiredKeys: { normal: 1000, tiny: 1 },
+  /** Bytes of values in one answer; may be exceeded by one value, or by the first {@link maxWatchedKeys}. */
+  answerBytes: { normal: 2 * 1024 * 1024, tiny: 16 },
+});
+
+/** Keys of one watch. An answer always has this many values, so a watch needs a single query. */
+export const maxWatchedKeys = 10;
+
+/** Entries that one query may request, over all its ranges. Bounds the keys and the CBOR items of an answer. */
+export const maxQueryEntries = 1000;
+
+/** Bytes that a versionstamp adds to a key. */
+export const keySuffixBytes = 22;
+
+/** Bytes of all entries; writes that would exceed it fail. Replicated: all nodes must have the same value. */
+const maxTableBytes = 2 * 1024 ** 3;
+
+/** Bytes that an entry takes in addition to its key and value. */
+const entryBytes = 300;
+
+/** Digits of the time, in milliseconds, in the keys of `#ending`. */
+const timeDigits = 16;
+
+/** The table. */
+export class ConnectTable {
+  readonly #entries = new OrderedMap<TableEntry>();
+  /** The keys that expire, ordered by their time: time and key together are the key here. */
+  readonly #ending = new OrderedMap<string>();
+  #digest = 0;
+  /** Bytes of all entries; <= maxTableBytes. */
+  #bytes = 0;
+
+  /** Number of keys. */
+  get size(): number {
+    return this.#entries.size;
+  }
+
+  /** A digest of 32 bits; equal for equal tables. */
+  get digest(): number {
+    return this.#digest;
+  }
+
+  /** Cluster time at which the first key expires; Infinity if none does. */
+  get nextExpiryMs(): number {
+    if (this.#ending.size === 0) return Infinity;
+    const [[timed] = [""]] = this.#ending.range();
+    return Number(timed.slice(0, timeDigits));
+  }
+
+  /** Applies all mutations, or none. */
+  write(
+    { checks, mutations }: Pick<AtomicWrite, "checks" | "mutations">,
+    { sequence, clusterTimeMs }: CommandContext,
+  ): WriteResult {
+    this.deleteExpired(clusterTimeMs);
+    if (!checks.every((check) => this.#holds(check))) {
+      return { status: writeStatuses.checkFailure, version: 0, problem: "" };
+    }
+    const changes = new Map<string, TableEntry | null>();
+    let added = 0;
+    for (const mutation of mutations) {
+      const key = keyOf(mutation, sequence);
+      const changed = changes.get(key);
+      const before = changed === undefined ? this.#entries.get(key) ?? null : changed;
+      const value = mutate(mutation, before);
+      if (typeof value === "string") return { status: 0, version: 0, problem: value };
+      const entry = value && { ...copyOf(value), version: sequence, expiresAtMs: endOf(mutation) };
+      changes.set(key, entry);
+      added += sizeOf(key, entry) - sizeOf(key, before);
+    }
+    if (added > 0 && this.#bytes + added > maxTableBytes) {
+      return { status: 0, version: 0, problem: "The database is full: delete keys first." };
+    }
+    for (const [key, entry] of changes) this.set(key, entry);
+    return { status: writeStatuses.success, version: sequence, problem: "" };
+  }
+
+  /** Returns the present entries of ranges. */
+  read({ ranges, unless }: TableQuery): TableAnswer {
+    if (unless.length > 0 && unless.every((check) => this.#holds(check))) return { ranges: [] };
+    const found = ranges.map((range) => this.#find(range));
+    const fitting = newestThatFit(found.flat());
+    return {
+      ranges: found.map((values) => ({ values: values.map((entry) => fitting.has(entry) ? entry : cut(entry)) })),
+    };
+  }
+
+  /** Returns an immutable view of all entries. */
+  view(): OrderedMapView<TableEntry> {
+    return this.#entries.snapshotView();
+  }
+
+  /** Sets the entry of a key; null deletes it. */
+  set(key: string, entry: TableEntry | null): void {
+    const before = (entry === null ? this.#entries.delete(key) : this.#entries.set(key, entry)) ?? null;
+    this.#bytes += sizeOf(key, entry) - sizeOf(key, before);
+    this.#digest = (this.#digest + digestOf(key, entry) - digestOf(key, before)) | 0;
+    if (before !== null && before.expiresAtMs !== 0) this.#ending.delete(timeText(before.expiresAtMs) + key);
+    if (entry !== null && entry.expiresAtMs !== 0) this.#ending.set(timeText(entry.expiresAtMs) + key, key);
+  }
+
+  #holds({ key, version }: Check): boolean {
+    return (this.#entries.get(key)?.version ?? 0) === version;
+  }
+
+  /** Deletes expired keys, a batch at most, and returns their number. */
+  deleteExpired(nowMs: number): number {
+    if (this.nextExpiryMs > nowMs) return 0;
+    const ended = Iterator.from(this.#ending.range("", timeText(nowMs + 1))).take(thresholds.expiredKeys).toArray();
+    for (const [, key] of ended) this.set(key, null);
+    return ended.length;
+  }
+
+  #find({ start, end, limit, reverse }: ReadRange): KvEntry[] {
+    const entries = reverse ? this.#entries.rangeBack(start, end) : this.#entries.range(start, end);
+    return Iterator.from(entries).take(limit)
+      .map(([key, { data, encoding, version }]) => ({ key, value: data, encoding, version })).toArray();
+  }
+}
+
+function keyOf({ key, type }: Mutation, version: number): string {
+  if (type !== mutationTypes.setVersionstampedKey) return key;
+  // The versionstamp is one more part of the key, a string.
+  return `${key}\x02${Buffer.from(versionstampOf(version)).toString("hex")}\0`;
+}
+
+/** Only keys that are set expire, not those that are calculated. */
+function endOf({ type, expireAtMs }: Mutation): number {
+  const isSet = type === mutationTypes.set || type === mutationTypes.setVersionstampedKey;
+  return isSet ? expireAtMs : 0;
+}
+
+/** Copies a value: a small view would keep the whole log entry alive. */
+function copyOf({ data, encoding }: KvValue): KvValue {
+  return { data: data.slice(), encoding };
+}
+
+function sizeOf(key: string, entry: TableEntry | null): number {
+  return entry === null ? 0 : key.length + entry.data.length + entryBytes;
+}
+
+function timeText(ms: number): string {
+  return String(ms).padStart(timeDigits, "0");
+}
+
+function digestOf(key: string, entry: TableEntry | null): number {
+  if (entry === null) return 0;
+  const { data, encoding, version, expiresAtMs } = entry;
+  let state = mixWord(crc32(data), encoding);
+  for (const number of [version, expiresAtMs]) state = mixWord(mixWord(state, number), number / 2 ** 32);
+  for (let at = 0; at < key.length; at++) state = mixWord(state, key.charCodeAt(at));
+  return finishMix(state);
+}
+
+/**
+ * Returns the entries whose values fit into one answer: all, or those that were written last. The others change rarely, so
+ * the client can read them afterwards.
+ */
+function newestThatFit(entries: readonly KvEntry[]): ReadonlySet<KvEntry> {
+  const fitting = new Set<KvEntry>();
+  let bytes = 0;
+  for (const entry of entries.toSorted((a, b) => b.version - a.version)) {
+    if (bytes > thresholds.answerBytes && fitting.size >= maxWatchedKeys) break;
+    bytes += entry.value.length;
+    fitting.add(entry);
+  }
+  return fitting;
+}
+
+/** Returns an entry without its value. */
+function cut(entry: KvEntry): KvEntry {
+  return { ...entry, value: new Uint8Array(0), encoding: 0 };
+}
+
+/** Why a mutation is impossible, for the calling program: in the same cases and with the same messages as denokv. */
+export type MutationProblem = string;
+
+/** Returns the key's value after a mutation, null for none, or why the mutation is impossible. */
+export function mutate(mutation: Mutation, before: KvValue | null): KvValue | null | MutationProblem {
+  const { type, value, sumMin, sumMax, sumClamp } = mutation;
+  if (type === mutationTypes.delete) return null;
+  if (value === null || !isValid(value)) return "Invalid mutation kind or arguments.";
+  switch (type) {
+    case mutationTypes.set:
+    case mutationTypes.setVersionstampedKey:
+      return value;
+    case mutationTypes.sum:
+      if (value.encoding === encodings.le64) {
+        return calculate("sum", value, before, (a, b) => BigInt.asUintN(64, a + b));
+      }
+      return sum(value, before, { min: sumMin, max: sumMax, isClamped: sumClamp });
+    case mutationTypes.min:
+      return calculate("min", value, before, (a, b) => a < b ? a : b);
+    case mutationTypes.max:
+      return calculate("max", value, before, (a, b) => a > b ? a : b);
+    default:
+      return "Invalid mutation kind or arguments.";
+  }
+}
+
+function isValid({ data, encoding }: KvValue): boolean {
+  return encoding === encodings.le64 ? data.length === 8 : encoding === encodings.v8 || encoding === encodings.bytes;
+}
+
+function calculate(
+  name: string,
+  operand: KvValue,
+  before: KvValue | null,
+  result: (before: bigint, operand: bigint) => bigint,
+): KvValue | MutationProblem {
+  if (operand.encoding !== encodings.le64) {
+    return `Failed to perform '${name}' mutation on a non-U64 operand`;
+  }
+  if (before === null) return operand;
+  if (before.encoding !== encodings.le64) {
+    return `Failed to perform '${name}' mutation on a non-U64 value in the database`;
+  }
+  return u64Value(result(u64Of(before), u64Of(operand)));
+}
+
+/** Limits of a sum, as numbers serialized by V8; empty for no limit. */
+interface SumLimits {
+  readonly min: Uint8Array;
+  readonly max: Uint8Array;
+  readonly isClamped: boolean;
+}
+
+/** Adds a number or bigint that V8 has serialized. */
+function sum(operand: KvValue, before: KvValue | null, { min, max, isClamped }: SumLimits): KvValue | MutationProblem {
+  const added = operand.encoding === encodings.v8 ? decodeV8Number(operand.data) : null;
+  const least = min.length === 0 ? undefined : decodeV8Number(min);
+  const most = max.length === 0 ? undefined : decodeV8Number(max);
+  if (added === null || least === null || most === null) {
+    return "Some of the parameters are not valid V8 values";
+  }
+  if ([least, most].some((limit) => limit !== undefined && typeof limit !== typeof added)) {
+    return "Min/max parameters have different types than the operand";
+  }
+  if (before === null) return v8Value(added);
+  if (before.encoding === encodings.le64) {
+    const isU64 = typeof added === "bigint" && BigInt.asUintN(64, added) === added;
+    if (isU64 && least === undefined && most === undefined && !isClamped) {
+      return u64Value(BigInt.asUintN(64, u64Of(before) + added));
+    }
+    return `Cannot sum KvU64 with ${nameOf(added)}`;
+  }
+  const old = before.encoding === encodings.v8 ? decodeV8Number(before.data) : null;
+  if (old === null) return "unsupported value type";
+  if (typeof old !== typeof added) return `Cannot sum ${nameOf(old)} with ${nameOf(added)}`;
+  // Both are numbers, or both bigints.
+  const total = (old as number) + (added as number);
+  const isBelow = least !== undefined && total < least;
+  const isAbove = most !== undefined && total > most;
+  if ((isBelow || isAbove) && !isClamped) return "The result of a Sum operation would exceed its range limit";
+  return v8Value(isBelow ? least : isAbove ? most : total);
+}
+
+function nameOf(value: number | bigint): string {
+  return typeof value === "bigint" ? "BigInt" : "Number";
+}
+
+function v8Value(value: number | bigint): KvValue {
+  return { data: encodeV8Number(value), encoding: encodings.v8 };
+}
+
+function u64Of({ data }: KvValue): bigint {
+  return new DataView(data.buffer, data.byteOffset).getBigUint64(0, true);
+}
+
+function u64Value(value: bigint): KvValue {
+  const data = new Uint8Array(8);
+  new DataView(data.buffer).setBigUint64(0, value, true);
+  return { data, encoding: encodings.le64 };
+}
+
+// Numbers and bigints as V8 serializes them: the operands of `sum`. The bytes depend only on the value, so that all nodes
+// write the same ones.
+//
+// ```text
+// 0xff, format version, 0x00 …, then one of
+//   "I", integer of 32 bits as a varint, its sign in the lowest bit
+//   "U", integer of 32 bits as a varint
+//   "N", double, little-endian
+//   "Z", varint of 2 * length + (1 if it is negative), the absolute value in `length` bytes, little-endian
+// ```
+const formatVersion = 15;
+const tags = { int32: 0x49, uint32: 0x55, double: 0x4e, bigint: 0x5a } as const;
+
+/** Bytes of the longest bigint that is accepted. A write with 1,000 sums of longer ones would block all nodes for seconds. */
+const maxBigintBytes = 1024;
+
+/** Decodes a number; returns null if the bytes are another value, invalid, or too long. */
+export function decodeV8Number(bytes: Uint8Array): number | bigint | null {
+  if (bytes[0] !== 0xff) return null;
+  const start = bytes.findIndex((byte, at) => at > 1 && byte !== 0);
+  const tag = bytes[start];
+  const content = bytes.subarray(start + 1);
+  if (tag === tags.double) {
+    return content.length < 8 ? null : new DataView(content.buffer, content.byteOffset).getFloat64(0, true);
+  }
+  if (tag !== tags.int32 && tag !== tags.uint32 && tag !== tags.bigint) return null;
+  const end = content.findIndex((byte) => byte < 128) + 1;
+  if (end < 1 || end > 5) return null;
+  const head = content.subarray(0, end).reduceRight((value, byte) => value * 128 + (byte & 127), 0);
+  if (tag === tags.uint32) return head;
+  const isNegative = head % 2 === 1;
+  const amount = Math.floor(head / 2);
+  if (tag === tags.int32) return isNegative ? -amount - 1 : amount;
+  const digits = content.slice(end, end + amount).reverse();
+  if (digits.length < amount || amount > maxBigintBytes) return null;
+  const bigint = BigInt(`0x0${Buffer.from(digits).toString("hex")}`);
+  return isNegative ? -bigint : bigint;
+}
+
+/** Encodes a number. */
+export function encodeV8Number(value: number | bigint): Uint8Array {
+  if (typeof value === "number") {
+    const bytes = Uint8Array.of(0xff, formatVersion, tags.double, 0, 0, 0, 0, 0, 0, 0, 0);
+    // Processors differ in the sign of NaN.
+    if (Number.isNaN(value)) bytes.set([0xf8, 0x7f], 9);
+    else new DataView(bytes.buffer).setFloat64(3, value, true);
+    return bytes;
+  }
+  const hex = (value < 0n ? -value : value).toString(16);
+  // V8 expects whole words of 8 bytes.
+  const digits = value === 0n ? [] : Buffer.from(hex.padStart(Math.ceil(hex.length / 16) * 16, "0"), "hex").reverse();
+  const head: number[] = [];
+  let rest = 2 * digits.length + (value < 0n ? 1 : 0);
+  for (; rest >= 128; rest >>>= 7) head.push(rest % 128 + 128);
+  return Uint8Array.of(0xff, formatVersion, tags.bigint, ...head, rest, ...digits);
+}
+
+// A snapshot of the table: frames (`raft/encoding/snapshot_frames.ts`), in this order.
+//
+// | frame | item |
+// |---|---|
+// | entries, any number | `[key, data, encoding, version, expiresAtMs, key, …]`: keys ascending over the whole snapshot, as bytes |
+// | last, exactly one | `{ keys, digest }`: the number of keys, and `ConnectTable.digest` |
+
+/** Returns a snapshot of the present table. Its slices are made when they are read; later writes do not show in them. */
+export function tableSlices(table: ConnectTable): IterableIterator<Uint8Array> {
+  const view = table.view();
+  const end = { keys: table.size, digest: table.digest };
+  const writer = new CborWriter(2 * snapshotThresholds.frameBytes);
+  return (function* () {
+    let fields: CborValue[] = [];
+    let bytes = 0;
+    for (const [key, { data, encoding, version, expiresAtMs }] of view.range()) {
+      fields.push(Buffer.from(key, "latin1"), data, encoding, version, expiresAtMs);
+      bytes += key.length + data.length + 20;
+      if (bytes < snapshotThresholds.frameBytes) continue;
+      yield frameOf(writer, () => writer.value(fields));
+      fields = [];
+      bytes = 0;
+    }
+    if (fields.length > 0) yield frameOf(writer, () => writer.value(fields));
+    yield frameOf(writer, () => writer.value(end));
+    yield endFrame;
+  })();
+}
+
+/** A key that was written through `Deno.openKv`, with its value. */
+export interface OpenKvEntry {
+  /** The key as Deno encodes it, one character for each byte. */
+  readonly key: string;
+  /** The value's bytes. */
+  readonly data: Uint8Array;
+  /** What the bytes are: any value as V8 serializes it, the number of a `Deno.KvU64`, or a `Uint8Array`. */
+  readonly encoding: "v8" | "le64" | "bytes";
+  /** When the key expires, in milliseconds since the Unix epoch; 0 for never. */
+  readonly expiresAtMs: number;
+}
+
+/** Returns the mutation that sets a key again. */
+export function settingOf({ key, data, encoding, expiresAtMs }: OpenKvEntry): Mutation {
+  const nothing = new Uint8Array(0);
+  const value = { data, encoding: encodings[encoding] };
+  return {
+    key,
+    value,
+    type: mutationTypes.set,
+    expireAtMs: expiresAtMs,
+    sumMin: nothing,
+    sumMax: nothing,
+    sumClamp: false,
+  };
+}
+
+/** Reads the entries of a snapshot of the table as its bytes arrive, without building a table. */
+export class OpenKvEntryReader {
+  readonly #frames: FrameReader;
+
+  /** `onEntry` gets each entry. */
+  constructor(onEntry: (entry: OpenKvEntry) => void) {
+    const names = Object.fromEntries(Object.entries(encodings).map(([name, number]) => [number, name]));
+    this.#frames = new FrameReader((item) => {
+      if (!Array.isArray(item)) return; // The last frame.
+      for (const [key, { data, encoding, expiresAtMs }] of entriesOf(item)) {
+        onEntry({ key, data, encoding: names[encoding] as keyof typeof encodings, expiresAtMs });
+      }
+    });
+  }
+
+  /** Whether there was all of the table. */
+  get hasEnded(): boolean {
+    return this.#frames.hasEnded;
+  }
+
+  /** Reads the next bytes. */
+  push(bytes: Uint8Array): void {
+    this.#frames.push(bytes);
+  }
+}
+
+function* entriesOf(item: readonly CborValue[]): Generator<[key: string, entry: TableEntry]> {
+  for (let at = 0; at < item.length; at += 5) {
+    const [key, data, encoding, version, expiresAtMs] = item.slice(at, at + 5);
+    if (!(key instanceof Uint8Array && data instanceof Uint8Array)) {
+      throw new ShapeError("a key and its value must be bytes");
+    }
+    yield [Buffer.from(key).toString("latin1"), {
+      data: data.slice(),
+      encoding: integerFrom(encoding, 1, 3, "an encoding"),
+      version: integerFrom(version, 1, Number.MAX_SAFE_INTEGER, "a version"),
+      expiresAtMs: integerFrom(expiresAtMs, 0, Number.MAX_SAFE_INTEGER, "the expiry of a key"),
+    }];
+  }
+}
+
+/** Reads a table from chunks of any size. */
+export class TableReader {
+  readonly #table = new ConnectTable();
+  readonly #frames = new FrameReader((item) => this.#frame(item));
+  #isWhole = false;
+
+  /** Reads the next bytes. Throws a {@link ShapeError} or a `CborError`. */
+  push(bytes: Uint8Array): void {
+    this.#frames.push(bytes);
+  }
+
+  /** Returns the table. Throws a {@link ShapeError} if the snapshot is incomplete. */
+  end(): ConnectTable {
+    if (!this.#isWhole || !this.#frames.hasEnded) throw new ShapeError("the snapshot of a table is cut short");
+    return this.#table;
+  }
+
+  #frame(item: CborValue): void {
+    if (this.#isWhole) throw new ShapeError("the snapshot of a table has bytes after its end");
+    if (!Array.isArray(item)) {
+      const { keys, digest } = item as { readonly keys?: CborValue; readonly digest?: CborValue };
+      this.#isWhole = keys === this.#table.size && digest === this.#table.digest;
+      if (!this.#isWhole) throw new ShapeError("the snapshot of a table does not hold what was written");
+      return;
+    }
+    for (const [key, entry] of entriesOf(item)) this.#table.set(key, entry);
+  }
+}

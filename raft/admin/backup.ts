@@ -1,0 +1,334 @@
+/**
+ * Backups: saves the state of a cluster at one moment to a file, and starts new clusters from it.
+ *
+ * ```text
+ * backup   = length of the head (u32, big-endian), head, snapshot, checksum
+ * head     = ["balsa-backup", 1, cluster name, cluster id]     a CBOR item
+ * snapshot                                                     node/state_machine.ts; has index, term and cluster time
+ * checksum                                                     SHA-256 of all before it, 32 bytes
+ * ```
+ *
+ * What a crash leaves while a backup is saved: `FILE.tmp`, which the next save replaces. The file gets its name once it is complete
+ * and durable.
+ *
+ * **A new cluster.** One node gets a data directory whose log begins with the snapshot, in a cluster with a new id. It is the only
+ * voter; the other names in its `--peers` become learners without a directory. So the other nodes start as usual, with empty
+ * directories: each joins by itself, gets the state from the first node, and then votes. Only the node with the first name can be
+ * restored, since two restored nodes would be two clusters at the same addresses.
+ *
+ * The backup keeps clients' sessions: if the cluster had executed a command before the backup and its client still waits for the
+ * answer, the new cluster does not execute it again. Leases and locks end when they would have ended.
+ *
+ * What a crash leaves while a directory is created: a directory with the file `restoring`, which is created first and deleted last.
+ * No node opens it, and the next restore begins anew in it.
+ *
+ * @module
+ */
+import { createHash } from "node:crypto";
+import { type FileHandle, open as openFile, rename, rm, stat } from "node:fs/promises";
+import { simpleConfiguration } from "../core/configuration.ts";
+import { type EntryId, nameOf } from "../core/types.ts";
+import { currentVersion } from "../core/version.ts";
+import { CborError, type CborValue, decodeCbor } from "../encoding/cbor.ts";
+import { CborWriter } from "../encoding/cbor_writer.ts";
+import { ShapeError } from "../encoding/fields.ts";
+import { frameOf } from "../encoding/snapshot_frames.ts";
+import { originFrom } from "../members/continued.ts";
+import { mintClusterId, mintMemberId } from "../members/bootstrap.ts";
+import { encodeSnapshotHeader, openSnapshot, SnapshotFormatError } from "../node/state_machine.ts";
+import { realPlatform } from "../embed/open.ts";
+import { validateNodeOptions } from "../embed/options.ts";
+import type { Platform } from "../embed/platform.ts";
+import { messageOf, StorageError } from "../ports/file_system.ts";
+import { folderOf, NoDirectorySyncError } from "../ports/real_file_system.ts";
+import { networkWith } from "../ports/tls_network.ts";
+import type { ServiceClientOptions } from "../service/client/options.ts";
+import { sequenceAfterLoss } from "../service/sequence.ts";
+import { withSequenceGap } from "../service/session_snapshot.ts";
+import { FetchError, fetchView } from "../service/views.ts";
+import { finishRestoring, restoringName } from "../storage/directory.ts";
+import { FileStorage } from "../storage/file_storage.ts";
+
+const magic = "balsa-backup";
+const formatVersion = 1;
+const lengthBytes = 4;
+const checksumBytes = 32;
+/** Largest possible head. */
+const maxHeadBytes = 4096;
+/** Bytes read at a time. */
+const readBytes = 1024 * 1024;
+/** Most attempts to save a backup when connections break. */
+const maxAttempts = 3;
+
+/** A backup cannot be saved, read or restored. The message says what to do. */
+export class BackupError extends Error {
+  /** The class name, for logs. */
+  override readonly name = "BackupError";
+}
+
+/** Origin, time and size of a backup. */
+export interface BackupInfo {
+  /** The cluster's name. */
+  readonly clusterName: string;
+  /** The cluster's id. */
+  readonly clusterId: string;
+  /** The last entry in the backup. */
+  readonly last: EntryId;
+  /** Cluster time at that moment, in milliseconds since the Unix epoch. */
+  readonly clusterTimeMs: number;
+  /** Bytes of the file. */
+  readonly bytes: number;
+}
+
+/** Options of {@link saveBackup}. */
+export interface SaveBackupOptions extends Pick<ServiceClientOptions, "clusterName" | "tls" | "token"> {
+  /** Cancels the backup when aborted. */
+  readonly signal?: AbortSignal;
+  /** Called with the number of bytes written so far. */
+  readonly onProgress?: (bytes: number) => void;
+}
+
+/**
+ * Saves the state of a running cluster at one moment to a file, and replaces an existing one. Works for any replicated state
+ * machine. `addresses` are nodes of the cluster, `HOST:PORT`. The state comes from a follower if there is one.
+ */
+export async function saveBackup(
+  path: string,
+  addresses: readonly string[],
+  options: SaveBackupOptions = {},
+): Promise<BackupInfo & { readonly node: string }> {
+  const { clock, network } = realPlatform;
+  const ports = { clock, network: networkWith(options.tls, network) };
+  let node = "";
+  const info = await saveState(path, async () => {
+    const view = await fetchView(addresses, { ...options, ...ports });
+    node = view.node.id;
+    return { ...view.node, chunks: view.chunks };
+  }, options);
+  return { ...info, node };
+}
+
+/** A state to be saved. */
+export interface SavedState extends Pick<BackupInfo, "clusterName" | "clusterId"> {
+  /** The bytes of a snapshot. May throw a `FetchError`: the state is then asked for again. */
+  readonly chunks: AsyncIterable<Uint8Array>;
+}
+
+/** Saves the state that `open` returns, as {@link saveBackup} does. */
+export async function saveState(
+  path: string,
+  open: () => Promise<SavedState>,
+  options: Pick<SaveBackupOptions, "signal" | "onProgress">,
+): Promise<BackupInfo> {
+  const fail = (reason: string, cause?: unknown): BackupError =>
+    new BackupError(`Cannot save ${path}: ${reason}`, { cause });
+  const found = await stat(path).catch(() => null);
+  if (found !== null && !found.isFile()) throw fail("it is not a file; give the name of a new or existing file");
+  const temporary = `${path}.tmp`;
+  for (let attempt = 1;; attempt++) {
+    let file: FileHandle | null = null;
+    try {
+      file = await openFile(temporary, "w", 0o600);
+      const { clusterName, clusterId, chunks } = await open();
+      await write(file, [magic, formatVersion, clusterName, clusterId], chunks, options.onProgress);
+      await file.sync();
+      await file.close();
+      file = null;
+      const backup = await openBackup(temporary);
+      await rename(temporary, path);
+      await syncNameOf(path);
+      return backup.info;
+    } catch (error) {
+      await file?.close();
+      await rm(temporary, { force: true });
+      options.signal?.throwIfAborted();
+      // The next attempt may reach another node.
+      if (!(error instanceof FetchError) || attempt === maxAttempts) throw fail(messageOf(error), error);
+    }
+  }
+}
+
+async function write(
+  file: FileHandle,
+  head: readonly CborValue[],
+  chunks: AsyncIterable<Uint8Array>,
+  onProgress: (bytes: number) => void = () => {},
+): Promise<void> {
+  const hash = createHash("sha256");
+  let written = 0;
+  const append = async (bytes: Uint8Array): Promise<void> => {
+    for (let at = 0; at < bytes.length;) at += (await file.write(bytes, at)).bytesWritten;
+    written += bytes.length;
+  };
+  const writer = new CborWriter();
+  const begin = frameOf(writer, () => writer.value(head));
+  hash.update(begin);
+  await append(begin);
+  for await (const chunk of chunks) {
+    hash.update(chunk);
+    await append(chunk);
+    onProgress(written);
+  }
+  await append(hash.digest());
+}
+
+/** Makes the name of a file durable, where the file system has a way to. The file itself is durable already. */
+export async function syncNameOf(path: string): Promise<void> {
+  await realPlatform.fileSystem(folderOf(path)).syncDirectory().catch((error) => {
+    if (!(error instanceof NoDirectorySyncError)) throw error;
+  });
+}
+
+/** A backup with a correct checksum. */
+export interface Backup {
+  /** Its origin, time and size. */
+  readonly info: BackupInfo;
+  /** Returns the bytes of the snapshot, from the offset `from` on, 0 by default. */
+  readonly chunks: (from?: number) => AsyncIterable<Uint8Array>;
+}
+
+/** Opens a backup, and reads all of it to check for damage. Throws a {@link BackupError}. */
+export async function openBackup(path: string): Promise<Backup> {
+  const fail = (reason: string, cause?: unknown): BackupError =>
+    new BackupError(`Cannot use ${path}: ${reason}`, { cause });
+  const damaged = "it is damaged, or an incomplete copy; copy it again, or use another backup";
+  try {
+    const stats = await stat(path);
+    if (stats.isDirectory()) throw fail("it is a directory; give one of the backups in it");
+    const { size } = stats;
+    const { head, headEnd } = await readHead(path);
+    if (head === null) throw fail("it is not a backup of Balsa; make one with: balsa snapshot save FILE");
+    const [found, version, clusterName, clusterId] = head;
+    if (found !== magic || typeof clusterName !== "string" || typeof clusterId !== "string") throw fail(damaged);
+    if (version !== formatVersion) throw fail(`it has format ${version}; this version of Balsa reads ${formatVersion}`);
+    const end = size - checksumBytes;
+    const hash = createHash("sha256");
+    for await (const bytes of read(path, 0, end)) hash.update(bytes);
+    const [checksum = new Uint8Array()] = await Array.fromAsync(read(path, Math.max(0, end), size));
+    if (!hash.digest().equals(checksum)) throw fail(damaged);
+    const chunks = (from = 0): AsyncIterable<Uint8Array> => read(path, headEnd + from, end);
+    const { header, chunks: rest } = await openSnapshot(chunks());
+    await rest[Symbol.asyncIterator]().return?.();
+    const { applied: last, clusterTimeMs } = header;
+    return { info: { clusterName, clusterId, last, clusterTimeMs, bytes: size }, chunks };
+  } catch (error) {
+    if (error instanceof BackupError) throw error;
+    throw fail(error instanceof SnapshotFormatError ? `${damaged} (${error.message})` : messageOf(error), error);
+  }
+}
+
+/** Returns the cluster id in the head of a file, which may be incomplete; null if it does not begin like a backup. */
+export async function clusterIdOfBackup(path: string): Promise<string | null> {
+  const clusterId = (await readHead(path)).head?.[3];
+  return typeof clusterId === "string" ? clusterId : null;
+}
+
+async function readHead(path: string): Promise<{ head: readonly CborValue[] | null; headEnd: number }> {
+  const [first = new Uint8Array()] = await Array.fromAsync(read(path, 0, lengthBytes + maxHeadBytes));
+  const headEnd = lengthBytes +
+    (first.length < lengthBytes ? 0 : new DataView(first.buffer, first.byteOffset).getUint32(0));
+  return { head: headEnd > first.length ? null : decodeHead(first.subarray(lengthBytes, headEnd)), headEnd };
+}
+
+/** Returns the fields of the head; null if the file is not a backup. */
+function decodeHead(bytes: Uint8Array): readonly CborValue[] | null {
+  try {
+    const item = decodeCbor(bytes);
+    return Array.isArray(item) && item[0] === magic ? item : null;
+  } catch (error) {
+    if (error instanceof CborError) return null;
+    throw error;
+  }
+}
+
+async function* read(path: string, from: number, to: number): AsyncGenerator<Uint8Array> {
+  const file = await openFile(path, "r");
+  try {
+    for (let at = from; at < to;) {
+      const length = Math.min(readBytes, to - at);
+      const { bytesRead, buffer } = await file.read(new Uint8Array(length), 0, length, at);
+      if (bytesRead === 0) return;
+      at += bytesRead;
+      yield buffer.subarray(0, bytesRead);
+    }
+  } finally {
+    await file.close();
+  }
+}
+
+/** Options of {@link restoreBackup}: the first node of a new cluster. */
+export interface RestoreOptions {
+  /** Its name, which must be the first of those in `peers`. */
+  readonly id: string;
+  /** All nodes of the new cluster, as in the options of each node. */
+  readonly peers: Readonly<Record<string, string>>;
+  /** Its data directory, which must be new or empty. */
+  readonly dataDir: string;
+  /** The name of the new cluster; "balsa" unless given. */
+  readonly clusterName?: string;
+  /** The machine that gets the directory; this one unless given. */
+  readonly platform?: Platform;
+}
+
+/** Creates the data directory of a new cluster's first node. Throws a {@link BackupError}, and changes nothing then. */
+export async function restoreBackup({ info, chunks }: Backup, options: RestoreOptions): Promise<void> {
+  const { id, peers, dataDir, clusterName = "balsa", platform = realPlatform } = options;
+  validateNodeOptions({ ...options, listen: "127.0.0.1:0" });
+  const [first = id] = Object.keys(peers).sort();
+  if (id !== first) {
+    throw new BackupError(
+      `Cannot restore ${id}: only ${first}, the first node of the new cluster, is restored. Start ${id} with an empty directory: ` +
+        `it gets the state from ${first}`,
+    );
+  }
+  const { random, clock } = platform;
+  const fileSystem = platform.fileSystem(dataDir);
+  const names = await fileSystem.list().catch((error): string[] => {
+    if (error instanceof Error && "code" in error && error.code === "ENOENT") return [];
+    throw new BackupError(`Cannot restore into ${dataDir}: ${messageOf(error)}`, { cause: error });
+  });
+  if (names.length > 0 && !names.includes(restoringName)) {
+    throw new BackupError(
+      `Cannot restore into ${dataDir}: it is not empty. Give a new directory, or move its files away`,
+    );
+  }
+  const memberId = mintMemberId(id, random);
+  const others = Object.keys(peers).filter((name) => name !== id).map((name) => mintMemberId(name, random));
+  const addresses = new Map([memberId, ...others].map((member) => [member, peers[nameOf(member)] ?? ""]));
+  // What is in the state is not known, but that this program can read it.
+  const configuration = simpleConfiguration([memberId], others, {
+    ...{ addresses, formerAddresses: [], version: currentVersion },
+  });
+  const snapshot = { last: info.last, configuration };
+  const hardState = { currentTerm: info.last.term, votedFor: null };
+  try {
+    await using storage = await FileStorage.open({
+      fileSystem,
+      clusterName,
+      newMemberId: memberId,
+      clock,
+      isRestoring: true,
+    });
+    await storage.meta.update(() => ({ clusterId: mintClusterId(random), origin: originFrom([info.clusterId]) }));
+    await storage.write({ hardState, logStart: null, entries: [] });
+    await storage.saveSnapshot(snapshot, forNewCluster(chunks(), clock.wallMs()));
+    await storage.write({ hardState: null, logStart: snapshot, entries: [] });
+    await finishRestoring(fileSystem);
+  } catch (error) {
+    const left = await fileSystem.list().catch(() => []);
+    // The mark last: until then, no node may open what is left.
+    for (const name of [...left.filter((name) => name !== restoringName), restoringName]) {
+      await fileSystem.remove(name).catch(() => {});
+    }
+    const isKnown = error instanceof StorageError || error instanceof ShapeError || error instanceof CborError;
+    if (!isKnown) throw error;
+    throw new BackupError(`Cannot restore into ${dataDir}: ${error.message}`, { cause: error });
+  }
+}
+
+/** Returns the bytes of a snapshot as a new cluster needs them. */
+async function* forNewCluster(chunks: AsyncIterable<Uint8Array>, nowMs: number): AsyncGenerator<Uint8Array> {
+  const { header, chunks: machine } = await openSnapshot(chunks);
+  yield encodeSnapshotHeader(header);
+  yield* withSequenceGap(machine, (sequence) => sequenceAfterLoss(sequence, header.clusterTimeMs, nowMs));
+}

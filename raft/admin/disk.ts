@@ -1,0 +1,223 @@
+/**
+ * Inspects and changes a data directory without a running node, for operators.
+ *
+ * @module
+ */
+import { simpleConfiguration } from "../core/configuration.ts";
+import { type ConfigurationEntry, type EntryId, nameOf } from "../core/types.ts";
+import { currentVersion } from "../core/version.ts";
+import { originFrom } from "../members/continued.ts";
+import { mintClusterId } from "../members/bootstrap.ts";
+import type { Platform } from "../embed/platform.ts";
+import { type Random, realClock, realRandom } from "../ports/clock.ts";
+import { type FileSystem, messageOf, StorageError } from "../ports/file_system.ts";
+import { RealFileSystem } from "../ports/real_file_system.ts";
+import { latestConfiguration } from "../storage/directory.ts";
+import { type DirectoryReport, examineDirectory } from "../storage/examine.ts";
+import { FileStorage } from "../storage/file_storage.ts";
+import { agreement } from "../storage/known_log.ts";
+import { type Meta, metaName, readMeta } from "../storage/meta.ts";
+
+export type { TermRun } from "../storage/known_log.ts";
+export type {
+  DirectoryProblem,
+  DirectoryReport,
+  RecordReport,
+  RepairReport,
+  SegmentReport,
+  SnapshotReport,
+} from "../storage/examine.ts";
+
+/** What is needed of the machine that has a directory. */
+export type DiskPlatform = Pick<Platform, "clock" | "random" | "fileSystem">;
+
+const realDisk: DiskPlatform = {
+  ...{ clock: realClock, random: realRandom },
+  fileSystem: (directory) => new RealFileSystem(directory),
+};
+
+/**
+ * Reads all files of a directory and verifies all checksums. Changes nothing. Rejects when a node has it open. `platform` is the
+ * machine that has the directory, if it is not this one.
+ */
+export function inspectDataDirectory(
+  directory: string,
+  platform: Pick<Platform, "fileSystem"> = realDisk,
+): Promise<DirectoryReport> {
+  return examineDirectory(platform.fileSystem(directory));
+}
+
+/** Which of several directories has the newest state, and what the others have besides. */
+export interface DirectoryChoice {
+  /** The directory from which to recover. */
+  readonly newest: DirectoryReport;
+  /** For people: what speaks for it, and what it lacks. One sentence each. */
+  readonly reasons: readonly string[];
+}
+
+/**
+ * Chooses the directory from which to recover a cluster. The one whose log ends in the latest term has all that was committed in
+ * earlier terms (paper, section 5.4.1), however long the others' logs are; in one term, the longest log has all. Returns why
+ * there is no choice if no directory is whole, or if they belong to different clusters.
+ */
+export function chooseDirectory(reports: readonly DirectoryReport[]): DirectoryChoice | string {
+  const whole = reports.flatMap((report) => report.state === null ? [] : [{ report, state: report.state }]);
+  const clusters = [...new Set(whole.map(({ report }) => report.meta?.clusterId ?? ""))];
+  if (clusters.length > 1) {
+    const parts = whole.map(({ report }) => `${report.directory} in ${report.meta?.clusterId || "none"}`);
+    return `Cannot compare the directories: they are in different clusters, ${parts.join(", ")}`;
+  }
+  const [newest, ...others] = whole.sort((one, other) => compareEnds(other.state.last, one.state.last));
+  if (newest === undefined) return "No directory is whole; each line above says what can be done";
+  const { report: { directory }, state: { last, terms } } = newest;
+  const reasons = [`Take ${directory}: its log ends with ${describeEnd(last)}`];
+  for (const { report, state } of others) {
+    const agreed = agreement(terms, state.terms);
+    const isPart = state.last.index <= agreed || compareEnds(state.last, last) === 0;
+    reasons.push(
+      `${report.directory} ends with ${describeEnd(state.last)}${
+        isPart
+          ? ", and has nothing besides"
+          : `. Its entries from ${
+            agreed + 1
+          } on are not in ${directory}: they were never committed, as the cluster went on ` +
+            `without them in term ${last.term}`
+      }`,
+    );
+  }
+  for (const { directory: damaged, state, repair } of reports) {
+    if (state !== null) continue;
+    const isLater = repair === null || compareEnds(repair.last, last) > 0;
+    reasons.push(
+      `${damaged} is damaged${isLater ? `, and may have entries that ${directory} lacks` : ", and ends earlier"}`,
+    );
+  }
+  reasons.push(`What only members without a directory here had committed behind ${describeEnd(last)} is not known`);
+  return { newest: newest.report, reasons };
+}
+
+function compareEnds(one: EntryId, other: EntryId): number {
+  return one.term - other.term || one.index - other.index;
+}
+
+function describeEnd({ index, term }: EntryId): string {
+  return `entry ${index} of term ${term}`;
+}
+
+/** Result of {@link adoptDataDirectory} and {@link recoverDataDirectory}. */
+export interface DecidedDirectory {
+  /** Name of its node. */
+  readonly name: string;
+  /** Name of its cluster. */
+  readonly clusterName: string;
+  /** Names of the other members in its log. */
+  readonly others: readonly string[];
+  /** Last index of its log. */
+  readonly lastIndex: number;
+}
+
+/**
+ * Lets a node start from a copy of its data directory. The operator confirms that the copy is the node's newest state, and that no
+ * process uses the original or another copy. If the node is the only member of its cluster, the copy becomes a new cluster.
+ */
+export async function adoptDataDirectory(
+  directory: string,
+  platform: DiskPlatform = realDisk,
+): Promise<DecidedDirectory> {
+  await using storage = await openForDecision(directory, "adopt", platform);
+  const { others } = storage.decided;
+  // Members that joined after the copy was made must not accept its votes.
+  if (others.length === 0) await beginAlone(storage.opened, platform.random);
+  else await storage.opened.meta.update(({ successorId }) => successorId === "" ? null : { successorId: "" });
+  return storage.decided;
+}
+
+/**
+ * Makes a stopped node's directory a cluster of one, with a new cluster id, after a majority of disks is lost. Keeps all entries of
+ * its log; entries that only others had are lost. It is one write: a crash leaves the old cluster or the new one.
+ */
+export async function recoverDataDirectory(
+  directory: string,
+  platform: DiskPlatform = realDisk,
+): Promise<DecidedDirectory> {
+  await using storage = await openForDecision(directory, "recover", platform);
+  if (storage.decided.lastIndex === 0) {
+    throw new StorageError("io", `Cannot recover data directory ${directory}: it has never been in a cluster.`);
+  }
+  const recoveredAtMs = Math.max(0, Math.floor(platform.clock.wallMs()));
+  await beginAlone(storage.opened, platform.random, { isRecovery: true, recoveredAtMs });
+  return storage.decided;
+}
+
+/** Gives a directory a new cluster id, and a next entry that makes its member the only one. */
+async function beginAlone(
+  storage: FileStorage,
+  random: Random,
+  recovery: Pick<ConfigurationEntry, "isRecovery" | "recoveredAtMs"> = {},
+): Promise<void> {
+  const { initial, meta } = storage;
+  const { memberId } = meta.meta;
+  const last = initial.entries.at(-1) ?? initial.snapshot.last;
+  const before = configurationOf(storage);
+  const address = before.addresses.get(memberId) ?? "";
+  await meta.update(() => ({
+    clusterId: mintClusterId(random),
+    // Also one that continues this cluster already: the operator prefers this directory.
+    origin: originFrom([...meta.meta.origin?.formerIds ?? [], meta.meta.clusterId, meta.meta.successorId]),
+    successorId: "",
+    firstEntry: {
+      ...recovery,
+      kind: "configuration",
+      index: last.index + 1,
+      term: Math.max(initial.hardState.currentTerm, last.term) + 1,
+      clusterTimeMs: 0,
+      configuration: simpleConfiguration([memberId], [], {
+        addresses: new Map([[memberId, address]]),
+        formerAddresses: [...before.addresses.values(), ...before.formerAddresses].filter((other) => other !== address),
+        // An entry of this kind is for nodes that know it.
+        version: recovery.isRecovery === true ? Math.max(before.version, currentVersion) : before.version,
+      }),
+    },
+  }));
+}
+
+interface OpenedForDecision extends AsyncDisposable {
+  readonly opened: FileStorage;
+  readonly decided: DecidedDirectory;
+}
+
+/** Opens an existing, intact directory. `attempt` is the verb for messages. */
+async function openForDecision(
+  directory: string,
+  attempt: string,
+  { clock, fileSystem: open }: DiskPlatform,
+): Promise<OpenedForDecision> {
+  const fileSystem = open(directory);
+  const { memberId, clusterName } = await metaOf(fileSystem, attempt);
+  const opened = await FileStorage.open({ fileSystem, clusterName, newMemberId: memberId, clock, acceptsCopy: true });
+  const { initial } = opened;
+  const { voters, outgoing, learners } = configurationOf(opened);
+  const others = [...new Set([...voters, ...outgoing, ...learners].filter((id) => id !== memberId).map(nameOf))].sort();
+  const last = initial.entries.at(-1) ?? initial.snapshot.last;
+  return {
+    opened,
+    decided: { name: nameOf(memberId), clusterName, others, lastIndex: last.index },
+    [Symbol.asyncDispose]: () => opened[Symbol.asyncDispose](),
+  };
+}
+
+async function metaOf(fileSystem: FileSystem, attempt: string): Promise<Meta> {
+  const { directory } = fileSystem;
+  const names = await fileSystem.list().catch((error) => {
+    throw new StorageError("io", `Cannot ${attempt} data directory ${directory}: ${messageOf(error)}`);
+  });
+  if (names.includes(metaName)) return (await readMeta(fileSystem)).meta;
+  throw new StorageError(
+    "io",
+    `Cannot ${attempt} ${directory}: it is not a data directory, as it has no file "${metaName}"`,
+  );
+}
+
+function configurationOf({ initial }: FileStorage): ReturnType<typeof latestConfiguration> {
+  return latestConfiguration(initial);
+}

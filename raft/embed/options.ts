@@ -1,0 +1,270 @@
+/**
+ * Options of a node, and their validation.
+ *
+ * @module
+ */
+import { X509Certificate } from "node:crypto";
+import { lookup } from "node:dns/promises";
+import { stat } from "node:fs/promises";
+import type { NodeEvent } from "../monitoring/events.ts";
+import { defaultTiming, type RaftLimits, type Timing } from "../node/options.ts";
+import type { Platform } from "./platform.ts";
+import { realNetwork } from "../ports/real_network.ts";
+import { messageOf } from "../ports/file_system.ts";
+import { type Address, isLoopback, parseAddress } from "../ports/network.ts";
+import { folderOf, RealFileSystem, whyNotWritable } from "../ports/real_file_system.ts";
+import { certificateEndOf, TlsFiles, type TlsOptions } from "../ports/tls_files.ts";
+import { problemOfHost } from "../ports/tls_network.ts";
+import { checkDirectory } from "../storage/directory.ts";
+
+/** Options of one node of a cluster. */
+export interface NodeOptions {
+  /** This node's name: 1 to 48 visible ASCII characters without "#", unique in its cluster. */
+  readonly id: string;
+  /** Address on which this node listens for other nodes and for clients, `HOST:PORT`. */
+  readonly listen: string;
+  /**
+   * Addresses of the nodes that found a cluster together, by name, as *this* node connects to them. Its own address is the one that
+   * others use. All nodes need the same names. After the founding these are only first contacts, since the cluster's log has the
+   * members and their addresses. But an address that no member has or had, such as a proxy's, is always used.
+   */
+  readonly peers?: Readonly<Record<string, string>> | undefined;
+  /**
+   * Instead of `peers`: addresses of some nodes of a running cluster. A node with an empty directory then waits until the cluster
+   * adds it, and never founds one.
+   */
+  readonly join?: readonly string[] | undefined;
+  /** Directory for this node's log and snapshots; created if it is missing. Each node needs its own. */
+  readonly dataDir: string;
+  /** Name of the cluster; the node refuses nodes and clients of another one. "balsa" unless given. */
+  readonly clusterName?: string | undefined;
+  /**
+   * Uses TLS with other nodes and with clients, and accepts only those with a certificate that an authority of the cluster has
+   * signed. The node's own certificate must name the hosts by which others connect to it. All nodes and all clients need `tls` then.
+   */
+  readonly tls?: TlsOptions | undefined;
+  /** Without `tls`: allows `listen` to be reachable from other machines, although there is no authentication. */
+  readonly insecure?: boolean | undefined;
+  /** Heartbeats and election timeouts; the same on all nodes. */
+  readonly timing?: Partial<Timing> | undefined;
+  /** Limits of the core. */
+  readonly limits?: Partial<RaftLimits> | undefined;
+  /** Clock, disk and network of the node; those of this machine unless given. */
+  readonly platform?: Platform | undefined;
+  /** Address for a page that shows the cluster, `/livez`, `/readyz` and `/metrics` over HTTP, `HOST:PORT`; none unless given. */
+  readonly http?: string | undefined;
+  /** Most open connections of clients; 4,096 unless given. Those of members and operators do not count. */
+  readonly maxConnections?: number | undefined;
+  /** Called for each event of the node, for logs; see {@link consoleLog}. */
+  readonly onEvent?: ((event: NodeEvent) => void) | undefined;
+}
+
+/** Options with which a node cannot start. The message says what to change, with the names of options in backticks. */
+export class NodeOptionsError extends Error {
+  /** The class name, for logs. */
+  override readonly name = "NodeOptionsError";
+}
+
+/** Throws a {@link NodeOptionsError} unless a node can start with these options. */
+export function validateNodeOptions(options: NodeOptions): void {
+  const { id, listen, peers = {}, join, dataDir, clusterName = "balsa" } = options;
+  const fail = (text: string): never => {
+    throw new NodeOptionsError(`Cannot start node ${id}: ${text}`);
+  };
+  for (const [option, text] of Object.entries({ id, listen, dataDir })) {
+    if (typeof text === "string" && text !== "") continue;
+    throw new NodeOptionsError(`Cannot start a node: \`${option}\` is ${text === "" ? "empty" : "no text"}; give one`);
+  }
+  const names = Object.keys(peers);
+  for (const name of [id, ...names]) {
+    if (!/^[\x21\x22\x24-\x7e]{1,48}$/.test(name)) {
+      fail(`the name ${JSON.stringify(name)} is not made of 1 to 48 visible ASCII characters without "#"`);
+    }
+  }
+  if (join !== undefined) {
+    if (names.length > 0) {
+      fail("`join` and `peers` are both given; `peers` founds a cluster, `join` enters one that runs");
+    }
+    if (join.length === 0) fail("`join` is empty; give the address of at least one node of the cluster");
+    for (const address of join) {
+      if ((tryParse(address)?.port ?? 0) === 0) {
+        fail(`the address ${JSON.stringify(address)} in \`join\` is not HOST:PORT`);
+      }
+    }
+  } else if (!names.includes(id)) {
+    fail(
+      names.length === 0
+        ? "neither `peers` nor `join` is given; name the nodes of a new cluster with their addresses, this one too, or " +
+          "the address of a node of a cluster that runs"
+        : `\`peers\` names ${names.join(", ")}; add ${id} and its HOST:PORT, or use another \`id\``,
+    );
+  }
+  for (const [name, address] of Object.entries(peers)) {
+    const parsed = tryParse(address);
+    // This node does not connect to its own address, so the system may choose the port, as for `listen`.
+    if (parsed === null || (parsed.port === 0 && name !== id)) {
+      fail(`the address ${JSON.stringify(address)} of peer ${name} is not HOST:PORT with a port from 1 to 65535`);
+    }
+  }
+  if (clusterName.length === 0 || clusterName.length > 64) fail("the cluster's name must have 1 to 64 characters");
+  validateListen(listen, options.insecure === true || options.tls !== undefined);
+  const { http, maxConnections = 1 } = options;
+  if (http !== undefined && tryParse(http) === null) {
+    fail(`\`http\` is ${JSON.stringify(http)}, which is not HOST:PORT, such as 127.0.0.1:7080`);
+  }
+  if (!(Number.isInteger(maxConnections) && maxConnections >= 1)) {
+    fail(`\`maxConnections\` is ${maxConnections}; it must be a whole number from 1 on`);
+  }
+  validateTiming(id, { ...defaultTiming, ...options.timing });
+}
+
+/** Returns the addresses of the other nodes in the options, by name or, if that is unknown, by address. */
+export function contactsOf({ id, peers = {}, join = [] }: NodeOptions): Readonly<Record<string, string>> {
+  const named = Object.entries(peers).filter(([name]) => name !== id);
+  return Object.fromEntries([...named, ...join.map((address) => [address, address])]);
+}
+
+function tryParse(address: string): Address | null {
+  try {
+    return parseAddress(address);
+  } catch {
+    return null;
+  }
+}
+
+function validateListen(listen: string, isAllowed: boolean): void {
+  const address = tryParse(listen);
+  if (address === null) {
+    throw new NodeOptionsError(
+      `Cannot listen on ${JSON.stringify(listen)}: it is not HOST:PORT, such as 127.0.0.1:7001`,
+    );
+  }
+  if (!isAllowed && !isLoopback(address.hostname)) {
+    throw new NodeOptionsError(
+      `Cannot listen on ${listen}: without certificates there is no authentication, so any program that reaches the port could ` +
+        "read and write; set `tls`, use a loopback address, or set `insecure` if the network is trusted",
+    );
+  }
+}
+
+function validateTiming(id: string, timing: Timing): void {
+  const { tickMs, heartbeatTicks, electionTimeoutTicks, clockDriftBound } = timing;
+  if (!(clockDriftBound >= 1 && clockDriftBound < Infinity)) {
+    throw new NodeOptionsError(
+      `Cannot start node ${id}: clockDriftBound is ${clockDriftBound}; it must be 1 or more: it says how many times as ` +
+        "fast as one clock another may run",
+    );
+  }
+  const areTicks = Number.isInteger(heartbeatTicks) && Number.isInteger(electionTimeoutTicks);
+  if (tickMs > 0 && areTicks && heartbeatTicks >= 1 && electionTimeoutTicks > 2 * heartbeatTicks) return;
+  throw new NodeOptionsError(
+    `Cannot start node ${id}: timing is tickMs ${tickMs}, heartbeatTicks ${heartbeatTicks}, electionTimeoutTicks ` +
+      `${electionTimeoutTicks}; ticks must be whole, at least 1, and an election must take more than two heartbeats`,
+  );
+}
+
+// What `balsa node --check` looks at.
+
+/** What was found when a node's options were checked on its machine. */
+export interface NodeFindings {
+  /** Why the node could not start or serve, by option. Each says what to do. */
+  readonly problems: readonly (readonly [option: string, problem: string])[];
+  /** What is no problem, but good to know. */
+  readonly remarks: readonly string[];
+}
+
+/**
+ * Checks whether a node could start with these options: its certificates, directory and addresses, too. Starts no node and writes
+ * nothing. `resolveName` looks a host up; it rejects if there is none.
+ */
+export async function checkNode(
+  options: NodeOptions & { readonly backups?: { readonly directory: string } | undefined },
+  resolveName: (hostname: string) => Promise<unknown> = (hostname) => lookup(hostname),
+): Promise<NodeFindings> {
+  validateNodeOptions(options);
+  const { listen, http, peers = {}, join = [], tls, backups } = options;
+  const problems: [string, string][] = [];
+  const remarks: string[] = [];
+  const check = async (option: string, run: () => Promise<unknown> | string | void): Promise<void> => {
+    try {
+      const remark = await run();
+      if (typeof remark === "string") remarks.push(remark);
+    } catch (error) {
+      problems.push([option, messageOf(error)]);
+    }
+  };
+  if (tls !== undefined) await check("tls", () => checkCertificate(options, tls));
+  await check("dataDir", () => checkDataDirectory(options));
+  if (backups !== undefined) await check("backups", async () => void await writableFolder(backups.directory));
+  await check("listen", () => checkListening(listen));
+  if (http !== undefined) await check("http", () => checkListening(http));
+  const named = [
+    ...Object.values(peers).map((at) => ["peers", at] as const),
+    ...join.map((at) => ["join", at] as const),
+  ];
+  for (const [option, address] of named) {
+    const { hostname } = parseAddress(address);
+    await check(option, async () => {
+      await resolveName(hostname).catch((error) => {
+        throw new Error(
+          `No address is known for ${hostname} (${messageOf(error)}); correct the name, or make it known`,
+        );
+      });
+    });
+  }
+  return { problems, remarks };
+}
+
+/** Throws if others would refuse the node's certificate. */
+function checkCertificate({ id, peers = {} }: NodeOptions, tls: TlsOptions): string | void {
+  const { contents: { cert, authorities } } = new TlsFiles(tls);
+  const chain = cert.match(/-----BEGIN[^]*?-----END.*/g)?.map((block) => new X509Certificate(block)) ?? [];
+  const isTrusted = chain.some((one) =>
+    authorities.some(({ certificate, publicKey }) => one.checkIssued(certificate) && one.verify(publicKey))
+  );
+  if (!isTrusted) throw new Error(`No authority in ${tls.ca} has signed ${tls.cert}; give the files of one cluster`);
+  const [own] = chain;
+  const address = peers[id];
+  const problem = own === undefined || address === undefined
+    ? null
+    : problemOfHost(own, parseAddress(address).hostname);
+  if (problem !== null) throw new Error(`Others cannot connect to ${id}: its certificate ${problem}`);
+  const end = certificateEndOf(tls);
+  if (end === null || Date.now() < end.warnMs) return;
+  return `The certificate expires on ${new Date(end.endMs).toISOString().slice(0, 10)}; renew it`;
+}
+
+/** Throws if the node cannot use its directory. */
+async function checkDataDirectory({ id, dataDir, clusterName = "balsa" }: NodeOptions): Promise<string> {
+  const nearest = await writableFolder(dataDir);
+  const meta = nearest !== dataDir
+    ? null
+    : await checkDirectory({ fileSystem: new RealFileSystem(dataDir), clusterName, newMemberId: `${id}#` });
+  return meta === null
+    ? `${dataDir} has no data: the node would begin as an empty one`
+    : `${dataDir} has the data of ${id}`;
+}
+
+/** Returns a directory, or the nearest above it that exists. Throws if this process may not write there. */
+async function writableFolder(path: string, wanted = path): Promise<string> {
+  const found = await stat(path).catch((error) => error);
+  const isMissing = found instanceof Error && "code" in found && /^(?:ENOENT|ENOTDIR)$/.test(String(found.code));
+  if (isMissing && folderOf(path) !== path) return await writableFolder(folderOf(path), wanted);
+  // Otherwise Deno may look only into the directory that is to be made.
+  if (found instanceof Error) return path;
+  if (!found.isDirectory()) throw new Error(`${path} is not a directory; give another one`);
+  const problem = await whyNotWritable(wanted, path);
+  if (problem === null) return path;
+  throw new Error(`Cannot write to ${path}: ${problem}. Let this user write there, or give another directory`);
+}
+
+/** Throws unless this machine has the address. Its port may be in use: by this node, if it runs. */
+async function checkListening(address: string): Promise<string | void> {
+  const isBusy = (error: unknown): boolean => /the port is in use/.test(messageOf(error));
+  try {
+    (await realNetwork.listen(address, (socket) => socket.close("this was only a check"))).close();
+  } catch (error) {
+    if (!isBusy(error)) throw error;
+    return `${address} is in use: by this node, if it runs; otherwise choose another port`;
+  }
+}

@@ -1,0 +1,431 @@
+/**
+ * Replicates a state machine: commands go through the log, every node applies them in the same order, and their callers get
+ * the results.
+ *
+ * @module
+ */
+import type { LogIndex, NodeId } from "../core/types.ts";
+import { Commands, type SubmitCallback } from "../node/commands.ts";
+import { NotDoneError, type ReadOutcome, UnknownOutcomeError } from "../node/errors.ts";
+import { isCutOff } from "../node/leader_contact.ts";
+import { RaftNode } from "../node/node.ts";
+import {
+  type MachineOptions,
+  type MembersPort,
+  type NodePorts,
+  type NodeStatus,
+  slowestBytesPerMs,
+  type VersionObstacle,
+} from "../node/options.ts";
+import type { ReadIndexOutcome } from "../node/reads.ts";
+import type { SnapshotView } from "../node/snapshots.ts";
+import { cborCodec, type CommandCodec } from "../node/state_machine.ts";
+import { StateMachineDriver } from "../node/state_machine_driver.ts";
+import { type NodeOptions, openRaft } from "./open.ts";
+import { type Clock, sleep } from "../ports/clock.ts";
+
+/** How fresh a read must be. */
+export type Consistency =
+  /** Sees every command that was done on any node before the read began. Costs a round of messages. */
+  | "linearizable"
+  /**
+   * The same without the messages if the leader has recently heard from a quorum; otherwise the same as "linearizable". It
+   * depends on clocks: see `Timing.clockDriftBound`.
+   */
+  | "lease"
+  /** Sees what this node has applied, however old. Sends no messages. */
+  | "stale";
+
+/** Options of one submit. */
+export interface SubmitOptions {
+  /** How long to wait for the outcome, in milliseconds. */
+  readonly timeoutMs?: number;
+  /** Ends the wait. A command that was already proposed stays proposed. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** Options of one read. */
+export interface ReadOptions extends SubmitOptions {
+  /** "linearizable" by default. */
+  readonly consistency?: Consistency;
+}
+
+/** The status of a node and its machine. */
+export interface ReplicatedStatus extends NodeStatus {
+  /** Cluster time as of the last entry applied, in milliseconds since the Unix epoch; 0 before the first. */
+  readonly clusterTimeMs: number;
+  /** Number of commands submitted here that are not decided yet. */
+  readonly pendingCommands: number;
+  /** Whether a snapshot is being written. */
+  readonly isTakingSnapshot: boolean;
+}
+
+/** A replicated state machine. Each instance is one member of the cluster. */
+export class ReplicatedStateMachine<Command, Result, Query = never, Answer = never> implements AsyncDisposable {
+  /** The Raft node underneath, for configuration changes and leadership transfer. */
+  readonly node: RaftNode;
+  readonly #clock: Clock;
+  readonly #settings: ReturnType<typeof machineSettings>;
+  readonly #codec: CommandCodec<Command>;
+  readonly #commands: Commands<Result, Command>;
+  readonly #driver: StateMachineDriver<Command, Result, Query, Answer>;
+  readonly #leaderWatch: LeaderWatch;
+  readonly #raiseVersion: MembersPort["raiseVersion"];
+  /** Opened by {@link start}, and closed with this object. */
+  #opened: AsyncDisposable | null = null;
+
+  private constructor(ports: NodePorts, options: MachineOptions<Command, Result, Query, Answer>) {
+    this.#clock = ports.clock;
+    this.#settings = machineSettings(ports.id, options);
+    this.#codec = options.machine.commandCodec ?? cborCodec();
+    this.#leaderWatch = new LeaderWatch(ports.clock);
+    this.#raiseVersion = async (version, forMs) => await ports.members?.raiseVersion(version, forMs) ?? null;
+    this.#commands = new Commands(ports.clock, ports.metrics?.instruments.commands);
+    this.#driver = new StateMachineDriver({
+      machine: options.machine,
+      codec: this.#codec,
+      commands: this.#commands,
+      maxRaftStateBytes: this.#settings.maxRaftStateBytes,
+      clock: ports.clock,
+      node: () => this.node,
+    });
+    ports.metrics?.onRead(({ pendingCommands, storeKeys, openKvKeys, storeBytes, storeQuota, storeFit, sessions }) => {
+      pendingCommands.set(this.#commands.size);
+      const figures = options.machine.figures?.();
+      storeKeys.set(figures?.keys);
+      openKvKeys.set(figures?.openKvKeys);
+      storeBytes.set(figures?.storeBytes);
+      storeQuota.set(figures?.quotaBytes);
+      storeFit.set(figures?.fitBytes);
+      sessions.set(figures?.sessions);
+    });
+    this.node = new RaftNode({
+      ...ports,
+      // A quarter of the log's limit: enough for a follower that lags briefly, and little compared to the rest.
+      limits: { maxRetainedBytes: Math.max(0, this.#settings.maxRaftStateBytes / 4), ...ports.limits },
+      applier: this.#driver,
+      commands: this.#commands,
+      logQuota: this.#driver.logQuota,
+      onStatus: (status) => {
+        if (status.leader !== null) this.#leaderWatch.wake();
+        if (isCutOff(status)) this.#commands.cutOff();
+        options.onStatus?.(status);
+      },
+      onStopped: (reason) => {
+        this.#driver.stop();
+        this.#leaderWatch.wake();
+        options.onStopped?.(reason);
+      },
+    });
+  }
+
+  /**
+   * Starts one member of a cluster: opens its data directory and its port, restores its state, and joins the others. Resolves
+   * when the node runs, which may be before the cluster has a leader. A submit waits for one.
+   */
+  static async start<Command, Result, Query = never, Answer = never>(
+    options: NodeOptions & MachineOptions<Command, Result, Query, Answer>,
+  ): Promise<ReplicatedStateMachine<Command, Result, Query, Answer>> {
+    machineSettings(options.id, options);
+    const opened = await openRaft(options);
+    try {
+      const machine = await ReplicatedStateMachine.attach(opened, options);
+      machine.#opened = opened;
+      return machine;
+    } catch (error) {
+      await opened[Symbol.asyncDispose]();
+      throw error;
+    }
+  }
+
+  /** Starts a member on ports that the caller opens and closes, for servers and for tests. */
+  static async attach<Command, Result, Query = never, Answer = never>(
+    ports: NodePorts,
+    options: MachineOptions<Command, Result, Query, Answer>,
+  ): Promise<ReplicatedStateMachine<Command, Result, Query, Answer>> {
+    const machine = new ReplicatedStateMachine(ports, options);
+    await machine.node.run();
+    return machine;
+  }
+
+  /** This node's member id; `nameOf` returns its name. */
+  get id(): NodeId {
+    return this.node.id;
+  }
+
+  /** The leader if known, otherwise null. May be this node. */
+  get leader(): NodeId | null {
+    return this.node.leader;
+  }
+
+  /** Index of the last entry applied to the machine. */
+  get appliedIndex(): LogIndex {
+    return this.node.appliedIndex;
+  }
+
+  /** Cluster time as of the last entry applied, in milliseconds since the Unix epoch; 0 before the first. */
+  get clusterTimeMs(): number {
+    return this.#driver.clusterTimeMs;
+  }
+
+  /** Whether a snapshot is being written. */
+  get isTakingSnapshot(): boolean {
+    return this.#driver.isTakingSnapshot;
+  }
+
+  /**
+   * Executes a command on every node, and resolves with its result on this one. Works only on the leader. Waits while no
+   * leader is known.
+   *
+   * Rejects with {@link NotDoneError} if the command was not executed and never will be, and with
+   * {@link UnknownOutcomeError} if that is not known.
+   */
+  async submit(command: Command, options: SubmitOptions = {}): Promise<Result> {
+    const { signal, timeoutMs = this.#settings.timeoutMs } = options;
+    const bytes = this.#codec.encode(command);
+    const deadlineMs = this.#clock.monotonicMs() + timeoutMs;
+    await this.#leaderKnown(timeoutMs, signal);
+    return await new Promise((resolve, reject) => {
+      const onAbort = (): void => reject(new UnknownOutcomeError("aborted", { cause: signal?.reason }));
+      signal?.addEventListener("abort", onAbort);
+      this.submitWith(bytes, (outcome) => {
+        signal?.removeEventListener("abort", onAbort);
+        if (outcome.kind === "done") resolve(outcome.result);
+        else if (outcome.kind === "notDone") reject(new NotDoneError(outcome.reason, outcome.leader));
+        else reject(new UnknownOutcomeError(outcome.reason));
+      }, deadlineMs - this.#clock.monotonicMs());
+    });
+  }
+
+  /**
+   * Like {@link submit}, for callers with a hundred thousand commands a second: takes encoded bytes, creates no promise, and
+   * does not wait for a leader. The caller must not change the bytes afterwards. The callback must not throw.
+   */
+  submitWith(
+    command: Uint8Array,
+    callback: SubmitCallback<Result>,
+    timeoutMs: number = this.#settings.timeoutMs,
+  ): void {
+    this.#submit(command, undefined, callback, timeoutMs);
+  }
+
+  /**
+   * The same for servers that have already decoded the command, which saves decoding it again. `command` must equal the decoded
+   * `encoded`, and must not change afterwards. The outcome is unknown as soon as this node has lost its quorum: a server's
+   * clients can ask another node. A large command gets more time, because a client would send it again.
+   */
+  submitDecoded(command: Command, encoded: Uint8Array, callback: SubmitCallback<Result>): void {
+    this.#submit(encoded, command, callback, this.#settings.timeoutMs + encoded.length / slowestBytesPerMs);
+  }
+
+  /**
+   * Makes the cluster use a version if all members understand it, and were found to for `understoodForMs`. Resolves to
+   * the obstacle, or null. Works only on the leader.
+   */
+  async raiseVersion(version: number, understoodForMs = 0): Promise<VersionObstacle | null> {
+    return version <= this.node.clusterVersion ? null : await this.#raiseVersion(version, understoodForMs);
+  }
+
+  /**
+   * Whether a majority has the same state as this node at an index where replicas compare them, or there is nothing to
+   * compare. Otherwise it asks the others, so call it again later.
+   */
+  isAgreed(index: LogIndex): boolean {
+    const { agreedIndex, configuration: { voters, outgoing } } = this.node.status();
+    if (agreedIndex >= index || !this.#driver.isComparable) return true;
+    if (voters.length === 1 && outgoing.length === 0) return true;
+    this.node.askDigests(index);
+    return false;
+  }
+
+  #submit(
+    encoded: Uint8Array,
+    command: Command | undefined,
+    callback: SubmitCallback<Result>,
+    timeoutMs: number,
+  ): void {
+    if (encoded.length > this.#settings.maxCommandBytes) {
+      return callback({ kind: "notDone", reason: "tooLarge", leader: this.node.leader });
+    }
+    const since = command === undefined ? 0 : this.#codec.sinceOf?.(command) ?? 0;
+    if (since > this.node.clusterVersion) {
+      return void this.#raiseVersion(since).then((obstacle) => {
+        if (obstacle === null) this.#submit(encoded, command, callback, timeoutMs);
+        else callback({ kind: "notDone", reason: obstacle, leader: this.node.leader });
+      });
+    }
+    const startedMs = this.#clock.monotonicMs();
+    this.#commands.add({ encoded, command, startedMs, deadlineMs: startedMs + timeoutMs, callback });
+  }
+
+  /**
+   * Queries the machine. Works on every node that knows a leader. Rejects with {@link NotDoneError} if no leader confirmed the
+   * read in time, and with what the machine's `query` throws.
+   */
+  async read(query: Query, options: ReadOptions = {}): Promise<Answer> {
+    const { consistency = "linearizable", signal, timeoutMs = this.#settings.timeoutMs } = options;
+    const deadlineMs = this.#clock.monotonicMs() + timeoutMs;
+    for (;;) {
+      const restMs = deadlineMs - this.#clock.monotonicMs();
+      if (consistency !== "stale") await this.#leaderKnown(restMs, signal);
+      const outcome = await this.#readOnce(query, consistency, restMs, signal);
+      if (outcome.kind === "done") return outcome.answer;
+      if (outcome.kind === "failed") throw outcome.error;
+      const isPassing = outcome.reason === "notLeader" && this.#clock.monotonicMs() < deadlineMs;
+      if (!isPassing) throw new NotDoneError(outcome.reason, outcome.leader);
+      // Leadership has just changed. Repeating a read is safe.
+      await sleep(this.#clock, retryDelayMs);
+    }
+  }
+
+  /** Like {@link read}, but creates no promise and does not wait for a leader. The callback must not throw. */
+  readWith(
+    query: Query,
+    consistency: Consistency,
+    callback: (outcome: ReadOutcome<Answer>) => void,
+    timeoutMs: number = this.#settings.timeoutMs,
+  ): void {
+    if (consistency === "stale") {
+      return this.#driver.whenReadable(() => {
+        if (this.node.state !== "running") callback({ kind: "notDone", reason: "stopped", leader: null });
+        else if (this.node.hasCaughtUp) callback(this.#query(query));
+        else callback({ kind: "notDone", reason: "notCaughtUp", leader: this.node.leader });
+      });
+    }
+    const onIndex = (outcome: ReadIndexOutcome): void => {
+      switch (outcome.kind) {
+        case "ready":
+          return callback(this.#query(query));
+        case "refused":
+          return callback({ kind: "notDone", reason: outcome.reason, leader: outcome.leader });
+        case "timeout":
+          return callback({ kind: "notDone", reason: "timeout", leader: this.node.leader });
+      }
+    };
+    if (consistency === "lease") this.node.readLease(onIndex, timeoutMs);
+    else this.node.readIndex(onIndex, timeoutMs);
+  }
+
+  /**
+   * Returns a view of the current state: the bytes of a snapshot, for a backup. The caller must release it.
+   *
+   * @internal
+   */
+  view(): SnapshotView {
+    return this.#driver.view();
+  }
+
+  /** Returns the status of this member. */
+  status(): ReplicatedStatus {
+    return {
+      ...this.node.status(),
+      clusterTimeMs: this.#driver.clusterTimeMs,
+      pendingCommands: this.#commands.size,
+      isTakingSnapshot: this.#driver.isTakingSnapshot,
+    };
+  }
+
+  /**
+   * Stops this member: transfers leadership, waits briefly for pending commands, stops the node, answers all waiting callers, and
+   * closes what `start` opened.
+   */
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.node.handOver();
+    const deadlineMs = this.#clock.monotonicMs() + drainMs;
+    while (this.#commands.size > 0 && this.#clock.monotonicMs() < deadlineMs) await sleep(this.#clock, drainPollMs);
+    await this.node.stop();
+    await this.#opened?.[Symbol.asyncDispose]();
+  }
+
+  /** Waits until a leader is known, the time is up or the node has stopped. Rejects when the signal is aborted. */
+  async #leaderKnown(timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
+    if (signal?.aborted !== true && (this.node.leader !== null || this.node.state !== "running")) return;
+    if (signal?.aborted !== true) await this.#leaderWatch.wait(timeoutMs, signal);
+    if (signal?.aborted === true) throw new NotDoneError("aborted", this.node.leader, { cause: signal.reason });
+  }
+
+  #readOnce(
+    query: Query,
+    consistency: Consistency,
+    timeoutMs: number,
+    signal: AbortSignal | undefined,
+  ): Promise<ReadOutcome<Answer>> {
+    return new Promise((resolve, reject) => {
+      const onAbort = (): void => reject(new NotDoneError("aborted", this.node.leader, { cause: signal?.reason }));
+      signal?.addEventListener("abort", onAbort);
+      this.readWith(query, consistency, (outcome) => {
+        signal?.removeEventListener("abort", onAbort);
+        resolve(outcome);
+      }, timeoutMs);
+    });
+  }
+
+  #query(query: Query): ReadOutcome<Answer> {
+    try {
+      return { kind: "done", answer: this.#driver.query(query) };
+    } catch (error) {
+      return { kind: "failed", error };
+    }
+  }
+}
+
+/** A command of this size fits a peer's frame of 4 MiB with all other fields. */
+const largestCommandBytes = 3 * 1024 * 1024;
+
+/** Fills in defaults. Throws a RangeError on invalid settings. */
+function machineSettings(
+  id: NodeId,
+  options: Pick<MachineOptions<never, unknown>, "maxRaftState" | "maxCommandBytes" | "timeoutMs">,
+) {
+  const { maxRaftState = 32 * 1024 * 1024, maxCommandBytes = 1.5 * 1024 * 1024, timeoutMs = 10_000 } = options;
+  if (maxRaftState !== -1 && !(maxRaftState >= 1)) {
+    throw new RangeError(
+      `Cannot start node ${id}: maxRaftState is ${maxRaftState}; set it to a number of bytes, or to -1 for no snapshots`,
+    );
+  }
+  if (!(maxCommandBytes >= 1 && maxCommandBytes <= largestCommandBytes)) {
+    throw new RangeError(
+      `Cannot start node ${id}: maxCommandBytes is ${maxCommandBytes}; it must be from 1 to ${largestCommandBytes}`,
+    );
+  }
+  if (!(timeoutMs > 0)) throw new RangeError(`Cannot start node ${id}: timeoutMs is ${timeoutMs}; it must be positive`);
+  return { maxRaftStateBytes: maxRaftState, maxCommandBytes, timeoutMs };
+}
+
+/** How long a stopping node waits for pending commands, and how often it checks them, in milliseconds. */
+const drainMs = 200;
+const drainPollMs = 5;
+
+/** Pause before a refused read is repeated, in milliseconds. */
+const retryDelayMs = 20;
+
+/** Callers that wait until a leader is known. */
+class LeaderWatch {
+  readonly #clock: Clock;
+  readonly #waiting = new Set<() => void>();
+
+  /** Makes a watch without callers. */
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** Ends all waits. Call it when a leader is known, or when the node has stopped. */
+  wake(): void {
+    for (const resolve of [...this.#waiting]) resolve();
+  }
+
+  /** Resolves at {@link wake}, after `timeoutMs` or when the signal is aborted, whichever is first. */
+  wait(timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
+    return new Promise((resolve) => {
+      const end = (): void => {
+        timer.cancel();
+        signal?.removeEventListener("abort", end);
+        this.#waiting.delete(end);
+        resolve();
+      };
+      const timer = this.#clock.after(timeoutMs, end);
+      signal?.addEventListener("abort", end);
+      this.#waiting.add(end);
+    });
+  }
+}

@@ -1,0 +1,391 @@
+/**
+ * Finds the cluster of a node that has no leader. The node asks its contacts: the nodes that its operator named, and those of
+ * its own latest configuration.
+ *
+ * - A new directory enters a cluster when one of its contacts is in that cluster and lists it as a learner. So both the operator
+ *   and the cluster must have named it.
+ * - New directories with the same `--peers` found a cluster together: see `bootstrap.ts`.
+ * - In every other case the node waits, and reports why and which command helps. Replies may make it wait or stop, but are
+ *   never written to disk.
+ *
+ * @module
+ */
+import { membersOf } from "../core/configuration.ts";
+import { type ConfigurationEntry, nameOf, type NodeId } from "../core/types.ts";
+import { continuedText, continues, whyNotBegin } from "./continued.ts";
+import { type Bootstrap, enterFounded } from "./bootstrap.ts";
+import type { KnownCluster } from "./known_cluster.ts";
+import { addText, namesOf, olderText } from "./next_membership.ts";
+import { type About, NodeClient } from "./protocol.ts";
+import { LostDataError } from "../node/errors.ts";
+import { Backoff, sleep } from "../ports/clock.ts";
+import type { Meta } from "../storage/meta.ts";
+import type { Hello } from "../wire/hello.ts";
+
+/** The pause between two rounds of requests doubles from the first to the second value, in milliseconds. */
+const minPauseMs = 20;
+const maxPauseMs = 500;
+
+/** A node logs why it waits after this time, in milliseconds. */
+const noticeMs = 1_000;
+
+/** A leader dials a member that has come back within this many election timeouts. */
+const callTimeouts = 2;
+
+/** A contact that has answered. */
+interface Contact {
+  readonly name: string;
+  readonly address: string;
+  readonly node: NodeClient;
+  readonly about: About;
+}
+
+/** Whether a directory is in a cluster that may serve; see `continued.ts`. */
+function isReady({ clusterId, origin, successorId }: Meta): boolean {
+  return clusterId !== "" && successorId === "" && origin?.isBegun !== false;
+}
+
+/** Finds the cluster of one node. */
+export class Discovery {
+  readonly #cluster: KnownCluster;
+  /** Takes part in founding a cluster; null for a node started with `--join`. */
+  readonly #founding: Bootstrap | null;
+  readonly #entered = Promise.withResolvers<ConfigurationEntry | null>();
+  /** Member ids that replied in the last round. */
+  #known = new Set<NodeId>();
+  /** Ends the pause before the next round. */
+  #hurry = new AbortController();
+  #waiting = "";
+  /** How often {@link found} was called. */
+  #leadersFound = 0;
+  /** The last logged reason. */
+  #told = "";
+  /** When the node started looking for a cluster, in monotonic milliseconds. */
+  readonly #sinceMs: number;
+  #isStopped = false;
+  /** How often the time for an answer is doubled in this round; 0 to 2. */
+  #doublings = 0;
+  /** What a member says whose cluster is continued by another; empty before. */
+  #continued = "";
+  /** Whether a node of that cluster has answered. */
+  #hasMetNext = false;
+  /** The member of a cluster that has called this new node by its name, where the log has that name. */
+  #caller: Hello | null = null;
+
+  /** The node has opened its directory. */
+  constructor(cluster: KnownCluster, founding: Bootstrap | null) {
+    this.#cluster = cluster;
+    this.#founding = founding;
+    this.#sinceMs = cluster.options.clock.monotonicMs();
+    // It may reject before the node handles it.
+    this.#entered.promise.catch(() => {});
+  }
+
+  /**
+   * Resolves when the node is in a cluster, with the first entry of the cluster's log if known. Rejects with a
+   * {@link LostDataError} if the directory has lost data that the cluster relies on.
+   */
+  get entered(): Promise<ConfigurationEntry | null> {
+    return this.#entered.promise;
+  }
+
+  /** Why the node waits; empty if it does not. */
+  get waiting(): string {
+    return this.#continued === "" ? this.#waiting : this.#continued;
+  }
+
+  /** Looks for a cluster until the node is in one. */
+  async run(): Promise<void> {
+    const { meta, clock } = this.#cluster.options;
+    const pauses = new Backoff(minPauseMs, maxPauseMs);
+    const wasNew = meta.meta.clusterId === "";
+    while (!this.#isStopped) {
+      if (isReady(meta.meta)) return this.#enter(meta.meta, wasNew);
+      const waiting = await this.look().catch((error) => error instanceof Error ? error : new Error(String(error)));
+      if (this.#isStopped) return;
+      if (waiting instanceof LostDataError) return this.#entered.reject(waiting);
+      if (isReady(meta.meta)) continue;
+      this.#tell(waiting instanceof Error ? `${this.#name} waits: ${waiting.message}` : waiting);
+      const { signal } = this.#hurry = new AbortController();
+      await sleep(clock, pauses.next(), signal).catch(() => pauses.reset());
+    }
+  }
+
+  /** Notes a request from another node. If it is new, this node may have been waiting for it. */
+  met(id: NodeId): void {
+    if (id !== "" && !this.#known.has(id)) this.hurry();
+  }
+
+  /** Notes that a member of a cluster wants to connect to this new node. */
+  calledBy(hello: Hello): void {
+    const { id } = this.#cluster;
+    if (nameOf(hello.targetNodeId) === nameOf(id) && hello.address !== "") this.#caller = hello;
+    this.hurry();
+  }
+
+  /** Starts the next round at once. */
+  hurry(): void {
+    this.#hurry.abort();
+  }
+
+  /** Notes that this node follows a leader. */
+  found(): void {
+    this.#leadersFound++;
+    this.#tell("");
+  }
+
+  /** Finds out whether the cluster has removed this node. Call it while a member has no leader. */
+  async check(): Promise<void> {
+    const before = this.#leadersFound;
+    const waiting = await this.look().catch(() => this.#waiting);
+    if (!this.#isStopped && this.#leadersFound === before) this.#tell(waiting);
+  }
+
+  /** Stops sending requests. */
+  stop(): void {
+    this.#isStopped = true;
+    this.hurry();
+  }
+
+  get #name(): string {
+    return nameOf(this.#cluster.id);
+  }
+
+  #tell(waiting: string): void {
+    this.#waiting = waiting;
+    const { clock, tell } = this.#cluster.options;
+    if (waiting === "") this.#told = "";
+    // Nodes that start shortly after each other need no log line.
+    if (waiting === "" || waiting === this.#told || clock.monotonicMs() - this.#sinceMs < noticeMs) return;
+    this.#told = waiting;
+    tell?.("waiting", waiting);
+  }
+
+  #enter({ firstEntry, clusterId }: Meta, wasNew: boolean): void {
+    this.#tell("");
+    if (wasNew && firstEntry !== null) {
+      const names = firstEntry.configuration.voters.map(nameOf).join(", ");
+      this.#cluster.options.tell?.(
+        "founded",
+        `${names} ${
+          names.includes(",") ? "are" : "is"
+        } a new, empty cluster with id ${clusterId}. If there should be data, stop all ` +
+          "nodes, and see whether their data directories are the right ones",
+      );
+    }
+    this.#entered.resolve(firstEntry);
+    // A former member may have become part of another cluster that continues this one.
+    void this.check();
+  }
+
+  /** Asks all contacts once and acts on their replies. Returns why the node still waits. */
+  async look(): Promise<string> {
+    const cluster = this.#cluster;
+    using nodes = new DisposableStack();
+    const found: Contact[] = [];
+    const silent: string[] = [];
+    await Promise.all(
+      Object.entries(cluster.contacts()).map(async ([name, address]) => {
+        const node = await cluster.dial(address, 2 ** this.#doublings);
+        if (!(node instanceof NodeClient)) return void silent.push(`${name} (${node.reason})`);
+        nodes.use(node);
+        // A list of nodes to join may contain this node's own address.
+        if (node.hello.nodeId === cluster.id) return;
+        const about = await node.about().catch(() => null);
+        if (about === null) return void silent.push(`${name} (it does not answer)`);
+        found.push({ name, address, node, about });
+        cluster.reported(about.configuration?.addresses ?? []);
+        await this.#consider(node, about);
+      }),
+    );
+    // Far contacts need longer, and for dead ones each round would take long. So the time grows, and begins anew.
+    if (silent.length > 0) this.#doublings = (this.#doublings + 1) % 3;
+    this.#known = new Set(found.map(({ node }) => node.hello.nodeId));
+    const { clusterId } = cluster;
+    const others = found.filter(({ node }) => node.hello.clusterId !== "");
+    const waiting = await this.#compareClusters(others);
+    if (waiting !== "") return waiting;
+    if (clusterId !== "") return this.#describeRemoved(others.filter(({ node }) => node.hello.clusterId === clusterId));
+    if (others.length > 0) {
+      await this.#showTo(others);
+      return this.#describeJoining(others);
+    }
+    return await this.#found(found.sort((one, other) => one.name < other.name ? -1 : 1), silent.sort());
+  }
+
+  /** Connects to a leader that is no contact: its own --peers may lead elsewhere, and then only this node can show where it is. */
+  async #showTo(contacts: readonly Contact[]): Promise<void> {
+    for (const { about: { leader, configuration } } of contacts) {
+      const address = configuration?.addresses.get(leader) ?? "";
+      if (address === "" || contacts.some(({ node }) => node.hello.nodeId === leader)) continue;
+      const node = await this.#cluster.dial(address);
+      if (node instanceof NodeClient) return node[Symbol.dispose]();
+    }
+  }
+
+  /** Decides between this member's cluster and those that continue it, or that it continues: see `continued.ts`. Returns why it waits. */
+  async #compareClusters(contacts: readonly Contact[]): Promise<string> {
+    const { meta } = this.#cluster.options;
+    const { clusterId, origin, successorId } = meta.meta;
+    if (clusterId === "") return "";
+    const strangers = contacts.map(({ address, node, about }) => {
+      const { nodeId, clusterId, origin } = node.hello;
+      return { node, about, nodeId, address, clusterId, origin, hasLeader: about.leader !== "" };
+    });
+    const next = strangers.find((one) => continues(one, clusterId) && this.#cluster.isMembersAddress(one.address));
+    if (next !== undefined && !this.#hasMetNext) {
+      await meta.update(() => ({ successorId: next.clusterId }));
+      this.#cluster.fallSilent();
+      const { leader } = next.about;
+      const report = leader === "" ? null : await next.node.request({ kind: "report" }).catch(() => null);
+      const term = report?.kind === "report" ? ` term ${report.report.currentTerm}` : "";
+      const leads = leader === "" ? "" : `${nameOf(leader)} leads${term}`;
+      this.#hasMetNext = true;
+      this.#told = this.#continued = continuedText(meta.meta, next, leads, this.#cluster.options.address());
+      this.#cluster.options.tell?.("twoClusters", this.#continued);
+    } else if (successorId !== "" && this.#continued === "") {
+      this.#continued =
+        `${this.#name} waits: cluster ${successorId} continues its own, ${clusterId}, and no node of it answers. Start ` +
+        `those nodes; if they are lost for ever: balsa disk adopt DIR, with the directory of ${this.#name}`;
+    }
+    if (this.#continued !== "") return this.#continued;
+    if (origin?.isBegun !== false) return "";
+    const obstacle = whyNotBegin(
+      meta.meta,
+      await Promise.all(strangers.map(async (one) => {
+        const isLeader = one.about.leader === one.nodeId;
+        const reply = isLeader ? await one.node.request({ kind: "spare" }).catch(() => null) : null;
+        return { ...one, isConfirmed: reply?.kind === "done" };
+      })),
+    );
+    if (obstacle === "") await meta.update(() => ({ origin: { ...origin, isBegun: true } }));
+    return obstacle;
+  }
+
+  /** Enters the cluster of a contact if its configuration contains this directory. */
+  async #consider(node: NodeClient, { configuration }: About): Promise<void> {
+    const { meta } = this.#cluster.options;
+    const { memberId, clusterId: own } = meta.meta;
+    const { clusterId } = node.hello;
+    if (own !== "" || clusterId === "" || configuration === null) return;
+    if (configuration.learners.includes(memberId)) {
+      const { origin = null } = node.hello;
+      await meta.update((now) => now.clusterId === "" ? { clusterId, origin, promised: null, draft: null } : null);
+    } else if (membersOf(configuration).includes(memberId) && !await enterFounded(meta, clusterId)) {
+      // A voter has stored the first configuration, or the whole log. This directory has lost it.
+      throw new LostDataError(memberId, `${nameOf(node.hello.nodeId)} knows it as a voter, and it is empty`);
+    }
+  }
+
+  /** Founds a cluster if all nodes have replied and this one is the first by name. */
+  async #found(found: readonly Contact[], silent: readonly string[]): Promise<string> {
+    const { names } = this.#cluster;
+    const founding = this.#founding;
+    const name = this.#name;
+    if (silent.length > 0 || names.length <= 1) {
+      const way = await this.#wayToCaller();
+      if (way !== "") return way;
+    }
+    if (founding === null) {
+      const who = silent.length > 0
+        ? `no answer from ${silent.join(", ")}`
+        : "the nodes in --join are in no cluster yet";
+      return `${name} waits: ${who}`;
+    }
+    if (this.#mayBeCalled()) return `${name} waits: a cluster may look for it here`;
+    if (silent.length > 0) {
+      return `${name} waits: a new cluster needs all of ${names.join(", ")} once; no answer from ${silent.join(", ")}`;
+    }
+    const other = found.find(({ about }) => about.names.join() !== names.join());
+    if (other !== undefined) {
+      const theirs = other.about.names.length === 0 ? "none" : other.about.names.join(", ");
+      return `${name} waits: a new cluster needs the same --peers on all nodes; here they are ${
+        names.join(", ")
+      }, on ` +
+        `${other.name} ${theirs}`;
+    }
+    const unexpected = found.find((contact) => nameOf(contact.node.hello.nodeId) !== contact.name);
+    if (unexpected !== undefined) {
+      return `${name} waits: its --peers lead to ${
+        nameOf(unexpected.node.hello.nodeId)
+      } where ${unexpected.name} should be`;
+    }
+    const missing = names.find((other) => other !== name && !found.some((contact) => contact.name === other));
+    if (missing !== undefined) return `${name} waits: its --peers lead to ${name} where ${missing} should be`;
+    if (names[0] !== name) return `${name} waits: ${names[0]} founds the cluster`;
+    const outcome = await founding.attempt(found.map(({ node }) => node));
+    if ("obstacle" in outcome) return `${name} waits: ${outcome.obstacle}`;
+    const { clusterId } = outcome;
+    await enterFounded(this.#cluster.options.meta, clusterId);
+    await Promise.allSettled(found.map(({ node }) => node.request({ kind: "founded", clusterId })));
+    return `${name} waits: the cluster takes it in`;
+  }
+
+  /**
+   * Whether a cluster that knows this node may still call it. A node that is alone in its --peers asks no other before it founds a
+   * cluster, and it may have lost the disk of a cluster that has grown since. Nobody can know an address without a port.
+   */
+  #mayBeCalled(): boolean {
+    const { names, options: { peers, clock, electionTimeoutMs } } = this.#cluster;
+    const isAlone = names.length === 1 && !Object.values(peers ?? {}).some((address) => address.endsWith(":0"));
+    return isAlone && clock.monotonicMs() - this.#sinceMs < callTimeouts * electionTimeoutMs;
+  }
+
+  /**
+   * Describes the way to a cluster whose log has this node's name at this address, although no contact is in it; empty if there is none.
+   * A node that merely has a wrong address in its --peers may call, too.
+   */
+  async #wayToCaller(): Promise<string> {
+    if (this.#caller === null) return "";
+    const { nodeId, address, clusterId } = this.#caller;
+    const name = this.#name;
+    const asked = await this.#cluster.dial(address);
+    if (!(asked instanceof NodeClient)) return "";
+    using _asked = asked;
+    const { configuration = null } = await asked.about().catch(() => null) ?? {};
+    const rows = [...configuration?.addresses ?? []];
+    const own = this.#cluster.options.address();
+    if (!rows.some(([id, place]) => nameOf(id) === name && place === own)) {
+      this.#caller = null;
+      return "";
+    }
+    return `${name} waits: ${
+      nameOf(nodeId)
+    } at ${address}, of cluster ${clusterId}, looks for ${name} here, and none of this node's ` +
+      `contacts is in that cluster. If ${name} has lost its disk and belongs there, start it with: --join ${address}`;
+  }
+
+  /** Describes why a new directory waits whose contacts are in a cluster that does not list it. */
+  #describeJoining(contacts: readonly Contact[]): string {
+    const contact = contacts.find(({ about }) => about.leader !== "") ?? contacts[0];
+    const configuration = contact?.about.configuration ?? null;
+    const name = this.#name;
+    if (contact === undefined || configuration === null) return `${name} waits: its contacts wait, too`;
+    const { version } = this.#cluster.options;
+    if (configuration.version > version) return olderText(this.#cluster.id, version, configuration);
+    const cluster = `cluster ${contact.node.hello.clusterName} (${namesOf(configuration).join(", ")})`;
+    const address = this.#cluster.options.address() || "HOST:PORT";
+    const former = membersOf(configuration).find((id) => nameOf(id) === name);
+    if (contact.about.leader === "") {
+      return `${name} waits: ${cluster} has no leader. Start more of its members; if most of their disks are lost, run on ` +
+        `one that has its data: balsa disk recover DIR --accept-loss`;
+    }
+    if (former === undefined) {
+      return `${name} waits: ${cluster} does not know ${name}; ${addText(configuration, [name, address])}`;
+    }
+    const formerAddress = configuration.addresses.get(former);
+    return formerAddress === address
+      ? `${name} waits: ${cluster} takes it in place of the directory that was at ${address}`
+      : `${name} waits: ${cluster} has ${name} at ${formerAddress}; if this is its new place, run: balsa member move ${name} ${address}`;
+  }
+
+  /** Describes why a member without a leader waits if its cluster has removed it; otherwise returns "". */
+  #describeRemoved(contacts: readonly Contact[]): string {
+    const { id } = this.#cluster;
+    const contact = contacts.find(({ about }) => about.leader !== "");
+    const configuration = contact?.about.configuration ?? null;
+    // Without a new configuration, the last result still applies.
+    if (configuration === null) return this.#waiting;
+    return membersOf(configuration).includes(id) ? "" : this.#describeJoining(contacts);
+  }
+}

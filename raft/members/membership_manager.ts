@@ -1,0 +1,323 @@
+/**
+ * Changes the members of a cluster, on its leader: automatically where no operator is needed, and on request.
+ * `next_membership.ts` decides; this module collects the facts and proposes the change.
+ *
+ * @module
+ */
+import { isJoint, membersOf } from "../core/configuration.ts";
+import { type LogIndex, nameOf, type NodeId } from "../core/types.ts";
+import type { KnownCluster } from "./known_cluster.ts";
+import { changedMembership, type LeaderView, mistakeIn, nextMembership, withVersion } from "./next_membership.ts";
+import { type MemberChange, type MemberProgress, type MemberReply, NodeClient } from "./protocol.ts";
+import type { ManagedNode, NodeStatus, VersionObstacle } from "../node/options.ts";
+import type { ProposeOutcome } from "../node/commands.ts";
+import { sleep } from "../ports/clock.ts";
+import type { HelloReply } from "../wire/hello.ts";
+import type { TcpTransport } from "../wire/tcp_transport.ts";
+
+/** Changes the members while its node leads. */
+export class MembershipManager {
+  readonly #cluster: KnownCluster;
+  readonly #node: ManagedNode;
+  /** Knows which members are connected, and where. */
+  readonly #transport: TcpTransport;
+  /** Replies of nodes at a member's address that are not that member, by address. */
+  readonly #found = new Map<string, { readonly reply: HelloReply; readonly atMs: number }>();
+  /** The last log index at the last {@link tick}; Infinity if this node was not the leader then. */
+  #formerLastIndex: LogIndex = Infinity;
+  /** The current term, and when it was first seen, in monotonic milliseconds. */
+  #latestTerm = { term: -1, sinceMs: 0 };
+
+  #versionProblem = "";
+  /** For each version that {@link raiseVersion} was asked for: since when all members have supported it. */
+  readonly #supportedSinceMs = new Map<number, number>();
+
+  /** The node need not be the leader yet. */
+  constructor(cluster: KnownCluster, node: ManagedNode, transport: TcpTransport) {
+    this.#cluster = cluster;
+    this.#node = node;
+    this.#transport = transport;
+  }
+
+  /** Notes the reply of a node at `address` that is not the intended member. */
+  answeredAt(address: string, reply: HelloReply): void {
+    this.#found.set(address, { reply, atMs: this.#cluster.options.clock.monotonicMs() });
+  }
+
+  /** Starts the next automatic change if this node is the leader. Called once per election timeout. */
+  tick(): void {
+    const { version, tell } = this.#cluster.options;
+    const node = this.#node;
+    const status = node.status();
+    this.#isNewTerm(status);
+    if (status.role !== "leader") this.#supportedSinceMs.clear();
+    if (status.role === "leader" && status.configuration.version > version) this.#transferToNewer(status);
+    const next = isSettled(status) ? nextMembership(this.#view(status)) : null;
+    this.#formerLastIndex = status.role === "leader" ? status.last.index : Infinity;
+    if (next === null) return;
+    // Let the next leader make a change that removes this one, so that callers need not wait for an election.
+    const isLeftOut = !next.membership.voters.includes(node.id);
+    if (
+      isLeftOut && next.membership.voters.some((id) => status.configuration.voters.includes(id) && this.#isHeard(id))
+    ) {
+      return void node.handOver();
+    }
+    node.changeConfiguration(next.membership, ({ kind }) => {
+      if (kind === "accepted") tell?.("membersChanged", next.reason);
+    });
+  }
+
+  /** Says that this node leads and that its latest configuration is uncommitted or joint; otherwise empty. */
+  get pendingChange(): string {
+    const status = this.#node.status();
+    return status.role === "leader" && !isSettled(status) ? "a change of members is not committed yet" : "";
+  }
+
+  /** Returns the replication progress of the other members; empty if this node is not the leader. */
+  progress(): MemberProgress[] {
+    return this.#node.status().progress.map(({ id, matchIndex }) => ({
+      id,
+      matchIndex,
+      isHeard: this.#isHeard(id),
+    }));
+  }
+
+  /**
+   * Makes a change requested by an operator or by the member `asker`. "done" means that the change has started; for "lead" that
+   * it is complete.
+   */
+  async change(change: MemberChange, asker: NodeId): Promise<MemberReply> {
+    const node = this.#node;
+    const status = node.status();
+    if (status.role !== "leader") return this.#notLeader(status.leader);
+    const isOwn = change.name === nameOf(node.id);
+    if (change.action === "lead") return await this.#lead(change.name, status);
+    // Let another leader remove this one, so that callers need not wait for an election.
+    if (change.action === "remove" && isOwn && status.configuration.voters.length > 1) {
+      await node.handOver();
+      const { leader } = node.status();
+      return leader === node.id ? busy("leadership could not be transferred") : this.#notLeader(leader);
+    }
+    let found: NodeId = "";
+    if (change.action === "add" || change.action === "move") {
+      // "A member already" is only true of a committed configuration.
+      if (!isSettled(status)) return anotherChange;
+      const mistake = mistakeIn(status.configuration, change);
+      if (mistake !== null) return refused(mistake.refused);
+      const answer = await this.#probe(change);
+      if (typeof answer !== "string") return answer;
+      found = answer;
+    }
+    return await this.#propose(change, found, asker);
+  }
+
+  /** See `MembersPort.raiseVersion`. Retries temporary obstacles for two election timeouts. */
+  async raiseVersion(version: number, understoodForMs = 0): Promise<VersionObstacle | null> {
+    const { clock, electionTimeoutMs, tell } = this.#cluster.options;
+    const node = this.#node;
+    const deadlineMs = clock.monotonicMs() + 2 * electionTimeoutMs;
+    let obstacle: VersionObstacle = "configurationChangeInProgress";
+    do {
+      const status = node.status();
+      if (status.role !== "leader") return "notLeader";
+      if (status.configuration.version >= version) return null;
+      if (isSettled(status)) {
+        const next = withVersion(this.#view(status), version);
+        if ("refused" in next) this.#supportedSinceMs.delete(version);
+        else {
+          const sinceMs = this.#supportedSinceMs.get(version) ?? clock.monotonicMs();
+          this.#supportedSinceMs.set(version, sinceMs);
+          if (clock.monotonicMs() - sinceMs < understoodForMs) return "notUnderstood";
+        }
+        if (!("refused" in next)) {
+          const { membership, reason } = next;
+          const { kind } = await new Promise<ProposeOutcome>((told) => node.changeConfiguration(membership, told));
+          if (kind === "accepted") {
+            tell?.("membersChanged", reason);
+            return null;
+          }
+        } else {
+          obstacle = "notUnderstood";
+          this.#versionProblem = next.refused;
+          if (next.isForSilence !== true) return obstacle;
+        }
+      }
+      await sleep(clock, retryMs);
+    } while (clock.monotonicMs() < deadlineMs);
+    return obstacle;
+  }
+
+  /** Why the last {@link raiseVersion} was refused, in words. */
+  get versionProblem(): string {
+    return this.#versionProblem;
+  }
+
+  /** Transfers leadership to a member that supports the log's version, because this node does not. */
+  #transferToNewer({ configuration: { voters, version } }: NodeStatus): void {
+    const successor = voters.find((id) => this.#isHeard(id) && this.#versionOf(id) >= version);
+    if (successor !== undefined) this.#node.transferLeadership(successor);
+  }
+
+  /**
+   * Checks whether the cluster works without the requesting node. That node follows no leader, so a majority of the others must
+   * confirm this one.
+   */
+  async spare(): Promise<MemberReply> {
+    const status = this.#node.status();
+    if (status.role !== "leader") return this.#notLeader(status.leader);
+    const isConfirmed = await new Promise<boolean>((resolve) =>
+      this.#node.readIndex(({ kind }) => resolve(kind === "ready"), 2 * this.#cluster.options.electionTimeoutMs)
+    );
+    return isConfirmed ? { kind: "done" } : refused("no majority confirms this leader");
+  }
+
+  async #propose(change: MemberChange, found: NodeId, asker: NodeId): Promise<MemberReply> {
+    const node = this.#node;
+    const status = node.status();
+    if (status.role !== "leader") return this.#notLeader(status.leader);
+    if (!isSettled(status)) return anotherChange;
+    const next = changedMembership(this.#view(status), change, found);
+    if ("refused" in next) {
+      return next.isForSilence === true && this.#isNewTerm(status) ? busy(next.refused) : refused(next.refused);
+    }
+    const outcome = await new Promise<ProposeOutcome>((resolve) => node.changeConfiguration(next.membership, resolve));
+    if (outcome.kind !== "accepted") return busy("another change is in progress, or leadership has changed");
+    this.#cluster.options.tell?.(
+      "membersChanged",
+      `${next.reason}, requested by ${asker === "" ? "an operator" : nameOf(asker)}`,
+    );
+    return { kind: "done" };
+  }
+
+  /** Returns the member id of the node at the address of a change, or why it cannot become a member. */
+  async #probe({ name, address }: MemberChange): Promise<NodeId | MemberReply> {
+    const cluster = this.#cluster;
+    const asked = await cluster.dial(address);
+    if (!(asked instanceof NodeClient)) {
+      const start = `balsa node --id ${name} --listen ${address} --join ${cluster.options.address()} --data DIR`;
+      return refused(`no node answers at ${address} (${asked.reason}). Start it first: ${start}`);
+    }
+    using _asked = asked;
+    const { nodeId, clusterId: theirs, clusterName, version } = asked.hello;
+    const { configuration } = this.#node.status();
+    if (version < configuration.version) {
+      return refused(
+        `${
+          nameOf(nodeId)
+        } runs version ${version}, and the cluster uses ${configuration.version}: start it with a newer Balsa`,
+      );
+    }
+    if (nodeId === cluster.id && name !== nameOf(cluster.id)) {
+      return refused(`${address} is the leader, ${nameOf(cluster.id)}, itself`);
+    }
+    if (nameOf(nodeId) !== name) return refused(`the node at ${address} is ${nameOf(nodeId)}, not ${name}`);
+    if (theirs === "" || theirs === cluster.clusterId) return nodeId;
+    return refused(
+      `${name} at ${address} is in another cluster called ${clusterName}. Start it with an empty directory to add it here`,
+    );
+  }
+
+  async #lead(name: string, status: NodeStatus): Promise<MemberReply> {
+    const { electionTimeoutMs, clock } = this.#cluster.options;
+    const node = this.#node;
+    if (name === nameOf(node.id)) return { kind: "done" };
+    const { voters } = status.configuration;
+    const successor = voters.find((id) => id !== node.id && (name === "" ? this.#isHeard(id) : nameOf(id) === name));
+    if (successor === undefined) {
+      const who = name === ""
+        ? "no other voter answers"
+        : `${name} is no voter; the voters are ${voters.map(nameOf).join(", ")}`;
+      return refused(who);
+    }
+    if (!this.#isHeard(successor)) {
+      return (this.#isNewTerm(status) ? busy : refused)(`${nameOf(successor)} does not answer`);
+    }
+    node.transferLeadership(successor);
+    const deadlineMs = clock.monotonicMs() + 2 * electionTimeoutMs;
+    while (clock.monotonicMs() < deadlineMs) {
+      if (node.status().leader === successor) return { kind: "done" };
+      await new Promise<void>((resolve) => void clock.after(5, resolve));
+    }
+    return refused(`${nameOf(successor)} has not taken over within ${2 * electionTimeoutMs} ms`);
+  }
+
+  /** Returns whether the term has just begun. Members that did not vote for the new leader may not have replied to it yet. */
+  #isNewTerm({ currentTerm: term }: NodeStatus): boolean {
+    const { clock, electionTimeoutMs } = this.#cluster.options;
+    const nowMs = clock.monotonicMs();
+    if (term !== this.#latestTerm.term) this.#latestTerm = { term, sinceMs: nowMs };
+    return nowMs - this.#latestTerm.sinceMs < electionTimeoutMs;
+  }
+
+  #notLeader(leader: NodeId | null): MemberReply {
+    if (leader === null) return busy("the cluster has no leader");
+    const address = this.#cluster.addressOf(leader) ?? "";
+    return { kind: "refused", reason: `the leader is ${nameOf(leader)}`, round: 0, leader: address };
+  }
+
+  #isHeard(id: NodeId): boolean {
+    const { clock, electionTimeoutMs } = this.#cluster.options;
+    if (id === this.#cluster.id) return true;
+    const peer = this.#transport.connected(id);
+    return peer !== undefined && clock.monotonicMs() - peer.heardMs < electionTimeoutMs;
+  }
+
+  #versionOf(id: NodeId): number {
+    return this.#transport.connected(id)?.hello.version ?? 0;
+  }
+
+  #view({ configuration, progress }: NodeStatus): LeaderView {
+    const cluster = this.#cluster;
+    const transport = this.#transport;
+    const members = membersOf(configuration);
+    return {
+      self: cluster.id,
+      configuration,
+      isHeard: (id) => this.#isHeard(id),
+      versionOf: (id) => id === cluster.id ? cluster.options.version : this.#versionOf(id),
+      hasCaughtUp: (id) => (progress.find((one) => one.id === id)?.matchIndex ?? 0) >= this.#formerLastIndex,
+      toldAddress: (name) => cluster.options.peers?.[name] ?? "",
+      // This node may reach it at another address than other nodes.
+      newcomerInPlaceOf: (id) => this.#newcomerAt(cluster.addressOf(id) ?? "", members, configuration.version),
+      confirmedAddress: (id) => {
+        // Only other nodes can tell whether the leader's own address works.
+        if (id === cluster.id) return members.length === 1 ? cluster.options.address() : null;
+        const announced = transport.connected(id)?.hello.address ?? "";
+        return announced !== "" && transport.reachedAt(id) === announced ? announced : null;
+      },
+    };
+  }
+
+  /**
+   * Returns the directory at `address` if it is in no cluster, or a former member of this one. Such a directory has made no
+   * promise that still counts.
+   */
+  #newcomerAt(address: string, members: readonly NodeId[], clusterVersion: number): NodeId | null {
+    const { clusterId, options: { clock, electionTimeoutMs } } = this.#cluster;
+    const found = this.#found.get(address);
+    // Members are dialled at least once per election timeout.
+    if (found === undefined || clock.monotonicMs() - found.atMs > 3 * electionTimeoutMs) return null;
+    const { nodeId, clusterId: theirs, version } = found.reply;
+    if (version < clusterVersion) return null;
+    const isFree = theirs === "" || (theirs === clusterId && !members.includes(nodeId));
+    return isFree ? nodeId : null;
+  }
+}
+
+/** Pause before a leader retries a change of the configuration, in milliseconds. */
+const retryMs = 5;
+
+const anotherChange = busy("another change of members is in progress");
+
+/** Returns whether this node leads and no change of members is in progress. */
+function isSettled({ role, configuration, configurationIndex, commitIndex }: NodeStatus): boolean {
+  return role === "leader" && !isJoint(configuration) && configurationIndex <= commitIndex;
+}
+
+function busy(reason: string): MemberReply {
+  return { kind: "busy", reason };
+}
+
+function refused(reason: string): MemberReply {
+  return { kind: "refused", reason, round: 0, leader: "" };
+}

@@ -1,0 +1,53 @@
+/**
+ * The batches of a client that wait to be sent. It groups calls into batches, and reuses their buffers.
+ *
+ * @module
+ */
+import type { CborWriter } from "../../encoding/cbor_writer.ts";
+import { Batch, type BatchKind, LinkedList } from "./calls.ts";
+import { clientLimits } from "./options.ts";
+
+/** How many buffers are kept for later batches. */
+const maxWriters = 16;
+
+/** Batches that are not in flight. */
+export class BatchQueue {
+  readonly #toRepeat = new LinkedList<Batch>();
+  readonly #unsent = new LinkedList<Batch>();
+  /** In the order of sending: batches to send again, then batches that were never sent. */
+  readonly lists: readonly LinkedList<Batch>[] = [this.#toRepeat, this.#unsent];
+  /** The batch of each kind that takes further calls. Not a Map, for the reason given at {@link LinkedList}. */
+  readonly #collecting: { [Kind in BatchKind]?: Batch | undefined } = {};
+  readonly #writers: CborWriter[] = [];
+
+  /** Returns the batch for the next call of a kind. With `isAlone`, no other call shares it. */
+  batchFor(kind: BatchKind, isAlone: boolean): Batch {
+    const { callsPerBatch, bytesPerBatch } = clientLimits;
+    const current = isAlone ? undefined : this.#collecting[kind];
+    if (current !== undefined && current.calls.length < callsPerBatch && current.writer.length < bytesPerBatch) {
+      return current;
+    }
+    const batch = new Batch(kind, this.#writers.pop());
+    this.#collecting[kind] = isAlone ? undefined : batch;
+    this.#unsent.add(batch);
+    return batch;
+  }
+
+  /** Queues a batch that was sent before. */
+  repeat(batch: Batch): void {
+    this.#toRepeat.add(batch);
+  }
+
+  /** Takes a batch out of one of the {@link lists}. It accepts no further calls. */
+  take(list: LinkedList<Batch>, batch: Batch): void {
+    list.remove(batch);
+    if (this.#collecting[batch.kind] === batch) this.#collecting[batch.kind] = undefined;
+  }
+
+  /** Reuses the buffer of a batch that has ended. */
+  recycle({ writer }: Batch): void {
+    if (this.#writers.length >= maxWriters || writer.length > 2 * clientLimits.bytesPerBatch) return;
+    writer.reset();
+    this.#writers.push(writer);
+  }
+}

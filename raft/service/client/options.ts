@@ -1,0 +1,188 @@
+/**
+ * The options of a client.
+ *
+ * @module
+ */
+import { callListener } from "../../monitoring/events.ts";
+import type { Consistency } from "../../embed/replicated_state_machine.ts";
+import { type Clock, type Random, realClock, realRandom } from "../../ports/clock.ts";
+import type { Network } from "../../ports/network.ts";
+import { defineThresholds } from "../../ports/thresholds.ts";
+import type { TlsOptions } from "../../ports/tls_files.ts";
+import { type CallError, timeoutProblem } from "./calls.ts";
+import type { ClusterScope } from "./cluster_scope.ts";
+import type { RpcClient } from "../../wire/rpc.ts";
+
+/** Maximum size of one call, in bytes. A request and a log entry may have 1.5 MiB. */
+export const maxCallBytes: number = 1.25 * 1024 * 1024;
+
+/** How much a client sends at a time. */
+export const clientLimits: Readonly<
+  Record<"callsPerBatch" | "bytesPerBatch" | "maxInFlightCalls" | "maxInFlightBytes", number>
+> = defineThresholds("client", {
+  /** A batch ends after this many calls or bytes, so that a request stays far below the frame limit. */
+  callsPerBatch: { normal: 256, tiny: 2 },
+  bytesPerBatch: { normal: 64 * 1024, tiny: 64 },
+  /** Maximum calls and bytes in flight on a connection; only a single larger batch may exceed them. Further calls wait. */
+  maxInFlightCalls: { normal: 2048, tiny: 2 },
+  maxInFlightBytes: { normal: 16 * 1024 * 1024, tiny: 256 },
+});
+
+/** Options of one call. */
+export interface ServiceCallOptions {
+  /** How long to wait for an answer, in milliseconds; default: the client's own limit. */
+  readonly timeoutMs?: number;
+  /** Ends the call when aborted. */
+  readonly signal?: AbortSignal | undefined;
+  /**
+   * When the call's time began, in monotonic milliseconds, if the call is part of a longer one; default: now.
+   *
+   * @internal
+   */
+  readonly sinceMs?: number;
+  /**
+   * Ties the call to the cluster that has answered earlier calls with this scope. In another one it fails as "expired".
+   *
+   * @internal
+   */
+  readonly scope?: ClusterScope | undefined;
+}
+
+/** Options of one read. */
+export interface ServiceReadOptions extends ServiceCallOptions {
+  /** Default: "linearizable". */
+  readonly consistency?: Consistency;
+}
+
+/** Options of a query that waits. */
+export interface ServiceWaitOptions extends Pick<ServiceCallOptions, "signal" | "scope"> {
+  /** How long a node may hold the query, in milliseconds: 0 to 30,000. */
+  readonly waitMs: number;
+}
+
+/** A connection to a server, as a client uses it. */
+export interface ServerConnection extends Pick<RpcClient, "isOpen" | "call" | "close"> {
+  /** The server's member id and cluster; left out where it does not matter. */
+  readonly server?: Pick<RpcClient["server"], "nodeId" | "clusterId" | "addresses" | "origin">;
+  /** Bytes received so far; left out where answers are always short. */
+  readonly receivedBytes?: number;
+}
+
+interface ConnectOptions {
+  /** For connection and handshake together, in milliseconds. */
+  readonly timeoutMs: number;
+  /** Ends the attempt when aborted. */
+  readonly signal: AbortSignal;
+  /** Called once when the connection has closed, after the outcomes of all calls. */
+  readonly onClosed: (reason: string) => void;
+}
+
+/** Connects to a server; rejects when that fails or the signal is aborted. */
+export type Connect = (address: string, options: ConnectOptions) => Promise<ServerConnection>;
+
+/** Why a client's calls are not answered at the moment. */
+export type WaitingReason =
+  /** The client is connecting to the server. */
+  | "connecting"
+  /** The server cannot be reached, or refuses the connection. */
+  | "unreachable"
+  /** The server is not the leader, or knows none. */
+  | "noLeader"
+  /** The server has not answered yet. */
+  | "noReply"
+  /** The server is overloaded. */
+  | "overloaded"
+  /** The server is the leader, and its disk is full. */
+  | "diskFull"
+  /** The server cannot serve the call at the moment, for example because it is stopping. */
+  | "unavailable";
+
+/** After this long without an answer, and at this interval from then on, the program is told why. In milliseconds. */
+export const noticeMs = 1000;
+
+/** What a client waits for, after about a second without an answer. */
+export interface ClientWaiting {
+  /** Why the calls wait. */
+  readonly reason: WaitingReason;
+  /** The server concerned, `HOST:PORT`. */
+  readonly server: string;
+  /** Details for operators; may be empty. */
+  readonly detail: string;
+  /** Servers tried since the last answer. */
+  readonly attempts: number;
+  /** How long the oldest call has waited, in milliseconds. */
+  readonly sinceMs: number;
+}
+
+/** Tells the program why its calls wait, if it wants to know. A listener that throws ends nothing. */
+export function notifyWaiting({ onWaiting }: Pick<ServiceClientOptions, "onWaiting">, state: ClientWaiting): void {
+  const { reason, server, detail } = state;
+  callListener("onWaiting", () => onWaiting?.(state), () => `A call waits for ${server}: ${reason} ${detail}`.trim());
+}
+
+/** Options of a {@link ServiceClient}. */
+export interface ServiceClientOptions {
+  /** Sockets. */
+  readonly network: Network;
+  /** The certificate files of a cluster that uses TLS. */
+  readonly tls?: TlsOptions | undefined;
+  /**
+   * The token that gives the client its rights, as returned by `TokensClient.add`. It is presented to each server, over
+   * TLS or on this machine only.
+   */
+  readonly token?: string | undefined;
+  /** The cluster's name; any if left out. */
+  readonly clusterName?: string;
+  /** How long a call may take by default, in milliseconds; 10,000 if left out, may be Infinity. */
+  readonly timeoutMs?: number;
+  /** After this long without an answer the client tries another server, in milliseconds; default 2,000. */
+  readonly attemptTimeoutMs?: number;
+  /** Whether commands use a session, so that each is executed exactly once; default true. */
+  readonly sessions?: boolean;
+  /** Measures time; default: the machine's clock. */
+  readonly clock?: Clock;
+  /** Randomness for pauses; default: the machine's. */
+  readonly random?: Random;
+  /**
+   * Whether the commands are those of `raft/service/tokens.ts` instead of the machine's; default false. Needs `sessions: false`.
+   *
+   * @internal
+   */
+  readonly isAboutTokens?: boolean;
+  /**
+   * Returns what the client's own node lacks to answer, for the errors of calls whose time is up; "" if nothing.
+   *
+   * @internal
+   */
+  readonly obstacle?: () => string;
+  /** Called about once a second while calls wait without any answer, with what they wait for. Must not throw. */
+  readonly onWaiting?: ((state: ClientWaiting) => void) | undefined;
+  /** Turns a failure into the error that the caller gets; `item` is the command or query. */
+  readonly explain?: (error: CallError, item: unknown) => Error;
+  /**
+   * Connects to a server; default: a connection over {@link network}.
+   *
+   * @internal
+   */
+  readonly connect?: Connect | undefined;
+}
+
+/** The options of a client, with defaults filled in. */
+export type ClientSettings =
+  & ServiceClientOptions
+  & Required<
+    Pick<ServiceClientOptions, "clusterName" | "timeoutMs" | "attemptTimeoutMs" | "sessions" | "clock" | "random">
+  >
+  & {
+    /** The cluster that was chosen among those at the given addresses; empty for none. All connections of a client share it. */
+    readonly chosen: { clusterId: string };
+  };
+
+/** Fills in defaults. Throws a RangeError if a timeout is invalid. */
+export function settingsOf(options: ServiceClientOptions): ClientSettings {
+  const { clusterName = "", timeoutMs = 10_000, attemptTimeoutMs = 2_000 } = options;
+  const { sessions = true, clock = realClock, random = realRandom } = options;
+  const problem = timeoutProblem(timeoutMs) ?? timeoutProblem(attemptTimeoutMs);
+  if (problem !== null) throw new RangeError(`Cannot make a client: ${problem}`);
+  return { chosen: { clusterId: "" }, ...options, clusterName, timeoutMs, attemptTimeoutMs, sessions, clock, random };
+}

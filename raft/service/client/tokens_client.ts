@@ -1,0 +1,101 @@
+/**
+ * The operators' client for a cluster's tokens.
+ *
+ * @module
+ */
+import type { Shape } from "../../encoding/shape.ts";
+import { ShapeError } from "../../encoding/fields.ts";
+import type { TlsOptions } from "../../ports/tls_files.ts";
+import { CallError } from "./calls.ts";
+import { ServiceClient } from "./client.ts";
+import type { ServiceCallOptions, ServiceClientOptions } from "./options.ts";
+import type { Protocol } from "../protocol.ts";
+import { newToken, type Token, type TokenCommand, tokenCommands, type TokensResult, tokensResult } from "../tokens.ts";
+
+const nothing: Shape<never> = {
+  write() {},
+  read() {
+    throw new ShapeError("tokens have no queries");
+  },
+};
+
+/** Encodes commands about tokens and their results. */
+export const tokensProtocol: Protocol<TokenCommand, TokensResult, never, never> = {
+  command: tokenCommands,
+  result: tokensResult,
+  query: nothing,
+  answer: nothing,
+};
+
+/**
+ * Lists and changes the tokens of a cluster. While a cluster has no token, every client that can connect may do
+ * everything. The first token must have the right admin; from then on each call needs a token that allows it. Calls
+ * reject with a {@link CallError}.
+ *
+ * @example A key/value store that some may only read
+ * ```ts
+ * import { Clerk, KvServer, realPlatform, TokensClient } from "@balsa/balsa";
+ *
+ * const dataDir = await Deno.makeTempDir();
+ * await using server = await KvServer.start({ id: "n1", listen: "127.0.0.1:0", peers: { n1: "127.0.0.1:0" }, dataDir });
+ * const rights = { read: false, write: false, admin: false, prefix: null };
+ *
+ * await using first = new TokensClient([server.address], realPlatform);
+ * const token = await first.add({ ...rights, name: "ops", admin: true });
+ * await using tokens = new TokensClient([server.address], { ...realPlatform, token });
+ * const reader = await tokens.add({ ...rights, name: "reader", read: true, prefix: "public/" });
+ *
+ * await using clerk = new Clerk([server.address], { token: reader });
+ * console.log(await clerk.get("public/color")); // ""
+ * await clerk.put("public/color", "blue").catch((error) => console.log(error.code)); // forbidden
+ * ```
+ */
+export class TokensClient implements AsyncDisposable {
+  readonly #client: ServiceClient<TokenCommand, TokensResult, never, never>;
+  readonly #addresses: readonly string[];
+  readonly #tls: TlsOptions | undefined;
+
+  /** `addresses` are nodes of the cluster, `HOST:PORT`; at least one. The client connects at the first call. */
+  constructor(addresses: readonly string[], options: Omit<ServiceClientOptions, "sessions" | "explain">) {
+    this.#addresses = addresses;
+    this.#tls = options.tls;
+    this.#client = new ServiceClient(addresses, tokensProtocol, { ...options, sessions: false, isAboutTokens: true });
+  }
+
+  /** Adds a token and returns its text, which clients present. The text is stored nowhere. */
+  async add(token: Token, options?: ServiceCallOptions): Promise<string> {
+    const attempt = `Cannot add the token ${JSON.stringify(token.name)}`;
+    const made = newToken(token, this.#addresses, this.#tls);
+    if ("problem" in made) throw new CallError("notDone", "invalid", `${attempt}: ${made.problem}`);
+    await this.#execute(attempt, made.command, options);
+    return made.text;
+  }
+
+  /** Removes a token and returns the remaining ones. The token loses its rights at once, also on open connections. */
+  async remove(name: string, options?: ServiceCallOptions): Promise<readonly Token[]> {
+    return await this.#execute(`Cannot remove the token ${JSON.stringify(name)}`, { kind: "remove", name }, options);
+  }
+
+  /** Returns the tokens in the order in which they were added. */
+  async list(options?: ServiceCallOptions): Promise<readonly Token[]> {
+    return await this.#execute("Cannot list the tokens", { kind: "list" }, options);
+  }
+
+  /** Ends all calls and closes all connections. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.#client[Symbol.asyncDispose]();
+  }
+
+  async #execute(attempt: string, command: TokenCommand, options: ServiceCallOptions = {}): Promise<readonly Token[]> {
+    try {
+      return await this.#client.execute(command, options, ({ problem, tokens }, _command, isRepeated) => {
+        const isGone = command.kind === "remove" && isRepeated && tokens.every(({ name }) => name !== command.name);
+        if (problem === null || isGone) return tokens;
+        throw new CallError("notDone", "invalid", problem);
+      });
+    } catch (error) {
+      if (!(error instanceof CallError)) throw error;
+      throw new CallError(error.outcome, error.reason, `${attempt}: ${error.message}`, { cause: error });
+    }
+  }
+}

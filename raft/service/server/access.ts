@@ -1,0 +1,215 @@
+/**
+ * Authorizes calls. Certificates say who may connect; tokens (`raft/service/tokens.ts`) say what a caller may do.
+ *
+ * A caller presents its token when it connects. Without a token, a node may do everything, and other callers may as
+ * long as the cluster has no token at all. Every client may ask for the status and the members.
+ *
+ * **A node checks a call against the state in which the call runs.** A query is checked when it is answered. A command
+ * is checked by the leader, once it has applied all that the log had when its term began. So an acknowledged change of
+ * tokens holds for every later write, and for every later read except a stale one. A node that lags answers a stale
+ * read by the tokens that it knows; the answer is no newer than those.
+ *
+ * @module
+ */
+import type { ReadOutcome, SubmitOutcome } from "../../node/errors.ts";
+import type { RaftNode } from "../../node/node.ts";
+import type { Consistency } from "../../embed/replicated_state_machine.ts";
+import type { OperatorRefusal } from "../../embed/open.ts";
+import type { SessionCommand, SessionResult, Waiting } from "../protocol.ts";
+import type { Refusal } from "../replies.ts";
+import type { Served } from "./requests.ts";
+import { type ShownToken, shownToken, type TokenRights, type TokenTable } from "../tokens.ts";
+import type { Views } from "../views.ts";
+import type { Caller } from "../../wire/rpc.ts";
+
+type Right = Exclude<keyof TokenRights, "prefix">;
+
+const usualRights = { queries: "read", commands: "write" } as const;
+
+/** What an {@link Access} works with. */
+export interface AccessOptions<Command, Result, Query, Answer> {
+  /** Runs the calls that are allowed. */
+  readonly served: Served<Command, Result, Query, Answer>;
+  /** Returns the tokens that this node knows now. */
+  readonly tokens: () => TokenTable;
+  /** The node. */
+  readonly node: Pick<
+    RaftNode,
+    "id" | "state" | "leader" | "activeLeader" | "isElecting" | "appliedIndex" | "readableState"
+  >;
+  /** The rights that queries and commands need, null for none; default: `read` and `write`. */
+  readonly rights?: { readonly queries: Right | null; readonly commands: Right } | undefined;
+}
+
+/** What to remember of a caller while it is connected. */
+interface KnownCaller {
+  readonly isNode: boolean;
+  /** The presented token; null if there was none. */
+  readonly shown: ShownToken | null;
+}
+
+/** Hashing a token takes some microseconds, and a caller makes many calls. */
+const knownCallers = new WeakMap<Caller, KnownCaller>();
+
+function knownCaller(caller: Caller): KnownCaller {
+  let known = knownCallers.get(caller);
+  if (known === undefined) {
+    known = { isNode: caller.isNode, shown: caller.token === "" ? null : shownToken(caller.token) };
+    knownCallers.set(caller, known);
+  }
+  return known;
+}
+
+/** The node as one caller sees it: runs what the caller may do and refuses the rest. */
+export class Access<Command, Result, Query, Answer> implements Served<Command, Result, Query, Answer> {
+  readonly machine: Served<Command, Result, Query, Answer>["machine"];
+  readonly node: Served<Command, Result, Query, Answer>["node"];
+  readonly refusal: Served<Command, Result, Query, Answer>["refusal"];
+  readonly status: Served<Command, Result, Query, Answer>["status"];
+  readonly views: Served<Command, Result, Query, Answer>["views"];
+  readonly #options: AccessOptions<Command, Result, Query, Answer>;
+  readonly #caller: KnownCaller;
+
+  /** Makes the access of one caller. */
+  constructor(options: AccessOptions<Command, Result, Query, Answer>, caller: Caller) {
+    const { served } = options;
+    const { protocol, waiting } = served.machine;
+    this.#options = options;
+    this.#caller = knownCaller(caller);
+    this.machine = { protocol, waiting: waiting && this.#checkedWaiting(waiting) };
+    this.node = served.node;
+    this.refusal = served.refusal;
+    this.status = served.status;
+    this.views = served.views === undefined ? undefined : this.#checkedViews(served.views);
+  }
+
+  /** See {@link Served}. */
+  submit(
+    command: SessionCommand<Command>,
+    entry: Uint8Array,
+    callback: (outcome: SubmitOutcome<SessionResult<Result> | Refusal>) => void,
+  ): void {
+    const { served, node } = this.#options;
+    if (node.state !== "running") return served.submit(command, entry, callback);
+    const isLeader = node.leader === node.id;
+    if (isLeader && this.#isCurrent) {
+      const refusal = this.#checkCommand(command);
+      return refusal === null ? served.submit(command, entry, callback) : callback({ kind: "done", result: refusal });
+    }
+    // A node that has just become the leader would run the command unchecked.
+    if (!isLeader && !node.isElecting) {
+      return callback({ kind: "notDone", reason: "notLeader", leader: node.activeLeader });
+    }
+    served.read([], "linearizable", (outcome) => {
+      if (outcome.kind === "notDone") callback(outcome);
+      else this.submit(command, entry, callback);
+    });
+  }
+
+  /** See {@link Served}. */
+  read(
+    queries: readonly Query[],
+    consistency: Consistency,
+    callback: (outcome: ReadOutcome<readonly Answer[] | Refusal>) => void,
+  ): void {
+    this.#options.served.read(queries, consistency, (outcome) => {
+      const refusal = outcome.kind === "done" && queries.length > 0 ? this.#checkQueries(queries) : null;
+      callback(refusal === null ? outcome : { kind: "done", answer: refusal });
+    });
+  }
+
+  /** Returns the refusal if the caller lacks a right, null if it has it. An item is null if it concerns no keys. */
+  judge(right: Right, items: readonly (Command | Query | null)[] | null): Refusal | null {
+    const message = this.#problemOf(right, items);
+    return message === null ? null : { kind: "forbidden", message };
+  }
+
+  /**
+   * Returns why this leader refuses to change the members for the caller; null if it does not. Other nodes change
+   * nothing.
+   */
+  authorizeOperator(): OperatorRefusal | null {
+    const { node } = this.#options;
+    if (node.leader !== node.id) return null;
+    if (!this.#isCurrent) {
+      return { kind: "busy", reason: "the leader is new and still applies earlier entries" };
+    }
+    const reason = this.#problemOf("admin", null);
+    return reason === null ? null : { kind: "refused", reason };
+  }
+
+  /** Whether a leader has applied all entries of earlier terms, and so every change acknowledged before its term. */
+  get #isCurrent(): boolean {
+    const { appliedIndex, readableState: { currentTerm, log } } = this.#options.node;
+    return appliedIndex >= log.last.index || log.termAt(appliedIndex + 1) === currentTerm;
+  }
+
+  #checkCommand(command: SessionCommand<Command>): Refusal | null {
+    const { commands: right } = this.#options.rights ?? usualRights;
+    switch (command.kind) {
+      case "open":
+        return this.judge(right, null);
+      case "tokens":
+        return this.judge("admin", null);
+      default:
+        return this.judge(right, command.commands);
+    }
+  }
+
+  #checkQueries(queries: readonly Query[]): Refusal | null {
+    const { queries: right } = this.#options.rights ?? usualRights;
+    return right === null ? null : this.judge(right, queries);
+  }
+
+  #problemOf(right: Right, items: readonly (Command | Query | null)[] | null): string | null {
+    const tokens = this.#options.tokens();
+    const { isNode, shown } = this.#caller;
+    if (tokens.size === 0 || (isNode && shown === null)) return null;
+    if (shown === null) {
+      return `this cluster requires a token with the right ${right}, and the client has none`;
+    }
+    const token = tokens.find(shown);
+    if (token === null) return "this cluster does not know the client's token; it may have been removed";
+    if (!token[right]) return `the token ${token.name} lacks the right ${right}`;
+    const { prefix } = token;
+    if (prefix === null || items === null) return null;
+    const isInScope = items.every((item) => {
+      const scope = item === null ? [prefix] : this.#scopeOf(item);
+      return scope.length > 0 && scope.every((text) => text.startsWith(prefix));
+    });
+    return isInScope ? null : `the token ${token.name} is only for keys that begin with ${JSON.stringify(prefix)}`;
+  }
+
+  /** An item whose scope cannot be determined is outside every prefix. */
+  #scopeOf(item: Command | Query): readonly string[] {
+    try {
+      return this.machine.protocol.scopeOf?.(item) ?? [];
+    } catch {
+      return [];
+    }
+  }
+
+  /** A view of the whole state is a backup, which an operator makes. One of what a query selects needs what the query needs. */
+  #checkedViews(views: Pick<Views<Query>, "first" | "next">): Pick<Views<Query>, "first" | "next"> {
+    const refusalOf = (query: Query | undefined): Refusal | null =>
+      query === undefined ? this.judge("admin", null) : this.#checkQueries([query]);
+    return {
+      first: async (query) => refusalOf(query) ?? await views.first(query),
+      next: async (view, query) => refusalOf(query) ?? await views.next(view, query),
+    };
+  }
+
+  /**
+   * Answers a waiting query only if the caller may read it at that moment. Otherwise the caller must ask again, and is
+   * refused.
+   */
+  #checkedWaiting(waiting: Waiting<Query, Answer>): Waiting<Query, Answer> {
+    const mayRead = (query: Query): boolean => this.#checkQueries([query]) === null;
+    return {
+      look: (query) => mayRead(query) ? waiting.look(query) : null,
+      wait: (query, waiter) =>
+        waiting.wait(query, { ...waiter, answer: (told) => waiter.answer(mayRead(query) ? told : null) }),
+      close: () => waiting.close(),
+    };
+  }
+}

@@ -1,0 +1,170 @@
+/**
+ * Answers clients' requests to a node.
+ *
+ * A query may wait at any node until it has an answer. Before it waits, a leader must confirm that this node has
+ * applied all that was committed when the query arrived. So a node that is cut off holds a client for one wait at most:
+ * its next query is refused, and the client tries another node. An answer that is already known needs no leader,
+ * because it is committed.
+ * @module
+ */
+import type { CborValue } from "../../encoding/cbor.ts";
+import type { NotDoneReason, ReadOutcome, SubmitOutcome } from "../../node/errors.ts";
+import type { RaftNode } from "../../node/node.ts";
+import type { Consistency } from "../../embed/replicated_state_machine.ts";
+import type { ServedMachine, ServiceRequest, SessionCommand, SessionResult } from "../protocol.ts";
+import { doneToCbor, itemReply, listReply, type Refusal, refusalToCbor } from "../replies.ts";
+import { type ServiceStatus, statusToCbor } from "../status.ts";
+import { tokensResult } from "../tokens.ts";
+import { chunkReply, type Piece, type Views } from "../views.ts";
+import { type BodyWriter, failWith, type RpcServerConnection } from "../../wire/rpc.ts";
+
+/** What requests are served from: a replicated machine or a part of one. */
+export interface Served<Command, Result, Query, Answer> {
+  /** The machine on this node. */
+  readonly machine: Pick<ServedMachine<Command, Result, Query, Answer>, "protocol" | "waiting">;
+  /** Executes a command; `entry` is the encoded command. */
+  submit(
+    command: SessionCommand<Command>,
+    entry: Uint8Array,
+    callback: (outcome: SubmitOutcome<SessionResult<Result> | Refusal>) => void,
+  ): void;
+  /** Answers queries once the state is as recent as `consistency` demands. */
+  read(
+    queries: readonly Query[],
+    consistency: Consistency,
+    callback: (outcome: ReadOutcome<readonly Answer[] | Refusal>) => void,
+  ): void;
+  /** The node below. */
+  readonly node: Pick<RaftNode, "id" | "leader" | "isOutdated">;
+  /** Returns the reply for a command or query that was not executed. */
+  refusal(reason: NotDoneReason, leader: string | null): Refusal;
+  /** The node's status. */
+  status(): ServiceStatus;
+  /** Views of the state, for backups and exports; undefined for a part of a machine. */
+  readonly views?: Pick<Views<Query>, "first" | "next"> | undefined;
+}
+
+type Respond = (reply: CborValue | BodyWriter) => void;
+type Request<Command, Query, Kind> = Extract<ServiceRequest<Command, Query>, { readonly kind: Kind }>;
+
+/** Answers a request by calling `respond` once, now or later; before that, it may call `hold`, see `RpcHandler`. */
+export function answerRequest<Command, Result, Query, Answer>(
+  served: Served<Command, Result, Query, Answer>,
+  request: ServiceRequest<Command, Query>,
+  respond: Respond,
+  client: Pick<RpcServerConnection, "isOpen">,
+  hold: () => void = () => {},
+): void {
+  switch (request.kind) {
+    case "badRequest":
+      return respond(refusalToCbor(refusalOfInvalid(request.problem, served)));
+    case "status":
+      return respond(doneToCbor(statusToCbor(served.status())));
+    case "execute":
+      return execute(served, request, respond);
+    case "read":
+      return read(served, request.queries, request.consistency, respond, (answers) => {
+        respond(listReply(answers, served.machine.protocol.answer));
+      });
+    case "wait":
+      return wait(served, request, respond, client, hold);
+    case "view":
+      return view(served, request, respond);
+  }
+}
+
+/**
+ * Returns the reply to an invalid request. Only a leader calls it invalid, because it may run a later version than this
+ * node.
+ */
+export function refusalOfInvalid(
+  message: string,
+  { node, refusal }: Pick<Served<never, never, never, never>, "node" | "refusal">,
+): Refusal {
+  const { id, leader, isOutdated } = node;
+  if (leader !== id) return refusal("notLeader", leader);
+  return isOutdated ? refusal("notLeader", null) : { kind: "badRequest", message };
+}
+
+function view<Command, Result, Query, Answer>(
+  served: Served<Command, Result, Query, Answer>,
+  { view: id, query }: Request<Command, Query, "view">,
+  respond: Respond,
+): void {
+  const { views } = served;
+  if (views === undefined) {
+    return respond(refusalToCbor({ kind: "badRequest", message: "this server has no state that could be saved" }));
+  }
+  const reply = (piece: Piece | Refusal): void => respond("kind" in piece ? refusalToCbor(piece) : chunkReply(piece));
+  const fail = (error: unknown): void => respond(failWith(error));
+  if (id !== 0) return void views.next(id, query).then(reply, fail);
+  // The linearizable read makes the view include everything acknowledged before the request.
+  read(served, [], "linearizable", respond, () => void views.first(query).then(reply, fail));
+}
+
+function execute<Command, Result, Query, Answer>(
+  served: Served<Command, Result, Query, Answer>,
+  { command, entry }: Request<Command, Query, "execute">,
+  respond: Respond,
+): void {
+  served.submit(command, entry, (outcome) => {
+    if (outcome.kind === "notDone") return respond(refusalToCbor(served.refusal(outcome.reason, outcome.leader)));
+    if (outcome.kind === "unknown") {
+      return respond(
+        refusalToCbor({ kind: "unknown", message: `this server does not know the outcome: ${outcome.reason}` }),
+      );
+    }
+    const { result } = outcome;
+    if (result.kind === "results") respond(listReply(result.results, served.machine.protocol.result));
+    else if (result.kind === "tokens") respond(listReply(result.results, tokensResult));
+    else if (result.kind === "opened") respond(doneToCbor(result.session));
+    else if (result.kind !== "changes") respond(refusalToCbor(result));
+  });
+}
+
+function read<Command, Result, Query, Answer>(
+  served: Served<Command, Result, Query, Answer>,
+  queries: readonly Query[],
+  consistency: Consistency,
+  respond: Respond,
+  answered: (answers: readonly Answer[]) => void,
+): void {
+  served.read(queries, consistency, (outcome) => {
+    if (outcome.kind === "notDone") return respond(refusalToCbor(served.refusal(outcome.reason, outcome.leader)));
+    if (outcome.kind === "failed") return respond(failWith(outcome.error));
+    if ("kind" in outcome.answer) return respond(refusalToCbor(outcome.answer));
+    // This runs within a turn of the node, which stops if anything throws.
+    try {
+      answered(outcome.answer);
+    } catch (error) {
+      respond(failWith(error));
+    }
+  });
+}
+
+function wait<Command, Result, Query, Answer>(
+  served: Served<Command, Result, Query, Answer>,
+  { query, waitMs }: Request<Command, Query, "wait">,
+  respond: Respond,
+  client: Pick<RpcServerConnection, "isOpen">,
+  hold: () => void,
+): void {
+  const { waiting, protocol: { answer: shape } } = served.machine;
+  if (waiting === undefined) {
+    return respond(refusalToCbor({ kind: "badRequest", message: "this machine has no answers to wait for" }));
+  }
+  const known = waitMs === 0 ? null : waiting.look(query);
+  if (known !== null) return respond(itemReply(known, shape));
+  read(served, [query], "linearizable", respond, ([current]) => {
+    const news = waitMs === 0 ? current : waiting.look(query);
+    if (news !== null && news !== undefined) return respond(itemReply(news, shape));
+    const answer = (told: Answer | null): void =>
+      respond(
+        told === null
+          ? refusalToCbor({ kind: "unavailable", message: "this server no longer serves it" })
+          : itemReply(told, shape),
+      );
+    if (waiting.wait(query, { waitMs, answer, isWanted: () => client.isOpen })) return hold();
+    respond(refusalToCbor({ kind: "tooManyWaiting", message: "too many queries wait at this server" }));
+  });
+}

@@ -1,0 +1,55 @@
+/**
+ * Reads the sessions of a snapshot that release 13b5482 wrote after it had executed a command twice. They are damaged in
+ * one of two ways:
+ *
+ * - A session lists one serial number twice, with both results.
+ * - A session declares more results than it lists. The writer then lost its place: it took the following numbers for other
+ *   fields, put results between the wrong numbers, omitted the last ones, and padded with zeros and empty results.
+ *
+ * In both cases all numbers are there in order, and so is a prefix of the results. So the two are separated and matched
+ * anew. A command whose result was omitted still counts as executed.
+ *
+ * @module
+ */
+import { CborError, type CborValue } from "../../encoding/cbor_value.ts";
+import { ShapeError } from "../../encoding/fields.ts";
+import type { Shape } from "../../encoding/shape.ts";
+import { decodeResult, type SnapshotHead } from "../session_snapshot.ts";
+import { maxOutstanding, type SessionTable } from "../session_table.ts";
+
+/**
+ * Loads the fields of all session frames into `sessions`. Returns the ids of the sessions that had a duplicate; none if the
+ * fields are damaged in another way, and `sessions` must then be discarded.
+ */
+export function repairSessions<Result>(
+  fields: readonly CborValue[],
+  { count, clusterTimeMs }: SnapshotHead,
+  sessions: SessionTable<Result | null>,
+  shape: Shape<Result>,
+): number[] {
+  const numbers = fields.filter((field) => typeof field === "number");
+  const results = fields.filter((field) => typeof field !== "number").values();
+  const affected: number[] = [];
+  let at = 0;
+  try {
+    while (sessions.size < count) {
+      const [id = 0, lastActiveMs = 0, lowestSerial = 0, declared = 0] = numbers.slice(at, at += 4);
+      if (id < 1 || lowestSerial < 1 || lastActiveMs > clusterTimeMs) return [];
+      const kept = new Map<number, Result | null>();
+      for (let listed = 0; listed < declared; listed++) {
+        const [serial = 0, next = -1] = numbers.slice(at, at + 2);
+        // The id of the next session can look like a serial number, but only an id is followed by a time.
+        const isNextSession = next >= lastActiveMs && next <= clusterTimeMs;
+        if (isNextSession || serial < lowestSerial || serial >= lowestSerial + maxOutstanding) break;
+        kept.set(serial, decodeResult(results.next().value ?? new Uint8Array(), shape));
+        at++;
+      }
+      if (kept.size < declared) affected.push(id);
+      sessions.load({ id, lastActiveMs, lowestSerial }, [...kept]);
+    }
+  } catch (error) {
+    if (error instanceof ShapeError || error instanceof CborError) return [];
+    throw error;
+  }
+  return numbers.slice(at).every((padding) => padding === 0) ? affected : [];
+}

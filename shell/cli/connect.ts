@@ -1,0 +1,115 @@
+/**
+ * connect: a proxy for `Deno.openKv`, on the same machine as the program.
+ *
+ * Deno repeats a write when a connection breaks or a server fails, and the protocol does not mark the write as a repetition. So
+ * the proxy must not fail alone: it runs on the program's machine. It gives each write a serial number, and sends it to one node
+ * after the other until the write is done.
+ *
+ * @module
+ */
+import { ConnectDoor } from "../../kv/mod.ts";
+import { readServers, splitAddress } from "../common/addresses.ts";
+import { CommandFailed, exitOk, UsageError } from "../common/failure.ts";
+import type { Command, Flags } from "../common/command.ts";
+import type { Output } from "../common/output.ts";
+import { runProgram } from "../process/run_guarded.ts";
+import { readIdentity } from "../common/target.ts";
+import { describeReason } from "../common/waiting.ts";
+
+/** The command. */
+export const connectCommand: Command<Output> = {
+  name: "connect",
+  arguments: "[command...]",
+  description:
+    "Let programs on this machine use the cluster through Deno.openKv, until it is stopped (Ctrl-C), or while a program runs.",
+  options: [
+    ["--servers <addresses:string>", "Addresses of the nodes: HOST:PORT,HOST:PORT,…", { required: true }],
+    ["--listen <address:string>", "HOST:PORT where programs connect", { default: "127.0.0.1:4512" }],
+    ["--cluster <name:string>", "The cluster's name; nodes of another cluster refuse the call"],
+  ],
+  examples: [[
+    "Run a program that opens the cluster's database",
+    "balsa connect --servers 10.0.0.1:7001 -- deno run --unstable-kv -A app.ts",
+  ]],
+  run,
+};
+
+/** Milliseconds that calls in flight have to finish when the process stops. */
+const drainMs = 1_000;
+
+/** Serves until Ctrl-C or SIGTERM, or until the program ends that is to be run; returns the exit code. */
+async function run(output: Output, flags: Flags, words: readonly string[]): Promise<number> {
+  const listen = flags.needed("listen");
+  const servers = readServers(flags.needed("servers"));
+  const clusterName = flags.text("cluster") ?? "";
+  const accessToken = Deno.env.get("DENO_KV_ACCESS_TOKEN") ?? "";
+  const address = splitAddress(listen);
+  if ("problem" in address) {
+    throw new UsageError(`Cannot listen on "${listen}": ${address.problem}; write HOST:PORT, such as 127.0.0.1:4512`);
+  }
+  if (accessToken === "" && !/^(?:localhost|::1|127(?:\.\d{1,3}){3})$/.test(address.host)) {
+    throw new UsageError(
+      `Cannot listen on ${listen}: other machines could read and write; ` +
+        "set DENO_KV_ACCESS_TOKEN, here and for the programs, or listen on 127.0.0.1",
+    );
+  }
+  await using door = new ConnectDoor(servers, {
+    ...{ ...readIdentity(flags, servers), clusterName, accessToken },
+    onWaiting: (state) => output.note(describeReason(state).replace(/^Waiting/, "Calls are waiting")),
+  });
+  const [program, ...args] = words;
+  const stop = new AbortController();
+  const server = serve(listen, {
+    hostname: address.host,
+    port: address.port,
+    signal: stop.signal,
+    onListen: ({ port }) => {
+      if (program !== undefined) return;
+      output.note(
+        `Deno.openKv("${urlOf(listen, port)}") opens the cluster's database. ` +
+          `The program needs --unstable-kv and ${accessToken === "" ? "any" : "the same"} DENO_KV_ACCESS_TOKEN.`,
+      );
+    },
+  }, door.handle);
+  const end = (): void => {
+    void server.shutdown();
+    // Watches never finish.
+    Deno.unrefTimer(setTimeout(() => stop.abort(), drainMs));
+  };
+  if (program !== undefined) {
+    const env = {
+      DENO_KV_DEFAULT_PATH: urlOf(listen, server.addr.port),
+      DENO_KV_ACCESS_TOKEN: accessToken || "any",
+    };
+    const { code } = await runProgram(program, args, {
+      ...{ env, stdinIsFree: true, signals: [] },
+      note: (text) => output.note(text),
+    }).finally(end);
+    await server.finished;
+    return code;
+  }
+  for (const signal of ["SIGINT", "SIGTERM"] as const) Deno.addSignalListener(signal, end);
+  await server.finished;
+  for (const signal of ["SIGINT", "SIGTERM"] as const) Deno.removeSignalListener(signal, end);
+  return exitOk;
+}
+
+/** The URL for `Deno.openKv`. "All interfaces" is an address to listen on, and not one to connect to. */
+function urlOf(listen: string, port: number): string {
+  return `http://${
+    listen.replace(/\d+$/, String(port)).replace(/^0\.0\.0\.0(?=:)/, "127.0.0.1").replace("[::]", "[::1]")
+  }`;
+}
+
+function serve(
+  listen: string,
+  options: Deno.ServeTcpOptions,
+  handler: (request: Request) => Promise<Response>,
+): Deno.HttpServer<Deno.NetAddr> {
+  try {
+    return Deno.serve(options, handler);
+  } catch (error) {
+    if (!(error instanceof Error)) throw error;
+    throw new CommandFailed(`Cannot listen on ${listen}: ${error.message}; choose another address with --listen`);
+  }
+}

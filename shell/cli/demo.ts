@@ -1,0 +1,60 @@
+/**
+ * demo: the guided tour.
+ *
+ * @module
+ */
+import type { Command } from "../common/command.ts";
+import { DemoCluster } from "../demo/demo_cluster.ts";
+import {
+  compareReplicas,
+  concurrentClients,
+  electLeader,
+  loseLeader,
+  manyKeys,
+  Narrator,
+  putGetAppend,
+  splitNetwork,
+} from "../demo/story.ts";
+import { exitFailed, exitOk } from "../common/failure.ts";
+import type { Output } from "../common/output.ts";
+import { renderDuration } from "../common/render.ts";
+
+const chapters = [
+  electLeader,
+  putGetAppend,
+  manyKeys,
+  loseLeader,
+  concurrentClients,
+  splitNetwork,
+  compareReplicas,
+];
+
+/** The command. */
+export const demoCommand: Command<Output> = {
+  name: "demo",
+  description: "A guided tour: a cluster of five nodes that loses its leader and its network, and no data.",
+  run: (output) => runDemo(output),
+};
+
+/** Runs the tour; returns {@link exitFailed} if a claim was wrong. */
+export async function runDemo(output: Output): Promise<number> {
+  const start = performance.now();
+  const narrator = new Narrator(output);
+  output.result(
+    narrator.colors.strong("A tour of Balsa: real nodes, real files and real sockets, in this one process."),
+  );
+  {
+    await using cluster = await DemoCluster.start(5);
+    await using clerk = cluster.clerk();
+    for (const chapter of chapters) await chapter({ narrator, cluster, clerk });
+  }
+  const tookMs = renderDuration(performance.now() - start);
+  if (narrator.failed > 0) {
+    output.result(
+      narrator.colors.bad(`\n${narrator.failed} of ${narrator.claims} claims turned out wrong (${tookMs}).`),
+    );
+    return exitFailed;
+  }
+  output.result(`\nAll ${narrator.claims} claims held; done in ${tookMs}. Try it yourself: deno task start`);
+  return exitOk;
+}

@@ -1,0 +1,214 @@
+/**
+ * disk verify, inspect, recover and adopt: what the data directory of a stopped node contains, what is damaged, and the decisions
+ * about it that only an operator can make.
+ *
+ * @module
+ */
+import {
+  adoptDataDirectory,
+  chooseDirectory,
+  type DecidedDirectory,
+  type DirectoryReport,
+  inspectDataDirectory,
+  nameOf,
+  recoverDataDirectory,
+} from "../../raft/mod.ts";
+import { type Command, type Flags, jsonOption } from "../common/command.ts";
+import { CommandFailed, exitFailed, exitOk, exitUsage } from "../common/failure.ts";
+import type { Output } from "../common/output.ts";
+import { type Palette, palette, renderBytes, renderTable } from "../common/render.ts";
+
+/** The commands. */
+export const diskCommands: readonly Command<Output>[] = [
+  { name: "disk", description: "Inspect or recover the data directory of a stopped node." },
+  {
+    name: "disk verify",
+    arguments: "<directory...>",
+    description:
+      "Check every byte; if any is damaged, print file, offset and remedy, and exit with 1. Of several directories, " +
+      "say which one to recover from.",
+    options: [jsonOption],
+    run: verify,
+  },
+  {
+    name: "disk inspect",
+    arguments: "<directory:string>",
+    description: "Print the member, the records of its log, its snapshots and its sync marker.",
+    options: [jsonOption],
+    run: inspect,
+  },
+  {
+    name: "disk recover",
+    arguments: "<directory:string>",
+    description: "After most disks of a cluster are lost: start a new cluster from this node's data.",
+    options: [["--accept-loss", "Recover; without this flag, only print what would change and what may be lost"]],
+    run: recover,
+  },
+  {
+    name: "disk adopt",
+    arguments: "<directory:string>",
+    description: "Let a node start on a copied directory: the copy must be the newest, and the only one in use.",
+    run: adopt,
+  },
+];
+
+/** Checks every byte; returns {@link exitFailed} unless the directory is sound. */
+async function verify(output: Output, flags: Flags, directories: readonly string[]): Promise<number> {
+  const reports: DirectoryReport[] = [];
+  for (const directory of directories) {
+    const report = await inspectDataDirectory(directory);
+    const { problems, torn, repair } = report;
+    if (flags.isSet("json")) {
+      output.result(JSON.stringify({ directory, isSound: problems.length === 0, torn, repair, problems }));
+    } else output.result([...renderProblems(report, palette(output.colors)), renderVerdict(report)].join("\n"));
+    reports.push(report);
+  }
+  if (reports.length > 1) {
+    const choice = chooseDirectory(reports);
+    if (flags.isSet("json")) {
+      const [newest, reasons] = typeof choice === "string"
+        ? [null, [choice]]
+        : [choice.newest.directory, choice.reasons];
+      output.result(JSON.stringify({ newest, reasons }));
+    } else output.result(typeof choice === "string" ? choice : choice.reasons.join("\n"));
+  }
+  return reports.every(({ problems }) => problems.length === 0) ? exitOk : exitFailed;
+}
+
+/** Prints meta, segments with their records, snapshots and sync marker; returns {@link exitFailed} if anything is wrong. */
+async function inspect(output: Output, flags: Flags, [directory = ""]: readonly string[]): Promise<number> {
+  const report = await inspectDataDirectory(directory);
+  if (flags.isSet("json")) {
+    output.result(JSON.stringify(report, (_key, value) => value instanceof Map ? [...value] : value));
+  } else output.result(renderReport(report, palette(output.colors)));
+  return report.problems.length === 0 ? exitOk : exitFailed;
+}
+
+function renderProblems({ problems, torn, isConfirmed }: DirectoryReport, colors: Palette): string[] {
+  const lines = problems.map(({ file, offset, found, remedy }) =>
+    `${colors.bad("damaged")}  ${file} at offset ${offset}: ${found}. ${remedy}.`
+  );
+  if (torn !== null) {
+    const proof = isConfirmed
+      ? "It was never acknowledged; the next start drops it."
+      : "It may have been acknowledged; at the next start, the node asks the other members for it.";
+    lines.push(
+      `torn  ${torn.file} at offset ${torn.offset}: ${torn.bytes} bytes of a write that a crash cut short ` +
+        `(${torn.reason}). ${proof}`,
+    );
+  }
+  return lines;
+}
+
+function renderVerdict({ directory, problems, segments, snapshots, state }: DirectoryReport): string {
+  const records = segments.reduce((sum, segment) => sum + segment.records.length, 0);
+  const read = `${records} records in ${segments.length} segments, ${snapshots.length} snapshots`;
+  if (problems.length > 0) return `${directory} is damaged in ${problems.length} places (${read} read)`;
+  return `${directory} is sound: ${read}, the log ends with entry ${state?.last.index ?? 0}${
+    state === null || state.last.index === 0 ? "" : ` of term ${state.last.term}`
+  }`;
+}
+
+function renderReport(report: DirectoryReport, colors: Palette): string {
+  const { meta, segments, snapshots, syncMarker, state, repair, otherFiles } = report;
+  const parts: string[] = [];
+  if (meta !== null) {
+    const cluster = meta.clusterId === "" ? "which it has not joined" : `with id ${meta.clusterId}`;
+    parts.push(`member ${meta.memberId} of cluster ${meta.clusterName}, ${cluster}`);
+  }
+  if (state !== null) {
+    const { hardState, last, configuration } = state;
+    const learners = configuration.learners.length === 0 ? "" : `, learners ${configuration.learners.join(", ")}`;
+    parts.push(
+      `term ${hardState.currentTerm}, vote for ${
+        hardState.votedFor ?? "none"
+      }; the log ends with entry ${last.index} ` +
+        `of term ${last.term}; voters ${configuration.voters.join(", ")}${learners}`,
+    );
+  }
+  if (repair !== null) {
+    const { missing, last, hardState, isTailUncertain } = repair;
+    const what = missing.length === 0
+      ? "every entry can still be read"
+      : `missing: ${missing.map(describeRange).join(", ")}`;
+    const tail = isTailUncertain ? "; more may have followed" : "";
+    parts.push(`in need of repair: ${what}, of ${last.index} entries${tail}; term ${hardState.currentTerm} is known`);
+  }
+  parts.push(
+    syncMarker === null
+      ? "the sync marker is empty"
+      : `the sync marker knows of batch ${syncMarker.batch}, up to entry ${syncMarker.last.index} of term ${syncMarker.last.term}`,
+  );
+  const records = segments.flatMap(({ name, records }) =>
+    records.map(({ offset, bytes, type, batch, content }) => [name, `${offset}`, `${bytes}`, `${batch}`, type, content])
+  );
+  if (records.length > 0) {
+    parts.push(renderTable(["segment", ">offset", ">bytes", ">batch", "record", "content"], records, colors));
+  }
+  const rows = snapshots.map(({ name, snapshot, bytes, isIntact }) => [
+    name,
+    snapshot === null ? "?" : `@${snapshot.last.index}`,
+    renderBytes(bytes),
+    isIntact ? colors.good("intact") : colors.bad("damaged"),
+  ]);
+  if (rows.length > 0) parts.push(renderTable(["snapshot", ">index", ">state", "bytes"], rows, colors));
+  if (otherFiles.length > 0) parts.push(`other files: ${otherFiles.join(", ")}`);
+  return [...parts, ...renderProblems(report, colors), renderVerdict(report)].join("\n");
+}
+
+function describeRange([first, last]: readonly [number, number]): string {
+  return first === last ? `${first}` : `${first} to ${last}`;
+}
+
+/** Starts a new cluster from one node's data. Without `--accept-loss`, only prints the effect and returns {@link exitUsage}. */
+async function recover(output: Output, flags: Flags, [directory = ""]: readonly string[]): Promise<number> {
+  if (!flags.isSet("acceptLoss")) {
+    output.note(await describeRecovery(directory));
+    return exitUsage;
+  }
+  const { name, others, lastIndex } = await recoverDataDirectory(directory);
+  output.result(
+    `${name} is a cluster of its own now. Everything up to entry ${lastIndex} of its log is kept; what other members had ` +
+      `committed behind that is gone.\n${nextSteps(name, others)}`,
+  );
+  return exitOk;
+}
+
+/** Lets a node start on a copied directory. */
+async function adopt(output: Output, _flags: Flags, [directory = ""]: readonly string[]): Promise<number> {
+  const { name, others, lastIndex } = await adoptDataDirectory(directory);
+  const kept = `${directory} is the directory of ${name} now, up to entry ${lastIndex} of its log.`;
+  output.result(
+    others.length > 0
+      ? `${kept} Start ${name} on it, and never again on the one that it was copied from.`
+      : `${kept} It knows no other member, so ${name} is a cluster of its own now.\n${nextSteps(name, others)}`,
+  );
+  return exitOk;
+}
+
+/** Returns what a recovery would do; throws if there is nothing to recover. */
+async function describeRecovery(directory: string): Promise<string> {
+  const { meta, state } = await inspectDataDirectory(directory);
+  const refuse = (reason: string): CommandFailed => new CommandFailed(`Cannot recover ${directory}: ${reason}`);
+  if (meta === null) throw refuse("it is not the data directory of a node, or its file meta is damaged");
+  const name = nameOf(meta.memberId);
+  if (meta.clusterId === "") throw refuse(`${name} has never been in a cluster`);
+  if (state === null) throw refuse(`it is damaged; see: balsa disk verify ${directory}`);
+  const { voters, outgoing, learners } = state.configuration;
+  const others = [...new Set([...voters, ...outgoing, ...learners].map(nameOf))].filter((other) => other !== name)
+    .sort();
+  const command = `balsa disk recover ${directory} --accept-loss`;
+  return `Nothing has been changed. This makes ${name} a cluster of its own, with everything up to entry ` +
+    `${state.last.index} of its log.\n` +
+    `${
+      others.length === 0 ? "Other members" : others.join(", ")
+    } will not belong to it any more, and what they have committed ` +
+    `behind that entry will be LOST.\n` +
+    `If a majority of the members can still be started, start them instead. If not: ${command}`;
+}
+
+function nextSteps(name: string, others: DecidedDirectory["others"]): string {
+  const who = others.length === 0 ? "other nodes, if there are any," : others.join(", ");
+  return `Next: start ${name} as before. Start ${who} with EMPTY directories, then run for each: ` +
+    "balsa member add NAME HOST:PORT";
+}

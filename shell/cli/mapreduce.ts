@@ -1,0 +1,289 @@
+/**
+ * mapreduce …: runs a job on this machine, or the coordinators and workers of a cluster.
+ *
+ * @module
+ */
+import { resolve } from "node:path";
+import {
+  CoordinatorClient,
+  CoordinatorServer,
+  CoordinatorUnreachableError,
+  JobError,
+  type JobStatus,
+  maxReduces,
+  minLeaseMs,
+} from "../../mapreduce/mod.ts";
+import { readServers } from "../common/addresses.ts";
+import {
+  type Command,
+  type Flags,
+  jsonOption,
+  mebibytes,
+  milliseconds,
+  type Option,
+  seconds,
+} from "../common/command.ts";
+import { CommandFailed, exitFailed, exitOk, UsageError } from "../common/failure.ts";
+import { isFilled, readParameters } from "../mapreduce/job_files.ts";
+import { countersOf, figuresOf, LocalJob, notifyCoordinators, ProgressBar } from "../mapreduce/local_job.ts";
+import { howEnded, isRuined } from "../mapreduce/local_processes.ts";
+import { type ClusterSettings, defaultMapReduceClusterName, workerCommandLine } from "../mapreduce/settings.ts";
+import { readNodeSettings, serverChoices, serverOptionRows } from "../process/node_settings.ts";
+import type { Output } from "../common/output.ts";
+import { endings, runInForeground } from "../process/run_server.ts";
+import { readTimeout, readTls } from "../common/target.ts";
+
+const clusterOption: Option = [
+  "--cluster <name:string>",
+  "The coordinators' cluster",
+  { default: defaultMapReduceClusterName },
+];
+const serversOption: Option = [
+  "--servers <addresses:string>",
+  "Addresses of the coordinators: HOST:PORT,HOST:PORT,…",
+  { required: true },
+];
+
+/** The commands. */
+export const mapReduceCommands: readonly Command<Output>[] = [
+  {
+    name: "mapreduce",
+    description: "MapReduce: a coordinator on Raft hands out tasks to worker processes.",
+    examples: [[
+      "Word count",
+      "balsa mapreduce run --job wc.ts --input 'books/*.txt' --reduces 10 --workers 4 --output out",
+    ]],
+  },
+  {
+    name: "mapreduce run",
+    description: "Run a job on this machine: coordinators, workers and all, from input files to output directory.",
+    options: [
+      ["--job <module:string>", "Module that exports map and reduce", { required: true }],
+      ["--input <pattern:string>", "Input files, such as 'books/*.txt'; may be repeated", {
+        required: true,
+        collect: true,
+      }],
+      ["--output <directory:string>", "Output directory; must not exist, or be empty", { required: true }],
+      ["--reduces <count:integer>", "Reduce tasks, hence output files", { default: 10 }],
+      ["--workers <count:integer>", "Worker processes; 2 unless given, none with --servers"],
+      ["--coordinators <count:integer>", "Coordinator processes; 3 unless given, which survive the loss of one"],
+      ["--servers <addresses:string>", "Use these coordinators instead of own ones: HOST:PORT,HOST:PORT,…"],
+      ["--parameter <assignment:string>", "NAME=VALUE for the job; may be repeated", { collect: true }],
+      ["--lease <time:string>", "Give a task to another worker when it shows no progress for so long", {
+        default: "10s",
+      }],
+      ["--buffer <size:string>", "What a map task gathers in memory; 32MiB unless given"],
+      ["--read <path:string>", "What the job may read beside its inputs and its own directory; may be repeated", {
+        collect: true,
+      }],
+      ["--import-host <host:string>", "Host that the job may load modules from; may be repeated", { collect: true }],
+      ["--keep-logs", "Write the logs to OUTPUT.logs, with what the job writes to its console"],
+      ["--keep", "Keep all intermediate files in OUTPUT.working"],
+    ],
+    run: runJob,
+  },
+  {
+    name: "mapreduce coordinator",
+    description: "Run one coordinator until it is stopped (Ctrl-C).",
+    options: [
+      ["--id <id:string>", "This coordinator's name, one of those in --peers", { required: true }],
+      ["--listen <address:string>", "HOST:PORT where it listens", { required: true }],
+      ["--peers <list:string>", "Where it dials each member: c1=HOST:PORT,c2=HOST:PORT,…", { required: true }],
+      ["--data <directory:string>", "Its data directory; created if missing", { required: true }],
+      clusterOption,
+      ["--insecure", "Allow --listen beyond this machine although there is no authentication"],
+      ...serverOptionRows,
+    ],
+    choices: serverChoices,
+    run: (_output, flags) => runInForeground(readNodeSettings(flags), (options) => CoordinatorServer.start(options)),
+  },
+  {
+    name: "mapreduce worker",
+    description: "Run one worker until it is stopped (Ctrl-C). It may touch only what is named here.",
+    options: [
+      serversOption,
+      ["--read <path:string>", "What it may read: inputs, the job's directory; may be repeated", { collect: true }],
+      ["--write <path:string>", "Where it may write: OUTPUT and OUTPUT.working, or what they are in; may be repeated", {
+        collect: true,
+      }],
+      ["--import-host <host:string>", "Host that jobs may be loaded from; may be repeated", { collect: true }],
+      ["--exit-when-idle", "End when no job is under way"],
+      ["--give-up <time:string>", "End when no coordinator answers for so long", { default: "30s" }],
+      [
+        "--heap <size:string>",
+        "Memory for the job's data: 104MiB; for map, which gets whole files, and four times the largest",
+        { default: "136MiB" },
+      ],
+      clusterOption,
+    ],
+    run: runWorker,
+  },
+  {
+    name: "mapreduce status",
+    description: "Show jobs, tasks under way and workers.",
+    options: [
+      serversOption,
+      jsonOption,
+      ["--timeout <time:string>", "Give up after this time; 10s unless given"],
+      clusterOption,
+    ],
+    run: showStatus,
+  },
+];
+
+/** Runs a job from its input files to its output directory; returns the exit code. */
+async function runJob(output: Output, flags: Flags): Promise<number> {
+  const bar = new ProgressBar(output);
+  using interrupt = new Interrupt();
+  const note = (text: string): void => {
+    bar.clear();
+    output.note(text);
+  };
+  const servers = flags.text("servers");
+  const coordinators = flags.integer("coordinators", 1, 7);
+  if (servers !== null && coordinators !== null) {
+    throw new UsageError("Cannot use --coordinators with --servers: the job is given to coordinators that run already");
+  }
+  const directory = flags.directory("output");
+  const startedAtMs = performance.now();
+  const options = {
+    module: flags.needed("job"),
+    inputs: flags.texts("input"),
+    read: flags.texts("read").map((path) => resolve(path)),
+    importHosts: flags.texts("importHost"),
+    reduces: flags.neededInteger("reduces", 1, maxReduces),
+    output: directory,
+    workers: flags.integer("workers", servers === null ? 1 : 0, 256) ?? (servers === null ? 2 : 0),
+    coordinators: coordinators ?? 3,
+    servers: servers === null ? null : readServers(servers),
+    tls: readTls(flags),
+    leaseMs: flags.neededAmount("lease", milliseconds, minLeaseMs, 86_400_000),
+    bufferBytes: flags.amount("buffer", mebibytes, 1024 ** 2, 64 * 1024 ** 3),
+    keep: flags.isSet("keep"),
+    keepLogs: flags.isSet("keepLogs"),
+    onOutput: note,
+    onProblem: note,
+    onStatus: (status: JobStatus) => bar.show(status),
+    signal: interrupt.signal,
+  };
+  try {
+    await using job = await LocalJob.start({ ...options, parameters: readParameters(flags.texts("parameter")) });
+    const status = await job.finished();
+    bar.clear();
+    for (const line of countersOf(status)) output.note(line);
+    const seconds = ((performance.now() - startedAtMs) / 1000).toFixed(1);
+    output.result(`${resolve(directory)}: ${figuresOf(status)}, ${seconds} s`);
+    return exitOk;
+  } catch (error) {
+    bar.clear();
+    interrupt.throwIfAny(directory);
+    if (!(error instanceof JobError || error instanceof CoordinatorUnreachableError)) throw error;
+    output.note(`balsa: ${error.message}`);
+    return exitFailed;
+  }
+}
+
+/** A signal to end that arrives while a job is under way. */
+class Interrupt implements Disposable {
+  readonly #abort = new AbortController();
+  readonly #listeners = new DisposableStack();
+  #exitCode: number = exitFailed;
+
+  constructor() {
+    for (const [signal, number] of endings) {
+      const listener = (): void => {
+        this.#exitCode = 128 + number;
+        this.#abort.abort();
+      };
+      Deno.addSignalListener(signal, listener);
+      this.#listeners.defer(() => Deno.removeSignalListener(signal, listener));
+    }
+  }
+
+  /** Aborted when there was one. */
+  get signal(): AbortSignal {
+    return this.#abort.signal;
+  }
+
+  /** Says so, and what has become of the output: all of it or nothing, for its directory appears by one rename. */
+  throwIfAny(output: string): void {
+    if (!this.signal.aborted) return;
+    const fate = isFilled(output) ? `the output in ${output} was complete by then` : "no output was written";
+    throw new CommandFailed(`Interrupted: ${fate}`, this.#exitCode);
+  }
+
+  [Symbol.dispose](): void {
+    this.#listeners.dispose();
+  }
+}
+
+/**
+ * Runs one worker, in a process that may touch nothing but what is named, until Ctrl-C; returns its exit code. A process that
+ * the job's code has ruined is replaced.
+ */
+async function runWorker(output: Output, flags: Flags): Promise<number> {
+  const access = {
+    read: flags.texts("read").map((path) => resolve(path)),
+    write: flags.texts("write").map((path) => resolve(path)),
+    importHosts: flags.texts("importHost"),
+  };
+  if (access.read.length === 0 || access.write.length === 0) {
+    throw new UsageError(
+      "Cannot start a worker that may touch nothing: name the directories of inputs and job with --read, and those of " +
+        "the outputs with --write",
+    );
+  }
+  const cluster = clusterOf(flags);
+  const heapBytes = flags.neededAmount("heap", mebibytes, 64 * 1024 ** 2, 64 * 1024 ** 3);
+  const settings = {
+    ...cluster,
+    job: null,
+    exitWhenIdle: flags.isSet("exitWhenIdle"),
+    bufferBytes: null,
+    giveUpMs: flags.neededAmount("giveUp", seconds, 1_000, 86_400_000),
+  };
+  let isStopping = false;
+  let process: Deno.ChildProcess | null = null;
+  for (const [signal] of endings) {
+    Deno.addSignalListener(signal, () => {
+      isStopping = true;
+      process?.kill("SIGTERM");
+    });
+  }
+  for (;;) {
+    const worker = `${crypto.randomUUID().slice(0, 8)}-${Deno.pid}`;
+    const args = workerCommandLine({ ...settings, worker }, access, Math.ceil(heapBytes / 1024 ** 2));
+    // It ends when its standard input does: not later than this process, however that ends.
+    process = new Deno.Command(Deno.execPath(), { args, stdin: "piped", stdout: "inherit", stderr: "inherit" }).spawn();
+    const { code } = await process.status;
+    if (isStopping || !isRuined(code)) return code;
+    output.note(`${howEnded(code)}; another one takes its place`);
+    await notifyCoordinators(cluster, { kind: "gone", worker, message: howEnded(code) });
+  }
+}
+
+function clusterOf(flags: Flags): ClusterSettings {
+  return { servers: readServers(flags.needed("servers")), clusterName: flags.needed("cluster"), tls: readTls(flags) };
+}
+
+/** Shows jobs and workers. */
+async function showStatus(output: Output, flags: Flags): Promise<void> {
+  const { servers, ...cluster } = clusterOf(flags);
+  await using client = new CoordinatorClient(servers, { ...cluster, timeoutMs: readTimeout(flags) ?? 10_000 });
+  const status = await client.status();
+  if (flags.isSet("json")) return output.result(JSON.stringify(status));
+  if (status.jobs.length === 0) output.result("no jobs");
+  for (const job of status.jobs) {
+    output.result(
+      `${job.job}: ${job.phase}, ${figuresOf(job)}, ${job.attempts} attempts, ${job.lost} lost, ${job.failed} failed`,
+    );
+    const told = [job.message, job.message === "" ? job.problem : "", ...countersOf(job)].filter((text) => text !== "");
+    for (const text of told) output.result(`  ${text.replaceAll("\n", "\n  ")}`);
+    for (const task of job.running) {
+      output.result(`  ${task.task} ${task.index}: attempt ${task.attempt} by ${task.worker}`);
+    }
+  }
+  for (const { worker, silentMs, completed } of status.workers) {
+    output.result(`worker ${worker}: ${completed} tasks completed, heard of ${(silentMs / 1000).toFixed(1)} s ago`);
+  }
+}

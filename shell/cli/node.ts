@@ -1,0 +1,63 @@
+/**
+ * node: runs one node of a cluster.
+ *
+ * @module
+ */
+import { KvServer } from "../../kv/mod.ts";
+import { checkNode } from "../../raft/mod.ts";
+import type { Command, Flags } from "../common/command.ts";
+import { exitOk, UsageError } from "../common/failure.ts";
+import {
+  defaultClusterName,
+  readNodeSettings,
+  serverChoices,
+  serverOptionRows,
+  upgradeOption,
+} from "../process/node_settings.ts";
+import type { Output } from "../common/output.ts";
+import { runInForeground, serverOptions } from "../process/run_server.ts";
+
+/** The command. */
+export const nodeCommand: Command<Output> = {
+  name: "node",
+  description: "Run one node until it is stopped (Ctrl-C).",
+  options: [
+    ["--id <id:string>", "This node's name, one of those in --peers", { required: true }],
+    ["--listen <address:string>", "HOST:PORT where it listens", { required: true }],
+    ["--peers <list:string>", "The nodes of a new cluster, itself included: n1=HOST:PORT,n2=HOST:PORT,…"],
+    ["--join <addresses:string>", "Instead of --peers: nodes of a running cluster, HOST:PORT,HOST:PORT,…"],
+    ["--data <directory:string>", "Its data directory; created if missing", { required: true }],
+    ["--cluster <name:string>", "The cluster's name", { default: defaultClusterName }],
+    ...serverOptionRows,
+    [
+      "--insecure",
+      "Allow --listen beyond this machine without --tls-cert: anyone who reaches the port can read and write",
+    ],
+    ["--backups <directory:string>", "Save backups of the cluster there; nodes may share a directory"],
+    ["--backup-every <time:string>", "Time between two backups, such as 1d; 6h by default"],
+    ["--backup-keep <count:string>", "How many backups are kept; 14 by default"],
+    ["--max-raft-state <size:string>", "Size of the log that triggers a snapshot; 32MiB by default"],
+    upgradeOption,
+    ["--check", "Only check settings, certificates, directory and addresses; exit with 2 if the node could not start"],
+  ],
+  choices: serverChoices,
+  run: (output, flags) =>
+    flags.isSet("check")
+      ? check(output, flags)
+      : runInForeground(readNodeSettings(flags), (options) => KvServer.start(options)),
+};
+
+/** The flags of options that have other names. */
+const flagsOf: Readonly<Record<string, string>> = { dataDir: "--data", tls: "--tls-cert" };
+
+/** Says whether the node could start, without starting it. */
+async function check(output: Output, flags: Flags): Promise<number> {
+  const settings = readNodeSettings(flags);
+  const { problems, remarks } = await checkNode(serverOptions(settings, () => {}));
+  for (const remark of remarks) output.note(remark);
+  if (problems.length > 0) {
+    throw new UsageError(problems.map(([option, text]) => `${flagsOf[option] ?? `--${option}`}: ${text}`).join("\n"));
+  }
+  output.result(`${settings.id} can start`);
+  return exitOk;
+}

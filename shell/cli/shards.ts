@@ -1,0 +1,317 @@
+/**
+ * shards …: a sharded store. Its calls on keys and tokens are those of a cluster; what follows starts its servers, and changes who
+ * has which shards.
+ *
+ * @module
+ */
+import { ShardClerk, ShardController, ShardServer } from "../../kv/mod.ts";
+import { readServers } from "../common/addresses.ts";
+import { type Command, type Flags, jsonOption, type Option } from "../common/command.ts";
+import { keyCommands } from "../commands/table.ts";
+import { Narrator } from "../demo/story.ts";
+import { exitFailed, exitOk } from "../common/failure.ts";
+import { LocalShards } from "../process/local_cluster.ts";
+import { readNodeSettings, serverChoices, serverOptionRows, upgradeOption } from "../process/node_settings.ts";
+import type { Output } from "../common/output.ts";
+import { palette, renderDuration, renderShards } from "../common/render.ts";
+import { Announcer } from "../repl/repl.ts";
+import { runInForeground } from "../process/run_server.ts";
+import { type ShellCommand, withShell } from "../common/session.ts";
+import { findServers, localShards, readIdentity, readTarget, readTimeout, timeoutOption } from "../common/target.ts";
+import { changeShards, type ControllerTarget, giveUpGroup, recoverController, showShards } from "./shards_changes.ts";
+import { shardSnapshotCommands } from "./snapshot.ts";
+import { runShell, stopOnSignal } from "./start.ts";
+import { tokenCommands } from "../commands/tokens.ts";
+
+const serversText = "Addresses of the controller's servers: HOST:PORT,HOST:PORT,…";
+const serversOption: Option = ["--servers <addresses:string>", `${serversText}; ${localShards} unless given`];
+/** Those of a command that asks the controller. */
+const controllerOptions = [
+  serversOption,
+  ["--timeout <time:string>", "Give up waiting after this time, such as 30s"],
+  jsonOption,
+] as const;
+
+/** The commands. */
+export const shardCommands: readonly Command<Output>[] = [
+  {
+    name: "shards",
+    description: "A sharded store: groups of servers, each with a share of the keys.",
+    examples: [
+      ["All of it on this machine", "balsa shards start --groups 3 --nodes 3"],
+      ["One more group", "balsa shards join --servers C1,C2,C3 4 HOST:PORT,HOST:PORT,HOST:PORT"],
+      ["A call", "balsa shards put --servers C1,C2,C3 color blue"],
+    ],
+  },
+  {
+    name: "shards start",
+    description: "Run a controller and some groups on this machine, and a shell on them.",
+    options: [
+      ["--groups <count:integer>", "Groups", { default: 3 }],
+      ["--nodes <count:integer>", "Servers of each group and of the controller", { default: 3 }],
+      ["--shards <count:integer>", "Shards; fixed when the data directory is new", { default: 256 }],
+      ["--data <directory:string>", "Where the servers keep their data and logs", { default: "./balsa-shards" }],
+      ["--port <port:integer>", "Port of the first server; ports that are taken are replaced", { default: 7101 }],
+      ["--timeout <time:string>", "Give a call up after this time, such as 5s"],
+    ],
+    run: start,
+  },
+  {
+    name: "shards demo",
+    description: "Groups that join and leave while clients write: nothing fails, nothing is lost.",
+    run: demonstrate,
+  },
+  {
+    name: "shards node",
+    description: "Run one server of a group until it is stopped (Ctrl-C). The controller is made of ordinary nodes.",
+    options: [
+      ["--group <number:integer>", "The group's number, 1 or more", { required: true }],
+      ["--controllers <addresses:string>", serversText, { required: true }],
+      ["--id <id:string>", "This server's name, one of those in --peers if that is given", { required: true }],
+      ["--listen <address:string>", "HOST:PORT where it listens", { required: true }],
+      [
+        "--peers <list:string>",
+        "Where it dials each server of a new group, itself included: a=HOST:PORT,b=HOST:PORT,…",
+      ],
+      ["--join <addresses:string>", "Instead of --peers: servers of its group, which runs: HOST:PORT,HOST:PORT,…"],
+      ["--data <directory:string>", "Its data directory; created if missing", { required: true }],
+      ["--insecure", "Allow --listen beyond this machine although there is no authentication"],
+      ...serverOptionRows,
+      upgradeOption,
+    ],
+    choices: serverChoices,
+    run(_output, flags) {
+      const group = flags.neededInteger("group", 1, Number.MAX_SAFE_INTEGER);
+      const controllers = readServers(flags.needed("controllers"), "--controllers");
+      return runInForeground(readNodeSettings(flags), (own) => ShardServer.start({ ...own, group, controllers }));
+    },
+  },
+  {
+    name: "shards shell",
+    description: "A shell on a sharded store.",
+    options: [serversOption],
+    run: async (output, flags) => await runShell({ ...await readTarget(flags, output, localShards), isSharded: true }),
+  },
+  {
+    name: "shards status",
+    description: "Show who has which shards, how large they are, and who waits for whom.",
+    options: [...controllerOptions, ["--each", "A line for each shard, too"]],
+    run: async (output, flags) => await showShards(await controllerOf(output, flags), flags.isSet("each")),
+  },
+  {
+    name: "shards join",
+    arguments: "<group:integer> <addresses:string>",
+    description: "Take a group in whose servers run, and wait until it has its share of the shards.",
+    options: [
+      ...controllerOptions,
+      ["--shards <count:integer>", "Shards, when the first group joins; 256 unless given"],
+    ],
+    async run(output, flags, [group = "", addresses = ""]) {
+      const groups = { [group]: readServers(addresses, "the addresses") };
+      const target = { ...await controllerOf(output, flags), shardCount: flags.integer("shards", 1, maxShards) };
+      await changeShards(target, (controller, limits) => controller.join(groups, limits));
+    },
+  },
+  {
+    name: "shards leave",
+    arguments: "<group:integer>",
+    description: "Let a group go, and wait until the others have what it had.",
+    options: controllerOptions,
+    run: async (output, flags, [group]) =>
+      await changeShards(
+        await controllerOf(output, flags),
+        (controller, limits) => controller.leave([Number(group)], { ...limits, needsSuccessor: true }),
+        Number(group),
+      ),
+  },
+  {
+    name: "shards recover",
+    description: "After the controller has lost its disks, and there is no backup: ask the groups that follow it.",
+    options: controllerOptions,
+    run: async (output, flags) => await recoverController(await controllerOf(output, flags)),
+  },
+  {
+    name: "shards move",
+    arguments: "<shard:integer> <group:integer>",
+    description: "Give one shard to a group, until the groups change.",
+    options: controllerOptions,
+    run: async (output, flags, [shard, group]) =>
+      await changeShards(
+        await controllerOf(output, flags),
+        (controller, limits) => controller.move(Number(shard), Number(group), limits),
+      ),
+  },
+  {
+    name: "shards rebalance",
+    description: "Give each group its share again, after moves.",
+    options: controllerOptions,
+    run: async (output, flags) =>
+      await changeShards(await controllerOf(output, flags), (controller, limits) => controller.rebalance(limits)),
+  },
+  {
+    name: "shards give-up",
+    arguments: "<group:integer>",
+    description: "After all, or most, servers of a group are lost: free what its shards block.",
+    options: [...controllerOptions, ["--accept-loss", "Do it; without this, only say what would be lost"]],
+    run: async (output, flags, [group]) =>
+      await giveUpGroup(await controllerOf(output, flags), Number(group), flags.isSet("acceptLoss")),
+  },
+  ...shardSnapshotCommands,
+  ...[...keyCommands, ...tokenCommands].filter(({ needsOneCluster }) => needsOneCluster !== true).map(onShards),
+];
+
+/** Most shards of a store. */
+const maxShards = 4096;
+
+/** Returns a command of a cluster as one of the sharded store. */
+function onShards({ name, run, ...command }: ShellCommand): Command<Output> {
+  return {
+    ...command,
+    name: `shards ${name}`,
+    // "shards token list" has those of "shards token".
+    ...(name.includes(" ") ? {} : { sharedOptions: [serversOption, timeoutOption] }),
+    ...(run && {
+      run: async (output, flags, words) =>
+        await withShell(
+          { ...await readTarget(flags, output, localShards), isSharded: true, stdinIsFree: true },
+          async (context) => await run(context, flags, words),
+        ),
+    }),
+  };
+}
+
+async function controllerOf(output: Output, flags: Flags): Promise<ControllerTarget> {
+  const servers = await findServers(flags, localShards);
+  return {
+    servers,
+    timeoutMs: readTimeout(flags),
+    asJson: flags.isSet("json"),
+    ...readIdentity(flags, servers),
+    output,
+  };
+}
+
+/** Runs controller, groups and a shell until the user leaves; returns the exit code. */
+async function start(output: Output, flags: Flags): Promise<number> {
+  const [dataDir, groups] = [flags.directory("data"), flags.neededInteger("groups", 1, 64)];
+  // All on this machine.
+  const { token } = readIdentity(flags, []);
+  const announcer = new Announcer((text) => output.note(text));
+  await using shards = await LocalShards.start({
+    ...{ dataDir, groups, token },
+    firstPort: flags.neededInteger("port", 1, 65_535),
+    nodes: flags.neededInteger("nodes", 1, 7),
+    shardCount: flags.neededInteger("shards", 1, maxShards),
+    onLost: ({ settings: { id }, logFile }, reason) =>
+      announcer.announce(
+        reason === undefined
+          ? `${id} has ended unexpectedly and is started again; see ${logFile}`
+          : `${id} could not be started again: ${reason}`,
+      ),
+  });
+  const leave = stopOnSignal(shards);
+  const configuration = await shards.join();
+  if (output.isTerminal) {
+    const colors = palette(output.colors);
+    const count = configuration.shards.length;
+    output.note(`${colors.strong("Balsa")} runs on this machine: ${count} shards on ${groups} groups`);
+    const servers = shards.servers.join(",");
+    output.note(colors.faint(`Data and logs: ${dataDir}. Who has what: balsa shards status --servers ${servers}`));
+  }
+  const target = { servers: shards.servers, timeoutMs: readTimeout(flags), token, output, isSharded: true };
+  return await runShell(target, { leave, announcer });
+}
+
+// The demo: groups join and leave while clients write, and no operation fails.
+
+const groupCount = 3;
+const shardCount = 24;
+const clientCount = 8;
+
+/** What the demo's clients have done. */
+interface Load {
+  isOver: boolean;
+  calls: number;
+  slowestMs: number;
+  readonly failures: string[];
+}
+
+/** A client that appends to its own key, and checks now and then that all of it is there. */
+async function client(servers: readonly string[], number: number, load: Load): Promise<void> {
+  await using clerk = new ShardClerk(servers, { timeoutMs: Infinity });
+  let expected = "";
+  for (let turn = 0; !load.isOver; turn++) {
+    const key = `client ${number}, key ${turn % 5}`;
+    const startedMs = performance.now();
+    try {
+      await clerk.append(key, `${turn};`);
+      if (turn % 5 === 0) expected += `${turn};`;
+      if (turn % 50 === 0 && await clerk.get(`client ${number}, key 0`) !== expected) {
+        load.failures.push(`${key} is wrong`);
+      }
+    } catch (error) {
+      load.failures.push(String(error));
+    }
+    load.calls++;
+    load.slowestMs = Math.max(load.slowestMs, performance.now() - startedMs);
+  }
+  if (await clerk.get(`client ${number}, key 0`) !== expected) {
+    load.failures.push(`the key of client ${number} is wrong`);
+  }
+}
+
+/** Runs it; returns {@link exitFailed} if anything it claims turned out wrong. */
+async function demonstrate(output: Output): Promise<number> {
+  const narrator = new Narrator(output);
+  const dataDir = await Deno.makeTempDir({ prefix: "balsa-shards-demo-" });
+  try {
+    await using shards = await LocalShards.start({
+      ...{ dataDir, firstPort: 0, groups: groupCount, nodes: 3, shardCount },
+      onLost: () => {},
+    });
+    await tell(narrator, shards, output);
+  } finally {
+    await Deno.remove(dataDir, { recursive: true });
+  }
+  return narrator.failed > 0 ? exitFailed : exitOk;
+}
+
+async function tell(narrator: Narrator, shards: LocalShards, output: Output): Promise<void> {
+  const { servers } = shards;
+  await using controller = new ShardController(servers, { shardCount, timeoutMs: Infinity });
+  const addressesOf = (group: number): readonly string[] =>
+    shards.groups.get(group)?.map((child) => child.settings.listen) ?? [];
+  narrator.chapter(`A controller and ${groupCount} groups of three servers, each a process of its own`);
+  await controller.join({ 1: addressesOf(1) });
+  await controller.settled();
+  narrator.say(`Group 1 has all ${shardCount} shards; ${clientCount} clients begin to append.`);
+  const load: Load = { isOver: false, calls: 0, slowestMs: 0, failures: [] };
+  const running = Array.from({ length: clientCount }, (_, number) => client(servers, number, load));
+  const steps: [string, () => Promise<unknown>][] = [
+    ["Group 2 joins", () => controller.join({ 2: addressesOf(2) })],
+    ["Group 3 joins", () => controller.join({ 3: addressesOf(3) })],
+    ["Group 1 leaves", () => controller.leave([1])],
+    ["Group 1 comes back", () => controller.join({ 1: addressesOf(1) })],
+  ];
+  for (const [title, step] of steps) {
+    narrator.chapter(title);
+    const [startedMs, callsBefore] = [performance.now(), load.calls];
+    await step();
+    const configuration = await controller.settled();
+    const took = renderDuration(performance.now() - startedMs);
+    narrator.say(
+      `All shards were in their places after ${took}; meanwhile ${load.calls - callsBefore} calls were answered.`,
+    );
+    const table = renderShards(configuration, await controller.statuses(), narrator.colors, false);
+    for (const line of table.split("\n")) output.result(`   ${line}`);
+    await new Promise((resolve) => setTimeout(resolve, 1_000));
+  }
+  load.isOver = true;
+  await Promise.all(running);
+  narrator.chapter("What the clients saw");
+  narrator.say(`${load.calls} calls, the slowest of which took ${renderDuration(load.slowestMs)}.`);
+  narrator.claim(
+    load.failures.length === 0,
+    `no call has failed, and every append is there once ${load.failures[0] ?? ""}`,
+  );
+}

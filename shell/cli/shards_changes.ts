@@ -1,0 +1,281 @@
+/**
+ * shards status, and the commands that change who has which shards. A change is done when the shards have moved;
+ * meanwhile it says how far it is, and what it waits for.
+ *
+ * @module
+ */
+import {
+  type FoundStore,
+  type GroupReport,
+  type GroupWait,
+  type ShardChange,
+  type ShardConfiguration,
+  ShardController,
+  type ShardLoss,
+  waitsOf,
+} from "../../kv/mod.ts";
+import type { TlsOptions } from "../../raft/mod.ts";
+import { CommandFailed, exitFailed, exitOk, exitUsage, UsageError } from "../common/failure.ts";
+import type { Output } from "../common/output.ts";
+import { lossText, palette, renderShards, waitingText } from "../common/render.ts";
+import { WaitingNotice } from "../common/waiting.ts";
+
+/** Which controller a command is for, and how it answers. */
+export interface ControllerTarget {
+  /** Its servers. */
+  readonly servers: readonly string[];
+  /** The limit of the command in milliseconds, or null. */
+  readonly timeoutMs: number | null;
+  /** Shards, if this begins the sharded store; null for as many as usual. */
+  readonly shardCount?: number | null;
+  /** Whether the result is JSON. */
+  readonly asJson: boolean;
+  /** The files of a cluster that speaks TLS. */
+  readonly tls: TlsOptions | undefined;
+  /** What the caller may do; for a store that has tokens. */
+  readonly token: string | undefined;
+  /** Where results and remarks go. */
+  readonly output: Output;
+}
+
+/** What a change is given to wait with. */
+interface ChangeLimits {
+  /** See `CallOptions`. */
+  readonly timeoutMs: number;
+  /** See `SettleOptions`. */
+  readonly onWaiting: (waits: readonly GroupWait[]) => void;
+}
+
+/** How long the controller may take to answer, and the servers of a group that joins, unless told otherwise. Milliseconds. */
+const defaultTimeoutMs = 10_000;
+
+/** Interval between two looks at a controller that recovers, in milliseconds. */
+const recoveryPollMs = 200;
+
+/** How long a group that left earlier may take to say that it is not needed, in milliseconds. */
+const neededMs = 2_000;
+
+/** How long a group that has left may take to tell others what they need not keep, in milliseconds. */
+const releaseMs = 5_000;
+
+/** Shows configuration, groups, sizes, and who waits for whom; returns the exit code. */
+export async function showShards(target: ControllerTarget, withEach: boolean): Promise<number> {
+  const { output, asJson } = target;
+  return await withController(target, async (controller, { timeoutMs }) => {
+    const configuration = await existing(controller, timeoutMs);
+    const [reports, stores] = await Promise.all([
+      controller.statuses(configuration, { timeoutMs }),
+      controller.stores(),
+    ]);
+    const { tokens: _, ...shown } = configuration;
+    if (asJson) {
+      output.result(JSON.stringify({ configuration: shown, reports, waits: waitsOf(reports, configuration), stores }));
+    } else output.result(renderShards(configuration, reports, palette(output.colors), withEach));
+    if (stores.length > 1) output.note(severalStoresText(stores, configuration.store));
+    return stores.length > 1 || isImpaired(configuration, reports) ? exitFailed : exitOk;
+  });
+}
+
+/** Describes the stores that the addresses lead to, and what to do. */
+function severalStoresText(stores: readonly FoundStore[], shown: string): string {
+  const lines = stores.map(({ store, servers, isSuperseded }) => {
+    const state = isSuperseded ? "replaced by a restored store" : store === shown ? "shown above" : "another store";
+    return `  ${servers.join(",")}: ${state}`;
+  });
+  const advice = stores.filter(({ isSuperseded }) => !isSuperseded).length === 1
+    ? "Clients that reach both use the restored one. Stop the controller and the groups of the old one"
+    : "Each client uses whichever it reaches first. Give clients the addresses of one controller only";
+  return [`These addresses lead to ${stores.length} sharded stores:`, ...lines, advice].join("\n");
+}
+
+/** Makes an empty controller get the configurations back from the groups, and waits until it has the newest one. */
+export async function recoverController(target: ControllerTarget): Promise<void> {
+  const { output, asJson } = target;
+  await withController(target, async (controller, limits) => {
+    if (!await controller.recover(limits)) {
+      throw new CommandFailed("Cannot recover the controller: it has configurations already; see: balsa shards status");
+    }
+    const endMs = performance.now() + limits.timeoutMs;
+    for (;;) {
+      const configuration = await controller.query(undefined, limits);
+      if (configuration !== null) {
+        const { number, groups } = configuration;
+        if (asJson) output.result(JSON.stringify({ ok: true, configuration: number }));
+        else output.result(`configuration ${number} is back, with ${Object.keys(groups).length} groups`);
+        return;
+      }
+      if (performance.now() > endMs) {
+        throw new CommandFailed(
+          "No group has answered yet. Start the groups' servers with this controller's addresses in --controllers; it takes " +
+            "what they know when they are there",
+        );
+      }
+      await new Promise((resolve) => setTimeout(resolve, recoveryPollMs));
+    }
+  });
+}
+
+/** Makes a change, and waits until the shards have moved. */
+export async function changeShards(
+  target: ControllerTarget,
+  change: (controller: ShardController, limits: ChangeLimits) => Promise<ShardChange>,
+  leaving: number | null = null,
+): Promise<void> {
+  const { output } = target;
+  await withController(target, async (controller, limits) => {
+    const { shardCount = null } = target;
+    const shards = shardCount === null ? null : (await controller.query(undefined, limits))?.shards ?? null;
+    if (shards !== null && shards.length !== shardCount) {
+      throw new UsageError(`Cannot use --shards ${shardCount}: there are ${shards.length}, and that cannot be changed`);
+    }
+    const outcome = await change(controller, limits);
+    if (leaving !== null && outcome.kind === "unknownGroup" && await isNeededYet(controller, leaving)) {
+      output.note(`group ${leaving} has left already, and other groups still need its servers`);
+      await controller.passedOn(leaving, { timeoutMs: target.timeoutMs ?? Infinity, onWaiting: limits.onWaiting });
+      if (target.asJson) output.result(JSON.stringify({ ok: true, changed: false }));
+      else output.result("ok");
+      return;
+    }
+    await finish(target, controller, outcome, limits, { leaving });
+  });
+}
+
+/** Whether other groups need the servers of a group that has left, as after a leave that was interrupted. */
+async function isNeededYet(controller: ShardController, group: number): Promise<boolean> {
+  const known = (await controller.query())?.known[group];
+  if (known === undefined || known.givenUpAt > 0) return false;
+  return await controller.passedOn(group, { timeoutMs: neededMs }).then(() => false, () => true);
+}
+
+/** Gives a group up; unless the loss is accepted it only says what that means. Returns the exit code. */
+export async function giveUpGroup(target: ControllerTarget, group: number, isLossAccepted: boolean): Promise<number> {
+  const { output, asJson } = target;
+  return await withController(target, async (controller, limits) => {
+    await existing(controller, limits.timeoutMs);
+    const losses = await controller.lossOf(group, limits);
+    const text = lossText(group, losses);
+    if (!isLossAccepted) {
+      if (asJson) output.result(JSON.stringify({ ok: false, losses }));
+      output.note(
+        `Nothing has been changed. If a majority of group ${group}'s servers can still be started, start them instead.\n` +
+          `${text}\nTo accept that: balsa shards give-up ${group} --accept-loss`,
+      );
+      return exitUsage;
+    }
+    const outcome = await controller.giveUp(group, limits);
+    if (outcome.kind === "changed" && !asJson) output.result(text);
+    await finish(target, controller, outcome, limits, { losses });
+    return exitOk;
+  });
+}
+
+/** Waits for what a change has set going, and says what has come of it. */
+async function finish(
+  { output, asJson, timeoutMs }: ControllerTarget,
+  controller: ShardController,
+  outcome: ShardChange,
+  { onWaiting }: ChangeLimits,
+  { leaving = null, ...more }: { readonly leaving?: number | null; readonly losses?: readonly ShardLoss[] },
+): Promise<void> {
+  if (outcome.kind === "noGroups" && leaving !== null) {
+    throw new CommandFailed(
+      `Cannot let group ${leaving} go: it is the last one, and only its servers have the data. Let another group join first; ` +
+        "to end the store, stop all servers",
+    );
+  }
+  if (outcome.kind !== "changed" && outcome.kind !== "unchanged") throw new CommandFailed(refusalText(outcome));
+  const { number, shards } = outcome.configuration;
+  const isChanged = outcome.kind === "changed";
+  if (isChanged) {
+    const before = (await controller.query(number - 1))?.shards ?? [];
+    const moving = [...shards.keys()].filter((shard) => shards[shard] !== before[shard]);
+    output.note(`configuration ${number}: ${moving.length} of ${shards.length} shards change their group`);
+    const lost = more.losses?.map(({ shard }) => shard) ?? [];
+    await controller.settled(number, { timeoutMs: timeoutMs ?? Infinity, shards: [...moving, ...lost], onWaiting });
+    if (leaving !== null) await controller.passedOn(leaving, { timeoutMs: timeoutMs ?? Infinity, onWaiting });
+    if (leaving !== null && !await controller.released(leaving, { timeoutMs: releaseMs })) {
+      output.note(`Keep group ${leaving}'s servers running: a group that does not answer has yet to hear from them`);
+    }
+  }
+  if (asJson) output.result(JSON.stringify({ ok: true, changed: isChanged, configuration: number, ...more }));
+  else output.result(isChanged ? "ok" : "nothing to change");
+}
+
+/** Runs a command with a controller's client; what is waited for meanwhile is shown. */
+async function withController<Result>(
+  { servers, timeoutMs, shardCount, tls, token, output }: ControllerTarget,
+  run: (controller: ShardController, limits: ChangeLimits) => Promise<Result>,
+): Promise<Result> {
+  const notice = new WaitingNotice(output);
+  const startedMs = performance.now();
+  const show = (kind: string, text: string): void => notice.show({ kind, text }, performance.now() - startedMs);
+  await using controller = new ShardController(servers, {
+    ...{ tls, token },
+    ...(typeof shardCount === "number" ? { shardCount } : {}),
+    onWaiting: ({ reason, server, detail }) => {
+      show(reason, `Waiting for the controller at ${server}${detail === "" ? "" : `: ${detail}`}`);
+    },
+  });
+  try {
+    return await run(controller, {
+      timeoutMs: timeoutMs ?? defaultTimeoutMs,
+      onWaiting: (waits) => {
+        // Numbers that go down are no news, unless a person looks at them.
+        const kind = waits.map((wait) => `${wait.group} ${wait.for} ${wait.reason}`).join();
+        if (waits.length > 0) show(kind, waitingText(waits).replaceAll("\n", "; "));
+      },
+    });
+  } finally {
+    notice.clear();
+  }
+}
+
+/** Why a change was refused, and what to do. */
+function refusalText(refusal: Exclude<ShardChange, { readonly kind: "changed" | "unchanged" }>): string {
+  const seeStatus = "see: balsa shards status";
+  switch (refusal.kind) {
+    case "noGroups":
+      return "Cannot change the groups: no other group is there to take the shards; let one join first";
+    case "alreadyJoined":
+      return `Cannot take group ${refusal.group} in: it is there already; ${seeStatus}`;
+    case "unknownGroup":
+      return `Cannot use group ${refusal.group}: it is not there; ${seeStatus}`;
+    case "noServers":
+      return `Cannot take group ${refusal.group} in: it has no servers; write HOST:PORT,HOST:PORT,…`;
+    case "invalidGroup":
+    case "foreignGroup":
+      return `Cannot take group ${refusal.group} in: ${refusal.problem}`;
+    case "silentGroup":
+      return `Cannot take group ${refusal.group} in: ${refusal.problem}. Start its servers, or correct their addresses`;
+    case "usedNumber":
+      return `Cannot take group ${refusal.group} in: another group had that number, and its shards may be asked for yet. ` +
+        "Begin the new group with a number that was never used, and with empty directories";
+    case "givenUp":
+      return `Cannot take group ${refusal.group} in: it was given up. Begin a new group on its machines, with a number ` +
+        "that was never used, and with empty directories";
+    case "livingGroup":
+      return `Cannot give group ${refusal.group} up: a majority of its servers answers. Let it leave: ` +
+        `balsa shards leave ${refusal.group}`;
+    case "invalidToken":
+      return `Cannot change the tokens: ${refusal.problem}`;
+    case "unknownShard":
+      return `Cannot move shard ${refusal.shard}: there is none of that number; ${seeStatus}`;
+  }
+}
+
+async function existing(controller: ShardController, timeoutMs: number): Promise<ShardConfiguration> {
+  const configuration = await controller.query(undefined, { timeoutMs });
+  if (configuration !== null) return configuration;
+  throw new CommandFailed(
+    "There is no sharded store yet: the first group that joins begins it; see: balsa shards join",
+  );
+}
+
+/** Whether keys cannot be read, or groups do not follow the controller. */
+function isImpaired({ number, groups, abandoned }: ShardConfiguration, reports: readonly GroupReport[]): boolean {
+  const isUnused = abandoned === null || abandoned.every((group) => group === 0);
+  return !isUnused ||
+    reports.some(({ group, latest }) =>
+      latest === null ? Object.hasOwn(groups, group) : latest.problem !== "" || latest.number > number
+    );
+}

@@ -1,0 +1,292 @@
+/**
+ * snapshot save, verify, export and restore: backups of one moment; and the same for a sharded store.
+ *
+ * @module
+ */
+import {
+  type BackupContents,
+  contentsOf,
+  contentsOfShards,
+  entriesOf,
+  entriesOfShards,
+  isOfShards,
+  type OpenKvEntry,
+  openShardsBackup,
+  type RangeEntry,
+  restoreShardsBackup,
+  saveShardsBackup,
+  type ShardsBackup,
+  type SnapshotOptions,
+} from "../../kv/mod.ts";
+import { type Backup, type BackupInfo, openBackup, restoreBackup, saveBackup } from "../../raft/mod.ts";
+import { readPeers, readServers } from "../common/addresses.ts";
+import { type Command, type Flags, jsonOption, type Option } from "../common/command.ts";
+import { CommandFailed, UsageError } from "../common/failure.ts";
+import { defaultClusterName } from "../process/node_settings.ts";
+import type { Output } from "../common/output.ts";
+import { renderBytes, waitingText } from "../common/render.ts";
+import { localShards, readTarget, targetOptions } from "../common/target.ts";
+import { WaitingNotice } from "../common/waiting.ts";
+import { keyLine, openKvLine } from "../commands/import_formats.ts";
+
+const controllerOption: Option = [
+  "--servers <addresses:string>",
+  `Addresses of the controller's servers: HOST:PORT,HOST:PORT,…; ${localShards} unless given`,
+];
+
+const prefixOption: Option = ["--prefix <prefix:string>", "Only keys that begin with this"];
+
+/** The commands. */
+export const snapshotCommands: readonly Command<Output>[] = [
+  { name: "snapshot", description: "Back up a cluster, and start a new one from a backup." },
+  {
+    name: "snapshot save",
+    arguments: "<file:string>",
+    description: "Save all keys, leases and locks of one moment, from a follower, while the cluster runs.",
+    options: [...targetOptions.slice(0, 2), jsonOption],
+    run: save,
+  },
+  {
+    name: "snapshot verify",
+    arguments: "<file:string>",
+    description: "Check every byte of a backup, and load it into memory; exit with 1 if it is damaged.",
+    options: [jsonOption],
+    run: verify,
+  },
+  {
+    name: "snapshot export",
+    arguments: "<file:string>",
+    description: "Print the keys of a backup as JSON Lines, which balsa import puts into a running cluster.",
+    options: [prefixOption],
+    run: exportKeys,
+  },
+  {
+    name: "snapshot restore",
+    arguments: "<file:string>",
+    description: "Create the data directory of a new cluster's first node; the others start with empty ones.",
+    options: [
+      ["--id <id:string>", "The node's name, the first of those in --peers", { required: true }],
+      ["--peers <list:string>", "The nodes of the new cluster: n1=HOST:PORT,n2=HOST:PORT,…", { required: true }],
+      ["--data <directory:string>", "The node's data directory: a new or an empty one", { required: true }],
+      ["--cluster <name:string>", "The new cluster's name", { default: defaultClusterName }],
+    ],
+    run: restore,
+  },
+];
+
+/** Those of a sharded store. */
+export const shardSnapshotCommands: readonly Command<Output>[] = [
+  {
+    name: "shards snapshot",
+    description: "Back up a sharded store, and start a new one from a backup, with any groups.",
+    examples: [
+      ["Save all shards", "balsa shards snapshot save --servers C1,C2,C3 backup"],
+      [
+        "A new store of two groups",
+        "balsa shards snapshot restore --servers C1 --group 1=A1,A2 --group 2=B1,B2 backup",
+      ],
+    ],
+  },
+  {
+    name: "shards snapshot save",
+    arguments: "<file:string>",
+    description: "Save all shards, those of each group as they are at one moment, while the store runs.",
+    options: [controllerOption, jsonOption],
+    run: saveShards,
+  },
+  {
+    name: "shards snapshot verify",
+    arguments: "<file:string>",
+    description: "Check every byte of a backup, and load each shard into memory; exit with 1 if it is damaged.",
+    options: [jsonOption],
+    run: verifyShards,
+  },
+  {
+    name: "shards snapshot export",
+    arguments: "<file:string>",
+    description: "Print the keys of a backup as JSON Lines, which balsa shards import puts into a running store.",
+    options: [prefixOption],
+    run: exportShards,
+  },
+  {
+    name: "shards snapshot restore",
+    arguments: "<file:string>",
+    description: "Begin a sharded store with these shards. Its controller and groups run, on empty directories.",
+    options: [
+      controllerOption,
+      ["--group <servers:string>", "A group of the new store, NUMBER=HOST:PORT,HOST:PORT,…; once for each", {
+        required: true,
+        collect: true,
+      }],
+      [
+        "--listen <address:string>",
+        "HOST:PORT of this machine, where the groups fetch the shards; needed if they are on others",
+      ],
+      ["--insecure", "Allow --listen beyond this machine although there is no authentication"],
+    ],
+    run: restoreShards,
+  },
+];
+
+async function save(output: Output, flags: Flags, [file = ""]: readonly string[]): Promise<void> {
+  const { servers, clusterName = "", tls, token } = await readTarget(flags, output);
+  const saved = await withProgress(output, (onProgress) => {
+    return saveBackup(file, servers, { clusterName, tls, token, onProgress });
+  });
+  if (flags.isSet("json")) output.result(JSON.stringify({ file, ...saved }));
+  else output.result(`Saved ${describe(saved)} from ${saved.node} in ${file}`);
+}
+
+/** Shows on a terminal how much has been saved. */
+async function withProgress<Result>(
+  output: Output,
+  run: (onProgress: (bytes: number) => void) => Promise<Result>,
+): Promise<Result> {
+  const clear = "\r\x1b[K";
+  const show = (text: string): void => void (output.isAttended && output.control(clear + text));
+  return await run((bytes) => show(`${renderBytes(bytes)} saved …`)).finally(() => show(""));
+}
+
+async function verify(output: Output, flags: Flags, [file = ""]: readonly string[]): Promise<void> {
+  const backup = await openOfCluster(file);
+  const contents = await contentsOf(backup).catch((error) => unreadable(file, error));
+  if (flags.isSet("json")) return output.result(JSON.stringify({ file, ...backup.info, contents }));
+  const held = contents === null ? "a state that only the program that made it can read" : describeContents(contents);
+  output.result(`${file} is whole: ${describe(backup.info)}, with ${held}`);
+}
+
+/** Opens a backup, unless it is one of a sharded store. */
+async function openOfCluster(file: string): Promise<Backup> {
+  const backup = await openBackup(file);
+  if (!isOfShards(backup.info)) return backup;
+  throw new CommandFailed(`Cannot use ${file} here: it is of a sharded store; see: balsa shards snapshot --help`);
+}
+
+function unreadable(file: string, error: Error): never {
+  throw new CommandFailed(
+    `Cannot use ${file}: its bytes are as they were saved, but its state cannot be read (${error.message}); use ` +
+      "another backup, and report this",
+  );
+}
+
+function describeContents({ keys, leases, locks, openKvKeys }: BackupContents): string {
+  const others = openKvKeys === 0 ? "" : `, and ${openKvKeys} keys of Deno.openKv`;
+  return `${keys} keys, ${leases} leases, ${locks} locks${others}`;
+}
+
+async function exportKeys(output: Output, flags: Flags, [file = ""]: readonly string[]): Promise<void> {
+  const backup = await openOfCluster(file);
+  await printKeys(output, flags, file, (options) => entriesOf(backup, options));
+}
+
+/** Prints those keys of a backup that the flags ask for. */
+async function printKeys(
+  output: Output,
+  flags: Flags,
+  file: string,
+  entries: (options: SnapshotOptions) => AsyncIterable<RangeEntry>,
+): Promise<void> {
+  const prefix = flags.text("prefix") ?? "";
+  let keys = 0;
+  const print = (line: string): void => {
+    output.result(line);
+    keys++;
+  };
+  // Keys of Deno.openKv have no prefix that could be typed.
+  const onOpenKvEntry = (entry: OpenKvEntry): void => prefix === "" ? print(openKvLine(entry)) : undefined;
+  try {
+    for await (const entry of entries({ prefix, onOpenKvEntry })) {
+      if (output.isClosed) return;
+      print(keyLine(entry));
+    }
+  } catch (error) {
+    const reason = error instanceof Error ? error.message : String(error);
+    throw new CommandFailed(`Cannot print the keys of ${file}: ${reason}`);
+  }
+  const which = prefix === "" ? "" : ` that begin with ${JSON.stringify(prefix)}`;
+  if (output.isAttended || keys === 0) output.note(`${file} has ${keys} keys${which}`);
+}
+
+async function restore(output: Output, flags: Flags, [file = ""]: readonly string[]): Promise<void> {
+  const [id, dataDir] = [flags.needed("id"), flags.directory("data")];
+  const peers = readPeers(flags.needed("peers"));
+  const backup = await openOfCluster(file);
+  await restoreBackup(backup, { id, peers, dataDir, clusterName: flags.needed("cluster") });
+  const others = Object.keys(peers).filter((name) => name !== id);
+  const next = others.length === 0
+    ? ""
+    : `, and ${
+      others.join(", ")
+    } with EMPTY directories: they get everything from ${id}, which alone has what is written until then`;
+  output.result(
+    `${dataDir} holds ${
+      describe(backup.info)
+    }, and is ${id} of a new cluster.\nNext: start ${id} on it as usual${next}.`,
+  );
+}
+
+function describe({ clusterName, last, clusterTimeMs, bytes }: BackupInfo): string {
+  return `cluster ${clusterName} as of entry ${last.index}${timeOf(clusterTimeMs)} (${renderBytes(bytes)})`;
+}
+
+function timeOf(clusterTimeMs: number): string {
+  return clusterTimeMs === 0 ? "" : `, ${new Date(clusterTimeMs).toISOString().replace(/\.\d+Z$/, "Z")}`;
+}
+
+async function saveShards(output: Output, flags: Flags, [file = ""]: readonly string[]): Promise<void> {
+  const { servers, tls, token } = await readTarget(flags, output, localShards);
+  await withProgress(output, (onProgress) => saveShardsBackup(file, servers, { tls, token, onProgress }));
+  const backup = await openShardsBackup(file);
+  if (flags.isSet("json")) output.result(JSON.stringify({ file, ...shownOf(backup) }));
+  else output.result(`Saved ${describeShards(backup)} in ${file}`);
+}
+
+async function verifyShards(output: Output, flags: Flags, [file = ""]: readonly string[]): Promise<void> {
+  const backup = await openShardsBackup(file);
+  const contents = await contentsOfShards(backup).catch((error) => unreadable(file, error));
+  if (flags.isSet("json")) return output.result(JSON.stringify({ file, ...shownOf(backup), contents }));
+  output.result(`${file} is whole: ${describeShards(backup)}, with ${describeContents(contents)}`);
+}
+
+async function exportShards(output: Output, flags: Flags, [file = ""]: readonly string[]): Promise<void> {
+  const backup = await openShardsBackup(file);
+  await printKeys(output, flags, file, (options) => entriesOfShards(backup, options));
+}
+
+async function restoreShards(output: Output, flags: Flags, [file = ""]: readonly string[]): Promise<void> {
+  const groups: Record<string, readonly string[]> = {};
+  for (const [group, addresses] of flags.texts("group").map(readGroup)) {
+    if (group in groups) throw new UsageError(`Cannot use --group ${group}=… twice: give all of its servers at once`);
+    groups[group] = addresses;
+  }
+  const listen = flags.text("listen") ?? undefined;
+  const { servers, tls, token } = await readTarget(flags, output, localShards);
+  const backup = await openShardsBackup(file);
+  const notice = new WaitingNotice(output);
+  const startedMs = performance.now();
+  const { shards } = await restoreShardsBackup(backup, servers, {
+    ...{ groups, listen, tls, token, insecure: flags.isSet("insecure") },
+    onWaiting: (waits) => {
+      if (waits.length === 0) return;
+      const kind = waits.map((wait) => `${wait.group} ${wait.for} ${wait.reason}`).join();
+      notice.show({ kind, text: waitingText(waits).replaceAll("\n", "; ") }, performance.now() - startedMs);
+    },
+  }).finally(() => notice.clear());
+  const { size } = new Set(shards);
+  output.result(`${size === 1 ? "1 group has" : `${size} groups have`} ${describeShards(backup)}`);
+}
+
+/** Reads `NUMBER=HOST:PORT,HOST:PORT,…`. */
+function readGroup(text: string): [group: string, servers: readonly string[]] {
+  const [, group, servers] = /^(\d+)=(.+)$/.exec(text) ?? [];
+  if (group !== undefined && servers !== undefined) return [group, readServers(servers, "--group")];
+  throw new UsageError(`Cannot use --group ${text}: write NUMBER=HOST:PORT,HOST:PORT,…`);
+}
+
+function shownOf({ info: { clusterTimeMs, bytes }, configuration }: ShardsBackup) {
+  return { clusterTimeMs, bytes, configuration: configuration.number, shards: configuration.shards.length };
+}
+
+function describeShards({ info: { clusterTimeMs, bytes }, configuration: { shards } }: ShardsBackup): string {
+  return `the ${shards.length} shards of a sharded store${timeOf(clusterTimeMs)} (${renderBytes(bytes)})`;
+}

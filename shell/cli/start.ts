@@ -1,0 +1,80 @@
+/**
+ * start and shell: the prompt, on a cluster that is started on this machine or on one that runs already.
+ *
+ * @module
+ */
+import type { Command } from "../common/command.ts";
+import { runBatch } from "../repl/line_runner.ts";
+import { LocalCluster } from "../process/local_cluster.ts";
+import type { Output } from "../common/output.ts";
+import { palette } from "../common/render.ts";
+import { Announcer, History, historyFile, type ReplEvents, runRepl } from "../repl/repl.ts";
+import { endings } from "../process/run_server.ts";
+import { type ClusterTarget, withShell } from "../common/session.ts";
+import { readIdentity, readTarget, readTimeout, targetOptions, timeoutOption } from "../common/target.ts";
+
+/** The command `start`. */
+export const startCommand: Command<Output> = {
+  name: "start",
+  description: "Run three nodes on this machine and a shell; without a terminal, commands come from standard input.",
+  options: [
+    ["--data <directory:string>", "Where the nodes keep their data and logs", { default: "./balsa-data" }],
+    ["--port <port:integer>", "Port of the first node; free ones replace those in use", { default: 7001 }],
+    timeoutOption,
+  ],
+  async run(output, flags) {
+    const dataDir = flags.directory("data");
+    const announcer = new Announcer((text) => output.note(text));
+    // All nodes run on this machine.
+    const { tls, token } = readIdentity(flags, []);
+    const target = { timeoutMs: readTimeout(flags), tls, token, output };
+    await using cluster = await LocalCluster.start({
+      dataDir,
+      firstPort: flags.neededInteger("port", 1, 65_535),
+      tls,
+      onLost: (child) => announcer.announce(`Node ${child.settings.id} has ended unexpectedly; see ${child.logFile}`),
+    });
+    const leave = stopOnSignal(cluster);
+    if (output.isTerminal) greet(output, cluster, dataDir);
+    return await runShell({ ...target, servers: cluster.servers }, { leave, announcer });
+  },
+};
+
+/** The command `shell`. */
+export const shellCommand: Command<Output> = {
+  name: "shell",
+  description: "A shell on a running cluster.",
+  options: targetOptions,
+  run: async (output, flags) => await runShell(await readTarget(flags, output)),
+};
+
+/** Stops a cluster and ends the process at a signal. Returns what closes the prompt before, which restores the terminal's mode. */
+export function stopOnSignal(cluster: { stop(): Promise<void> }): AbortSignal {
+  const leave = new AbortController();
+  for (const [signal, number] of endings) {
+    Deno.addSignalListener(signal, () => {
+      leave.abort();
+      void cluster.stop().finally(() => Deno.exit(128 + number));
+    });
+  }
+  return leave.signal;
+}
+
+/** Runs the shell until the user leaves or the input ends; returns the exit code. */
+export async function runShell(target: ClusterTarget, events: ReplEvents | null = null): Promise<number> {
+  return await withShell(target, async (context) => {
+    if (!Deno.stdin.isTerminal() || !target.output.isTerminal) return await runBatch(context, Deno.stdin.readable);
+    target.output.note(palette(target.output.colors).faint("Type help for the commands, Ctrl-D to leave."));
+    return await runRepl(context, History.open(historyFile((name) => Deno.env.get(name))), events);
+  });
+}
+
+function greet(output: Output, cluster: LocalCluster, dataDir: string): void {
+  const colors = palette(output.colors);
+  const nodes = cluster.children.map((child) => `${child.settings.id} ${child.settings.listen}`).join(", ");
+  output.note(`${colors.strong("Balsa")} runs on this machine: ${nodes}`);
+  output.note(`See it at http://${cluster.children[0]?.settings.http}`);
+  output.note(
+    colors.faint(`Data and logs: ${dataDir}. Another shell: balsa shell --servers ${cluster.servers.join(",")}`),
+  );
+}

@@ -1,0 +1,126 @@
+/**
+ * tls init: creates certificates for a small cluster with `openssl`: an authority, and one certificate for each node and for clients.
+ * docs/tls.md shows the same commands.
+ *
+ * @module
+ */
+import { isIP } from "node:net";
+import { readPeers, splitAddress } from "../common/addresses.ts";
+import { type Command, days } from "../common/command.ts";
+import { CommandFailed } from "../common/failure.ts";
+import type { Output } from "../common/output.ts";
+
+/** The commands. */
+export const tlsCommands: readonly Command<Output>[] = [
+  { name: "tls", description: "Create certificates for a cluster that uses TLS." },
+  {
+    name: "tls init",
+    description: "Create an authority, and certificates for nodes and clients, with openssl. Existing files stay.",
+    options: [
+      ["--peers <list:string>", "The nodes, as in balsa node --peers: n1=HOST:PORT,n2=HOST:PORT,…", { required: true }],
+      ["--out <directory:string>", "Directory for the files", { default: "./tls" }],
+      ["--days <count:string>", "Validity of the certificates in days", { default: "3650" }],
+    ],
+    async run(output, flags) {
+      const directory = flags.directory("out");
+      const valid = flags.neededAmount("days", days, 1, 36_500);
+      const made = await makeCertificates({ directory, peers: readPeers(flags.needed("peers")), days: valid });
+      if (made.length === 0) {
+        return output.note(`All certificates are already in ${directory}; delete one to renew it`);
+      }
+      output.result(made.map((name) => `${directory}/${name}.crt`).join("\n"));
+      output.note(
+        `Copy ca.crt and each node's own .crt and .key to its machine, and keep ca.key where no node runs. A node is started ` +
+          `with --tls-cert n1.crt --tls-key n1.key --tls-ca ca.crt; a shell takes client.crt and client.key`,
+      );
+    },
+  },
+];
+
+/** Options of {@link makeCertificates}. */
+interface CertificateOptions {
+  /** Directory for the files; created if missing. */
+  readonly directory: string;
+  /** Address of each node, `HOST:PORT`, by name. */
+  readonly peers: Readonly<Record<string, string>>;
+  /** Validity in days. */
+  readonly days: number;
+}
+
+/** P-256, by its name: LibreSSL before 3.4.1, as on macOS, otherwise writes the curve's numbers, and Deno refuses such a key. */
+const curve = ["-pkeyopt", "ec_paramgen_curve:P-256", "-pkeyopt", "ec_param_enc:named_curve"];
+
+/** Names that clients on a node's own machine dial. */
+const localNames = ["DNS:localhost", "IP:127.0.0.1", "IP:::1"];
+
+/**
+ * Creates `.crt` and `.key` for `ca`, for each node, and for `client`. Keeps existing files, so that a node can be added later.
+ * Returns the names that it created.
+ */
+export async function makeCertificates({ directory, peers, days }: CertificateOptions): Promise<string[]> {
+  await Deno.mkdir(directory, { recursive: true, mode: 0o700 });
+  const made: string[] = [];
+  const make = async (name: string, extensions: string): Promise<void> => {
+    if (await isThere(directory, name)) return;
+    const isAuthority = name === "ca";
+    const newKey = ["-newkey", "ec", ...curve, "-nodes", "-keyout", `${name}.key`];
+    const subject = ["-subj", isAuthority ? "/CN=balsa authority" : `/CN=${name}`];
+    await runOpenssl(directory, ["req", "-new", ...newKey, ...subject, "-out", `${name}.csr`]);
+    const signer = isAuthority ? ["-signkey", "ca.key"] : ["-CA", "ca.crt", "-CAkey", "ca.key", "-CAcreateserial"];
+    const files = ["-in", `${name}.csr`, "-extfile", "/dev/stdin", "-out", `${name}.crt`];
+    await runOpenssl(directory, ["x509", "-req", ...signer, "-days", `${days}`, ...files], extensions);
+    await Deno.remove(`${directory}/${name}.csr`);
+    made.push(name);
+  };
+  await make("ca", "basicConstraints=critical,CA:TRUE\nkeyUsage=critical,keyCertSign,cRLSign\n");
+  for (const [name, address] of Object.entries(peers)) {
+    const hosts = [...new Set([alternativeName(address), ...localNames])];
+    await make(name, `subjectAltName=${hosts.join()}\nextendedKeyUsage=serverAuth,clientAuth\n`);
+  }
+  await make("client", "extendedKeyUsage=clientAuth\n");
+  return made;
+}
+
+/** Returns whether a certificate and its key exist. Throws if only one does: replacing it could lock nodes out. */
+async function isThere(directory: string, name: string): Promise<boolean> {
+  const files = [`${directory}/${name}.crt`, `${directory}/${name}.key`];
+  const found = await Promise.all(files.map((file) => Deno.lstat(file).then(() => true, () => false)));
+  if (found[0] === found[1]) return found[0] === true;
+  const [there, missing] = found[0] ? files : files.reverse();
+  throw new CommandFailed(`Cannot continue: ${there} exists but ${missing} is missing; restore it, or delete both`);
+}
+
+function alternativeName(address: string): string {
+  const parts = splitAddress(address);
+  if ("problem" in parts) throw new CommandFailed(`Cannot make a certificate for ${address}: ${parts.problem}`);
+  return `${isIP(parts.host) === 0 ? "DNS" : "IP"}:${parts.host}`;
+}
+
+async function runOpenssl(directory: string, args: readonly string[], input = ""): Promise<void> {
+  let process: Deno.ChildProcess;
+  try {
+    process = new Deno.Command("openssl", {
+      args: [...args],
+      cwd: directory,
+      stdin: "piped",
+      stdout: "null",
+      stderr: "piped",
+    })
+      .spawn();
+  } catch (error) {
+    if (!(error instanceof Deno.errors.NotFound)) throw error;
+    throw new CommandFailed(
+      "Cannot make certificates: the program openssl is not installed (apt install openssl); run this on any machine that " +
+        "has it, and copy the files",
+    );
+  }
+  const writer = process.stdin.getWriter();
+  await writer.write(new TextEncoder().encode(input)).then(() => writer.close()).catch(() => {
+    // openssl exited without reading; its exit code says why.
+  });
+  const { success, stderr } = await process.output();
+  if (success) return;
+  throw new CommandFailed(
+    `Cannot make certificates: openssl ${args[0]} failed: ${new TextDecoder().decode(stderr).trim()}`,
+  );
+}

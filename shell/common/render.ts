@@ -1,0 +1,394 @@
+/**
+ * Pure functions that format results as text.
+ *
+ * @module
+ */
+import {
+  type GroupReport,
+  type GroupWait,
+  type KvStatus,
+  type ShardConfiguration,
+  type ShardLoss,
+  type ShardStatus,
+  waitsOf,
+  waitText,
+} from "../../kv/mod.ts";
+import { truncate } from "../../raft/encoding/truncate.ts";
+
+/** Colours by meaning. */
+export interface Palette {
+  /** For success. */
+  good(text: string): string;
+  /** For errors. */
+  bad(text: string): string;
+  /** For the most important part of a line. */
+  strong(text: string): string;
+  /** For details. */
+  faint(text: string): string;
+}
+
+/** Returns a palette of ANSI colours, or one that leaves text unchanged. */
+export function palette(colors: boolean): Palette {
+  const paint = (start: number, end: number) => (text: string): string =>
+    colors ? `\x1b[${start}m${text}\x1b[${end}m` : text;
+  return { good: paint(32, 39), bad: paint(31, 39), strong: paint(1, 22), faint: paint(2, 22) };
+}
+
+/** Returns the width of text on the screen, without colour sequences. */
+function width(text: string): number {
+  return text.replace(/\p{Cc}\[\d+m/gu, "").length;
+}
+
+/** Formats rows as columns, two spaces apart. Columns whose header begins with ">" are right-aligned. */
+export function renderTable(headers: readonly string[], rows: readonly (readonly string[])[], colors: Palette): string {
+  const alignRight = headers.map((header) => header.startsWith(">"));
+  const titles = headers.map((header) => colors.faint(header.replace(/^>/, "")));
+  const widths = titles.map((title, column) => Math.max(width(title), ...rows.map((row) => width(row[column] ?? ""))));
+  const renderRow = (row: readonly string[]): string =>
+    row.map((cell, column) => {
+      const padding = " ".repeat((widths[column] ?? 0) - width(cell));
+      return alignRight[column] ? padding + cell : cell + padding;
+    }).join("  ").trimEnd();
+  return [titles, ...rows].map(renderRow).join("\n");
+}
+
+/** Formats `1536` as `1.5 KiB`. */
+export function renderBytes(bytes: number): string {
+  if (bytes < 1024) return `${bytes} B`;
+  const units = ["KiB", "MiB", "GiB", "TiB"];
+  let value = bytes / 1024;
+  let unit = 0;
+  while (value >= 1024 && unit < units.length - 1) {
+    value /= 1024;
+    unit += 1;
+  }
+  return `${value.toFixed(1)} ${units[unit]}`;
+}
+
+/** Formats a duration with three digits: `0.42 ms`, `12.3 ms`, `1.50 s`. */
+export function renderDuration(durationMs: number): string {
+  if (durationMs >= 1000) return `${(durationMs / 1000).toFixed(2)} s`;
+  return `${durationMs.toFixed(durationMs < 10 ? 2 : 1)} ms`;
+}
+
+/** The status of a server, or why it cannot be reached. */
+export type ServerReport = ReachableServer | UnreachableServer;
+
+/** A server that answered. */
+export interface ReachableServer extends KvStatus {
+  /** Discriminates the union. */
+  readonly kind: "up";
+  /** Its address, `HOST:PORT`. */
+  readonly address: string;
+}
+
+/** A server that did not answer. */
+export interface UnreachableServer {
+  /** Discriminates the union. */
+  readonly kind: "down";
+  /** Its address, `HOST:PORT`. */
+  readonly address: string;
+  /** The reason. */
+  readonly reason: string;
+}
+
+/** The columns of the status, and whether they are shown where there is little room. */
+const statusColumns: readonly (readonly [
+  header: string,
+  isNarrow: boolean,
+  cell: (report: ReachableServer, colors: Palette) => string,
+])[] = [
+  ["address", true, ({ address }) => address],
+  ["node", true, ({ id }) => id],
+  ["version", false, renderVersion],
+  ["role", true, renderRole],
+  [">term", true, ({ term }) => String(term)],
+  ["leader", true, ({ leader }) => leader ?? "none"],
+  [">commitIndex", true, ({ commitIndex }) => String(commitIndex)],
+  [">lastApplied", true, ({ lastApplied }) => String(lastApplied)],
+  [">log", false, ({ logBytes }) => renderBytes(logBytes)],
+  [">snapshot", false, ({ snapshotIndex }) => snapshotIndex === 0 ? "none" : `@${snapshotIndex}`],
+  [
+    ">store",
+    false,
+    ({ storeBytes, quotaBytes }) => quotaBytes === 0 ? "" : `${(100 * storeBytes / quotaBytes).toFixed(1)} %`,
+  ],
+  [
+    ">fsync p50/p99/max ms",
+    false,
+    ({ syncP50Ms, syncP99Ms, syncMaxMs }) => [syncP50Ms, syncP99Ms, syncMaxMs].map(renderMs).join("/"),
+  ],
+];
+
+/**
+ * Formats one line for each server, and a sentence for each problem of the cluster. Leaves columns out if the lines would be wider
+ * than `columns`.
+ */
+export function renderStatus(reports: readonly ServerReport[], colors: Palette, columns = Infinity): string {
+  const up = reports.filter((report) => report.kind === "up");
+  const table = (isNarrow: boolean): string => {
+    const shown = statusColumns.filter((column) => column[1] || !isNarrow);
+    return renderTable(
+      shown.map(([header]) => header),
+      up.map((one) => shown.map(([, , cell]) => cell(one, colors))),
+      colors,
+    );
+  };
+  const full = table(false);
+  const isTooWide = full.split("\n").some((line) => width(line) > columns);
+  const down = reports.filter((report) => report.kind === "down")
+    .map(({ address, reason }) => `${address}  ${colors.bad("unreachable")}  ${reason}`);
+  const problems = [...judge(reports), ...reports.flatMap(warningsOf)].flatMap((text) => wrap(text, columns)).map((
+    text,
+  ) => colors.bad(text));
+  return [...up.length === 0 ? [] : [isTooWide ? table(true) : full], ...down, ...problems].join("\n");
+}
+
+/** Cuts a line without colours to this width, and shows that it did. */
+export function cut(line: string, columns: number): string {
+  return line.length <= columns ? line : `${truncate(line, columns - 1)}…`;
+}
+
+/** Divides a text into lines of at most `columns` characters, where it has spaces. */
+export function wrap(text: string, columns: number): string[] {
+  const lines = [""];
+  for (const word of text.split(" ")) {
+    const line = lines.at(-1) ?? "";
+    if (line === "") lines[lines.length - 1] = word;
+    else if (line.length + 1 + word.length <= columns) lines[lines.length - 1] = `${line} ${word}`;
+    else lines.push(word);
+  }
+  return lines;
+}
+
+/** What a node understands, and what its cluster uses of that while it is less. */
+function renderVersion({ version, clusterVersion }: ReachableServer): string {
+  return clusterVersion < version ? `${version}, uses ${clusterVersion}` : String(version);
+}
+
+function renderRole(report: ReachableServer, colors: Palette): string {
+  // A failed node still reports its last role.
+  if (report.state !== "running") return colors.bad(report.state);
+  return report.role === "leader" ? colors.good(report.role) : report.role;
+}
+
+/** Formats a duration in milliseconds, without the unit. */
+function renderMs(durationMs: number): string {
+  return durationMs.toFixed(durationMs < 10 ? 2 : 0);
+}
+
+/** Returns what keeps a cluster from serving as it should, a sentence each. */
+export function judge(reports: readonly ServerReport[]): string[] {
+  const up = reports.filter((report): report is ReachableServer => report.kind === "up");
+  if (up.length === 0) return ["No server answers; is the cluster running?"];
+  const problems = [...clustersOf(up), ...up.flatMap(problemsOf)];
+  // Followers know a leader that is not among these servers, and a node that waits gives its own reason.
+  const hasLeader = up.some(({ state, leader }) => state === "running" && leader !== null);
+  if (!hasLeader && up.some(({ state }) => state !== "waiting")) {
+    problems.push("No leader: a majority of the nodes must be up and connected before the cluster can answer.");
+  }
+  return problems;
+}
+
+/** Names the clusters if the servers are in more than one. */
+function clustersOf(up: readonly ReachableServer[]): string[] {
+  const clusters = [...Map.groupBy(up.filter(({ clusterId }) => clusterId !== ""), ({ clusterId }) => clusterId)];
+  if (clusters.length < 2) return [];
+  const parts = clusters.map(([id, members]) =>
+    `${members.map((member) => `${member.id} at ${member.address}`).join(", ")} in ${id}`
+  );
+  return [
+    `These nodes are in ${clusters.length} clusters: ${parts.join("; ")}. Clients must know the addresses of one only.`,
+  ];
+}
+
+/** What may become an outage. */
+function warningsOf(report: ServerReport): string[] {
+  return report.kind === "up" ? report.concerns.map((concern) => `${report.id}: ${concern}.`) : [];
+}
+
+function problemsOf({ id, state, waiting, isDiskFull }: ReachableServer): string[] {
+  const problems = waiting === "" ? [] : [waiting];
+  if (isDiskFull) problems.push(`${id} has no room on its disk: it takes no writes until there is some.`);
+  if (state === "diverged") {
+    problems.push(
+      `${id} has, or may have, another state than the other replicas: it serves nothing. Its log says more.`,
+    );
+  }
+  return problems;
+}
+
+/** Returns the leader with the highest term: one of an earlier term does not know yet that it was deposed. */
+export function findLeader(reports: readonly ServerReport[]): ReachableServer | null {
+  let leader: ReachableServer | null = null;
+  for (const report of reports) {
+    if (report.kind !== "up" || report.state !== "running" || report.role !== "leader") continue;
+    if (report.term > (leader?.term ?? -1)) leader = report;
+  }
+  return leader;
+}
+
+/** Formats a value as text: bytes in hexadecimal, which terminals can show and scripts can parse. */
+export function renderValue(value: string | Uint8Array): string {
+  return typeof value === "string" ? value : `0x${value.toHex()}`;
+}
+
+/**
+ * Formats a key or value as a field of a line for programs. A text with one of the `separators` would look like another line or
+ * field, so it becomes a JSON string, and so does a text that could be taken for such a string. All others stay as they are.
+ */
+export function renderField(text: string, separators: RegExp): string {
+  return isAmbiguous(text, separators) ? JSON.stringify(text) : text;
+}
+
+function isAmbiguous(text: string, separators: RegExp): boolean {
+  if (separators.test(text)) return true;
+  if (!text.startsWith('"') || !text.endsWith('"')) return false;
+  try {
+    const inner: unknown = JSON.parse(text);
+    return typeof inner === "string" && isAmbiguous(inner, separators);
+  } catch {
+    return false;
+  }
+}
+
+/** Formats a key, a tab and a value as one line for programs. */
+export function renderPair(key: string, value: string | Uint8Array): string {
+  return `${renderField(key, /[\n\t]/)}\t${renderField(renderValue(value), /\n/)}`;
+}
+
+/**
+ * Escapes control characters other than line feed and tab, as `\x1b`, so that a stored value cannot move the cursor or change
+ * colours.
+ */
+export function renderForTerminal(value: string): string {
+  return value.replace(
+    /(?![\n\t])\p{Cc}/gu,
+    (character) => `\\x${character.charCodeAt(0).toString(16).padStart(2, "0")}`,
+  );
+}
+
+// Who has which shards.
+
+/** A line for each group, and one for each that waits; with `withEach` one for each shard, too. */
+export function renderShards(
+  configuration: ShardConfiguration,
+  reports: readonly GroupReport[],
+  colors: Palette,
+  withEach: boolean,
+): string {
+  const { number, shards, groups } = configuration;
+  const waits = waitsOf(reports, configuration);
+  const parts = [
+    `configuration ${number}, ${shards.length} shards, ${Object.keys(groups).length} groups`,
+    groupTable(configuration, reports, colors),
+  ];
+  if (withEach) parts.push(shardTable(configuration, reports, colors));
+  const holders = [...new Set(configuration.abandoned ?? [])].filter((group) => group !== 0);
+  if (holders.length > 0) {
+    const place = `Their data is only at group ${holders.join(", ")}: keep its servers, and let a group join`;
+    parts.push(colors.bad(`no group has the shards, so no key can be read. ${place}`));
+  }
+  if (waits.length > 0) parts.push(waitingText(waits));
+  else if (holders.length === 0) parts.push(colors.good("all shards are where they belong"));
+  return parts.join("\n");
+}
+
+/** Who waits for whom, a line each, and what to do where nothing comes by itself. */
+export function waitingText(waits: readonly GroupWait[]): string {
+  const silent = new Set(waits.flatMap((wait) => wait.silent ?? []));
+  const advice = [...silent].map((group) =>
+    `start group ${group}'s servers on their directories; if those are lost for ever: balsa shards give-up ${group}`
+  );
+  const texts = waits.map((wait) => {
+    const { bytes, allBytes } = wait;
+    return `${waitText(wait)}${
+      allBytes === 0 ? "" : `, ${renderBytes(bytes)} of about ${renderBytes(allBytes)} are here`
+    }`;
+  });
+  return [...texts, ...advice].join("\n");
+}
+
+/** What it costs to give a group up. */
+export function lossText(group: number, losses: readonly ShardLoss[]): string {
+  const lines: string[] = [];
+  const add = (shards: readonly ShardLoss[], text: string): void => {
+    if (shards.length > 0) lines.push(`${shardList(shards.map(({ shard }) => shard))}: ${text}`);
+  };
+  add(losses.filter(({ from }) => from === null), `all data is LOST with group ${group}`);
+  for (const [from, shards] of Map.groupBy(losses, (loss) => loss.from)) {
+    if (from === null) continue;
+    const [uncertain, certain] = [true, false].map((is) => shards.filter(({ isUncertain }) => isUncertain === is));
+    add(certain ?? [], `taken back from group ${from}; what group ${group} has written since is LOST`);
+    add(uncertain ?? [], `not known; group ${from} may still have the data, and does not answer`);
+  }
+  return lines.length === 0 ? `Nothing is lost: no shard is only at group ${group}` : lines.join("\n");
+}
+
+/** `shards 1-3, 7`. */
+function shardList(shards: readonly number[]): string {
+  const ranges: string[] = [];
+  for (let at = 0; at < shards.length;) {
+    let end = at;
+    while (shards[end + 1] === (shards[end] ?? 0) + 1) end++;
+    ranges.push(end === at ? `${shards[at]}` : `${shards[at]}-${shards[end]}`);
+    at = end + 1;
+  }
+  return `${shards.length === 1 ? "shard" : "shards"} ${ranges.join(", ")}`;
+}
+
+function groupTable(configuration: ShardConfiguration, reports: readonly GroupReport[], colors: Palette): string {
+  const headers = [
+    ">group",
+    "servers",
+    "leader",
+    ">configuration",
+    ">shards",
+    ">keys",
+    ">bytes",
+    ">coming",
+    ">leaving",
+  ];
+  const rows = reports.map(({ group, servers, latest }) => {
+    const answering = servers.filter((status) => status !== null).length;
+    const owned = configuration.shards.filter((owner) => owner === group).length;
+    const up = `${answering} of ${servers.length}`;
+    if (latest === null) return [String(group), colors.bad(up), "", "", String(owned), "", "", "", ""];
+    const leader = servers.find((status) => status?.role === "leader");
+    const of = (state: string): readonly ShardStatus[] => latest.shards.filter((shard) => shard.state === state);
+    const sum = (figure: "keys" | "bytes"): number => of("serving").reduce((total, shard) => total + shard[figure], 0);
+    return [
+      ...[String(group), answering < servers.length ? colors.bad(up) : up, leader?.id ?? colors.bad("none")],
+      ...[String(latest.number), String(owned), String(sum("keys")), renderBytes(sum("bytes"))],
+      ...[String(of("gaining").length), String(of("lost").length)],
+    ];
+  });
+  return renderTable(headers, rows, colors);
+}
+
+/** For each shard whose it is, who has it, and from where it comes. */
+function shardTable({ shards }: ShardConfiguration, reports: readonly GroupReport[], colors: Palette): string {
+  const copies = Map.groupBy(
+    reports.flatMap(({ group, latest }) => (latest?.shards ?? []).map((row) => ({ ...row, group }))),
+    ({ shard }) => shard,
+  );
+  const rows = shards.map((owner, shard) => {
+    const all = copies.get(shard) ?? [];
+    const own = all.find(({ group, state }) => group === owner && state !== "lost");
+    const holder = all.find(({ state }) => state === "serving") ?? all.find(({ state }) => state === "lost");
+    const state = own === undefined ? "not known" : own.state === "serving" ? "served" : `waits for group ${own.peer}`;
+    return [
+      ...[String(shard), owner === 0 ? "none" : String(owner), own?.state === "serving" ? state : colors.bad(state)],
+      ...(holder === undefined ? ["", "", ""] : [String(holder.group), String(holder.keys), renderBytes(holder.bytes)]),
+    ];
+  });
+  return renderTable([">shard", ">group", "state", ">data at", ">keys", ">bytes"], rows, colors);
+}
+
+const barWidth = 30;
+
+/** Formats a bar for `share`, from 0 to 1, followed by a text. */
+export function renderBar(share: number, text: string): string {
+  const filled = Math.floor(barWidth * Math.min(1, Math.max(0, share)));
+  return `[${"#".repeat(filled)}${".".repeat(barWidth - filled)}] ${text}`;
+}

@@ -1,0 +1,274 @@
+/**
+ * What the commands on a cluster share: their context, which is opened here, and how each makes a call.
+ *
+ * @module
+ */
+import {
+  Clerk,
+  ClerkError,
+  type ClerkOptions,
+  type ClientWaiting,
+  type Consistency,
+  type ReadResult,
+  ShardClerk,
+  ShardTokens,
+  type Value,
+} from "../../kv/mod.ts";
+import {
+  MembersClient,
+  type MembersClientOptions,
+  realPlatform,
+  type TlsOptions,
+  TokensClient,
+} from "../../raft/mod.ts";
+import type { Command, Flags } from "./command.ts";
+import { CommandFailed, exitFailed, exitUnknown } from "./failure.ts";
+import type { Output } from "./output.ts";
+import { palette, renderDuration, type ServerReport } from "./render.ts";
+import { describeWaiting, WaitingNotice } from "./waiting.ts";
+
+/** Options of a call on a {@link Store}. */
+export interface CallOptions {
+  /** Cancels the call when aborted. */
+  readonly signal?: AbortSignal;
+}
+
+/** The part of a Clerk that get, put and append use; narrow, so that tests can fake it. */
+export interface Store {
+  /** Returns the value of `key` and its version, "" and 0 if it is missing. */
+  get(key: string, options?: CallOptions & { readonly consistency?: Consistency }): Promise<ReadResult>;
+  /** Sets the value of `key`. */
+  put(key: string, value: Value, options?: CallOptions & { readonly lease?: number }): Promise<unknown>;
+  /** Appends to the value of `key`. */
+  append(key: string, value: Value, options?: CallOptions): Promise<unknown>;
+}
+
+/** The part of a `MembersClient` that commands use; narrow, so that tests can fake it. */
+export type MemberCalls = Pick<MembersClient, "list" | "add" | "remove" | "move" | "lead">;
+
+/** Options of one call of {@link MemberCalls}: its limits and its progress callbacks. */
+export type MemberCallOptions = Omit<MembersClientOptions, "network" | "clock" | "clusterName">;
+
+/** The part of a `TokensClient` that commands use; narrow, so that tests can fake it. */
+export type TokenCalls = Pick<TokensClient, "add" | "remove" | "list" | typeof Symbol.asyncDispose>;
+
+/** A running shell. */
+export interface ShellContext {
+  /** The cluster's keys and values. */
+  readonly store: Store;
+  /** The cluster's Clerk, for all other commands on keys. */
+  readonly clerk: Clerk | ShardClerk;
+  /** Whether the store is sharded. */
+  readonly isSharded: boolean;
+  /** Whether a child process may read standard input; false while the shell reads commands from it. */
+  readonly stdinIsFree: boolean;
+  /** Creates a client of the cluster's members for one call. */
+  readonly members: (options: MemberCallOptions) => MemberCalls;
+  /** Creates a client of the cluster's tokens for one call. */
+  readonly tokens: () => TokenCalls;
+  /** Requests the status of every server, and reports servers that cannot be reached as down. */
+  readonly askServers: (signal: AbortSignal) => Promise<readonly ServerReport[]>;
+  /** Receives results and messages. */
+  readonly output: Output;
+  /** Shows what a call in flight is waiting for. */
+  readonly waiting: WaitingNotice;
+  /** Timeout of one call in milliseconds; null for none. */
+  readonly timeoutMs: number | null;
+  /** Keys used so far, for completion. */
+  readonly recentKeys: Set<string>;
+  /** Cancels the call in flight when aborted; a new one for every line. */
+  signal: AbortSignal;
+  /** Number of calls without an answer yet. */
+  callsInFlight: number;
+  /** Whether the time that each call took is shown. */
+  showTime: boolean;
+  /** Duration of the last successful call in milliseconds. */
+  lastCallMs: number;
+  /** Set by `exit`: the shell ends after the current line. */
+  isLeaving: boolean;
+}
+
+/** A command on a cluster, or on the prompt itself. */
+export interface ShellCommand extends Command<ShellContext> {
+  /** How many words the prompt takes as keys and values even if they begin with two dashes; 0 by default. */
+  readonly literalWords?: number;
+  /** Whether a sharded store lacks it; false by default. */
+  readonly needsOneCluster?: boolean;
+}
+
+/** Timeout for the servers' status while a call waits, in milliseconds: less than the second between two notices. */
+const surveyTimeoutMs = 800;
+
+/** How to connect to a cluster. */
+export interface ClusterTarget {
+  /** Addresses of its nodes, `HOST:PORT`. */
+  readonly servers: readonly string[];
+  /** Its name; nodes of another cluster refuse every call. Any cluster by default. */
+  readonly clusterName?: string;
+  /** Files for TLS; none by default. */
+  readonly tls?: TlsOptions | undefined;
+  /** The caller's token, for a cluster that has tokens. */
+  readonly token?: string | undefined;
+  /** Timeout of one call in milliseconds; null for none. */
+  readonly timeoutMs: number | null;
+  /** Receives results and messages. */
+  readonly output: Output;
+  /** See {@link ShellContext}; false by default. */
+  readonly stdinIsFree?: boolean;
+  /** Whether `servers` are the controller of a sharded store; false by default. */
+  readonly isSharded?: boolean;
+}
+
+/** Runs `body` with the context of a shell, then closes the connections. */
+export async function withShell<T>(target: ClusterTarget, body: (context: ShellContext) => Promise<T>): Promise<T> {
+  let isAsking = false;
+  const { tls, token, clusterName = "" } = target;
+  const options: ClerkOptions = {
+    ...{ tls, token },
+    // The shell ends calls itself, and shows what they are waiting for.
+    timeoutMs: Infinity,
+    onWaiting: (state) => {
+      if (isAsking) return;
+      isAsking = true;
+      void explainWaiting(context, state).finally(() => isAsking = false);
+    },
+  };
+  await using clerk = target.isSharded === true
+    ? new ShardClerk(target.servers, options)
+    : new Clerk(target.servers, { ...options, clusterName });
+  const context: ShellContext = {
+    store: {
+      get: (key, options) => clerk.getValue(key, options),
+      put: (key, value, options) => clerk.put(key, value, options),
+      append: (key, value, options) => clerk.append(key, value, options),
+    },
+    clerk,
+    isSharded: target.isSharded === true,
+    stdinIsFree: target.stdinIsFree ?? false,
+    members: (calls) => new MembersClient(target.servers, { ...realPlatform, tls, token, clusterName, ...calls }),
+    tokens: () =>
+      target.isSharded === true
+        ? new ShardTokens(target.servers, { tls, token })
+        : new TokensClient(target.servers, { ...realPlatform, tls, token, clusterName }),
+    askServers: (signal) => Promise.all(target.servers.map((address) => askServer(clerk, address, signal))),
+    output: target.output,
+    waiting: new WaitingNotice(target.output),
+    timeoutMs: target.timeoutMs,
+    recentKeys: new Set(),
+    signal: new AbortController().signal,
+    callsInFlight: 0,
+    showTime: false,
+    lastCallMs: 0,
+    isLeaving: false,
+  };
+  return await body(context);
+}
+
+/** Shows what a call is waiting for, judged by all servers and not only the one that the Clerk tried last. */
+async function explainWaiting(context: ShellContext, state: ClientWaiting): Promise<void> {
+  const reports = await context.askServers(AbortSignal.timeout(surveyTimeoutMs));
+  // The call may have been answered in the meantime.
+  if (context.callsInFlight > 0) context.waiting.show(describeWaiting(state, reports), state.sinceMs);
+}
+
+async function askServer(clerk: Clerk | ShardClerk, address: string, signal: AbortSignal): Promise<ServerReport> {
+  try {
+    return { kind: "up", address, ...await clerk.status(address, { signal }) };
+  } catch (error) {
+    return { kind: "down", address, reason: signal.aborted ? "no answer" : reasonOf(error, address) };
+  }
+}
+
+/** Returns the innermost message, without the address, which the caller shows. */
+function reasonOf(error: unknown, address: string): string {
+  if (!(error instanceof Error)) return String(error);
+  if (error.cause instanceof Error) return reasonOf(error.cause, address);
+  return error.message.replace(`Cannot connect to ${address}: `, "").replace(`${address} refused: `, "it refuses: ");
+}
+
+/** The user cancelled the call with Ctrl-C. */
+export class Interrupted extends CommandFailed {}
+
+/** The command that makes a call. */
+type Verb =
+  | "get"
+  | "put"
+  | "append"
+  | "cas"
+  | "del"
+  | "incr"
+  | "scan"
+  | "txn"
+  | "lock"
+  | "export"
+  | "import"
+  | "lease"
+  | "look";
+
+/** Runs one call until it is answered, times out or is cancelled. `key` is "" for calls without one. */
+export async function call<T>(
+  context: ShellContext,
+  verb: Verb,
+  key: string,
+  run: (options: CallOptions) => Promise<T>,
+): Promise<T> {
+  const timeout = context.timeoutMs === null ? null : AbortSignal.timeout(context.timeoutMs);
+  const signal = timeout === null ? context.signal : AbortSignal.any([context.signal, timeout]);
+  const start = performance.now();
+  context.callsInFlight += 1;
+  try {
+    const result = await run({ signal });
+    if (key !== "" && verb !== "lock") context.recentKeys.add(key);
+    context.lastCallMs = performance.now() - start;
+    return result;
+  } catch (error) {
+    // Report the reason of the abort, not the error that it caused.
+    const { fate, exitCode } = describeOutcome(verb, error);
+    if (context.signal.aborted) throw new Interrupted(`Interrupted${fate}`, exitCode);
+    if (timeout?.aborted) {
+      throw new CommandFailed(
+        `Cannot ${verb}${key === "" ? "" : ` ${JSON.stringify(key)}`}: no answer within ${context.timeoutMs} ms${
+          waitedFor(context)
+        }` +
+          `${fate}; see which nodes are up with: status`,
+        exitCode,
+      );
+    }
+    throw error;
+  } finally {
+    context.callsInFlight -= 1;
+    context.waiting.clear();
+  }
+}
+
+function waitedFor(context: ShellContext): string {
+  const { obstacle } = context.waiting;
+  return obstacle === null ? "" : ` (${obstacle.text})`;
+}
+
+/** Returns the outcome of a cancelled call as the end of a sentence, and the exit code. */
+function describeOutcome(verb: Verb, error: unknown): { readonly fate: string; readonly exitCode: number } {
+  if (verb === "get" || verb === "scan" || verb === "export" || verb === "look") {
+    return { fate: "", exitCode: exitFailed };
+  }
+  const isNotDone = error instanceof ClerkError && error.code !== "unknown";
+  return isNotDone
+    ? { fate: `; the ${verb} was not carried out`, exitCode: exitFailed }
+    : { fate: `; the ${verb} may still take effect`, exitCode: exitUnknown };
+}
+
+/** Confirms a write on a terminal; scripts use the exit code. */
+export function printDone(context: ShellContext): void {
+  if (context.output.isTerminal) context.output.result("ok");
+  printTime(context);
+}
+
+/** Prints the duration of the last call to standard error, after `time on`. */
+export function printTime(context: ShellContext): void {
+  if (context.showTime) context.output.note(palette(context.output.colors).faint(renderDuration(context.lastCallMs)));
+}
+
+/** Returns the width that a command's lines may have: that of the terminal, unless `--wide` is given or the lines go elsewhere. */
+export function columnsFor({ output }: Pick<ShellContext, "output">, flags: Flags): number {
+  return output.isTerminal && !flags.isSet("wide") ? output.columns : Infinity;
+}

@@ -1,0 +1,101 @@
+/**
+ * The options that say which cluster a command is for, and how long it may take.
+ *
+ * @module
+ */
+import { exposureProblem, type TlsOptions } from "../../raft/mod.ts";
+import { readServers } from "./addresses.ts";
+import { UsageError } from "./failure.ts";
+import { type Flags, milliseconds, type Option } from "./command.ts";
+import type { Output } from "./output.ts";
+import type { ClusterTarget } from "./session.ts";
+
+/** The options of every command: certificates and a token. */
+export const identityOptions: readonly Option[] = [
+  ["--tls-cert <file:string>", "Speak TLS, with this certificate (PEM); see: balsa tls init"],
+  ["--tls-key <file:string>", "The certificate's private key"],
+  ["--tls-ca <file:string>", "The certificate of the cluster's authority"],
+  ["--token <token:string>", "The token that balsa token add printed; BALSA_TOKEN hides it from other users"],
+];
+
+/** Returns the files for TLS, or undefined if none is given. */
+export function readTls(flags: Flags): TlsOptions | undefined {
+  const [cert, key, ca] = [flags.text("tlsCert"), flags.text("tlsKey"), flags.text("tlsCa")];
+  if (cert !== null && key !== null && ca !== null) return { cert, key, ca };
+  const missing = Object.entries({ "--tls-cert": cert, "--tls-key": key, "--tls-ca": ca })
+    .filter(([, path]) => path === null).map(([flag]) => flag);
+  if (missing.length === 3) return undefined;
+  throw new UsageError(
+    `Cannot speak TLS without ${missing.join(" and ")}: it takes all of --tls-cert, --tls-key, --tls-ca`,
+  );
+}
+
+/** Returns the certificate and the token of a command. */
+export function readIdentity(
+  flags: Flags,
+  servers: readonly string[],
+): { readonly tls: TlsOptions | undefined; readonly token: string | undefined } {
+  const tls = readTls(flags);
+  // A file that it was kept in may have ended in a line feed, or begun with a byte-order mark.
+  const token = flags.text("token")?.trim();
+  if (token === undefined) return { tls, token };
+  if (!/^[\w-]+\.[\da-f]{64}$/.test(token)) {
+    throw new UsageError(
+      "Cannot use the token: it is not of the form that balsa token add prints, NAME. and 64 digits",
+    );
+  }
+  const problem = exposureProblem(servers, tls);
+  if (problem === null) return { tls, token };
+  throw new UsageError(`Cannot send the token: ${problem}; add --tls-cert, --tls-key and --tls-ca`);
+}
+
+/** Where the first server of `balsa start` listens, and that of `balsa shards start`. */
+export const localCluster = "127.0.0.1:7001";
+/** See {@link localCluster}. */
+export const localShards = "127.0.0.1:7101";
+
+/** How `--timeout` is declared. */
+export const timeoutOption: Option = [
+  "--timeout <time:string>",
+  "Give up after this time, such as 5s; by default, calls on keys and changes of members never do",
+];
+
+/** The options that name a cluster, and limit what is asked of it. */
+export const targetOptions: readonly Option[] = [
+  ["--servers <addresses:string>", `Addresses of some nodes: HOST:PORT,HOST:PORT,…; ${localCluster} unless given`],
+  ["--cluster <name:string>", "The cluster's name; nodes of another cluster refuse the call"],
+  timeoutOption,
+];
+
+/** Reads {@link targetOptions}; throws a {@link UsageError} that says what to write instead. `local` is asked unless others are given. */
+export async function readTarget(flags: Flags, output: Output, local: string = localCluster): Promise<ClusterTarget> {
+  const addresses = await findServers(flags, local);
+  return {
+    servers: addresses,
+    clusterName: flags.text("cluster") ?? "",
+    timeoutMs: readTimeout(flags),
+    ...readIdentity(flags, addresses),
+    output,
+  };
+}
+
+/** Returns the servers to ask: those of `--servers`, or the one at `local` if it runs. */
+export async function findServers(flags: Flags, local: string): Promise<readonly string[]> {
+  const servers = flags.text("servers");
+  if (servers !== null) return readServers(servers);
+  const [hostname = "", port] = local.split(":");
+  try {
+    // A call would wait for a server that is not there, and the user may have forgotten to name another one.
+    (await Deno.connect({ hostname, port: Number(port) })).close();
+    return [local];
+  } catch {
+    throw new UsageError(
+      `Cannot find the cluster: --servers is missing, and nothing listens on ${local}; add --servers HOST:PORT,HOST:PORT,…`,
+    );
+  }
+}
+
+/** Reads `--timeout` in milliseconds; null if it was not given. */
+export function readTimeout(flags: Flags): number | null {
+  return flags.amount("timeout", milliseconds, 1, 2 ** 31 - 1);
+}

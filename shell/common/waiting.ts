@@ -1,0 +1,106 @@
+/**
+ * Shows what a call is waiting for: on a terminal as a temporary line, elsewhere as a line on standard error each time the kind
+ * of obstacle changes.
+ *
+ * @module
+ */
+import type { ClientWaiting } from "../../kv/mod.ts";
+import type { Output } from "./output.ts";
+import { findLeader, palette, type ServerReport } from "./render.ts";
+
+/** The reason why a call is waiting. */
+interface Obstacle {
+  /** Equal for obstacles that differ only in details. */
+  readonly kind: string;
+  /** A sentence without a full stop. */
+  readonly text: string;
+}
+
+/** Returns what a Clerk in `state` is waiting for, given the status of its servers. */
+export function describeWaiting(state: ClientWaiting, reports: readonly ServerReport[]): Obstacle {
+  const up = reports.filter((report) => report.kind === "up");
+  const down = reports.filter((report) => report.kind === "down");
+  if (up.length === 0) {
+    const reasons = [...new Set(down.map((report) => report.reason))].join("; ");
+    const addresses = reports.map((report) => report.address).join(", ");
+    return { kind: "silence", text: `Waiting for a server: ${addresses} cannot be reached (${reasons})` };
+  }
+  if (findLeader(reports) !== null) return { kind: state.reason, text: describeReason(state) };
+  const [waiting] = up.map((report) => report.waiting);
+  if (waiting !== undefined && up.every((report) => report.waiting !== "")) return { kind: "waiting", text: waiting };
+  // A server that follows a leader is in a healthy cluster, even if this client cannot reach the leader.
+  if (state.reason === "unreachable" && up.some((report) => report.leader !== null)) {
+    const next = "forward its port, too, or run this where all nodes can be reached";
+    return { kind: "unreachable", text: `Waiting for the leader: ${state.detail}; ${next}` };
+  }
+  const members = Math.max(...up.map((report) => report.peers.length + 1));
+  const majority = Math.floor(members / 2) + 1;
+  const answering = `${up.length} of ${members} nodes ${up.length === 1 ? "answers" : "answer"}`;
+  if (up.length >= majority) return { kind: "election", text: `Waiting for a leader: ${answering}, none leads yet` };
+  const missing = down.length === 0 ? "" : `; not reachable: ${down.map((report) => report.address).join(", ")}`;
+  return { kind: "minority", text: `Waiting for a leader: ${answering}, ${majority} are needed${missing}` };
+}
+
+/** Returns what the client itself knows about it: "Waiting …". */
+export function describeReason({ reason, server, detail }: ClientWaiting): string {
+  const more = detail === "" ? "" : ` (${detail})`;
+  switch (reason) {
+    case "connecting":
+      return `Waiting for a connection to ${server}${more}`;
+    case "unreachable":
+      return `Waiting for a server: ${server} cannot be reached${more}`;
+    case "noLeader":
+      return `Waiting for the leader: ${server} does not lead${more}`;
+    case "noReply":
+      return `Waiting for an answer from ${server}${more}`;
+    case "overloaded":
+      return `Waiting: ${server} is overloaded${more}`;
+    case "diskFull":
+      return `Waiting for room: the disk of ${server} is full${more}`;
+    case "unavailable":
+      return `Waiting: ${server} cannot serve the call now${more}`;
+  }
+}
+
+/** The notice about a waiting call. */
+export class WaitingNotice {
+  readonly #output: Output;
+  #obstacle: Obstacle | null = null;
+  #isShown = false;
+
+  /** `output` receives the notice. */
+  constructor(output: Output) {
+    this.#output = output;
+  }
+
+  /** What the call in flight is waiting for, or null. */
+  get obstacle(): Obstacle | null {
+    return this.#obstacle;
+  }
+
+  /** Shows that the call in flight has been waiting for `waitedMs`. */
+  show(obstacle: Obstacle, waitedMs: number): void {
+    const isNews = obstacle.kind !== this.#obstacle?.kind;
+    this.#obstacle = obstacle;
+    if (this.#output.isTerminal) {
+      // Only the current line can be cleared.
+      const notice = `${Math.round(waitedMs / 1000)} s, Ctrl-C gives up: ${obstacle.text}`.slice(
+        0,
+        this.#output.columns - 1,
+      );
+      // Replace the previous notice: carriage return, then clear to the end of the line.
+      this.#output.control(`\r\x1b[K${palette(this.#output.colors).faint(notice)}`);
+      this.#isShown = true;
+    } else if (isNews) {
+      this.#output.note(obstacle.text);
+    }
+  }
+
+  /** Removes the notice when the call ends. */
+  clear(): void {
+    this.#obstacle = null;
+    if (!this.#isShown) return;
+    this.#isShown = false;
+    this.#output.control("\r\x1b[K");
+  }
+}

@@ -1,0 +1,298 @@
+/**
+ * Clusters on this machine, with one process for each server: a store of three nodes, and a sharded store with its controller and
+ * groups.
+ *
+ * @module
+ */
+import { type ShardConfiguration, ShardController } from "../../kv/mod.ts";
+import type { TlsOptions } from "../../raft/mod.ts";
+import { Child } from "./child.ts";
+import { CommandFailed } from "../common/failure.ts";
+import { defaultClusterName, nodeCommandLine, type NodeSettings, type ShardSettings } from "./node_settings.ts";
+
+/** The process of a node. */
+export type NodeChild = Child<NodeSettings>;
+
+/** Starts a node, whose log is beside its data directory. */
+export function startNode(settings: NodeSettings, onLost?: (child: NodeChild) => void): NodeChild {
+  const logFile = `${settings.dataDir}.log`;
+  return new Child({ settings, args: nodeCommandLine(settings), logFile, ...(onLost && { onLost }) });
+}
+
+const firstSearchedPort = 22_000;
+const searchedPorts = 10_000;
+/** Start of the next search. Random, since the workers of a process share its id. */
+let searched = Math.floor(Math.random() * searchedPorts);
+
+/**
+ * Returns free ports on loopback: `firstPort` and its successors, with others in place of those in use.
+ *
+ * Child processes use the ports some time after they are found. So the search stays below the range of outgoing connections (32768 and
+ * up on Linux), which may take a free port at any moment. Each process and each worker starts at a random port, so that two searches
+ * at the same time do not find the same ones.
+ */
+export function choosePorts(firstPort: number, count: number): number[] {
+  const held: Deno.Listener[] = [];
+  try {
+    return Array.from({ length: count }, (_, index) => {
+      // Keep each listener open until all ports are chosen, so that none is chosen twice.
+      const listener = (firstPort === 0 ? null : tryListen(firstPort + index)) ?? listenAnywhere();
+      held.push(listener);
+      return listener.addr.port;
+    });
+  } finally {
+    for (const listener of held) listener.close();
+  }
+}
+
+function listenAnywhere(): Deno.TcpListener {
+  for (let attempt = 0; attempt < searchedPorts; attempt++) {
+    const position = searched++ % searchedPorts;
+    const listener = tryListen(firstSearchedPort + position);
+    if (listener !== null) return listener;
+  }
+  throw new Error(`Cannot find a free port from ${firstSearchedPort} on: close programs that listen, or name a port`);
+}
+
+/** Listens on a port of loopback; returns null if it is in use or reserved. */
+export function tryListen(port: number): Deno.TcpListener | null {
+  if (port > 65_535) return null;
+  try {
+    return Deno.listen({ hostname: "127.0.0.1", port });
+  } catch (error) {
+    // In use, or reserved for the administrator.
+    if (error instanceof Deno.errors.AddrInUse || error instanceof Deno.errors.PermissionDenied) return null;
+    throw error;
+  }
+}
+
+/** The smallest cluster that survives the loss of one node. */
+const nodeCount = 3;
+/** The pages that show the cluster are at so much higher ports: 7081 for a node at 7001. */
+const pageOffset = 80;
+
+/** Options of {@link LocalCluster.start}. */
+interface LocalClusterOptions {
+  /** Holds a directory and a log file for each node; created if missing. */
+  readonly dataDir: string;
+  /** Port of the first node; the others follow. Another free port replaces one that is in use. */
+  readonly firstPort: number;
+  /** Files for TLS between the nodes; none by default. */
+  readonly tls?: TlsOptions | undefined;
+  /** Called when a node ends unexpectedly. */
+  readonly onLost: (child: NodeChild) => void;
+}
+
+/** Three nodes that run until they are stopped. */
+export class LocalCluster implements AsyncDisposable {
+  /** The nodes. */
+  readonly children: readonly NodeChild[];
+
+  private constructor(children: readonly NodeChild[]) {
+    this.children = children;
+  }
+
+  /** Addresses of the nodes. */
+  get servers(): string[] {
+    return this.children.map((child) => child.settings.listen);
+  }
+
+  /** Starts the nodes and waits until all listen; stops all of them if one fails to start. */
+  static async start(options: LocalClusterOptions): Promise<LocalCluster> {
+    await makeDirectory(options.dataDir);
+    const ids = Array.from({ length: nodeCount }, (_, index) => `n${index + 1}`);
+    const ports = choosePorts(options.firstPort, nodeCount);
+    const pages = choosePorts(options.firstPort === 0 ? 0 : options.firstPort + pageOffset, nodeCount);
+    const peers = Object.fromEntries(ids.map((id, index) => [id, `127.0.0.1:${ports[index]}`]));
+    const children = ids.map((id, index) =>
+      startNode({
+        id,
+        listen: `127.0.0.1:${ports[index]}`,
+        peers,
+        dataDir: `${options.dataDir}/${id}`,
+        clusterName: defaultClusterName,
+        isInsecure: false,
+        tls: options.tls,
+        http: `127.0.0.1:${pages[index]}`,
+      }, options.onLost)
+    );
+    const cluster = new LocalCluster(children);
+    try {
+      await Promise.all(children.map((child) => child.listening));
+    } catch (error) {
+      await cluster.stop();
+      throw error;
+    }
+    return cluster;
+  }
+
+  /** Stops the nodes. */
+  async stop(): Promise<void> {
+    await Promise.all(this.children.map((child) => child.stop()));
+  }
+
+  /** The same as {@link stop}. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.stop();
+  }
+}
+
+/** Creates a directory for data and logs. */
+async function makeDirectory(path: string): Promise<void> {
+  try {
+    await Deno.mkdir(path, { recursive: true, mode: 0o700 });
+  } catch (error) {
+    const reason = error instanceof Error ? error.message : String(error);
+    throw new CommandFailed(
+      `Cannot create the data directory ${path}: ${reason}; choose a writable one with --data`,
+    );
+  }
+}
+
+/** Options of {@link LocalShards.start}. */
+interface LocalShardsOptions {
+  /** Holds a directory and a log file for each server; created if missing. */
+  readonly dataDir: string;
+  /** The first server's port; the others follow. A port that is taken is replaced by any free one. */
+  readonly firstPort: number;
+  /** Groups. */
+  readonly groups: number;
+  /** Servers of each group and of the controller. */
+  readonly nodes: number;
+  /** Shards, if the data directory holds none yet. */
+  readonly shardCount: number;
+  /** What lets groups join; for a store that has tokens. */
+  readonly token?: string | undefined;
+  /** Called when a server has ended without being asked to, and again if it cannot be started anew, with the reason. */
+  readonly onLost: (child: NodeChild, reason?: string) => void;
+}
+
+/** Where the ports of an earlier start are kept: groups are known by their addresses. */
+const portsFile = "ports.json";
+
+/** Pause before a server that has ended is started again, in milliseconds. */
+const restartPauseMs = 1_000;
+
+/** A controller and groups, which run until they are stopped. A server that ends by itself is started again. */
+export class LocalShards implements AsyncDisposable {
+  readonly #controllers: NodeChild[] = [];
+  readonly #groups = new Map<number, NodeChild[]>();
+  readonly #options: LocalShardsOptions;
+  readonly #restarts = new Set<ReturnType<typeof setTimeout>>();
+  #isStopping = false;
+
+  private constructor(options: LocalShardsOptions) {
+    this.#options = options;
+  }
+
+  /** Servers of the controller. */
+  get controllers(): readonly NodeChild[] {
+    return this.#controllers;
+  }
+
+  /** Servers of each group. */
+  get groups(): ReadonlyMap<number, readonly NodeChild[]> {
+    return this.#groups;
+  }
+
+  /** Where the controller's servers listen. */
+  get servers(): string[] {
+    return this.controllers.map((child) => child.settings.listen);
+  }
+
+  /** All servers. */
+  get children(): NodeChild[] {
+    return [...this.controllers, ...[...this.groups.values()].flat()];
+  }
+
+  /** Starts the servers and waits until each one listens; stops them all again if one cannot. */
+  static async start(options: LocalShardsOptions): Promise<LocalShards> {
+    const { dataDir, nodes } = options;
+    await makeDirectory(dataDir);
+    const ports = await portsOf(options);
+    const cluster = new LocalShards(options);
+    const take = (prefix: string, shards?: ShardSettings): NodeChild[] => {
+      const ids = Array.from({ length: nodes }, (_, at) => `${prefix}${at + 1}`);
+      const peers = Object.fromEntries(ids.map((id) => [id, `127.0.0.1:${ports.shift()}`]));
+      return ids.map((id) =>
+        cluster.#start({
+          ...{ id, listen: peers[id] ?? "", peers, dataDir: `${dataDir}/${id}`, isInsecure: false },
+          clusterName: "shard-controller",
+          shards,
+        })
+      );
+    };
+    cluster.#controllers.push(...take("c"));
+    const controllers = cluster.servers;
+    for (let group = 1; group <= options.groups; group++) {
+      cluster.#groups.set(group, take(`g${group}-`, { group, controllers }));
+    }
+    try {
+      await Promise.all(cluster.children.map((child) => child.listening));
+    } catch (error) {
+      await cluster.stop();
+      throw error;
+    }
+    return cluster;
+  }
+
+  /** Has the groups join that have not yet, and waits until all shards are where they belong. */
+  async join(): Promise<ShardConfiguration> {
+    await using controller = new ShardController(this.servers, {
+      shardCount: this.#options.shardCount,
+      token: this.#options.token,
+      timeoutMs: Infinity,
+    });
+    const configuration = await controller.query();
+    const isThere = (group: number): boolean => Object.hasOwn(configuration?.groups ?? {}, group);
+    const joining = [...this.groups].filter(([group]) => !isThere(group))
+      .map(([group, children]) => [group, children.map((child) => child.settings.listen)]);
+    if (joining.length > 0) await controller.join(Object.fromEntries(joining));
+    return await controller.settled();
+  }
+
+  #start(settings: NodeSettings): NodeChild {
+    return startNode(settings, (child) => this.#lost(child));
+  }
+
+  #lost(child: NodeChild): void {
+    const { onLost } = this.#options;
+    onLost(child);
+    this.#restarts.add(setTimeout(() => {
+      const peers = [this.#controllers, ...this.#groups.values()].find((children) => children.includes(child));
+      if (this.#isStopping || peers === undefined) return;
+      const next = this.#start(child.settings);
+      peers.splice(peers.indexOf(child), 1, next);
+      next.listening.catch((error) => {
+        if (!this.#isStopping) onLost(next, error instanceof Error ? error.message : String(error));
+      });
+    }, restartPauseMs));
+  }
+
+  /** Stops the servers, each cleanly if it can. */
+  async stop(): Promise<void> {
+    this.#isStopping = true;
+    for (const restart of this.#restarts) clearTimeout(restart);
+    await Promise.all(this.children.map((child) => child.stop()));
+  }
+
+  /** The same as {@link stop}. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.stop();
+  }
+}
+
+/** The ports of an earlier start in this directory, or free ones, which are kept for the next. */
+async function portsOf({ dataDir, firstPort, groups, nodes }: LocalShardsOptions): Promise<number[]> {
+  const count = (groups + 1) * nodes;
+  const path = `${dataDir}/${portsFile}`;
+  try {
+    const kept: unknown = JSON.parse(await Deno.readTextFile(path));
+    if (Array.isArray(kept) && kept.length === count && kept.every(Number.isInteger)) return kept;
+  } catch (error) {
+    if (!(error instanceof Deno.errors.NotFound || error instanceof SyntaxError)) throw error;
+  }
+  const ports = choosePorts(firstPort, count);
+  await Deno.writeTextFile(path, JSON.stringify(ports));
+  return ports;
+}

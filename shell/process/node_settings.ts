@@ -1,0 +1,278 @@
+/**
+ * The settings of a node: read from flags, and passed on to a child process as flags.
+ *
+ * @module
+ */
+import { parseArgs } from "node:util";
+import type { BackupSchedule } from "../../kv/mod.ts";
+import { type ConsoleLogOptions, eventLevels, type TlsOptions } from "../../raft/mod.ts";
+import { readAddress, readPeers, readServers } from "../common/addresses.ts";
+import { UsageError } from "../common/failure.ts";
+import { bytes, dashed, Flags, milliseconds, type Option } from "../common/command.ts";
+import { runScript } from "../scripts.ts";
+import { readTls } from "../common/target.ts";
+
+/** The settings of a node. */
+export interface NodeSettings {
+  /** This node's name. */
+  readonly id: string;
+  /** Address on which it listens, `HOST:PORT`. */
+  readonly listen: string;
+  /** Address of each node of a new cluster, itself included, by name. Excludes `join`. */
+  readonly peers?: Readonly<Record<string, string>> | undefined;
+  /** Addresses of nodes of a running cluster, `HOST:PORT`. Excludes `peers`. */
+  readonly join?: readonly string[] | undefined;
+  /** Its data directory. */
+  readonly dataDir: string;
+  /** The cluster's name; nodes of different clusters refuse each other. */
+  readonly clusterName: string;
+  /** Whether it may listen beyond this machine without authentication. */
+  readonly isInsecure: boolean;
+  /** Address of its HTTP endpoints, `HOST:PORT`. */
+  readonly http?: string | undefined;
+  /** Maximum number of open client connections. */
+  readonly maxConnections?: number | undefined;
+  /** Format and level of its log. */
+  readonly log?: ConsoleLogOptions | undefined;
+  /** Files for TLS; none by default. */
+  readonly tls?: TlsOptions | undefined;
+  /** See `KvServerOptions.maxRaftState`. */
+  readonly maxRaftState?: number | undefined;
+  /** See `KvServerOptions.backups`. */
+  readonly backups?: BackupSchedule | undefined;
+  /** See `KvServerOptions.upgradeAfterMs`. */
+  readonly upgradeAfterMs?: number | undefined;
+  /** Further settings of a server of a shard group. */
+  readonly shards?: ShardSettings | undefined;
+}
+
+/** The group of a shard server, and the controller's addresses. */
+export interface ShardSettings {
+  /** The group's number. */
+  readonly group: number;
+  /** The controller's servers, `HOST:PORT`. */
+  readonly controllers: readonly string[];
+}
+
+/** The cluster's name by default. */
+export const defaultClusterName = "balsa";
+
+const logFormats = ["text", "json"] as const;
+
+/** The options of every command that runs a server in the foreground. */
+export const serverOptionRows: readonly Option[] = [
+  ["--http <address:string>", "HOST:PORT for a page that shows the cluster, /livez, /readyz and /metrics"],
+  ["--max-connections <count:string>", "Maximum number of open client connections; 4096 by default"],
+  ["--log-format <format:string:log-format>", "Format of the log: text, or json for one object per line"],
+  ["--log-level <level:string:log-level>", "Lowest level that the log shows: info, warn or error"],
+];
+
+/** The option of nodes that hold keys. */
+export const upgradeOption: Option = [
+  "--upgrade-after <time:string>",
+  "How long all nodes must have run a new release before going back is over; 10m by default",
+];
+
+/** What completion offers for {@link serverOptionRows}. */
+export const serverChoices: Readonly<Record<string, readonly string[]>> = {
+  "log-format": logFormats,
+  "log-level": eventLevels,
+};
+
+/** Reads the flags of a server. The server itself checks further combinations when it starts. */
+export function readNodeSettings(flags: Flags): NodeSettings {
+  const [listen, dataDir, http] = [flags.needed("listen"), flags.directory("data"), flags.text("http")];
+  if (dataDir === "") throw new UsageError("Cannot start a node: --data is empty; write a directory");
+  return {
+    id: flags.needed("id"),
+    listen: readAddress("--listen", listen, true),
+    ...readContacts(flags.text("peers"), flags.text("join")),
+    dataDir,
+    clusterName: flags.text("cluster") ?? "",
+    isInsecure: flags.isSet("insecure"),
+    http: http === null ? undefined : readAddress("--http", http, true),
+    maxConnections: readCount("--max-connections", flags.text("maxConnections")),
+    maxRaftState: flags.amount("maxRaftState", bytes, 1, Number.MAX_SAFE_INTEGER) ?? undefined,
+    backups: readSchedule(flags),
+    upgradeAfterMs: flags.amount("upgradeAfter", milliseconds, 0, Number.MAX_SAFE_INTEGER) ?? undefined,
+    tls: readTls(flags),
+    ...readLogOptions(flags.text("logFormat"), flags.text("logLevel")),
+  };
+}
+
+function readSchedule(flags: Flags): BackupSchedule | undefined {
+  const everyMs = flags.amount("backupEvery", milliseconds, 1_000, Number.MAX_SAFE_INTEGER) ?? undefined;
+  const keep = readCount("--backup-keep", flags.text("backupKeep"));
+  if (flags.has("backups")) return { directory: flags.directory("backups"), everyMs, keep };
+  if (everyMs === undefined && keep === undefined) return undefined;
+  throw new UsageError("Cannot save backups: --backups is missing; add it, with the directory for them");
+}
+
+function readCount(flag: string, text: string | null): number | undefined {
+  if (text === null) return undefined;
+  if (/^[1-9]\d{0,14}$/.test(text)) return Number(text);
+  throw new UsageError(`Cannot read ${flag} "${text}": write a whole number, 1 or more`);
+}
+
+function readLogOptions(logFormat: string | null, logLevel: string | null): Pick<NodeSettings, "log"> {
+  if (logFormat === null && logLevel === null) return {};
+  const format = logFormats.find((known) => known === logFormat);
+  if (format === undefined && logFormat !== null) {
+    throw new UsageError(`Cannot read --log-format "${logFormat}": write ${logFormats.join(" or ")}`);
+  }
+  const level = eventLevels.find((known) => known === logLevel);
+  if (level === undefined && logLevel !== null) {
+    throw new UsageError(`Cannot read --log-level "${logLevel}": write ${eventLevels.join(", ")}`);
+  }
+  return { log: { format, level } };
+}
+
+function readContacts(peers: string | null, join: string | null): Pick<NodeSettings, "peers" | "join"> {
+  if (peers !== null && join !== null) {
+    throw new UsageError(
+      "Cannot start a node with both --peers and --join: --peers starts a new cluster, --join joins a running one",
+    );
+  }
+  if (peers !== null) return { peers: readPeers(peers) };
+  if (join !== null) return { join: readServers(join, "--join") };
+  throw new UsageError(
+    "Cannot start a node without --peers or --join: for a new cluster name all its nodes, --peers n1=HOST:PORT,n2=…; " +
+      "for a running one name some of them, --join HOST:PORT,…",
+  );
+}
+
+/** Makes a node stop when its standard input ends, so that no node outlives the shell that started it. */
+export const untilInputEndsFlag = "--until-input-ends";
+
+/** Returns the arguments of a child process that runs a node with these settings. */
+export function toArguments(settings: NodeSettings): string[] {
+  const {
+    id,
+    listen,
+    peers,
+    join,
+    dataDir,
+    clusterName,
+    isInsecure,
+    http,
+    maxConnections,
+    log,
+    tls,
+    maxRaftState,
+    backups,
+    upgradeAfterMs,
+    shards,
+  } = settings;
+  return [
+    ...[`--id=${id}`, `--listen=${listen}`, `--data=${dataDir}`, `--cluster=${clusterName}`],
+    ...(peers === undefined ? [] : [`--peers=${Object.entries(peers).map((pair) => pair.join("=")).join(",")}`]),
+    ...(join === undefined ? [] : [`--join=${join.join(",")}`]),
+    ...(isInsecure ? ["--insecure"] : []),
+    ...(http === undefined ? [] : [`--http=${http}`]),
+    ...(maxConnections === undefined ? [] : [`--max-connections=${maxConnections}`]),
+    ...(log?.format === undefined ? [] : [`--log-format=${log.format}`]),
+    ...(log?.level === undefined ? [] : [`--log-level=${log.level}`]),
+    ...(tls === undefined ? [] : [`--tls-cert=${tls.cert}`, `--tls-key=${tls.key}`, `--tls-ca=${tls.ca}`]),
+    ...(maxRaftState === undefined ? [] : [`--max-raft-state=${maxRaftState}`]),
+    ...(backups === undefined ? [] : [`--backups=${backups.directory}`]),
+    ...(backups?.everyMs === undefined ? [] : [`--backup-every=${backups.everyMs}`]),
+    ...(backups?.keep === undefined ? [] : [`--backup-keep=${backups.keep}`]),
+    ...(upgradeAfterMs === undefined ? [] : [`--upgrade-after=${upgradeAfterMs}`]),
+    ...(shards === undefined ? [] : [`--group=${shards.group}`, `--controllers=${shards.controllers.join(",")}`]),
+    untilInputEndsFlag,
+  ];
+}
+
+/** Parses the arguments that {@link toArguments} returns. */
+export function fromArguments(args: readonly string[]): NodeSettings {
+  const flags = new Flags(readFlags(args));
+  if (["id", "listen", "data"].some((name) => flags.text(name) === null)) {
+    throw new UsageError("Cannot start a node: --id, --listen and --data are needed, and --peers or --join");
+  }
+  const [group, controllers] = [flags.text("group"), flags.text("controllers")];
+  return {
+    ...readNodeSettings(flags),
+    ...(group === null || controllers === null
+      ? {}
+      : { shards: { group: Number(group), controllers: readServers(controllers, "--controllers") } }),
+  };
+}
+
+/** Options with a value, as {@link Flags} names them. */
+const namesWithValue = [
+  ...["id", "listen", "peers", "join", "data", "cluster", "http", "maxConnections", "logFormat", "logLevel"],
+  ...[
+    "backups",
+    "backupEvery",
+    "backupKeep",
+    "maxRaftState",
+    "upgradeAfter",
+    "tlsCert",
+    "tlsKey",
+    "tlsCa",
+    "group",
+    "controllers",
+  ],
+];
+
+/** Reads flags without the parser of `balsa`, which the process of a node does not load. */
+function readFlags(args: readonly string[]): Readonly<Record<string, unknown>> {
+  const options = {
+    ...Object.fromEntries(namesWithValue.map((name) => [dashed(name), { type: "string" } as const])),
+    ...{ insecure: { type: "boolean" }, [untilInputEndsFlag.slice(2)]: { type: "boolean" } } as const,
+  };
+  try {
+    const { values } = parseArgs({ args: [...args], options });
+    const given = ["insecure", ...namesWithValue].map((name) => [name, values[dashed(name)]]);
+    return { cluster: defaultClusterName, ...Object.fromEntries(given.filter(([, value]) => value !== undefined)) };
+  } catch (error) {
+    throw new UsageError(`Cannot start a node: ${error instanceof Error ? error.message : error}`);
+  }
+}
+
+/** Returns the command line of a node's process, which gets only the permissions that it needs. */
+export function nodeCommandLine(settings: NodeSettings): string[] {
+  const directories = [settings.dataDir, ...(settings.backups === undefined ? [] : [settings.backups.directory])];
+  const permissions = [
+    netPermission(settings),
+    `--allow-read=${[...directories, ...Object.values(settings.tls ?? {})].join(",")}`,
+    `--allow-write=${directories.join(",")}`,
+    // The node warns before the disk is full.
+    "--allow-sys=statfs",
+  ];
+  return runScript("node_process", [...nodeFlags, ...permissions], toArguments(settings));
+}
+
+/**
+ * Flags for `deno run`.
+ *
+ * Only V8's major collections free overwritten values, because these are old by then. By default, V8 collects when the heap is three
+ * or four times as large as after the last collection. A node that overwrote a million keys of 100 bytes used 1.25 GiB of memory for
+ * 0.45 GiB of data. These flags let the heap grow by half, from at least 192 MiB, so that V8 does not collect a small state all the
+ * time: 0.7 GiB at the same speed.
+ *
+ * V8 optimizes a function fully after 3,000 calls at the earliest. A node with one put at a time was still slow after 20 s of them.
+ * With 300, a put takes 0.8 of the time there, and nodes 0.75 of the processors'.
+ *
+ * Programs that embed a node must pass the flags themselves.
+ *
+ * V8 takes compiled code from Deno's cache only if its flags are the same. The shell has others, so it and its nodes would replace each
+ * other's code at every start, which costs more than the cache saves.
+ */
+export const nodeFlags: readonly string[] = [
+  "--v8-flags=--heap-growing-percent=50,--initial-heap-size=192,--invocation-count-for-turbofan=300",
+  "--no-code-cache",
+];
+
+/** Names of the loopback interface. */
+const loopbackHosts = ["127.0.0.1", "localhost", "[::1]"];
+
+/**
+ * Returns the network permission of a node on this machine: every port of loopback and of the hosts in its settings, since
+ * members may join later. Nodes on other machines could not reach it.
+ */
+export function netPermission({ listen, peers = {}, join = [], shards }: NodeSettings): string {
+  const addresses = [listen, ...Object.values(peers), ...join, ...shards?.controllers ?? []];
+  const hosts = addresses.map((address) => address.replace(/:\d+$/, ""));
+  return `--allow-net=${[...new Set([...loopbackHosts, ...hosts])].join(",")}`;
+}

@@ -1,0 +1,109 @@
+/**
+ * Runs a server in this process until a signal stops it, its parent ends or it fails. Its log goes to standard output, warnings and
+ * errors to standard error.
+ *
+ * @module
+ */
+import type { KvServerOptions } from "../../kv/mod.ts";
+import { consoleLog, EventLog, realClock, type Tell } from "../../raft/mod.ts";
+import { describeFailure, exitFailed, exitOk } from "../common/failure.ts";
+import { fromArguments, type NodeSettings, untilInputEndsFlag } from "./node_settings.ts";
+
+/** Resolves when the parent process closes this process's standard input. */
+export async function untilInputEnds(): Promise<void> {
+  try {
+    for await (const _bytes of Deno.stdin.readable) { /* The parent sends nothing. */ }
+  } catch {
+    // An input that cannot be read counts as closed.
+  }
+}
+
+/** Converts settings to a server's options. The server writes events to the log, and calls `onStopped` when it ends. */
+export function serverOptions(
+  { isInsecure: insecure, log, shards: _shards, ...settings }: NodeSettings,
+  onStopped: (reason: Error | null) => void,
+): KvServerOptions {
+  return { ...settings, insecure, onStopped, onEvent: consoleLog(log) };
+}
+
+/** Milliseconds that a stopping node has to finish its start, so that it can still report a failure to start. */
+const startTimeoutMs = 1000;
+
+/** Starts a server. */
+export type StartServer = (options: KvServerOptions) => Promise<AsyncDisposable & { readonly address: string }>;
+
+/** Runs a server until Ctrl-C or SIGTERM; returns the exit code. */
+export async function runInForeground(settings: NodeSettings, start: StartServer): Promise<number> {
+  const stop = new AbortController();
+  Deno.addSignalListener("SIGINT", () => stop.abort());
+  return await runServer(settings, start, stop.signal);
+}
+
+/** Runs the server that this process's arguments describe, and exits with its exit code. */
+export async function runAsChild(start: StartServer): Promise<never> {
+  const run = Deno.args.includes(untilInputEndsFlag) ? runUntilInputEnds : runInForeground;
+  try {
+    Deno.exit(await run(fromArguments(Deno.args), start));
+  } catch (error) {
+    const failure = describeFailure(error);
+    console.error(failure.message);
+    Deno.exit(failure.exitCode);
+  }
+}
+
+async function runUntilInputEnds(settings: NodeSettings, start: StartServer): Promise<number> {
+  const stop = new AbortController();
+  void untilInputEnds().then(() => stop.abort());
+  // The terminal sends these signals to child processes as well. The shell handles them and stops its servers itself.
+  for (const signal of ["SIGINT", "SIGHUP"] as const) Deno.addSignalListener(signal, () => {});
+  return await runServer(settings, start, stop.signal);
+}
+
+/** Runs a server until `stop` or SIGTERM; returns the exit code. Rejects if it fails to start. */
+export async function runServer(settings: NodeSettings, start: StartServer, stop: AbortSignal): Promise<number> {
+  const { tell } = new EventLog({ node: settings.id, clock: realClock, onEvent: consoleLog(settings.log) });
+  const terminated = new AbortController();
+  const onTerminated = (): void => terminated.abort();
+  Deno.addSignalListener("SIGTERM", onTerminated);
+  try {
+    const reason = await runOnce(settings, start, AbortSignal.any([stop, terminated.signal]), tell);
+    if (reason === null) tell("stopping", "has stopped, as it was told to");
+    else tell("failed", `takes no further part: ${reason.message}`);
+    return reason === null ? exitOk : exitFailed;
+  } finally {
+    Deno.removeSignalListener("SIGTERM", onTerminated);
+  }
+}
+
+/** Runs a server. Returns null after `stop`, or the reason of its failure. */
+async function runOnce(
+  settings: NodeSettings,
+  start: StartServer,
+  stop: AbortSignal,
+  tell: Tell,
+): Promise<Error | null> {
+  const ended = Promise.withResolvers<Error | null>();
+  stop.addEventListener("abort", () => ended.resolve(null), { once: true });
+  if (stop.aborted) ended.resolve(null);
+  const starting = start(serverOptions(settings, ended.resolve));
+  // A start can take long: with a damaged directory, the node first looks for a leader.
+  let isStarting = true;
+  const started = starting.finally(() => isStarting = false);
+  await Promise.race([started, ended.promise.then(() => waitMs(startTimeoutMs))]);
+  if (isStarting) {
+    started.then((late) => late[Symbol.asyncDispose](), () => {});
+    return null;
+  }
+  await using server = await started;
+  tell("listening", `listens on ${server.address}, data in ${settings.dataDir}`);
+  return await ended.promise;
+}
+
+function waitMs(durationMs: number): Promise<void> {
+  return new Promise((resolve) => Deno.unrefTimer(setTimeout(resolve, durationMs)));
+}
+
+/**
+ * The signals that end a process: Ctrl-C, a termination request, and a closed terminal. The process exits with 128 plus the number.
+ */
+export const endings = [["SIGINT", 2], ["SIGTERM", 15], ["SIGHUP", 1]] as const;

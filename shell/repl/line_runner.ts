@@ -1,0 +1,117 @@
+/**
+ * Runs lines of input, of the prompt or of a pipe: reads the words, runs the command, reports what went wrong. An error never ends
+ * the shell.
+ *
+ * @module
+ */
+import { Command } from "jsr:@cliffy/command@^1.2.0";
+import { promptCommands, usageOf } from "../commands/table.ts";
+import { addCommands, explain, findCommand, hideWord, markValues } from "./parser.ts";
+import { eachLine, TextError } from "../../raft/encoding/text.ts";
+import { CommandFailed, exitFailed, exitOk, exitUnknown, exitUsage } from "../common/failure.ts";
+import { meantWords, suggestionFor, unknownCommand } from "../common/suggestions.ts";
+import { palette, wrap } from "../common/render.ts";
+import { Interrupted, type ShellContext } from "../common/session.ts";
+import { tokenize } from "./tokenize.ts";
+
+const known: ReadonlySet<string> = new Set(promptCommands.map(({ name }) => name));
+
+/** Runs lines, one at a time. */
+export class LineRunner {
+  readonly #context: ShellContext;
+  readonly #tree = new Command().name("balsa").description("Commands of the shell").throwErrors().noExit();
+
+  /** Runs lines in `context`. */
+  constructor(context: ShellContext) {
+    this.#context = context;
+    addCommands(this.#tree, promptCommands, async (command, flags, words) => {
+      await command.run?.(context, flags, words);
+    });
+  }
+
+  /**
+   * Runs `line` and returns the exit code that it would have as a process of its own. `place` names the line in
+   * complaints, where it is not the one just typed.
+   */
+  async run(line: string, place = ""): Promise<number> {
+    const tokens = tokenize(line);
+    if (tokens.kind === "unreadable") {
+      this.#complain(place + tokens.message);
+      return exitUsage;
+    }
+    const words = meantWords(tokens.words, known);
+    try {
+      await this.#runWords(words);
+      return exitOk;
+    } catch (error) {
+      const failure = this.#context.signal.aborted && !(error instanceof Interrupted)
+        ? { message: "Interrupted", exitCode: 1 }
+        : explain(error);
+      const hint = failure.exitCode === exitUsage ? usageHint(words) : "";
+      this.#complain(
+        place + failure.message + (hint === "" ? "" : /[?!]$/.test(failure.message) ? ` (${hint})` : `; ${hint}`),
+      );
+      return failure.exitCode;
+    }
+  }
+
+  async #runWords(words: readonly string[]): Promise<void> {
+    const [name, ...typed] = words;
+    if (name === undefined) return;
+    if (!known.has(name)) throw unknownCommand(name, known, typed);
+    if (typed.length === 1 && (typed[0] === "--help" || typed[0] === "-h")) return await this.#runWords(["help", name]);
+    const { literalWords = 0 } = promptCommands.find((command) => command.name === name) ?? {};
+    // "put -- KEY VALUE" is how other command lines write a value that begins with a dash.
+    const dashes = typed.length === literalWords + 1 ? typed.indexOf("--") : -1;
+    const rest = literalWords === 0 || dashes === -1 ? typed : typed.toSpliced(dashes, 1);
+    const line = findCommand(this.#tree, [name, ...rest.slice(literalWords)]);
+    const [first = "", ...marked] = markValues(line);
+    await this.#tree.parse([first, ...rest.slice(0, literalWords).map(hideWord), ...marked]);
+  }
+
+  #complain(message: string): void {
+    const { output } = this.#context;
+    output.note(output.isTerminal ? palette(output.colors).bad(wrap(message, output.columns).join("\n")) : message);
+  }
+}
+
+/** Says how to write it instead. */
+function usageHint(words: readonly string[]): string {
+  const line = `${words.join(" ")} `;
+  const command = promptCommands.findLast(({ name }) => line.startsWith(`${name} `));
+  if (command === undefined) return suggestionFor(words[0] ?? "") === "" ? "type help for the list of commands" : "";
+  if (command.run === undefined) return `type help ${command.name} for what can follow`;
+  if (command.name === "get" && words.includes("--prefix")) return "keys that begin with it: scan --prefix";
+  const usage = usageOf(command);
+  const value = words.slice(2).join(" ");
+  const quoting = usage.includes("<value>") && words.length > 3 && !words.some((word) => word.startsWith("--"))
+    ? `, with quotes around what contains spaces: ${command.name} ${words[1]} ${
+      value.includes('"') ? `'${value}'` : `"${value}"`
+    }`
+    : "";
+  return `usage: ${command.name} ${usage}`.trimEnd() + quoting;
+}
+
+/** Most bytes of a line: enough for a value of the greatest length, however its characters are written. */
+const maxLineBytes = 16 * 1024 * 1024;
+
+/** The shell without a terminal: runs every line of `input`, even after one fails; returns {@link exitUnknown} or {@link exitFailed} if any did. */
+export async function runBatch(context: ShellContext, input: ReadableStream<Uint8Array>): Promise<number> {
+  const runner = new LineRunner(context);
+  let exitCode = exitOk;
+  let lineNumber = 0;
+  try {
+    for await (const line of eachLine(input, { maxLineBytes })) {
+      lineNumber += 1;
+      const lineCode = await runner.run(line, `line ${lineNumber}: `);
+      if (lineCode === exitUnknown || (lineCode !== exitOk && exitCode === exitOk)) {
+        exitCode = lineCode === exitUnknown ? exitUnknown : exitFailed;
+      }
+      if (context.isLeaving || context.signal.aborted) break;
+    }
+  } catch (error) {
+    if (!(error instanceof TextError)) throw error;
+    throw new CommandFailed(`Cannot read the commands: ${error.message}`);
+  }
+  return exitCode;
+}

@@ -1,0 +1,325 @@
+/**
+ * The shell on a terminal: a prompt with line editing, history and completion.
+ *
+ * Ctrl-C cancels the line or the call in flight, Ctrl-R searches the history, Ctrl-D leaves. Errors and Ctrl-C never end the shell.
+ *
+ * @module
+ */
+import process from "node:process";
+import * as readline from "node:readline";
+import { commandsFor, promptCommands } from "../commands/table.ts";
+import { partsOf } from "./parser.ts";
+import { exitOk } from "../common/failure.ts";
+import { LineRunner } from "./line_runner.ts";
+import { palette } from "../common/render.ts";
+import type { ShellCommand, ShellContext } from "../common/session.ts";
+
+/** Shows messages, such as the end of a node, without disturbing what is typed at the prompt, once there is one. */
+export class Announcer {
+  #show: (text: string) => void;
+
+  /** `show` shows messages until {@link hand} replaces it. */
+  constructor(show: (text: string) => void) {
+    this.#show = show;
+  }
+
+  /** Shows a message. */
+  announce(text: string): void {
+    this.#show(text);
+  }
+
+  /** Replaces the function that shows messages. */
+  hand(show: (text: string) => void): void {
+    this.#show = show;
+  }
+}
+
+/** Maximum number of lines; older ones are dropped when the file is read. */
+export const maxHistoryLines = 1000;
+
+/** Returns the path that the XDG base directory specification gives, or null if the user has no home. */
+export function historyFile(environment: (name: string) => string | undefined): string | null {
+  const state = environment("XDG_STATE_HOME");
+  if (state !== undefined && state.startsWith("/")) return `${state}/balsa/history`;
+  const home = environment("HOME") ?? environment("USERPROFILE");
+  return home === undefined || home === "" ? null : `${home}/.local/state/balsa/history`;
+}
+
+/**
+ * The lines of earlier prompts in a file, oldest first. Several shells may append to it at the same time. The shell works without it
+ * if the file cannot be read or written.
+ */
+export class History {
+  readonly #path: string | null;
+  /** Lines of earlier runs, oldest first. */
+  readonly lines: readonly string[];
+
+  private constructor(path: string | null, lines: readonly string[]) {
+    this.#path = path;
+    this.lines = lines;
+  }
+
+  /** Reads the file, creating it (mode 0600) and its directory (0700) if missing. */
+  static open(path: string | null): History {
+    if (path === null) return new History(null, []);
+    let lines: string[];
+    try {
+      lines = Deno.readTextFileSync(path).split("\n").filter((line) => line !== "");
+    } catch (error) {
+      if (!(error instanceof Deno.errors.NotFound)) return new History(null, []);
+      lines = [];
+    }
+    try {
+      Deno.mkdirSync(path.slice(0, path.lastIndexOf("/")), { recursive: true, mode: 0o700 });
+      const kept = lines.slice(-maxHistoryLines);
+      if (kept.length < lines.length || kept.length === 0) {
+        Deno.writeTextFileSync(path, kept.map((line) => `${line}\n`).join(""), { mode: 0o600 });
+      }
+      return new History(path, kept);
+    } catch {
+      return new History(null, lines);
+    }
+  }
+
+  /** Adds a line to the file. */
+  add(line: string): void {
+    if (this.#path === null || line.trim() === "") return;
+    try {
+      Deno.writeTextFileSync(this.#path, `${line}\n`, { append: true, mode: 0o600 });
+    } catch {
+      // The disk is full or the directory was deleted: later prompts lack the line.
+    }
+  }
+}
+
+/** Events from outside the prompt. */
+export interface ReplEvents {
+  /** Ends the prompt when aborted. */
+  readonly leave: AbortSignal;
+  /** Messages to show without disturbing the line being typed. */
+  readonly announcer: Announcer;
+}
+
+/** Runs the prompt until the user leaves. */
+export function runRepl(context: ShellContext, history: History, events: ReplEvents | null): Promise<number> {
+  return new Promise((resolve) => new Repl(context, history, () => resolve(exitOk)).start(events));
+}
+
+/** Returns the candidates for the last word of `line`, and that word, as node:readline expects them. */
+export function complete(line: string, recentKeys: Iterable<string>, commands = promptCommands): [string[], string] {
+  const words = line.trimStart().split(/\s+/);
+  const last = words.at(-1) ?? "";
+  const candidates = words.length === 1 ? firstWords(commands) : following(words.slice(0, -1), recentKeys, commands);
+  return [candidates.filter((word) => word.startsWith(last)).sort().map((word) => `${word} `), last];
+}
+
+function firstWords(commands: readonly ShellCommand[]): string[] {
+  return [...new Set(commands.map(({ name }) => name.split(" ")[0] ?? ""))];
+}
+
+/** Returns the words that can follow `words`: sub-commands, options and their values, or a first argument. */
+function following(
+  words: readonly string[],
+  recentKeys: Iterable<string>,
+  commands: readonly ShellCommand[],
+): readonly string[] {
+  const line = words.join(" ");
+  const command = commands.findLast(({ name }) => `${line} `.startsWith(`${name} `));
+  const { name = "", arguments: expected = "", options = [], choices = {} } = command ?? {};
+  const flags = options.map(([definition]) => definition);
+  /** The values for what a definition such as `<level:string:consistency>` names. */
+  const choicesIn = (definition: string): readonly string[] =>
+    choices[/^[^>]*:string:([\w-]+)/.exec(definition)?.[1] ?? ""] ?? [];
+  const values = choicesIn(flags.find((definition) => definition.startsWith(`${words.at(-1)} `)) ?? "");
+  if (values.length > 0) return values;
+  const others = [...partsOf(line, commands), ...flags.map((definition) => definition.split(" ")[0] ?? "")];
+  if (line !== name) return others;
+  // Skip keys that need quotes: the text typed so far would not match them.
+  if (/^[<[]key\b/.test(expected)) others.push(...[...recentKeys].filter((key) => /^[^\s"'\\]+$/.test(key)));
+  if (expected.startsWith("[command")) others.push(...firstWords(commands));
+  return [...others, ...choicesIn(expected)];
+}
+
+/** A key as node:readline describes it. */
+interface Key {
+  readonly name?: string | undefined;
+  readonly ctrl?: boolean | undefined;
+  readonly meta?: boolean | undefined;
+}
+
+/** A line that is typed, and the prompt before it. */
+interface Typed {
+  readonly prompt: string;
+  readonly line: string;
+}
+
+/** Searches the history backwards, as Ctrl-R does in Unix shells. */
+export class HistorySearch {
+  readonly #lines: readonly string[];
+  /** What was typed before the search. */
+  readonly #line: string;
+  #query = "";
+  #at = -1;
+
+  /** `lines` are the newest first. */
+  constructor(lines: readonly string[], line: string) {
+    this.#lines = lines;
+    this.#line = line;
+  }
+
+  /** What to show at first. */
+  get shown(): Typed {
+    const found = this.#lines[this.#at];
+    const isMissing = this.#query !== "" && found === undefined;
+    return {
+      prompt: `${isMissing ? "no line with" : "search"} "${this.#query}": `,
+      line: found ?? (isMissing ? "" : this.#line),
+    };
+  }
+
+  /** Takes a key; returns what to show, or the line with which the search ends. */
+  press(text: string | undefined, { name, ctrl = false, meta = false }: Key): Typed | { readonly end: string } {
+    if (ctrl && name === "r") this.#find(this.#at + 1);
+    else if (name === "backspace") {
+      this.#query = this.#query.slice(0, -1);
+      this.#find(0);
+    } else if (name === "escape" || (ctrl && name === "g")) return { end: this.#line };
+    else if (text !== undefined && !ctrl && !meta && /^\P{Cc}+$/u.test(text)) {
+      this.#query += text;
+      this.#find(Math.max(0, this.#at));
+    } else return { end: this.shown.line };
+    return this.shown;
+  }
+
+  #find(from: number): void {
+    const older = this.#query === ""
+      ? -1
+      : this.#lines.findIndex((line, at) => at >= from && line.includes(this.#query));
+    // Without an older line, Ctrl-R stays where it is.
+    if (older !== -1 || !this.#lines[this.#at]?.includes(this.#query) || this.#query === "") this.#at = older;
+  }
+}
+
+/** The parts of node:readline that its own prompt uses for the same, beside those with types. */
+interface Terminal {
+  line: string;
+  cursor: number;
+  readonly history?: readonly string[];
+  _ttyWrite?: (text: string | undefined, key: Key) => void;
+}
+
+const prompt = "balsa> ";
+
+class Repl {
+  readonly #context: ShellContext;
+  readonly #history: History;
+  readonly #leave: () => void;
+  readonly #runner: LineRunner;
+  readonly #interface: readline.Interface;
+  /** Lines entered while a call is in flight. */
+  readonly #pending: string[] = [];
+  #inFlight: AbortController | null = null;
+  #isClosed = false;
+
+  constructor(context: ShellContext, history: History, leave: () => void) {
+    this.#context = context;
+    this.#history = history;
+    this.#leave = leave;
+    this.#runner = new LineRunner(context);
+    this.#interface = readline.createInterface({
+      input: process.stdin,
+      output: process.stdout,
+      terminal: true,
+      prompt,
+      // readline wants the newest first.
+      history: [...history.lines].reverse(),
+      historySize: maxHistoryLines,
+      removeHistoryDuplicates: true,
+      completer: (line: string) => complete(line, context.recentKeys, commandsFor(context)),
+    });
+  }
+
+  start(events: ReplEvents | null): void {
+    this.#interface.on("line", (line: string) => {
+      this.#history.add(line);
+      this.#pending.push(line);
+      if (this.#inFlight === null) void this.#runPending();
+    });
+    this.#interface.on("SIGINT", () => this.#interrupt());
+    this.#interface.on("close", () => this.#close());
+    events?.leave.addEventListener("abort", () => this.#interface.close(), { once: true });
+    events?.announcer.hand((text) => this.#announce(text));
+    this.#searchOnRequest();
+    this.#interface.prompt();
+  }
+
+  /** Lets Ctrl-R begin a search, which gets all keys until it ends. */
+  #searchOnRequest(): void {
+    const terminal = this.#interface as unknown as Terminal;
+    const write = terminal._ttyWrite?.bind(terminal);
+    if (write === undefined) return;
+    let search: HistorySearch | null = null;
+    const show = (shown: Typed): void => {
+      this.#interface.setPrompt(shown.prompt);
+      terminal.line = shown.line;
+      terminal.cursor = shown.line.length;
+      this.#interface.prompt(true);
+    };
+    terminal._ttyWrite = (text, key) => {
+      if (search === null) {
+        if (!(key.ctrl && key.name === "r") || this.#inFlight !== null) return write(text, key);
+        search = new HistorySearch(terminal.history ?? [], terminal.line);
+        return show(search.shown);
+      }
+      const next = search.press(text, key);
+      if (!("end" in next)) return show(next);
+      search = null;
+      show({ prompt, line: next.end });
+      const isCancelled = key.name === "escape" || (key.ctrl && key.name === "g");
+      if (!isCancelled) write(text, key);
+    };
+  }
+
+  async #runPending(): Promise<void> {
+    for (let line = this.#pending.shift(); line !== undefined; line = this.#pending.shift()) {
+      this.#inFlight = new AbortController();
+      this.#context.signal = this.#inFlight.signal;
+      await this.#runner.run(line);
+      if (this.#context.isLeaving) this.#interface.close();
+      if (this.#isClosed) break;
+    }
+    this.#inFlight = null;
+    if (this.#isClosed) this.#leave();
+    else this.#interface.prompt(true); // What was typed meanwhile stays, with the cursor where it was.
+  }
+
+  /** Shows a message above the line being typed. */
+  #announce(text: string): void {
+    this.#context.output.control("\r\x1b[K");
+    this.#context.output.note(palette(this.#context.output.colors).bad(text));
+    if (this.#inFlight === null && !this.#isClosed) this.#interface.prompt(true);
+  }
+
+  #interrupt(): void {
+    if (this.#inFlight !== null) {
+      this.#pending.length = 0;
+      this.#inFlight.abort();
+      return;
+    }
+    const colors = palette(this.#context.output.colors);
+    const isEmpty = this.#interface.line === "";
+    this.#context.output.control(isEmpty ? `\n${colors.faint("Ctrl-D or exit leaves")}\n` : "^C\n");
+    // Delete the line: to its end, then back to its start.
+    this.#interface.write(null, { ctrl: true, name: "e" });
+    this.#interface.write(null, { ctrl: true, name: "u" });
+    this.#interface.prompt();
+  }
+
+  #close(): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    if (!this.#context.isLeaving) this.#context.output.control("\n");
+    if (this.#inFlight === null) this.#leave();
+    else this.#inFlight.abort();
+  }
+}

@@ -1,0 +1,110 @@
+/** Programs that close nothing: they end by themselves, but not while they wait for something. */
+import { assert, assertEquals } from "@std/assert";
+import { Clerk, KvServer, replicate } from "../../mod.ts";
+import { TestCertificates } from "../raft/ports/certificates.ts";
+import type { Commands, Counter } from "../runtimes/unclosed_handles.ts";
+import { freePorts } from "./free_ports.ts";
+
+const certificates = await TestCertificates.make();
+const program = new URL("../runtimes/unclosed_handles.ts", import.meta.url).pathname;
+
+/** A node waits up to 5 seconds before it answers that nothing has changed; no program may wait for that. */
+const maxMs = 3_000;
+
+/** A program, line by line. */
+class Forgetful implements AsyncDisposable {
+  readonly #process: Deno.ChildProcess;
+  readonly #lines: ReadableStreamDefaultReader<string>;
+  #text = "";
+
+  constructor(...args: readonly string[]) {
+    const command = new Deno.Command(Deno.execPath(), {
+      args: ["run", "--no-config", "--no-lock", "--quiet", "-A", program, ...args],
+      stdin: "null",
+      stdout: "piped",
+    });
+    this.#process = command.spawn();
+    this.#lines = this.#process.stdout.pipeThrough(new TextDecoderStream()).getReader();
+  }
+
+  /** Returns its next line; null at its end. */
+  async line(): Promise<string | null> {
+    while (!this.#text.includes("\n")) {
+      const { done, value } = await this.#lines.read();
+      if (done) return null;
+      this.#text += value;
+    }
+    const [line = ""] = this.#text.split("\n", 1);
+    this.#text = this.#text.slice(line.length + 1);
+    return line;
+  }
+
+  /** Checks that it ends by itself, soon. */
+  async ends(): Promise<void> {
+    const sinceMs = performance.now();
+    assertEquals(await this.line(), null);
+    assertEquals((await this.#process.status).code, 0);
+    const tookMs = performance.now() - sinceMs;
+    assert(tookMs < maxMs, `it went on for ${Math.round(tookMs)} ms`);
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    try {
+      this.#process.kill("SIGKILL");
+    } catch {
+      // It has ended.
+    }
+    await this.#lines.cancel();
+    await this.#process.status;
+  }
+}
+
+for (const [name, tls] of Object.entries({ "plain text": undefined, TLS: certificates.of("node") })) {
+  Deno.test(`a program that closes nothing ends, unless it waits for something: ${name}`, async () => {
+    const directory = await Deno.makeTempDir({ prefix: "balsa-forgetful-" });
+    const [store = "", state = "", late = ""] = freePorts(3).map((port) => `127.0.0.1:${port}`);
+    const node = (listen: string) => ({
+      ...{ id: "n1", listen, peers: { n1: listen }, dataDir: `${directory}/${listen}` },
+      onEvent: () => {},
+      ...(tls === undefined ? {} : { tls }),
+    });
+    const commands: Commands = { visit: (counter) => ++counter.visits };
+    const start = (...parts: string[]): Forgetful =>
+      new Forgetful(...parts, ...(tls === undefined ? [] : [certificates.directory]));
+    const seconds = (count: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, 1_000 * count));
+    try {
+      await using call = start("call", late, state);
+      await using _server = await KvServer.start(node(store));
+      await using counter = await replicate({ ...node(state), state: (): Counter => ({ visits: 0 }), commands });
+      await using clerk = new Clerk([store], tls === undefined ? {} : { tls });
+
+      await using idle = start("idle", store, state);
+      assertEquals(await idle.line(), "done");
+      await idle.ends();
+
+      await using lock = start("lock", store, state);
+      await using watch = start("watch", store, state);
+      await using follow = start("follow", store, state);
+      assertEquals(await lock.line(), "held");
+      assertEquals(await watch.line(), "watching");
+      assertEquals(await follow.line(), "1");
+      for (const [step, text] of ["1", "2", "done"].entries()) {
+        // Longer than any timer of a client that is not in use.
+        await seconds(0.7);
+        await clerk.put("step", text);
+        assertEquals(await watch.line(), text);
+        await counter.call.visit();
+        assertEquals(await follow.line(), String(step + 2));
+      }
+      await watch.ends();
+      assert((await clerk.lockState("held")).token > 0, "the lock is held for as long as nobody releases it");
+
+      assertEquals(await call.line(), "called");
+      await using _late = await KvServer.start(node(late));
+      assertEquals(await call.line(), "done");
+      await call.ends();
+    } finally {
+      await Deno.remove(directory, { recursive: true });
+    }
+  });
+}

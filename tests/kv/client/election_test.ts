@@ -1,0 +1,166 @@
+import { assert, assertEquals, assertRejects } from "@std/assert";
+import { Election, type ElectionLeader, type Lead, Leadership } from "../../../kv/client/election.ts";
+import { assertCode } from "../assert_code.ts";
+import { operationsIn, withClerks } from "../fake_cluster.ts";
+
+/** Everything that an observer yields. */
+function observed(election: Election, signal: AbortSignal): { values: (string | null)[]; over: Promise<void> } {
+  const values: (string | null)[] = [];
+  const over = (async () => {
+    for await (const leader of election.observe({ signal })) values.push(leader?.value ?? null);
+  })();
+  over.catch(() => {});
+  return { values, over };
+}
+
+Deno.test("Election: one client leads, others see its value, and the next one leads when it has resigned", async () => {
+  await withClerks(async (cluster, first, second) => {
+    const [mine, theirs] = [new Election(first, "e"), new Election(second, "e")];
+    assertEquals(await theirs.leader(), null);
+    const leadership = await mine.campaign("a");
+    assertEquals([leadership.isLeader, leadership.value], [true, "a"]);
+    assertEquals(await theirs.leader(), { value: "a", token: leadership.token });
+    const waiting = theirs.campaign("c");
+    await cluster.clock.advance(30_000);
+    assert(leadership.isLeader, "the lead is kept for as long as it takes");
+    await leadership.proclaim("b\nb");
+    assertEquals((await theirs.leader())?.value, "b\nb");
+    assertEquals(await leadership.resign(), true);
+    const next = await cluster.after(1_000, waiting);
+    assert(next.token > leadership.token);
+    assertEquals(await mine.leader(), { value: "c", token: next.token });
+    await assertCode(leadership.proclaim("late"), "lockLost");
+    await next.resign();
+    assertEquals(await mine.leader(), null);
+    assertEquals(await new Election(first, "other").leader(), null);
+  });
+});
+
+Deno.test("Election: a partitioned leader is deposed, gets the signal, and cannot proclaim any more", async () => {
+  await withClerks(async (cluster, first, second) => {
+    const leadership = await new Election(first, "e", { leaseMs: 1_000 }).campaign("old");
+    const waiting = new Election(second, "e", { leaseMs: 1_000 }).campaign("new");
+    await first.close();
+    const next = await cluster.after(5_000, waiting);
+    assert(leadership.signal.aborted && !leadership.isLeader);
+    await assertCode(leadership.proclaim("late"), "lockLost");
+    assertEquals((await new Election(second, "e").leader())?.value, "new");
+    await next.resign();
+  });
+});
+
+Deno.test("Election: a late value of a former leader is not taken for the present leader's", async () => {
+  await withClerks(async (_cluster, first, second) => {
+    const election = new Election(second, "e");
+    const leadership = await election.campaign("a");
+    // A late write of the former leader.
+    await first.put("election/e", `${leadership.token - 1} late`);
+    assertEquals(await election.leader(), null);
+    await leadership.proclaim("b");
+    assertEquals((await election.leader())?.value, "b");
+    // A former leader does not overwrite a later leader's key.
+    await first.put("election/e", `${leadership.token + 1} later`);
+    await assertCode(leadership.proclaim("c"), "lockLost");
+    assertEquals(await first.get("election/e"), `${leadership.token + 1} later`);
+  });
+});
+
+Deno.test("Election: observers see each leader, and the end of one without a successor", async () => {
+  await withClerks(async (cluster, first, second) => {
+    const abort = new AbortController();
+    const { values, over } = observed(new Election(second, "e"), abort.signal);
+    await cluster.clock.advance(500);
+    assertEquals(values, [null]);
+    const election = new Election(first, "e", { leaseMs: 1_000 });
+    const leadership = await election.campaign("a");
+    await cluster.clock.advance(500);
+    await leadership.proclaim("b");
+    await cluster.clock.advance(500);
+    assertEquals(values, [null, "a", "b"]);
+    // The leader dies without resigning, and no client writes.
+    await first.close();
+    await cluster.clock.advance(5_000);
+    assertEquals(values, [null, "a", "b", null]);
+    abort.abort();
+    await cluster.clock.advance(500);
+    await assertCode(over, "aborted");
+  });
+});
+
+Deno.test("Election: campaigns can be cancelled, and leave no lock behind", async () => {
+  await withClerks(async (cluster, first, second) => {
+    const election = new Election(first, "e");
+    const leadership = await election.campaign("a");
+    await assertCode(cluster.after(2_000, new Election(second, "e").campaign("b", { timeoutMs: 500 })), "timeout");
+    const abort = new AbortController();
+    const waiting = new Election(second, "e").campaign("b", { signal: abort.signal });
+    await cluster.clock.advance(100);
+    abort.abort();
+    await assertCode(cluster.after(100, waiting), "aborted");
+    await leadership.resign();
+    await cluster.clock.advance(1_000);
+    const leader: ElectionLeader | null = await election.leader();
+    assertEquals(leader, null);
+    {
+      await using again: Leadership = await election.campaign("c");
+      assert(again instanceof Leadership && again.isLeader);
+    }
+    assertEquals(await election.leader(), null);
+  });
+});
+
+Deno.test("Election: a campaign that cannot proclaim resigns", async () => {
+  await withClerks(async (cluster, first, second) => {
+    cluster.script = (seen) => {
+      const isProclamation = operationsIn(seen).some(({ kind }) => kind === "putIfVersion");
+      return isProclamation ? { kind: "ignore" } : { kind: "serve" };
+    };
+    await assertCode(cluster.after(2_000, new Election(first, "e").campaign("a", { timeoutMs: 500 })), "unknown");
+    cluster.script = () => ({ kind: "serve" });
+    const leadership = await cluster.after(2_000, new Election(second, "e").campaign("b"));
+    assert(leadership.isLeader, "long before the lease would have ended");
+    await leadership.resign();
+  });
+});
+
+Deno.test("Election: lead waits for its turn, leads while its work runs, and returns its result", async () => {
+  await withClerks(async (cluster, first, second) => {
+    const [mine, theirs] = [new Election(first, "e"), new Election(second, "e")];
+    const former = await theirs.campaign("former");
+    let end = (_result: string): void => {};
+    const result = mine.lead(({ signal, token }) => {
+      assert(token > former.token && !signal.aborted);
+      return new Promise<string>((resolve) => end = resolve);
+    }, { value: "address" });
+    await cluster.clock.advance(30_000);
+    assertEquals((await theirs.leader())?.value, "former");
+    await former.resign();
+    await cluster.clock.advance(60_000);
+    assertEquals((await theirs.leader())?.value, "address");
+    end("result");
+    assertEquals(await result, "result");
+    assertEquals(await theirs.leader(), null);
+    const failed = await assertRejects(() => mine.lead(() => Promise.reject(new Error("the work fails"))));
+    assertEquals([String(failed), await theirs.leader()], ["Error: the work fails", null]);
+  });
+});
+
+Deno.test("Election: the signal for the work is aborted when the lock is lost, and when the caller aborts", async () => {
+  await withClerks(async (cluster, first, second) => {
+    const work = ({ signal }: Lead): Promise<string> =>
+      new Promise((resolve) => signal.addEventListener("abort", () => resolve(signal.reason.code)));
+    const caller = new AbortController();
+    const given = new Election(second, "e").lead(work, { signal: caller.signal });
+    await cluster.clock.advance(100);
+    const waiting = new Election(first, "e", { leaseMs: 1_000 }).lead(work);
+    const late = new Election(first, "e").lead(work, { timeoutMs: 500 });
+    await assertCode(cluster.after(1_000, late), "timeout");
+    caller.abort({ code: "enough" });
+    assertEquals(await cluster.after(0, given), "enough");
+    await cluster.clock.advance(1_000);
+    await first.close();
+    assertEquals(await cluster.after(2_000, waiting), "lockLost");
+    const aborted = new Election(second, "e").lead(work, { signal: AbortSignal.abort() });
+    await assertCode(aborted, "aborted");
+  });
+});

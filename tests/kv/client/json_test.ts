@@ -1,0 +1,55 @@
+import { assertEquals, assertInstanceOf, assertRejects } from "@std/assert";
+import { ClerkError } from "../../../kv/client/errors.ts";
+import { FakeCluster } from "../fake_cluster.ts";
+
+Deno.test("Clerk: getJson says what putJson was given, and null for a missing key", async () => {
+  await using cluster = await FakeCluster.start(1);
+  await using clerk = cluster.clerk();
+  assertEquals(await clerk.getJson("k"), null);
+  for (const value of [42, "text", "", true, null, [1, [2]], { a: { b: [null] }, c: "\ud800" }]) {
+    await clerk.putJson("k", value);
+    assertEquals(await clerk.getJson("k"), value);
+  }
+  await clerk.putJson("k", { left: undefined, date: new Date(0) });
+  assertEquals(await clerk.get("k"), '{"date":"1970-01-01T00:00:00.000Z"}');
+  const lease = await clerk.grantLease(1000);
+  await clerk.putJson("k", 1, { lease });
+  assertEquals(await clerk.revokeLease(lease), 1);
+});
+
+Deno.test("Clerk: putJson refuses what JSON would refuse, leave out or change", async () => {
+  await using cluster = await FakeCluster.start(1);
+  await using clerk = cluster.clerk();
+  const circle: Record<string, unknown> = {};
+  circle["again"] = circle;
+  const cases: [value: unknown, message: string][] = [
+    [undefined, "the value is undefined; use delete to remove the key"],
+    [() => {}, "the value is a function, which JSON cannot represent"],
+    [Symbol("s"), "the value is a symbol, which JSON cannot represent"],
+    [1n, "the value is a bigint, which JSON cannot represent"],
+    [NaN, "the value is NaN, which JSON cannot represent"],
+    [new Map(), "the value is a Map, which JSON cannot represent"],
+    [{ price: 1n }, '"price" is a bigint, which JSON cannot represent'],
+    [{ list: [1, undefined] }, '"1" is undefined, which JSON cannot represent'],
+    [{ call: () => {} }, '"call" is a function, which JSON cannot represent'],
+    [circle, "TypeError: Converting circular structure to JSON"],
+  ];
+  await clerk.put("k", "before");
+  for (const [value, message] of cases) {
+    const error = await assertRejects(() => clerk.putJson("k", value), ClerkError);
+    assertEquals([error.code, error.message], ["invalid", `Cannot put "k" as JSON: ${message}`]);
+  }
+  assertEquals(await clerk.getWithVersion("k"), { value: "before", version: 1 });
+});
+
+Deno.test("Clerk: getJson of something else fails, and says what to use", async () => {
+  await using cluster = await FakeCluster.start(1);
+  await using clerk = cluster.clerk();
+  await clerk.put("text", "{");
+  await clerk.put("bytes", new Uint8Array([49]));
+  const text = await assertRejects(() => clerk.getJson("text"), ClerkError, "it holds text that is not JSON; use get");
+  assertEquals(text.code, "wrongType");
+  assertInstanceOf(text.cause, SyntaxError);
+  const bytes = await assertRejects(() => clerk.getJson("bytes"), ClerkError, "it holds bytes; use getBytes");
+  assertEquals(bytes.code, "wrongType");
+});

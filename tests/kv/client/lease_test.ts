@@ -1,0 +1,172 @@
+import { assert, assertEquals, assertRejects } from "@std/assert";
+import { Clerk } from "../../../kv/client/clerk.ts";
+import { ClerkError } from "../../../kv/client/errors.ts";
+import { KvMachine } from "../../../kv/machine/machine.ts";
+import { LeaseExpirer } from "../../../kv/server/leader_tasks.ts";
+import { Simulation } from "../../../raft/testing/mod.ts";
+import { ManualClock, settle } from "../../manual_clock.ts";
+import { FakeCluster } from "../fake_cluster.ts";
+import { SimulatedCluster } from "../../raft/testing/cluster_scenario.ts";
+
+async function codeOf(promise: Promise<unknown>): Promise<string> {
+  return (await assertRejects(() => promise, ClerkError)).code;
+}
+
+Deno.test("Clerk: leases are granted, renewed, read, listed and revoked", async () => {
+  await using cluster = await FakeCluster.start(1);
+  await using clerk = cluster.clerk();
+  const lease = await clerk.grantLease(5000);
+  const other = await clerk.grantLease(60_000);
+  await clerk.put("k", "v", { lease });
+  await clerk.transaction({ then: [{ kind: "putWithLease", key: "k2", value: "v", lease }] });
+  await cluster.clock.advance(1000);
+  await clerk.put("tick", "");
+  assertEquals(await clerk.timeToLive(lease), { id: lease, ttlMs: 5000, remainingMs: 4000, keys: 2 });
+  await clerk.keepLeaseAlive(lease);
+  assertEquals((await Array.fromAsync(clerk.leases())).map(({ id, remainingMs }) => [id, remainingMs]), [
+    [lease, 5000],
+    [other, 59_000],
+  ]);
+  assertEquals(await clerk.revokeLease(lease), 2);
+  assertEquals([await clerk.count(), await clerk.timeToLive(lease)], [1, null]);
+  for (const call of [clerk.revokeLease(lease), clerk.keepLeaseAlive(lease), clerk.put("k", "v", { lease })]) {
+    assertEquals(await codeOf(call), "unknownLease");
+  }
+  const transaction = clerk.transaction({ then: [{ kind: "putWithLease", key: "k", value: "v", lease }] });
+  await assertRejects(() => transaction, ClerkError, "operation 0: the lease does not exist or has ended");
+  for (
+    const call of [clerk.grantLease(99), clerk.grantLease(NaN), clerk.put("k", "v", { lease: 0 }), clerk.timeToLive(-1)]
+  ) {
+    assertEquals(await codeOf(call), "invalid");
+  }
+});
+
+Deno.test("Clerk: the list of leases may have several pages", async () => {
+  await using cluster = await FakeCluster.start(1);
+  await using clerk = cluster.clerk();
+  const granted = await Promise.all(Array.from({ length: 2001 }, () => clerk.grantLease(5000)));
+  const listed = (await Array.fromAsync(clerk.leases())).map(({ id }) => id);
+  assertEquals(listed, granted.toSorted((a, b) => a - b));
+});
+
+Deno.test("Clerk: a held lease is renewed, and its release deletes the keys", async () => {
+  await using cluster = await FakeCluster.start(1);
+  await using clerk = cluster.clerk();
+  {
+    await using lease = await clerk.lease({ ttlMs: 3000 });
+    await clerk.put("k", "v", { lease: lease.id });
+    await cluster.clock.advance(60_000);
+    await clerk.put("tick", "");
+    assertEquals([lease.isHeld, lease.signal.aborted], [true, false]);
+    assert((await clerk.timeToLive(lease.id)) !== null);
+  }
+  assertEquals((await clerk.keys()).entries.map(({ key }) => key), ["tick"]);
+  await clerk.close();
+  await settle();
+  assertEquals(cluster.clock.pendingTimers, 0);
+});
+
+Deno.test("Clerk: the signal of a lost lease is aborted, after a revocation or without an answer from the cluster", async () => {
+  await using cluster = await FakeCluster.start(1);
+  await using clerk = cluster.clerk();
+  const revoked = await clerk.lease({ ttlMs: 3000 });
+  await clerk.revokeLease(revoked.id);
+  assertEquals(revoked.isHeld, true, "it cannot know yet");
+  await cluster.clock.advance(1500);
+  assertEquals([revoked.isHeld, (revoked.signal.reason as ClerkError).code], [false, "leaseLost"]);
+  assertEquals(await revoked.release(), false);
+
+  const cutOff = await clerk.lease({ ttlMs: 3000 });
+  cluster.script = () => ({ kind: "ignore" });
+  await cluster.clock.advance(2900);
+  assertEquals([cutOff.isHeld, cutOff.signal.aborted], [true, false]);
+  await cluster.clock.advance(200);
+  assertEquals([cutOff.isHeld, cutOff.signal.aborted], [false, true]);
+});
+
+Deno.test("LeaseExpirer: the leader proposes when a lease expires; there is no timer without leases", async () => {
+  const clock = new ManualClock();
+  const machine = new KvMachine({ clock });
+  const service = {
+    node: { id: "n1", leader: "n2", state: "running" },
+    clusterTimeMs: 0,
+    proposed: 0,
+    propose(_operation: unknown, callback: () => void): void {
+      this.proposed++;
+      clock.after(200, callback);
+    },
+  };
+  const keeper = new LeaseExpirer({ machine, service, clock });
+  assertEquals(clock.pendingTimers, 0);
+  const apply = (sequence: number, operation: Parameters<KvMachine["apply"]>[0]): void => {
+    machine.apply(operation, { sequence, clusterTimeMs: clock.wallMs() });
+  };
+  apply(1, { kind: "put", key: "k", value: "v" });
+  assertEquals(clock.pendingTimers, 0);
+  const grant = { kind: "grantLease", ttlMs: 2500 } as const;
+  apply(2, grant);
+  await clock.advance(2400);
+  assertEquals([service.proposed, clock.pendingTimers], [0, 1]);
+  await clock.advance(500);
+  assertEquals(service.proposed, 0, "another one leads");
+  service.node.leader = "n1";
+  await clock.advance(100);
+  assertEquals(service.proposed, 1);
+  await clock.advance(60);
+  assertEquals(service.proposed, 1, "one at a time");
+  await clock.advance(150);
+  assertEquals(service.proposed, 2, "the first may have been lost");
+  apply(3, { kind: "expireLeases" });
+  await clock.advance(5000);
+  assertEquals([service.proposed, clock.pendingTimers], [2, 0]);
+  apply(4, grant);
+  keeper.close();
+  assertEquals([clock.pendingTimers, machine.onLeases], [0, null]);
+});
+
+Deno.test("leases: keys of a dead holder are deleted in time, across new leaders, restarts and snapshots", async () => {
+  for (let seed = 1; seed <= 4; seed++) {
+    const simulation = new Simulation({ seed });
+    const cluster = new SimulatedCluster(simulation, 3);
+    await simulation.run(async () => {
+      await Promise.all(cluster.names.map((id) => cluster.start(id, 2_000)));
+      const addresses = Object.values(cluster.peers);
+      const clerk = new Clerk(addresses, simulation.process("client").start());
+      const holder = new Clerk(addresses, simulation.process("holder").start());
+      const held = await holder.lease({ ttlMs: 10_000 });
+      const orphan = await clerk.grantLease(30_000);
+      await holder.put("m/held", "v", { lease: held.id });
+      await clerk.put("m/orphan", "v", { lease: orphan });
+      const orphanedAtMs = simulation.nowMs;
+      const events: string[] = [];
+      const watching = (async () => {
+        for await (const event of clerk.watch({ prefix: "m/" }, { fromIndex: 1, snapshot: "ifCompacted" })) {
+          if (event.kind === "delete") events.push(`${event.key} gone`);
+          if (events.length === 2) return simulation.nowMs;
+        }
+        return 0;
+      })();
+      for (let round = 0; round < 4; round++) {
+        for (let n = 0; n < 30; n++) await clerk.put(`filler${n}`, "x".repeat(50));
+        const victim = cluster.leader() ?? "n1";
+        // Kill the process, not its machine: a client waits for seconds for a silent server, and the lease is too short for two of them.
+        simulation.process(victim).kill({ kind: "process" });
+        cluster.servers.delete(victim);
+        await simulation.sleep(4_000);
+        await cluster.start(victim, 2_000);
+      }
+      assert(held.isHeld, "it was kept alive over all that");
+      while (await clerk.count({ prefix: "m/" }) === 2) await simulation.sleep(500);
+      const orphanTookMs = simulation.nowMs - orphanedAtMs;
+      assert(orphanTookMs >= 29_000 && orphanTookMs < 34_000, `the orphan took ${orphanTookMs} ms`);
+      simulation.process("holder").kill({ kind: "process" });
+      const diedAtMs = simulation.nowMs;
+      for (const id of cluster.names) cluster.kill(id);
+      await simulation.sleep(1_000);
+      await Promise.all(cluster.names.map((id) => cluster.start(id, 2_000)));
+      const endedAtMs = await watching;
+      assert(endedAtMs - diedAtMs < 16_000, `it took ${endedAtMs - diedAtMs} ms`);
+      assertEquals(events, ["m/orphan gone", "m/held gone"]);
+    });
+  }
+});

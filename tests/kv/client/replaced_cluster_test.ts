@@ -1,0 +1,91 @@
+/** What becomes of locks, leases and watches when another cluster answers at the same address. */
+import { assert, assertEquals, assertRejects } from "@std/assert";
+import { Clerk, CompactedError, KvServer, Lock } from "../../../kv/mod.ts";
+import { restoreBackup } from "../../../raft/admin/backup.ts";
+import { scopedIdsVersion } from "../../../raft/core/version.ts";
+import { Simulation } from "../../../raft/testing/mod.ts";
+import { dataDir, Machines } from "../../simulation/recoveries/machines.ts";
+
+const leaseMs = 9_000;
+const timing = { tickMs: 50, heartbeatTicks: 4, electionTimeoutTicks: 10, clockDriftBound: 1.1 };
+
+function test(
+  name: string,
+  body: (simulation: Simulation, machines: Machines, lockOf: (client: string) => Lock) => Promise<void>,
+): void {
+  Deno.test(`replaced cluster: ${name}`, async () => {
+    using simulation = new Simulation({ seed: 1 });
+    const machines = new Machines(simulation, 1, { timing, maxRaftState: -1 });
+    const lockOf = (client: string): Lock =>
+      new Lock(new Clerk(machines.addresses, simulation.process(client).start()), "job", { leaseMs });
+    await simulation.run(() => body(simulation, machines, lockOf), { timeoutMs: 120_000 });
+  });
+}
+
+test("a lock that is in the restored backup stays held", async (simulation, machines, lockOf) => {
+  machines.start("n1");
+  const held = await lockOf("holder").acquire();
+  const backup = await machines.backup();
+  machines.stop("n1");
+  machines.empty("n1");
+  const options = { id: "n1", peers: machines.peers, dataDir };
+  await machines.command("n1", (platform) => restoreBackup(backup, { ...options, platform }));
+  machines.start("n1");
+  await simulation.sleep(2 * leaseMs);
+  assert(held.isHeld, String(held.signal.reason));
+  assertEquals(await held.release(), true);
+});
+
+test("a release does not free another client's lock with the same fencing token", async (_, machines, lockOf) => {
+  // These nodes count their ids from 1.
+  machines.version = scopedIdsVersion - 1;
+  machines.start("n1");
+  const former = await lockOf("former").acquire();
+  machines.stop("n1");
+  machines.empty("n1");
+  machines.start("n1");
+  const held = await lockOf("holder").acquire();
+  assertEquals([held.token, former.isHeld], [former.token, true], "the former holder has not noticed yet");
+  assertEquals(await former.release(), false);
+  assertEquals(await lockOf("third").tryAcquire(), null);
+});
+
+test("a watch index that a program has saved is void in a rebuilt cluster", async (simulation, machines) => {
+  const clerkOf = (name: string) => new Clerk(machines.addresses, simulation.process(name).start());
+  machines.start("n1");
+  const saved = await clerkOf("former").watch({ prefix: "" }).started;
+  machines.stop("n1");
+  machines.empty("n1");
+  machines.start("n1");
+  const clerk = clerkOf("later");
+  await clerk.put("key", "new");
+  await assertRejects(() => clerk.watch({ prefix: "" }, { fromIndex: saved }).next(), CompactedError);
+  assertEquals((await clerk.watch({ prefix: "" }, { fromIndex: 1 }).next()).value?.kind, "put");
+});
+
+test("leases are tied to their cluster, and still share log entries", async (simulation, machines) => {
+  machines.start("n1");
+  const clerk = new Clerk(machines.addresses, simulation.process("client").start());
+  await Promise.all(Array.from({ length: 200 }, () => clerk.lease()));
+  assert(machines.server("n1")!.status().lastApplied < 20);
+});
+
+test("a client with the addresses of two clusters watches the one that it writes to", async (simulation) => {
+  const addresses = ["127.0.0.1:7001", "127.0.0.1:7002"];
+  for (const [at, listen] of addresses.entries()) {
+    const platform = simulation.process(`machine${at}`).start();
+    const server = await KvServer.start({ id: "n1", listen, peers: { n1: listen }, dataDir, platform });
+    await server.clerk().put("ready", "");
+  }
+  const [{ warn }, warnings] = [console, [] as string[]];
+  using _restore = { [Symbol.dispose]: () => console.warn = warn };
+  console.warn = (message) => warnings.push(message);
+  for (let count = 0; count < 8; count++) {
+    const clerk = new Clerk(addresses, simulation.process(`client${count}`).start());
+    await using watch = clerk.watch({ key: "key" }, { snapshot: "first" });
+    await watch.next();
+    await clerk.put("key", "value");
+    assertEquals((await watch.next()).value?.kind, "put");
+  }
+  assertEquals(warnings.filter((message) => message.includes("addresses of one cluster")).length, 8);
+});

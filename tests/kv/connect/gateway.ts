@@ -1,0 +1,86 @@
+/**
+ * Three nodes and the server for `Deno.openKv`, each in its own process.
+ *
+ * @module
+ */
+import { assertEquals } from "@std/assert";
+import { nodeCommandLine } from "../../../shell/process/node_settings.ts";
+import { freePorts } from "../../e2e/free_ports.ts";
+import { balsa } from "../../e2e/machines.ts";
+import { NodeProcesses } from "../../e2e/node_processes.ts";
+import { until } from "../../e2e/until.ts";
+
+const root = new URL("../../../", import.meta.url);
+const nodeProcess = new URL("../../../shell/node_process.ts", import.meta.url).href;
+
+/** The environment variables that a program needs for access. */
+export const environment = { DENO_KV_ACCESS_TOKEN: "any", NO_COLOR: "1" };
+
+export class Door implements AsyncDisposable {
+  /** The nodes. */
+  readonly nodes: NodeProcesses;
+  /** The URL for `Deno.openKv`. */
+  readonly url: string;
+  readonly #process: Deno.ChildProcess;
+
+  private constructor(nodes: NodeProcesses, port: number) {
+    this.nodes = nodes;
+    this.url = `http://127.0.0.1:${port}`;
+    this.#process = new Deno.Command(Deno.execPath(), {
+      args: [...balsa, "connect", "--listen", `127.0.0.1:${port}`, "--servers", nodes.addresses.join(",")],
+      cwd: root,
+      stdin: "null",
+      stdout: "null",
+      stderr: "null",
+    }).spawn();
+  }
+
+  /** Starts all of them, and waits until they serve. */
+  static async open(): Promise<Door> {
+    const commandLine: typeof nodeCommandLine = (settings) =>
+      nodeCommandLine(settings).map((word) => word.endsWith("/node_process.ts") ? nodeProcess : word);
+    const door = new Door(await NodeProcesses.start({ commandLine }), freePorts(1)[0] ?? 0);
+    await until(
+      "the door to open",
+      () => fetch(door.url).then((answer) => answer.text()).then(() => true, () => false),
+    );
+    return door;
+  }
+
+  /** Starts a program that has {@link url} as its first argument. */
+  run(code: string, ...args: string[]): Deno.ChildProcess {
+    return new Deno.Command(Deno.execPath(), {
+      args: [
+        "run",
+        "--quiet",
+        "--no-config",
+        "--unstable-kv",
+        "-A",
+        `data:text/typescript,${encodeURIComponent(code)}`,
+        this.url,
+        ...args,
+      ],
+      env: environment,
+      stdin: "null",
+      stdout: "piped",
+      stderr: "piped",
+    }).spawn();
+  }
+
+  /** Kills the leader, restarts it, and waits until the others hear from it. */
+  async killLeader(): Promise<void> {
+    const { name } = (await this.nodes.members()).find(({ isLeader }) => isLeader) ?? {};
+    if (name === undefined) throw new Error("no node leads");
+    await this.nodes.signal(name, "SIGKILL");
+    this.nodes.startNode(name);
+    await until(`${name} to be back`, async () => (await this.nodes.members()).every(({ isHeard }) => isHeard));
+  }
+
+  /** Stops all processes. The server for `Deno.openKv` must exit after a signal. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#process.kill("SIGTERM");
+    const { code } = await this.#process.status;
+    await this.nodes[Symbol.asyncDispose]();
+    assertEquals(code, 0);
+  }
+}

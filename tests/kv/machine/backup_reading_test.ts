@@ -1,0 +1,35 @@
+/** Reading the keys of a snapshot without building a store, and the validation of a backup schedule. */
+import { assertEquals, assertRejects, assertThrows } from "@std/assert";
+import { KvMachine } from "../../../kv/machine/machine.ts";
+import { validateSchedule } from "../../../kv/server/scheduled_backups.ts";
+import { entriesIn, ForeignStateError } from "../../../kv/machine/snapshot.ts";
+import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
+import { ShapeError } from "../../../raft/encoding/fields.ts";
+import { frameOf } from "../../../raft/encoding/snapshot_frames.ts";
+import { NodeOptionsError } from "../../../raft/embed/open.ts";
+import { snapshotOf } from "../snapshots.ts";
+
+async function keysIn(bytes: Uint8Array): Promise<string[]> {
+  return await Array.fromAsync(entriesIn(ReadableStream.from([bytes])), ({ key }) => key);
+}
+
+Deno.test("entriesIn: an incomplete snapshot, or one of another machine, is rejected", async () => {
+  const machine = new KvMachine();
+  machine.apply({ kind: "put", key: "a", value: "1" }, { sequence: 1, clusterTimeMs: 0 });
+  const snapshot = snapshotOf(machine);
+  assertEquals(await keysIn(snapshot), ["a"]);
+  await assertRejects(() => keysIn(snapshot.subarray(0, -1)), ShapeError, "cut short");
+  const writer = new CborWriter();
+  for (const bytes of [new Uint8Array(), frameOf(writer, () => writer.value(["other", 1]))]) {
+    await assertRejects(() => keysIn(bytes), ForeignStateError);
+  }
+});
+
+Deno.test("scheduled backups: an invalid schedule is rejected with the option's name", () => {
+  validateSchedule({ directory: "backups" });
+  const invalid = [{ directory: "" }, { everyMs: 999 }, { everyMs: Infinity }, { keep: 0 }, { keep: 1.5 }];
+  for (const options of invalid) {
+    const name = `backups.${Object.keys(options)[0]}`;
+    assertThrows(() => validateSchedule({ directory: "backups", ...options }), NodeOptionsError, name);
+  }
+});

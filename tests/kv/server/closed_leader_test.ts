@@ -1,0 +1,50 @@
+/** A leader that is closed first transfers its leadership, so clients do not wait for an election timeout. */
+import { assert, assertEquals } from "@std/assert";
+import { Clerk } from "../../../kv/client/clerk.ts";
+import { Simulation } from "../../../raft/testing/mod.ts";
+import { SimulatedCluster } from "../../raft/testing/cluster_scenario.ts";
+
+const clients = 4;
+
+/** Closes the leader while clients append; returns the longest duration of an append, in milliseconds. */
+async function closeLeader(seed: number): Promise<number> {
+  const simulation = new Simulation({ seed });
+  const cluster = new SimulatedCluster(simulation, 3);
+  return await simulation.run(async () => {
+    await Promise.all(cluster.names.map((id) => cluster.start(id)));
+    const addresses = Object.values(cluster.peers);
+    const clerks = Array.from(
+      { length: clients },
+      (_, at) => new Clerk(addresses, simulation.process(`client ${at}`).start()),
+    );
+    await Promise.all(clerks.map((clerk, at) => clerk.put(`k${at}`, "")));
+    let isOver = false;
+    let longestMs = 0;
+    const appending = clerks.map(async (clerk, at) => {
+      let expected = "";
+      for (let word = 0; !isOver; word++) {
+        const startMs = simulation.nowMs;
+        await clerk.append(`k${at}`, `${word} `);
+        longestMs = Math.max(longestMs, simulation.nowMs - startMs);
+        expected += `${word} `;
+      }
+      assertEquals(await clerk.get(`k${at}`), expected);
+    });
+    await simulation.sleep(50);
+    const leader = cluster.leader() ?? "";
+    await cluster.servers.get(leader)?.[Symbol.asyncDispose]();
+    simulation.process(leader).kill({ kind: "process" });
+    await simulation.sleep(100);
+    assert(![null, leader].includes(cluster.leader()), "another one leads");
+    isOver = true;
+    await Promise.all(appending);
+    return longestMs;
+  });
+}
+
+Deno.test("closing the leader under load fails no call, and delays none by nearly an election timeout", async () => {
+  const pausesMs: number[] = [];
+  for (let seed = 1; seed <= 10; seed++) pausesMs.push(await closeLeader(seed));
+  const worstMs = Math.max(...pausesMs);
+  assert(worstMs < 100, `a call took ${worstMs} ms`);
+});

@@ -1,0 +1,149 @@
+/** Scheduled backups: as many as are wanted, whole, and never fewer good ones than before. */
+import { assertEquals, assertMatch } from "@std/assert";
+import { KvServer } from "../../../kv/mod.ts";
+import { type NodeEvent, openBackup } from "../../../raft/mod.ts";
+import { freePorts } from "../../e2e/free_ports.ts";
+import { Machines } from "../../e2e/machines.ts";
+import { until } from "../../e2e/until.ts";
+
+/** A server that saves a backup every second unless told otherwise, and what it says. */
+interface Saving extends AsyncDisposable {
+  readonly server: KvServer;
+  readonly said: (event: string) => string[];
+}
+
+/** Directories and the address of a cluster of one. */
+interface Place extends AsyncDisposable {
+  readonly directory: string;
+  readonly backups: () => string[];
+  readonly start: (schedule?: { readonly keep?: number; readonly everyMs?: number }) => Promise<Saving>;
+}
+
+async function makePlace(): Promise<Place> {
+  const root = await Deno.makeTempDir();
+  const [directory, listen] = [`${root}/deep/backups`, `127.0.0.1:${freePorts(1)[0]}`];
+  return {
+    directory,
+    backups: () => [...Deno.readDirSync(directory)].map(({ name }) => name).filter((name) => /^balsa-.*Z$/.test(name)),
+    async start(schedule = {}) {
+      const events: NodeEvent[] = [];
+      const server = await KvServer.start({
+        ...{ id: "n1", listen, peers: { n1: listen }, dataDir: `${root}/n1` },
+        backups: { directory, everyMs: 1_000, ...schedule },
+        onEvent: (event) => events.push(event),
+      });
+      const said = (name: string): string[] =>
+        events.filter(({ event }) => event === name).map(({ message }) => message);
+      return { server, said, [Symbol.asyncDispose]: () => server[Symbol.asyncDispose]() };
+    },
+    [Symbol.asyncDispose]: () => Deno.remove(root, { recursive: true }),
+  };
+}
+
+const hour = { everyMs: 3_600_000 };
+
+Deno.test("scheduled backups: the newest are kept, and each is whole", async () => {
+  await using place = await makePlace();
+  {
+    await using saving = await place.start({ keep: 2 });
+    await until("four backups", () => saving.said("backupSaved").length >= 4, 20_000);
+    assertEquals(saving.said("backupFailed"), []);
+  }
+  const kept = place.backups();
+  assertEquals(kept.length, 2);
+  for (const name of kept) {
+    assertMatch(name, /^balsa-[a-z0-9]+-\d{4}-\d\d-\d\dT\d\d-\d\d-\d\dZ$/);
+    assertEquals((await openBackup(`${place.directory}/${name}`)).info.clusterName, "balsa");
+  }
+});
+
+Deno.test("scheduled backups: a server that starts again knows the newest, and saves it no second time", async () => {
+  await using place = await makePlace();
+  {
+    await using saving = await place.start(hour);
+    await until("a backup", () => saving.said("backupSaved").length > 0);
+  }
+  const before = place.backups();
+  await using again = await place.start(hour);
+  const timeOf = (): number => {
+    const metric = again.server.service.metrics?.read().find(({ name }) => name === "balsa_backup_timestamp_seconds");
+    return metric?.kind === "gauge" ? metric.samples[0]?.value ?? 0 : 0;
+  };
+  await until("its age", () => timeOf() > 0);
+  assertEquals([again.said("backupSaved"), place.backups()], [[], before]);
+});
+
+Deno.test("scheduled backups: a failure is told and tried again, ends nothing and deletes nothing", async () => {
+  await using place = await makePlace();
+  await using saving = await place.start({ keep: 1 });
+  await until("a backup", () => saving.said("backupSaved").length > 0);
+  // Where the next one is written is a directory.
+  const partial = `${place.directory}/saving-${saving.server.status().clusterId}-n1`;
+  await Deno.mkdir(partial);
+  await until("a failure", () => saving.said("backupFailed").length > 0);
+  assertMatch(saving.said("backupFailed")[0] ?? "", /Cannot save .*: it is not a file.*The next attempt is in 1 s/);
+  const [left = "", ...more] = place.backups();
+  assertEquals(more, []);
+  await openBackup(`${place.directory}/${left}`);
+  await using clerk = saving.server.clerk();
+  await clerk.put("color", "blue");
+  const saved = saving.said("backupSaved").length;
+  await Deno.remove(partial);
+  await until("another one", () => saving.said("backupSaved").length > saved);
+});
+
+Deno.test("scheduled backups: a damaged one does not count, and other files are left alone", async () => {
+  await using place = await makePlace();
+  {
+    await using saving = await place.start(hour);
+    await until("a backup", () => saving.said("backupSaved").length > 0);
+  }
+  const [name = ""] = place.backups();
+  await Deno.truncate(`${place.directory}/${name}`, 100);
+  const others = [`${name}.old`, "balsa-other-2020-01-01T00-00-00Z", "notes"];
+  for (const other of others) await Deno.writeTextFile(`${place.directory}/${other}`, "");
+  await using saving = await place.start({ ...hour, keep: 1 });
+  await until("a whole one", () => saving.said("backupSaved").length > 0);
+  assertMatch(saving.said("backupFailed").join(), /it is damaged/);
+  await openBackup(`${place.directory}/${name}`);
+  assertEquals([...Deno.readDirSync(place.directory)].map((file) => file.name).sort(), [...others, name].sort());
+});
+
+Deno.test("scheduled backups: three nodes that share a directory have one series there, and a new cluster starts from it", async () => {
+  await using machines = await Machines.make("n1", "n2", "n3");
+  const names = ["n1", "n2", "n3"];
+  const directory = `${machines.directory}/backups`;
+  const flags = [...machines.peers(names), "--backups", directory, "--backup-every", "5s", "--backup-keep", "2"];
+  for (const name of names) machines.start(name, { flags });
+  await machines.put("color", "blue", ...names);
+  const saved = (): string[] => names.flatMap((name) => machines.log(name).match(/backupSaved: .*/g) ?? []);
+  await until("three backups", () => new Set(saved()).size >= 3, 90_000);
+  const kept = (): string[] =>
+    [...Deno.readDirSync(directory)].map(({ name }) => name).filter((name) => name.startsWith("balsa-")).sort();
+  await until("all but two to be deleted", () => kept().length === 2);
+  const [, newest = ""] = kept();
+  await machines.lose(...names);
+  const restore = ["snapshot", "restore", `${directory}/${newest}`, ...machines.peers(names)];
+  await machines.done(...restore, "--id", "n1", "--data", machines.data("n1"));
+  for (const name of names) machines.start(name);
+  assertEquals(await machines.get("color", ...names), "blue");
+});
+
+Deno.test("scheduled backups: a node with a certificate needs no token, also once clients do", async () => {
+  await using machines = await Machines.make("n1");
+  const tls = `${machines.directory}/tls`;
+  await machines.done("tls", "init", ...machines.peers(["n1"]), "--out", tls);
+  const files = (name: string): string[] => [
+    ...["--tls-cert", `${tls}/${name}.crt`, "--tls-key", `${tls}/${name}.key`, "--tls-ca", `${tls}/ca.crt`],
+  ];
+  const backups = ["--backups", `${machines.directory}/backups`, "--backup-every", "1s"];
+  machines.start("n1", { flags: [...machines.peers(["n1"]), ...files("n1"), ...backups] });
+  await machines.says("n1", /backupSaved/);
+  const servers = [...machines.servers("n1"), ...files("client")];
+  await machines.done("token", "add", "ops", "--admin", ...servers);
+  assertEquals((await machines.balsa("get", "color", ...servers)).code, 1);
+  const count = (): number => machines.log("n1").match(/backupSaved/g)?.length ?? 0;
+  const before = count();
+  await until("two more", () => count() >= before + 2);
+  assertEquals(machines.log("n1").match(/backupFailed.*/g), null);
+});

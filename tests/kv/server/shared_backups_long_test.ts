@@ -1,0 +1,124 @@
+/** Scheduled backups of two clusters in one directory. Both have a single node, n1. */
+import { assertEquals, assertMatch } from "@std/assert";
+import { KvServer } from "../../../kv/mod.ts";
+import { BackupScheduler } from "../../../kv/server/scheduled_backups.ts";
+import { openBackup, realPlatform, saveBackup } from "../../../raft/mod.ts";
+import type { Clock, Timer } from "../../../raft/ports/clock.ts";
+
+const nowMs = Date.UTC(2030, 0, 1, 1);
+const due = "2030-01-01T00-00-00Z";
+
+interface Cluster {
+  readonly id: string;
+  readonly server: KvServer;
+}
+
+interface TwoClusters extends AsyncDisposable {
+  readonly directory: string;
+  readonly a: Cluster;
+  readonly b: Cluster;
+  /** Returns the cluster id inside each file of the directory, by file name. */
+  contents(): Promise<Record<string, string>>;
+  /** Runs one check of a scheduler that keeps one backup; returns its events. */
+  schedule(cluster: Cluster, address?: string): Promise<string[]>;
+}
+
+async function twoClusters(): Promise<TwoClusters> {
+  const root = await Deno.makeTempDir();
+  const directory = `${root}/backups`;
+  await Deno.mkdir(directory);
+  const options = { id: "n1", listen: "127.0.0.1:0", peers: { n1: "127.0.0.1:0" } };
+  const start = async (name: string): Promise<Cluster> => {
+    const server = await KvServer.start({ ...options, dataDir: `${root}/${name}` });
+    await using clerk = server.clerk();
+    await clerk.put("whose", name);
+    return { id: server.status().clusterId, server };
+  };
+  const [a, b] = await Promise.all([start("a"), start("b")]);
+  return {
+    directory,
+    a,
+    b,
+    async contents(): Promise<Record<string, string>> {
+      const found: Record<string, string> = {};
+      for await (const { name } of Deno.readDir(directory)) {
+        found[name] = (await openBackup(`${directory}/${name}`)).info.clusterId;
+      }
+      return found;
+    },
+    async schedule({ server }, address = server.address): Promise<string[]> {
+      const events: string[] = [];
+      const ended = Promise.withResolvers<void>();
+      // The scheduler sets its timer when a check has ended.
+      const clock: Clock = {
+        wallMs: () => nowMs,
+        monotonicMs: () => nowMs,
+        after(): Timer {
+          ended.resolve();
+          return { cancel(): void {} };
+        },
+      };
+      const node = { ...options, dataDir: "", platform: { ...realPlatform, clock } };
+      const scheduler = new BackupScheduler({ directory, keep: 1 }, node, {
+        address,
+        metrics: server.service.metrics,
+        status: () => server.service.status(),
+        tell: (event, message) => void events.push(`${event}: ${message}`),
+      });
+      await ended.promise;
+      await scheduler.close();
+      return events;
+    },
+    async [Symbol.asyncDispose](): Promise<void> {
+      await Promise.all([a, b].map(({ server }) => server[Symbol.asyncDispose]()));
+      await Deno.remove(root, { recursive: true });
+    },
+  };
+}
+
+Deno.test("shared backups: two clusters that save at the same time each get their own state", async () => {
+  await using clusters = await twoClusters();
+  const { a, b } = clusters;
+  const events = await Promise.all([clusters.schedule(a), clusters.schedule(b)]);
+  assertEquals(events.flat().map((event) => event.split(":")[0]), ["backupSaved", "backupSaved"]);
+  assertEquals(await clusters.contents(), { [`balsa-${a.id}-${due}`]: a.id, [`balsa-${b.id}-${due}`]: b.id });
+});
+
+Deno.test("shared backups: the state of another cluster at a member's address is discarded", async () => {
+  await using clusters = await twoClusters();
+  const { a, b } = clusters;
+  const events = await clusters.schedule(a, b.server.address);
+  assertMatch(events.join(), new RegExp(`^backupFailed: .* cluster ${a.id}: it came from n1 of cluster ${b.id}`));
+  assertEquals(await clusters.contents(), {});
+});
+
+Deno.test("shared backups: a misnamed file does not count, and pruning deletes no file of another cluster", async () => {
+  await using clusters = await twoClusters();
+  const { a, b, directory } = clusters;
+  const [misnamed, misnamedOld] = [`balsa-${a.id}-${due}`, `balsa-${a.id}-2029-01-01T00-00-00Z`];
+  const foreign = `balsa-${b.id}-2029-01-01T00-00-00Z`;
+  for (const name of [misnamed, misnamedOld, foreign]) await saveBackup(`${directory}/${name}`, [b.server.address]);
+  await saveBackup(`${directory}/balsa-${a.id}-2028-01-01T00-00-00Z`, [a.server.address]);
+  const events = await clusters.schedule(a);
+  assertEquals(events.filter((event) => event.includes(`holds the state of cluster ${b.id}`)).length, 2);
+  assertEquals(await clusters.contents(), {
+    [misnamed]: a.id,
+    [`${misnamed}.holds-${b.id}`]: b.id,
+    [`${misnamedOld}.holds-${b.id}`]: b.id,
+    [foreign]: b.id,
+  });
+});
+
+Deno.test("shared backups: a node deletes its own partial files, also those of earlier releases, and no others", async () => {
+  await using clusters = await twoClusters();
+  const { a, b, directory } = clusters;
+  await saveBackup(`${directory}/saving-n1`, [b.server.address]);
+  for (const name of ["saving-n1.tmp", `saving-${a.id}-n1.tmp`, `saving-${a.id}-n2`]) {
+    await saveBackup(`${directory}/other`, [a.server.address]);
+    await Deno.rename(`${directory}/other`, `${directory}/${name}`);
+  }
+  await Deno.truncate(`${directory}/saving-n1.tmp`, 60);
+  await clusters.schedule(a);
+  const expected = { "saving-n1": b.id, [`saving-${a.id}-n2`]: a.id, [`balsa-${a.id}-${due}`]: a.id };
+  assertEquals(await clusters.contents(), expected);
+});

@@ -1,0 +1,95 @@
+/** The rules of a controller, the checks before a join, and the limits of requests between groups. */
+import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
+import { ClerkError } from "../../../../kv/client/errors.ts";
+import { transactionOf } from "../../../../kv/client/options.ts";
+import type { Operation } from "../../../../kv/operations/mod.ts";
+import { writeOf } from "../../../../kv/shards/controller/configurations.ts";
+import { validateControllerRequest } from "../../../../kv/shards/controller/state.ts";
+import { identityFrom, type Introduction } from "../../../../kv/shards/server/addresses.ts";
+import { Attempts } from "../../../../kv/shards/server/mover.ts";
+import { firstConfiguration } from "../../../../kv/shards/config.ts";
+import type { GroupStatus } from "../../../../kv/shards/protocol.ts";
+import { Simulation } from "../../../../raft/testing/mod.ts";
+import { ManualClock } from "../../../manual_clock.ts";
+import { ShardedWorld } from "../../../simulation/shards/sharded_world.ts";
+
+Deno.test("controller: it accepts only the next configuration, and no other key", () => {
+  const refusal = (operation: Operation): string | null => {
+    const command = { kind: "batch", session: 1, firstSerial: 1, lowestSerial: 1, commands: [operation] } as const;
+    return validateControllerRequest({ kind: "execute", command, entry: new Uint8Array() });
+  };
+  const next = { ...firstConfiguration(4, "store"), number: 7 };
+  const write = transactionOf(writeOf(next));
+  assertEquals([refusal(write), refusal(transactionOf(writeOf(firstConfiguration(4))))], [null, null]);
+  const wrong: readonly Operation[] = [
+    { kind: "put", key: "shards/latest", value: "99" },
+    { kind: "append", key: "color", value: "blue" },
+    { kind: "deletePrefix", prefix: "", limit: 10 },
+    { ...write, comparisons: [] },
+    { ...write, then: write.then.slice(1) },
+    { ...write, then: [...write.then, { kind: "put", key: "color", value: "blue" }] },
+    { ...write, then: [{ kind: "put", key: "shards/7", value: new Uint8Array([1, 2]) }, ...write.then.slice(1)] },
+  ];
+  for (const operation of wrong) assertStringIncludes(refusal(operation) ?? "", "controller of a sharded store");
+  const read = (key: string) =>
+    validateControllerRequest({ kind: "read", consistency: "stale", queries: [{ kind: "get", key }] });
+  assertEquals([read("shards/latest"), read("color") === null], [null, false]);
+});
+
+Deno.test("controller: reading it writes nothing, and an ordinary client gets an error with advice", async () => {
+  using simulation = new Simulation({ seed: 1 });
+  const world = new ShardedWorld(simulation, { groups: [1], servers: 1 });
+  await simulation.run(async () => {
+    world.startAll();
+    const [controller, clerk] = [world.controller(), world.controllerClerk()];
+    assertEquals([await controller.query(), await controller.query(3), await controller.statuses()], [null, null, []]);
+    assertEquals([await controller.lossOf(1), (await controller.leave([1])).kind], [[], "unknownGroup"]);
+    const versionOf = async (key: string) => (await clerk.getValue(key)).version;
+    assertEquals([await versionOf("shards/latest"), await versionOf("shards/0")], [0, 0]);
+    for (
+      const call of [() => clerk.put("shards/latest", "99"), () => clerk.get("color"), () => clerk.delete("color")]
+    ) {
+      assertEquals((await assertRejects(call, ClerkError)).code, "invalid");
+    }
+    assertEquals((await controller.join(world.groups(1))).kind, "changed");
+  });
+});
+
+Deno.test("introduction: a majority must answer, belong to one cluster and this store, and follow its controller", () => {
+  const silent = { address: "a:1", status: null, reason: "a:1 does not answer", isOther: false };
+  const at = (address: string, part: Partial<GroupStatus> = {}): Introduction => {
+    const status = { group: 3, id: "a", clusterId: "ann", store: "s", role: "leader", isServing: true, problem: "" };
+    const figures = { number: 0, obligations: 0, logBytes: 0, snapshotBytes: 0, shards: [] };
+    return { address, status: { ...status, ...figures, ...part }, reason: "", isOther: false };
+  };
+  const judged = (store: string | null, ...introductions: Introduction[]): string => {
+    const identity = identityFrom(3, introductions, store);
+    return typeof identity === "string" ? identity : identity.kind;
+  };
+  assertEquals(judged("s", at("b:1"), at("c:1", { store: "" }), silent), "ann");
+  assertEquals(judged("s", at("b:1"), silent), "silentGroup");
+  assertEquals(judged("s", at("b:1"), at("c:1"), { ...silent, isOther: true }), "foreignGroup");
+  assertEquals(judged("s", at("b:1"), at("c:1", { clusterId: "bob" })), "foreignGroup");
+  assertEquals([judged("s", at("b:1", { store: "t" })), judged(null, at("b:1"))], ["foreignGroup", "foreignGroup"]);
+  assertEquals([judged("s", at("b:1", { store: "" })), judged(null, at("b:1", { store: "" }))], ["silentGroup", "ann"]);
+  assertEquals(judged("s", at("b:1", { clusterId: "" })), "silentGroup");
+});
+
+Deno.test("attempts: each group has its own slots; failed steps pause, and a silent group gets one request at a time", () => {
+  const clock = new ManualClock();
+  const attempts = new Attempts(clock, 100);
+  const begin = (group: number, ...names: readonly string[]) => names.filter((name) => attempts.begin(group, name));
+  const names = [..."abcdefghij"];
+  assertEquals([begin(1, ...names), begin(2, "x"), begin(1, "a")], [names.slice(0, 8), ["x"], []]);
+  // A step that is not possible yet frees its slot, and runs again later.
+  attempts.end(1, "a", "later");
+  assertEquals(begin(1, ...names), ["i"]);
+  attempts.end(1, "b", "done");
+  assertEquals(begin(1, "a", "b"), ["b"]);
+  for (const name of [..."bcdefghi"]) attempts.end(1, name, "silent");
+  assertEquals(begin(1, ...names), []);
+  clock.stall(100);
+  assertEquals([begin(1, ...names), begin(2, "y")], [["a"], ["y"]]);
+  attempts.end(1, "a", "later");
+  assertEquals(begin(1, ...names), names.slice(1, 9));
+});

@@ -1,0 +1,41 @@
+/** The pages of several shards as one. */
+import { assertEquals } from "@std/assert";
+import type { KeyAndVersion, Page } from "../../../../kv/client/options.ts";
+import { shardOf } from "../../../../kv/shards/config.ts";
+import { limitPerShard, mergedPage } from "../../../../kv/shards/client/watch.ts";
+
+Deno.test("pages of several shards: merged up to the first key that may be missing", () => {
+  const page = (cursor: string | null, ...keys: string[]) => {
+    return { entries: keys.map((key) => ({ key, version: 1 })), cursor, index: keys.length };
+  };
+  const keysOf = ({ entries, cursor }: Page<KeyAndVersion>): unknown => [entries.map(({ key }) => key), cursor];
+  assertEquals(keysOf(mergedPage([page(null, "a", "d"), page(null, "b")], 10, false)), [["a", "b", "d"], null]);
+  assertEquals(keysOf(mergedPage([page(null, "a", "d"), page(null, "b")], 2, false)), [["a", "b"], "b"]);
+  assertEquals(keysOf(mergedPage([page("b", "a", "b"), page(null, "c")], 10, false)), [["a", "b"], "b"]);
+  assertEquals(keysOf(mergedPage([page("c", "d", "c"), page(null, "b")], 10, true)), [["d", "c"], "c"]);
+  assertEquals(mergedPage([page(null, "a"), page(null, "b", "c")], 10, false).index, 3);
+});
+
+Deno.test("pages of several shards: each shard is asked for a little more than its share, and the merged pages are full", () => {
+  const shardCount = 256;
+  const all = Array.from({ length: 20_000 }, (_, at) => `key ${at}`).toSorted();
+  const limit = limitPerShard(1_000, shardCount);
+  assertEquals(limit, 20);
+  const pageAfter = (cursor: string, shard: (key: string) => number): Page<KeyAndVersion> => {
+    const pages = Array.from({ length: shardCount }, (_, at) => {
+      const rest = all.filter((key) => shard(key) === at && key > cursor);
+      const entries = rest.slice(0, limit).map((key) => ({ key, version: 1 }));
+      return { entries, cursor: rest.length > limit ? entries.at(-1)?.key ?? null : null, index: 1 };
+    });
+    return mergedPage(pages, 1_000, false);
+  };
+  const keysOf = ({ entries }: Page<KeyAndVersion>): string[] => entries.map(({ key }) => key);
+  const spread = pageAfter("", (key) => shardOf(key, shardCount));
+  assertEquals([keysOf(spread), spread.cursor], [all.slice(0, 1_000), all[999]]);
+  const gathered = pageAfter("key 1", () => 7);
+  assertEquals([keysOf(gathered), gathered.cursor], [all.slice(2, 22), all[21]]);
+});
+
+Deno.test("pages of several shards: an invalid limit is passed on, for the shards to reject", () => {
+  assertEquals([3, 0, -1, 1.5, 20_000].map((limit) => limitPerShard(limit, 256)), [3, 0, -1, 1.5, 20_000]);
+});

@@ -1,0 +1,195 @@
+/**
+ * Watches of several shards, in virtual time: no change is repeated, and every gap is reported, also across moves and
+ * losses.
+ */
+import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
+import { ClerkError, CompactedError } from "../../../../kv/client/errors.ts";
+import type { Watch, WatchEvent } from "../../../../kv/client/watch.ts";
+import { shardOf } from "../../../../kv/shards/config.ts";
+import { inWorld, numberOf } from "../in_world.ts";
+
+/** The next events, as short texts. */
+async function told(watch: Watch, count: number): Promise<string[]> {
+  const texts: string[] = [];
+  while (texts.length < count) texts.push(textOf((await watch.next()).value));
+  return texts;
+}
+
+function textOf(event: WatchEvent | undefined): string {
+  switch (event?.kind) {
+    case "put":
+      return `${event.key}=${event.value}`;
+    case "delete":
+      return `${event.key} deleted`;
+    case "snapshot":
+      return `[${event.entries.map(({ key, value }) => `${key}=${value}`).join(" ")}]`;
+    default:
+      return "the end";
+  }
+}
+
+Deno.test("shards: a watch of a key follows its shard without a gap, while others write", async () => {
+  await inWorld({ groups: [1, 2], shardCount: 1 }, async (world, simulation) => {
+    const controller = world.controller();
+    await controller.join(world.groups(1, 2));
+    const clerk = world.clerk();
+    const watch = world.clerk().watch({ key: "watched" });
+    await watch.started;
+    let isOver = false;
+    const noise = (async () => {
+      for (let turn = 0; !isOver; turn++) await clerk.put("other", `${turn}`);
+    })();
+    const events: string[] = [];
+    for (const [turn, group] of [2, 1, 2].entries()) {
+      await clerk.put("watched", `before ${turn}`);
+      events.push(...await told(watch, 1));
+      const next = told(watch, 1);
+      // The watch now waits at the server.
+      await simulation.sleep(100);
+      await controller.move(0, group);
+      await simulation.sleep(500);
+      await clerk.put("watched", `behind ${turn}`);
+      events.push(...await next);
+    }
+    isOver = true;
+    await noise;
+    const expected = [0, 1, 2].flatMap((turn) => [`watched=before ${turn}`, `watched=behind ${turn}`]);
+    assertEquals(events, expected);
+    await clerk.delete("watched");
+    assertEquals(await told(watch, 1), ["watched deleted"]);
+  });
+});
+
+Deno.test("shards: a watch of a key that changes all the time misses nothing while its shard moves back and forth", async () => {
+  await inWorld({ groups: [1, 2], shardCount: 1 }, async (world, simulation) => {
+    const controller = world.controller();
+    await controller.join(world.groups(1, 2));
+    const clerk = world.clerk();
+    const watches = [{ key: "count" }, { prefix: "" }].map((target) => world.clerk().watch(target));
+    await Promise.all(watches.map(({ started }) => started));
+    let isOver = false;
+    const counts = Promise.all(Array.from({ length: 2 }, async () => {
+      while (!isOver) await clerk.increment("count");
+    }));
+    const seen = watches.map(async (watch) => {
+      let last = 0;
+      for await (const event of watch) {
+        assertEquals(event.kind === "put" && event.version, ++last);
+        if (isOver && event.kind === "put" && event.value === await clerk.get("count")) return last;
+      }
+      return 0;
+    });
+    for (const group of [2, 1, 2, 1, 2]) {
+      await controller.move(0, group);
+      await simulation.sleep(500);
+    }
+    isOver = true;
+    await counts;
+    await clerk.increment("count");
+    const [one = 0, all] = await Promise.all(seen);
+    assertEquals([one > 300, one], [true, all]);
+  });
+});
+
+Deno.test("shards: a watch that has missed changes because of a move fails, or yields a snapshot", async () => {
+  await inWorld({ groups: [1, 2], shardCount: 1, servers: 1 }, async (world) => {
+    const controller = world.controller();
+    await controller.join(world.groups(1));
+    const clerk = world.clerk();
+    const strict = clerk.watch({ key: "a" });
+    const lenient = clerk.watch({ prefix: "" }, { snapshot: "ifCompacted" });
+    const following = clerk.follow("a");
+    await Promise.all([strict.started, lenient.started, following.next()]);
+    await clerk.put("a", "1");
+    await clerk.put("b", "1");
+    await controller.join(world.groups(2));
+    await controller.move(0, 2);
+    await controller.settled();
+    const { code, firstIndex } = await assertRejects(() => strict.next(), CompactedError);
+    assertEquals([code, firstIndex > 1], ["compacted", true]);
+    assertEquals(await told(lenient, 1), ["[a=1 b=1]"]);
+    assertEquals((await following.next()).value, { value: "1", version: 1 });
+    await clerk.put("a", "2");
+    assertEquals(await told(lenient, 1), ["a=2"]);
+    assertEquals((await following.next()).value, { value: "2", version: 2 });
+    await clerk.transaction({ then: [{ kind: "put", key: "a", value: "3" }, { kind: "delete", key: "b" }] });
+    const from = clerk.watch({ key: "a" }, { fromIndex: firstIndex });
+    assertEquals(await told(from, 2), ["a=2", "a=3"]);
+  });
+});
+
+Deno.test("shards: a watch of a prefix covers all shards, with one snapshot of all keys", async () => {
+  await inWorld({ groups: [1, 2], servers: 1 }, async (world) => {
+    const controller = world.controller();
+    await controller.join(world.groups(1));
+    const clerk = world.clerk();
+    const keys = Array.from({ length: 20 }, (_, at) => `k${at + 10}`);
+    for (const key of keys) await clerk.put(key, "1");
+    await clerk.put("other", "1");
+    const watch = clerk.watch({ prefix: "k" }, { snapshot: "first" });
+    assertEquals(await told(watch, 1), [`[${keys.map((key) => `${key}=1`).join(" ")}]`]);
+    const number = numberOf(await controller.join(world.groups(2)));
+    await world.settled(number, [1, 2]);
+    await Promise.all([...keys, "other"].map((key) => clerk.put(key, "2")));
+    assertEquals((await told(watch, keys.length)).sort(), keys.map((key) => `${key}=2`));
+    for (const value of ["3", "4", "5"]) await clerk.put("k11", value);
+    assertEquals(await told(watch, 3), ["k11=3", "k11=4", "k11=5"]);
+    const waiting = watch.next();
+    await watch.return();
+    assertEquals((await waiting).done, true);
+    const { code } = assertThrows(() => clerk.watch({ prefix: "k" }, { fromIndex: 7 }), ClerkError);
+    assertEquals(code, "invalid");
+    const closed = clerk.watch({ prefix: "k" }).next();
+    await clerk.close();
+    assertEquals((await assertRejects(() => closed, ClerkError)).code, "closed");
+  });
+});
+
+Deno.test("shards: a watch reports that data was lost with a group", async () => {
+  await inWorld({ groups: [1, 2], shardCount: 2 }, async (world) => {
+    const controller = world.controller();
+    await controller.join(world.groups(1));
+    const clerk = world.clerk();
+    const keys = ["a", "b"];
+    for (const key of keys) await clerk.put(key, "old");
+    await controller.join(world.groups(2));
+    await controller.settled();
+    for (const key of keys) await clerk.put(key, "new");
+    const strict = keys.map((key) => clerk.watch({ key }));
+    const all = clerk.watch({ prefix: "" }, { snapshot: "first" });
+    await Promise.all(strict.map(({ started }) => started));
+    assertEquals(await told(all, 1), ["[a=new b=new]"]);
+    for (const name of world.namesOf(2)) world.kill(name);
+    const { shards } = await clerk.configuration();
+    const living = keys.find((key) => shards[shardOf(key, shards.length)] === 1) ?? "";
+    await clerk.put(living, "newer");
+    assertEquals(await told(all, 1), [`${living}=newer`], "a group that is dead holds up its own keys only");
+    const lost = all.next();
+    await controller.giveUp(2);
+    await controller.settled();
+    assertEquals(textOf((await lost).value), `[${living}=newer]`);
+    const [kept, gone] = living === "a" ? strict : strict.toReversed();
+    await assertRejects(async () => await gone?.next(), CompactedError);
+    assertEquals(textOf((await kept?.next())?.value), `${living}=newer`);
+  });
+});
+
+Deno.test("shards: writes do not stand behind thousands of watches", async () => {
+  await inWorld({ groups: [1], shardCount: 256 }, async (world, simulation) => {
+    await world.controller().join(world.groups(1));
+    const clerk = world.clerk();
+    // Each has a query at each shard. One connection may have 4,096 requests in progress.
+    const watches = Array.from({ length: 17 }, (_, n) => clerk.watch({ prefix: `${n}/` }));
+    await Promise.all(watches.map(({ started }) => started));
+    const next = watches.map((watch) => watch.next());
+    await simulation.sleep(1_000);
+    const beganMs = simulation.nowMs;
+    for (let n = 0; n < 10; n++) await clerk.put(`${n}/key`, "");
+    const tookMs = simulation.nowMs - beganMs;
+    assert(tookMs < 250, `${tookMs} ms`);
+    assertEquals(
+      (await Promise.all(next.slice(0, 10))).map(({ value }) => textOf(value)),
+      [...Array(10).keys()].map((n) => `${n}/key=`),
+    );
+  });
+});

@@ -1,0 +1,264 @@
+/** A controller that lacks configurations gets them back from the groups, whatever they had done; no shard gets two owners. */
+import { assertEquals, assertStringIncludes } from "@std/assert";
+import { transactionOf } from "../../../../kv/client/options.ts";
+import type { Operation } from "../../../../kv/operations/mod.ts";
+import { KvMachine } from "../../../../kv/machine/machine.ts";
+import {
+  answerOf,
+  askingIn,
+  questionKey,
+  recoveryOf,
+  unfinishedMovesOf,
+  writeOf,
+} from "../../../../kv/shards/controller/configurations.ts";
+import { configurationsBetween, controllerRules, ControllerState } from "../../../../kv/shards/controller/state.ts";
+import type { GroupCommand } from "../../../../kv/shards/commands.ts";
+import {
+  firstConfiguration,
+  type GroupId,
+  groupsOf,
+  join,
+  leave,
+  move,
+  type ShardChange,
+  type ShardConfiguration,
+} from "../../../../kv/shards/config.ts";
+import { CopyReaders } from "../../../../kv/shards/machine/state.ts";
+import { ShardGroupMachine } from "../../../../kv/shards/machine/machine.ts";
+import { SeededRandom } from "../../../../raft/testing/mod.ts";
+
+const shardCount = 4;
+const addresses = (group: GroupId): Record<GroupId, string[]> => ({ [group]: [`g${group}:1`] });
+
+/** A group, with what its leader would do. */
+class Group {
+  readonly machine: ShardGroupMachine;
+  #index = 0;
+
+  constructor(readonly id: GroupId) {
+    this.machine = new ShardGroupMachine(id);
+    this.run({ kind: "open", term: 1, quotaBytes: 100_000 });
+  }
+
+  run(command: GroupCommand): string {
+    return this.machine.apply(command, { index: ++this.#index, term: 1, clusterTimeMs: 1 }).kind;
+  }
+
+  get number(): number {
+    return this.machine.state.configuration?.number ?? -1;
+  }
+
+  valueOf(shard: number): unknown {
+    const [answer] = this.machine.query({ shard, queries: [{ kind: "get", key: "k" }] }) ?? [];
+    return answer !== undefined && "value" in answer ? answer.value : null;
+  }
+
+  /** Takes one step of a move, as the mover does; returns false if none is possible. */
+  move(groups: readonly Group[]): boolean {
+    const { gaining, obligations } = this.machine.state;
+    for (const [shard, { source, bytes }] of gaining) {
+      const former = groups.find(({ id }) => id === source.group)?.machine;
+      const copy = former?.copyFor({ shard, ...source }, source.since, this.id);
+      if (copy === undefined || typeof copy === "string") continue;
+      const piece = new CopyReaders(1_000_000).read(copy, bytes);
+      if (piece !== null) return this.run({ kind: "install", piece }) === "accepted";
+    }
+    for (const obligation of obligations.values()) {
+      const { shard, frozenAt, since, group } = obligation;
+      const former = groups.find(({ id }) => id === group);
+      if (former?.run({ kind: "drop", shard, frozenAt, since }) !== "accepted") continue;
+      return this.run({ kind: "confirmed", shard, frozenAt, group }) === "accepted";
+    }
+    return false;
+  }
+}
+
+/** The controller's store after a restore. */
+class Controller {
+  readonly machine = new KvMachine();
+  readonly state = new ControllerState({
+    store: () => this.machine.state.store,
+    cluster: () => ({ id: "new", isContinuation: this.isContinuation }),
+  });
+  #sequence = 0;
+
+  constructor(history: readonly ShardConfiguration[], readonly isContinuation = true) {
+    for (const one of history) this.run(transactionOf(writeOf(one)));
+  }
+
+  run(operation: Operation): unknown {
+    return this.machine.apply(operation, { sequence: ++this.#sequence, clusterTimeMs: 1 });
+  }
+
+  hear({ id, machine }: Group): void {
+    const { configuration } = machine.state;
+    const moves = unfinishedMovesOf(id, machine.state);
+    this.run(answerOf(id, { clusterId: "new", configuration, moves }));
+  }
+
+  /** Takes all steps that are possible after it has asked for so long. */
+  advance(askingMs = 0): void {
+    for (let step = this.state.nextStep(askingMs); step !== null; step = this.state.nextStep(askingMs)) this.run(step);
+  }
+}
+
+/** Lets all groups take all configurations and finish all moves. */
+function settle(groups: readonly Group[], at: (number: number) => ShardConfiguration | null): void {
+  for (let isBusy = true; isBusy;) {
+    isBusy = false;
+    for (const group of groups) {
+      const next = at(group.number + 1);
+      if (next !== null) isBusy = group.run({ kind: "configure", configuration: next }) === "accepted" || isBusy;
+      while (group.move(groups)) isBusy = true;
+    }
+  }
+}
+
+function changeOf(latest: ShardConfiguration, random: SeededRandom): ShardChange {
+  const [here, draw] = [groupsOf(latest), random.next()];
+  const group = 1 + random.integer(4);
+  if (!here.includes(group)) return join(latest, addresses(group));
+  return draw < 0.6 ? move(latest, random.integer(shardCount), group) : leave(latest, [group]);
+}
+
+function configured(change: ShardChange): ShardConfiguration {
+  if (change.kind !== "changed") throw new Error(change.kind);
+  return change.configuration;
+}
+
+Deno.test("controller: from the groups' answers it gets configurations with which every shard comes to its one owner", () => {
+  let restoredBehind = 0;
+  for (let seed = 1; seed <= 400; seed++) {
+    const random = new SeededRandom(seed);
+    const groups = [1, 2, 3, 4].map((id) => new Group(id));
+    const history = [firstConfiguration(shardCount, "store")];
+    history.push(configured(join(history[0]!, addresses(1))));
+    settle(groups, (number) => history[number] ?? null);
+    for (let shard = 0; shard < shardCount; shard++) {
+      const command = { kind: "plain", commands: [{ kind: "put", key: "k", value: `${shard}` }] } as const;
+      groups[0]!.run({ kind: "shard", shard, command });
+    }
+    // Changes, steps of groups and moves in any order; some groups are away for long.
+    const rates = groups.map(() => random.pick([0.02, 0.3, 1]));
+    for (let turn = random.integer(80); turn >= 0; turn--) {
+      const latest = history.at(-1)!;
+      const change = random.chance(0.2) ? changeOf(latest, random) : null;
+      if (change?.kind === "changed") history.push(change.configuration);
+      const group = random.pick(groups);
+      if (!random.chance(rates[group.id - 1]!)) continue;
+      const next = history[group.number + 1];
+      if (next !== undefined && random.chance(0.6)) group.run({ kind: "configure", configuration: next });
+      else group.move(groups);
+    }
+    const known = Math.max(...groups.map(({ number }) => number));
+    const restored = random.integer(known + 1);
+    if (restored < known) restoredBehind++;
+    const controller = new Controller(history.slice(0, restored + 1));
+    const hint = `seed ${seed}: ${history.map(({ shards }) => shards.join("")).join(" ")}, restored at ${restored}`;
+    const heard = new Set<GroupId>();
+    // Groups answer in any order, until no more answers are needed.
+    for (const group of groups.toSorted(() => random.next() - 0.5)) {
+      // Only groups that know nothing newer can be left out.
+      const newest = Math.max(-1, ...groups.filter(({ id }) => heard.has(id)).map(({ number }) => number));
+      controller.advance(newest === known ? 2_000 : 0);
+      if (!controller.state.isAsking) continue;
+      controller.hear(group);
+      heard.add(group.id);
+    }
+    controller.advance(2_000);
+    const { latest, isAsking } = controller.state;
+    assertEquals([isAsking, latest], [false, history[known]], hint);
+    // A group that has left, and was not needed, may find that it does not fit any more.
+    const following = groups.filter(({ id, number, machine: { state } }) => {
+      const owned = (shards: readonly GroupId[] = []) => shards.map((owner) => owner === id);
+      const [found, own] = [owned(controller.state.at(number)?.shards), owned(state.configuration?.shards)];
+      if (heard.has(id) || latest!.shards.includes(id)) assertEquals(found, own, `${hint}, group ${id}`);
+      return found.join() === own.join();
+    });
+    settle(following, (number) => controller.state.at(number));
+    for (const [shard, owner] of latest!.shards.entries()) {
+      const serving = groups.filter(({ machine }) => machine.state.serving.has(shard));
+      assertEquals(serving.map(({ id }) => id), owner === 0 ? [] : [owner], `${hint}, shard ${shard}`);
+      if (owner !== 0) assertEquals(serving[0]?.valueOf(shard), `${shard}`, hint);
+    }
+    for (const { id, machine: { state } } of following) {
+      const left = [state.gaining.size, state.obligations.size, latest!.abandoned === null ? state.lost.size : 0];
+      assertEquals(left, [0, 0, 0], `${hint}, group ${id}`);
+    }
+  }
+  assertEquals(restoredBehind > 200, true);
+});
+
+/** Returns why a controller's servers refuse an operation; null if they do not. */
+function refusalOf({ state }: Controller, operation: Operation): string | null {
+  const command = { kind: "batch", session: 1, firstSerial: 1, lowestSerial: 1, commands: [operation] } as const;
+  const objection = controllerRules(state).objection?.({ kind: "execute", command, entry: new Uint8Array() }) ?? null;
+  if (objection === null || typeof objection === "string") return objection;
+  return "message" in objection ? `${objection.kind}: ${objection.message}` : objection.kind;
+}
+
+Deno.test("controller: a restored one accepts changes when all groups have answered", () => {
+  const first = firstConfiguration(shardCount, "store");
+  const both = configured(join(first, { ...addresses(1), ...addresses(2) }));
+  const groups = [new Group(1), new Group(2)];
+  settle(groups, (number) => [first, both][number] ?? null);
+  const [one, two] = groups as [Group, Group];
+  const change = transactionOf(writeOf(configured(move(both, 0, 2))));
+
+  const founded = new Controller([first, both], false);
+  assertEquals([refusalOf(founded, change), founded.state.nextStep(0)], [null, null]);
+  const restored = new Controller([first, both]);
+  assertStringIncludes(refusalOf(restored, change) ?? "", "unavailable: this controller continues an older one");
+  restored.advance();
+  assertEquals(askingIn(String(restored.machine.state.store.read(questionKey).value)), "new");
+  assertStringIncludes(refusalOf(restored, change) ?? "", "waiting for group 1, 2");
+  restored.hear(one);
+  restored.advance();
+  assertStringIncludes(refusalOf(restored, change) ?? "", "waiting for group 2");
+  restored.hear(two);
+  restored.advance(1_000);
+  assertStringIncludes(refusalOf(restored, change) ?? "", "unavailable");
+  restored.advance(2_000);
+  assertEquals(refusalOf(restored, change), null);
+  assertEquals(askingIn(String(restored.machine.state.store.read(questionKey).value)), null);
+});
+
+Deno.test("controller: an empty one asks on an operator's word, and gets the whole store back", () => {
+  const first = firstConfiguration(shardCount, "store");
+  const history = [first, configured(join(first, addresses(1)))];
+  history.push(configured(join(history[1]!, addresses(2))));
+  const groups = [new Group(1), new Group(2)];
+  settle(groups, (number) => history[number] ?? null);
+  const empty = new Controller([], false);
+  assertEquals(empty.state.nextStep(0), null);
+  const recovery = transactionOf(recoveryOf());
+  assertEquals([refusalOf(empty, recovery), empty.run(recovery)], [null, 1]);
+  empty.advance();
+  for (const group of groups) empty.hear(group);
+  empty.advance(2_000);
+  assertEquals([empty.state.isAsking, empty.state.latest, empty.state.at(0)], [false, history[2], first]);
+  assertEquals(empty.run(recovery), 0);
+});
+
+Deno.test("controller: one that knows no group waits for those that know it, before it takes another store's first group", () => {
+  const controller = new Controller([firstConfiguration(shardCount, "store")]);
+  controller.run(controller.state.nextStep(0)!);
+  const [known, stranger] = [new Group(1), new Group(3)];
+  controller.hear(stranger);
+  assertEquals(controller.state.nextStep(60_000), null);
+  const joined = configured(join(controller.state.latest!, addresses(3)));
+  assertStringIncludes(refusalOf(controller, transactionOf(writeOf(joined))) ?? "", "it knows none yet");
+  const history = [controller.state.latest!, configured(join(controller.state.latest!, addresses(1)))];
+  settle([known], (number) => history[number] ?? null);
+  controller.hear(known);
+  controller.advance(2_000);
+  assertEquals([controller.state.isAsking, controller.state.latest], [false, history[1]]);
+});
+
+Deno.test("controller: lost configurations have each unfinished move at its number, and other changes as early as possible", () => {
+  const below = { ...configured(join(firstConfiguration(3), { ...addresses(1), ...addresses(2) })), shards: [1, 1, 1] };
+  const above = { ...below, number: 5, shards: [2, 2, 1] };
+  const moves = [{ shard: 0, at: 4, from: 1, to: 2 }, { shard: 2, at: 3, from: 2, to: 1 }];
+  const rows = configurationsBetween(below, above, moves).map(({ number, shards }) => [number, ...shards]);
+  assertEquals(rows, [[2, 1, 2, 2], [3, 1, 2, 1], [4, 2, 2, 1]]);
+});

@@ -1,0 +1,202 @@
+/** Dead, lost and missing groups do not stop the shards of the others, with 64 shards and with 256. */
+import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
+import { ClerkError } from "../../../../kv/client/errors.ts";
+import { ShardClerk } from "../../../../kv/shards/client/clerk.ts";
+import { type GroupId, type ShardChange, shardOf } from "../../../../kv/shards/config.ts";
+import { inWorld } from "../in_world.ts";
+import type { ShardedWorld } from "../../../simulation/shards/sharded_world.ts";
+
+/** A key of each shard. */
+function keysOf(shardCount: number): string[] {
+  const keys: string[] = [];
+  for (let at = 0, found = 0; found < shardCount; at++) {
+    const shard = shardOf(`key ${at}`, shardCount);
+    if (keys[shard] !== undefined) continue;
+    keys[shard] = `key ${at}`;
+    found++;
+  }
+  return keys;
+}
+
+/** Kills all servers of a group. */
+function kill(world: ShardedWorld, group: GroupId): void {
+  for (const name of world.namesOf(group)) world.kill(name);
+}
+
+for (const shardCount of [64, 256]) {
+  Deno.test(`shards: three groups leave, one of them dead, and all keys of the others can be read; ${shardCount} shards`, async () => {
+    await inWorld({ groups: [1, 2, 3, 4], servers: 1, shardCount }, async (world, simulation) => {
+      const controller = world.controller();
+      await controller.join(world.groups(1, 2, 3, 4));
+      const { shards } = await controller.settled();
+      const keys = keysOf(shardCount);
+      const clerk = world.clerk(20_000);
+      for (const key of keys) await clerk.put(key, key);
+      kill(world, 1);
+      await controller.leave([1, 2, 3]);
+      const living = keys.filter((_, shard) => shards[shard] !== 1);
+      await simulation.sleep(1_000);
+      assertEquals(await Promise.all(living.map((key) => clerk.get(key))), living);
+    });
+  });
+}
+
+Deno.test("shards: groups that wait for a dead one still take the next configurations, and their own shards move; 64 shards", async () => {
+  await inWorld({ groups: [1, 2, 3, 4], servers: 1, shardCount: 64 }, async (world, simulation) => {
+    const controller = world.controller();
+    await controller.join(world.groups(1, 2, 3));
+    const { shards } = await controller.settled();
+    const keys = keysOf(64);
+    const clerk = world.clerk(20_000);
+    for (const key of keys) await clerk.put(key, key);
+    kill(world, 1);
+    await controller.leave([1]);
+    await controller.join(world.groups(4));
+    await controller.leave([2]);
+    await simulation.sleep(1_000);
+    const living = keys.filter((_, shard) => shards[shard] !== 1);
+    // A group that does not know their former owner.
+    const reader = world.clerk(20_000);
+    assertEquals(await Promise.all(living.map((key) => reader.get(key))), living);
+    for (const name of world.namesOf(1)) world.start(name);
+    assertEquals(await Promise.all(keys.map((key) => reader.get(key))), keys);
+    await world.settled(4, [1, 2, 3, 4]);
+  });
+});
+
+/** Returns the problem of a refusal; asserts its kind. */
+function refused(change: ShardChange, kind: ShardChange["kind"]): string {
+  assertEquals(change.kind, kind);
+  return "problem" in change ? change.problem : "";
+}
+
+Deno.test("shards: a join that names the wrong servers is refused, and all keys stay where they are; 256 shards", async () => {
+  await inWorld({ groups: [1, 2, 3], servers: 1, shardCount: 256 }, async (world) => {
+    const controller = world.controller();
+    await controller.join(world.groups(1, 2));
+    const keys = keysOf(256);
+    const clerk = world.clerk(20_000);
+    for (const key of keys) await clerk.put(key, key);
+    const options = { timeoutMs: 2_000 };
+    const to = (...servers: readonly string[]) => controller.join({ 3: servers }, options);
+    assertStringIncludes(refused(await to("127.0.0.1:9"), "silentGroup"), "127.0.0.1:9");
+    const [one = ""] = world.groups(1)[1] ?? [];
+    const [three = ""] = world.groups(3)[3] ?? [];
+    assertStringIncludes(refused(await to(one), "foreignGroup"), 'this is cluster "shard-group-1"');
+    assertStringIncludes(refused(await to(three, one), "foreignGroup"), one);
+    refused(await to(three, "127.0.0.1:9"), "silentGroup");
+    assertEquals((await controller.query())?.number, 1);
+    assertEquals((await to(three)).kind, "changed");
+    assertEquals(await Promise.all(keys.map((key) => clerk.get(key))), keys);
+  });
+});
+
+Deno.test("shards: a group with a used number and empty directories gets no shards; 256 shards", async () => {
+  await inWorld({ groups: [1, 2, 3], servers: 1, shardCount: 256 }, async (world, simulation) => {
+    const controller = world.controller();
+    await controller.join(world.groups(1, 2));
+    const keys = keysOf(256);
+    const clerk = world.clerk(20_000);
+    for (const key of keys) await clerk.put(key, key);
+    await controller.leave([1]);
+    await controller.settled();
+    world.wipe(1);
+    assertEquals(await controller.join(world.groups(1), { timeoutMs: 5_000 }), { kind: "usedNumber", group: 1 });
+    await controller.join(world.groups(3));
+    await controller.settled();
+    assertEquals(await Promise.all(keys.map((key) => clerk.get(key))), keys);
+    // A running group with other directories is another group too: no client reads its empty shards.
+    world.wipe(2);
+    await simulation.sleep(3_000);
+    const reader = world.clerk(2_000);
+    const { shards = [] } = await controller.query() ?? {};
+    for (const [shard, key] of keys.entries()) {
+      if (shards[shard] === 3) assertEquals(await reader.get(key), key);
+      else if (shard % 32 === 0) await assertRejects(() => reader.get(key), ClerkError);
+    }
+    assertStringIncludes(world.server("g2-1")?.groupStatus().problem ?? "", "another group had number 2");
+  });
+});
+
+Deno.test("shards: after a lost group is given up, shards that only it had start empty, as announced, and no group waits for it; 64 shards", async () => {
+  await inWorld({ groups: [1, 2, 3], servers: 3, shardCount: 64 }, async (world, simulation) => {
+    const controller = world.controller();
+    await controller.join(world.groups(1, 2, 3));
+    const { shards } = await controller.settled();
+    const keys = keysOf(64);
+    const clerk = world.clerk(20_000);
+    for (const key of keys) await clerk.put(key, key);
+    assertEquals(await controller.giveUp(1), { kind: "livingGroup", group: 1 });
+    // A client that knows the lost group, and gets no newer configuration.
+    const { network, clock, random } = simulation.process("old client").start();
+    const old = new ShardClerk(world.controllers, { network, clock, random, attemptTimeoutMs: 500 });
+    const lost = keys.find((_, shard) => shards[shard] === 1) ?? "";
+    assertEquals(await old.get(lost), lost);
+    kill(world, 1);
+    // A group that has left and one that has not both wait for it.
+    await controller.leave([1]);
+    await controller.leave([2]);
+    await simulation.sleep(500);
+    const losses = await controller.lossOf(1);
+    const expected = keys.flatMap((_, shard) => shards[shard] === 1 ? [{ shard, from: null, isUncertain: false }] : []);
+    assertEquals(losses, expected);
+    assertEquals((await controller.giveUp(1)).kind, "changed");
+    await controller.settled(0, { timeoutMs: 10_000 });
+    const found = keys.map((key, shard) => shards[shard] === 1 ? "" : key);
+    assertEquals(await Promise.all(keys.map((key) => clerk.get(key))), found);
+    for (const key of keys) await clerk.append(key, "new");
+    // The lost group comes back, and gets no newer configuration either.
+    for (const controllerName of world.controllerNames) {
+      for (const name of ["old client", ...world.namesOf(1)]) {
+        simulation.network.block(name, controllerName);
+        simulation.network.block(controllerName, name);
+      }
+    }
+    for (const name of world.namesOf(1)) world.start(name);
+    await simulation.sleep(3_000);
+    assertEquals(typeof world.leaderOf(1), "string");
+    for (const consistency of ["linearizable", "lease", "stale"] as const) {
+      await assertRejects(() => old.get(lost, { timeoutMs: 2_000, consistency }), ClerkError);
+    }
+    await assertRejects(() => old.append(lost, "late", { timeoutMs: 2_000 }), ClerkError);
+    simulation.network.heal();
+    await simulation.sleep(2_000);
+    for (const name of world.namesOf(1)) {
+      assertEquals(world.server(name)?.groupStatus().shards.every(({ state }) => state === "lost"), true);
+    }
+    assertEquals(await Promise.all(keys.map((key) => old.get(key))), found.map((value) => `${value}new`));
+  });
+});
+
+Deno.test("shards: no data is lost with a group that dies before it has fetched its shards; 64 shards", async () => {
+  await inWorld({ groups: [1, 2, 3], servers: 1, shardCount: 64 }, async (world, simulation) => {
+    const controller = world.controller();
+    await controller.join(world.groups(1, 2));
+    const keys = keysOf(64);
+    const clerk = world.clerk(20_000);
+    for (const key of keys) await clerk.put(key, key);
+    await controller.settled();
+    // It joins, and dies before it fetches anything. Its shards go to other groups, and one of their former owners is lost too.
+    const joining = controller.join(world.groups(3));
+    for (const name of world.namesOf(3)) simulation.network.block("g1-1", name);
+    for (const name of world.namesOf(3)) simulation.network.block("g2-1", name);
+    await joining;
+    await simulation.sleep(500);
+    kill(world, 3);
+    const { shards = [] } = await controller.query() ?? {};
+    const losses = await controller.lossOf(3);
+    assertEquals(losses.map(({ shard }) => shard), [...shards.keys()].filter((shard) => shards[shard] === 3));
+    assertEquals(losses.every(({ from, isUncertain }) => from !== null && !isUncertain), true);
+    await controller.leave([3]);
+    assertEquals((await controller.giveUp(3)).kind, "changed");
+    await controller.settled(0, { timeoutMs: 10_000 });
+    assertEquals(await Promise.all(keys.map((key) => clerk.get(key))), keys);
+    for (const key of keys) await clerk.append(key, "!");
+    await simulation.sleep(1_000);
+    // Copies that are no longer needed were dropped.
+    for (const name of ["g1-1", "g2-1"]) {
+      const { shards: rows, obligations } = world.server(name)?.groupStatus() ?? { shards: [], obligations: 1 };
+      assertEquals([rows.filter(({ state }) => state !== "serving"), obligations], [[], 0]);
+    }
+  });
+});

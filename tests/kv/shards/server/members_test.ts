@@ -1,0 +1,56 @@
+/** The members of a shard group change as those of any cluster do. */
+import { assertEquals } from "@std/assert";
+import { KvServer } from "../../../../kv/kv_server.ts";
+import { addressesOf } from "../../../../kv/shards/server/addresses.ts";
+import { ShardServer } from "../../../../kv/shards/server/server.ts";
+import { MembersClient, MemoryPlatform } from "../../../../raft/mod.ts";
+
+Deno.test("shards: a server is added to a group, and another one removed", async () => {
+  const platform = new MemoryPlatform();
+  const [controller, first, second] = ["10.0.0.1:1", "10.0.0.2:1", "10.0.0.3:1"] as const;
+  const shared = { platform, insecure: true, onEvent() {} };
+  const names = { id: "c1", clusterName: "shard-controller", dataDir: "c1" };
+  await using _controller = await KvServer.start({
+    ...shared,
+    ...names,
+    listen: controller,
+    peers: { c1: controller },
+  });
+  const group = { ...shared, group: 1, controllers: [controller] };
+  await using _one = await ShardServer.start({
+    ...group,
+    id: "n1",
+    listen: first,
+    peers: { n1: first },
+    dataDir: "n1",
+  });
+  await using _two = await ShardServer.start({ ...group, id: "n2", listen: second, join: [first], dataDir: "n2" });
+  const members = new MembersClient([first], { ...platform, clusterName: "shard-group-1", timeoutMs: 20_000 });
+  await members.add("n2", second);
+  assertEquals((await members.list()).members.map(({ name, role }) => `${name} ${role}`), ["n1 voter", "n2 voter"]);
+  await members.remove("n1");
+  assertEquals((await members.list()).members.map(({ name }) => name), ["n2"]);
+});
+
+Deno.test("shards: the addresses of a group follow its members, and keep those that only clients use", () => {
+  const member = (name: string, address: string, isHeard = true) => ({ name, address, isHeard });
+  const [a, b, c] = [member("a", "a:1"), member("b", "b:1"), member("c", "c:1")];
+  const next = (members: readonly ReturnType<typeof member>[], found: Readonly<Record<string, string | null>>) =>
+    addressesOf(members, new Map(Object.entries(found)));
+  const moved = member("b", "new:1");
+  assertEquals(next([a, moved, c], { "a:1": "a", "b:1": null, "c:1": "c" }), ["a:1", "c:1", "new:1"]);
+  assertEquals(next([moved], { "b:1": null }), ["new:1"]);
+  assertEquals(next([a, b], { "a:1": "a", "b:1": "b", "c:1": "c" }), ["a:1", "b:1"]);
+  assertEquals(next([a, b, c], { "a:1": "a" }), ["a:1", "b:1", "c:1"]);
+  // One that is down may come back where it was; nothing is dropped before all are found.
+  const down = member("b", "b:1", false);
+  assertEquals(next([a, down, c], { "a:1": "a", "b:1": null, "c:1": "c" }), ["a:1", "b:1", "c:1"]);
+  assertEquals(next([a, member("b", "new:1", false), c], { "a:1": "a", "b:1": null, "c:1": "c" }), [
+    "a:1",
+    "b:1",
+    "c:1",
+  ]);
+  // Clients have other addresses than members.
+  assertEquals(next([a, b], { "public:1": "a", "public:2": "b" }), ["public:1", "public:2"]);
+  assertEquals(next([a, down], { "public:1": "a", "public:2": null }), ["public:1", "public:2"]);
+});

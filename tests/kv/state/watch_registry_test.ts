@@ -1,0 +1,148 @@
+import { assertEquals } from "@std/assert";
+import {
+  type WaitingWatch,
+  WatchHistory,
+  type WatchReading,
+  WatchRegistry,
+  type WatchSelection,
+} from "../../../kv/state/watches.ts";
+import type { KvAnswer } from "../../../kv/operations/answers.ts";
+import { KvMachine } from "../../../kv/machine/machine.ts";
+import { ManualClock, settle } from "../../manual_clock.ts";
+
+/** A registry whose watches record their answers. */
+function registryWith(maxWaiting = 100, maxEvents = 64) {
+  const history = new WatchHistory({ maxEvents });
+  const clock = new ManualClock();
+  const registry = new WatchRegistry({ history, clock, maxWaiting });
+  const answers = new Map<string, WatchReading>();
+  const wait = (name: string, selection: WatchSelection, more: Partial<WaitingWatch> = {}): boolean =>
+    registry.wait({
+      ...{ selection, from: { index: history.index + 1, offset: 0 }, waitMs: 1000, maxBytes: 1000 },
+      answer: (answer) => void answers.set(name, answer),
+      isWanted: () => true,
+      ...more,
+    });
+  const change = (...keys: string[]): void => {
+    history.begin(history.index + 1);
+    for (const key of keys) history.changed(key, { value: "v", version: 1, bytes: 1, hash: 0 });
+    history.end();
+  };
+  const told = (name: string): string => {
+    const answer = answers.get(name);
+    if (answer?.kind !== "changes") return answer?.kind ?? "waits";
+    return answer.changes.map(({ index, key }) => `${key}@${index}`).join(" ") + ` then ${answer.index}`;
+  };
+  return { registry, history, clock, wait, change, told };
+}
+
+const key = (name: string): WatchSelection => ({ isPrefix: false, key: name });
+const prefix = (name: string): WatchSelection => ({ isPrefix: true, key: name });
+
+Deno.test("WatchRegistry: answers the watches of changed keys, once, with all changes of one turn", async () => {
+  const { registry, wait, change, told } = registryWith();
+  wait("a", key("a"));
+  wait("a/", prefix("a/"));
+  wait("all", prefix(""));
+  wait("b", key("b"));
+  wait("longer", prefix("a/1/2/3"));
+  change("a/1", "c");
+  change("a/2");
+  await settle();
+  assertEquals(["a", "a/", "all", "b", "longer"].map(told), [
+    "waits",
+    "a/1@1 a/2@2 then 3",
+    "a/1@1 c@1 a/2@2 then 3",
+    "waits",
+    "waits",
+  ]);
+  change("b");
+  await settle();
+  assertEquals([told("b"), told("a"), registry.size], ["b@3 then 4", "waits", 2]);
+});
+
+Deno.test("WatchRegistry: a watch without changes gets an empty answer after its time", async () => {
+  const { registry, history, clock, wait, change, told } = registryWith(100, 4);
+  wait("quiet", key("quiet"));
+  wait("later", key("later"));
+  for (let n = 0; n < 20; n++) change("other");
+  await clock.advance(900);
+  change("later");
+  await settle();
+  assertEquals(told("later"), "later@21 then 22", "what lies between did not concern it, although it is forgotten");
+  await clock.advance(200);
+  assertEquals([told("quiet"), registry.size, clock.pendingTimers], [" then 22", 0, 0]);
+  assertEquals(history.listener, null);
+});
+
+Deno.test("WatchRegistry: limits the number of watches, not counting those of disconnected clients", async () => {
+  const { registry, wait, change, told } = registryWith(2);
+  let isHere = true;
+  assertEquals(wait("1", key("a"), { isWanted: () => isHere }), true);
+  assertEquals(wait("2", prefix("a")), true);
+  assertEquals(wait("3", key("a")), false);
+  isHere = false;
+  assertEquals(wait("3", key("a")), true);
+  change("a");
+  await settle();
+  assertEquals([told("1"), told("2"), told("3"), registry.size], ["waits", "a@1 then 2", "a@1 then 2", 0]);
+});
+
+Deno.test('WatchRegistry: after a restart of the history, watches of skipped changes get "compacted"', async () => {
+  const { history, wait, change, told } = registryWith();
+  change("a");
+  wait("behind", key("a"));
+  wait("ahead", key("a"), { from: { index: 50, offset: 0 } });
+  history.restart(40);
+  await settle();
+  assertEquals([told("behind"), told("ahead")], ["compacted", "waits"]);
+  history.begin(60);
+  history.changed("a", undefined);
+  history.end();
+  await settle();
+  assertEquals(told("ahead"), "a@60 then 61");
+});
+
+Deno.test("WatchRegistry: close answers all watches with their changes and position, and leaves no timer", async () => {
+  const { registry, clock, wait, change, told } = registryWith();
+  wait("1", key("a"));
+  wait("2", prefix("b"));
+  change("c");
+  change("a");
+  registry.close();
+  await settle();
+  assertEquals([told("1"), told("2"), clock.pendingTimers], ["a@2 then 3", " then 3", 0]);
+});
+
+Deno.test("WatchRegistry: a watch whose change does not fit into the history is answered with compacted", async () => {
+  const { wait, change, told } = registryWith(100, 2);
+  for (const name of ["a", "other"]) wait(name, key(name));
+  change("a", "b", "c");
+  await settle();
+  assertEquals(["a", "other"].map(told), ["compacted", "waits"]);
+});
+
+Deno.test("KvMachine: a watch from index 0 waits for new changes; others get known changes at once", async () => {
+  const clock = new ManualClock();
+  const machine = new KvMachine({ clock, maxEvents: 4 });
+  let sequence = 0;
+  const put = (key: string): void =>
+    void machine.apply({ kind: "put", key, value: "" }, { sequence: ++sequence, clusterTimeMs: 0 });
+  const { waiting } = machine;
+  const watch = { kind: "watch", isPrefix: true, key: "", offset: 0, maxBytes: 1000 } as const;
+  put("a");
+  const known = { kind: "changes", changes: [{ index: 1, key: "a", version: 1, value: "" }], isAll: true } as const;
+  assertEquals(waiting.look({ ...watch, index: 1 }), { ...known, index: 2, offset: 0 });
+  assertEquals([waiting.look({ ...watch, index: 0 }), waiting.look({ ...watch, index: 2 })], [null, null]);
+  const answers: (KvAnswer | null)[] = [];
+  const waiter = { waitMs: 1000, answer: (answer: KvAnswer | null) => void answers.push(answer), isWanted: () => true };
+  for (const index of [0, 2]) assertEquals(waiting.wait({ ...watch, index }, waiter), true);
+  assertEquals(waiting.wait({ kind: "get", key: "a" }, waiter), false, "only watches wait");
+  assertEquals(waiting.look({ kind: "get", key: "a" }), null);
+  put("b");
+  await settle();
+  const told = { kind: "changes", changes: [{ index: 2, key: "b", version: 1, value: "" }], isAll: true } as const;
+  assertEquals(answers, [{ ...told, index: 3, offset: 0 }, { ...told, index: 3, offset: 0 }]);
+  for (const key of ["c", "d", "e"]) put(key);
+  assertEquals(waiting.look({ ...watch, index: 1 }), { kind: "compacted", firstIndex: 2 });
+});

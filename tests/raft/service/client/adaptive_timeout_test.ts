@@ -1,0 +1,31 @@
+import { assertEquals } from "@std/assert";
+import { AdaptiveTimeout } from "../../../../raft/service/client/server_choice.ts";
+
+Deno.test("timeout: fast answers leave the shortest waits, slow ones double them, and are forgotten", () => {
+  const timeout = new AdaptiveTimeout(2_000);
+  const waits = (nowMs: number) => [timeout.suspicionMs(nowMs), timeout.hangUpMs(nowMs)];
+  timeout.answered(99, 0);
+  assertEquals(waits(0), [200, 2_000]);
+  timeout.answered(1_500, 1_000);
+  timeout.answered(300, 1_000);
+  assertEquals(waits(1_000), [3_000, 3_000]);
+  assertEquals(waits(11_000), [1_500, 2_000]);
+  assertEquals(waits(21_000), [200, 2_000]);
+});
+
+Deno.test("timeout: a silent leader is asked for less often, but is left as soon as before", () => {
+  const timeout = new AdaptiveTimeout(2_000);
+  timeout.stillLed(250, 0);
+  assertEquals([timeout.suspicionMs(0), timeout.hangUpMs(0)], [500, 2_000]);
+});
+
+Deno.test("timeout: each connection without an answer may be silent for longer, up to four times as long as the first", () => {
+  const timeout = new AdaptiveTimeout(2_000);
+  const waits = Array.from({ length: 4 }, () => {
+    timeout.hungUp();
+    return timeout.hangUpMs(0);
+  });
+  assertEquals(waits, [4_000, 8_000, 8_000, 8_000]);
+  timeout.answered(1, 0);
+  assertEquals(timeout.hangUpMs(0), 2_000);
+});

@@ -1,0 +1,172 @@
+/** A client in trouble: invalid calls in the same batch, long pauses, servers that are gone. */
+import { assert, assertEquals, assertRejects } from "@std/assert";
+import { ShapeError } from "../../../../raft/encoding/fields.ts";
+import { MembersClient } from "../../../../raft/members/client.ts";
+import { MemoryPlatform } from "../../../../raft/embed/platform.ts";
+import type { Network } from "../../../../raft/ports/network.ts";
+import { CallError } from "../../../../raft/service/client/calls.ts";
+import { ServiceClient } from "../../../../raft/service/client/client.ts";
+import { Service } from "../../../../raft/service/server/server.ts";
+import { Simulation } from "../../../../raft/testing/simulation.ts";
+import { ChangingCluster } from "../../../kv/changing_cluster.ts";
+import { ManualClock } from "../../../manual_clock.ts";
+import { Line, LineCluster, names, peers, protocol } from "../line_cluster.ts";
+
+const addresses = Object.values(peers);
+
+Deno.test("service client: a refused command does not fail the others in its batch", async () => {
+  using simulation = new Simulation({ seed: 1 });
+  await simulation.run(async () => {
+    const cluster = new LineCluster(simulation);
+    await Promise.all(names.map((id) => cluster.start(id)));
+    const client = cluster.client("client");
+    const outcomes = await Promise.all(
+      ["one", "bad", "two"].map((word) => client.execute(word).catch((error: CallError) => error.reason)),
+    );
+    assertEquals(outcomes.toSorted(), ["1", "2", "invalid"]);
+    assertEquals(await Promise.all(["one", "two", "one"].map((word) => client.read(word))), ["1", "1", "1"]);
+  });
+});
+
+Deno.test("service client: a server that answers after a long pause is kept", async () => {
+  using simulation = new Simulation({ seed: 1, network: { latency: { minMs: 20, maxMs: 30 } } });
+  await simulation.run(async () => {
+    const cluster = new LineCluster(simulation);
+    await Promise.all(names.map((id) => cluster.start(id)));
+    const { network, clock, random } = simulation.process("client").start();
+    let dials = 0;
+    const counted: Network = {
+      listen: (address, accept) => network.listen(address, accept),
+      connect(address, options) {
+        dials++;
+        return network.connect(address, options);
+      },
+    };
+    const client = new ServiceClient(addresses, protocol, { network: counted, clock, random });
+    await client.execute("one");
+    const dialsBefore = dials;
+    await simulation.sleep(5_000);
+    await client.execute("two");
+    assertEquals(dials, dialsBefore);
+  });
+});
+
+Deno.test("service client: an invalid result ends the call", async () => {
+  using simulation = new Simulation({ seed: 1 });
+  await simulation.run(async () => {
+    const cluster = new LineCluster(simulation);
+    await Promise.all(names.map((id) => cluster.start(id)));
+    const result = {
+      ...protocol.result,
+      read(): string {
+        throw new ShapeError("it must be a number");
+      },
+    };
+    const client = new ServiceClient(addresses, { ...protocol, result }, simulation.process("client").start());
+    const { outcome, reason, message } = await assertRejects(() => client.execute("one"), CallError);
+    assertEquals([outcome, reason, message], ["unknown", "invalid", "the answer cannot be read: it must be a number"]);
+    assertEquals(await client.read("one"), "1");
+  });
+});
+
+Deno.test("service client: results that are too large for one reply arrive in several, and each command runs once", async () => {
+  const line = new Line();
+  const machine = Object.assign(line, {
+    protocol: { ...protocol, result: { ...protocol.result, bytesOf: (text: string) => text.length } },
+    apply: (word: string) => String(line.words.push(word)).padEnd(300_000),
+  });
+  const peers = { n1: "127.0.0.1:1" };
+  const options = { id: "n1", listen: peers.n1, peers, dataDir: "n1", platform: new MemoryPlatform() };
+  await using service = await Service.start(machine, options);
+  await using client = service.client();
+  const words = Array.from({ length: 20 }, (_, at) => `word ${at}`);
+  const results = await Promise.all(words.map((word) => client.execute(word)));
+  assertEquals(results.map((result) => Number(result)), words.map((_, at) => at + 1));
+  assertEquals(line.words, words);
+});
+
+Deno.test("service client: learns of new servers while connected to an old one, and uses them when that one fails", async () => {
+  const cluster = new ChangingCluster((options) => Service.start(new Line(), options));
+  await cluster.simulation.run(async () => {
+    const platform = cluster.simulation.process("client").start();
+    const client = new ServiceClient(await cluster.start(), protocol, platform);
+    await client.execute("one");
+    const { leader } = cluster;
+    for (const id of ["n1", "n2", "n3"]) {
+      if (id !== leader) await cluster.replace(id);
+    }
+    assertEquals(cluster.leader, leader);
+    for (let second = 0; second < 6; second++) {
+      await client.read("one");
+      await cluster.simulation.sleep(1_000);
+    }
+    cluster.kill(leader, "process");
+    assertEquals(await client.execute("two"), "2");
+  }, { timeoutMs: 600_000 });
+});
+
+Deno.test("service client: a server that was replaced long ago does not make it forget the current ones", async () => {
+  const cluster = new ChangingCluster((options) => Service.start(new Line(), options));
+  await cluster.simulation.run(async () => {
+    const platform = cluster.simulation.process("client").start();
+    const [first = ""] = await cluster.start();
+    const client = new ServiceClient([first], protocol, platform);
+    await client.execute("one");
+    await cluster.replace("n1", true);
+    await cluster.replace("n2");
+    await cluster.replace("n3");
+    for (let word = 2; word < 5; word++) {
+      await cluster.simulation.sleep(6_000);
+      assertEquals(await client.execute("more", { timeoutMs: 60_000 }), String(word));
+    }
+    await cluster.replace("n4");
+    // None of the servers that n1 knows is left.
+    for (let word = 5; word < 8; word++) {
+      assertEquals(await client.execute("more", { timeoutMs: 60_000 }), String(word));
+      await cluster.simulation.sleep(6_000);
+      await new MembersClient([...cluster.members.values()], platform).lead();
+    }
+  }, { timeoutMs: 600_000 });
+});
+
+Deno.test("service client: reports each second what calls wait for", async () => {
+  using simulation = new Simulation({ seed: 1 });
+  await simulation.run(async () => {
+    const cluster = new LineCluster(simulation);
+    const told: string[] = [];
+    const platform = simulation.process("client").start();
+    const client = new ServiceClient(addresses, protocol, {
+      ...platform,
+      onWaiting: ({ reason, detail }) => told.push(`${reason}: ${detail}`),
+    });
+    const waiting = ["one", "two"].map((word) => client.execute(word, { timeoutMs: 60_000 }));
+    await simulation.sleep(900);
+    assertEquals(told, []);
+    await simulation.sleep(4_300);
+    assertEquals(told.length, 5);
+    for (const text of told) assert(/^unreachable: Cannot connect to 10\.0\.0\.\d:7001: /.test(text), text);
+    await Promise.all(names.map((id) => cluster.start(id)));
+    assertEquals(await Promise.all(waiting), ["1", "2"]);
+    for (const id of names) simulation.process(id).kill();
+    await assertRejects(() => client.execute("three", { timeoutMs: 1_500 }), CallError);
+    assertEquals(told.length, 6);
+  });
+});
+
+Deno.test("service client: many clients share one timer, each call ends at its own time, and then no timer is left", async () => {
+  const clock = new ManualClock();
+  const connect = (): Promise<never> => new Promise(() => {});
+  const options = { network: new MemoryPlatform().network, clock, random: { next: () => 0 }, connect };
+  const timeouts = Array.from({ length: 50 }, (_, at) => 150 + 7 * at);
+  const took: number[] = [];
+  for (const timeoutMs of timeouts) {
+    const startMs = clock.monotonicMs();
+    new ServiceClient(addresses, protocol, options).execute("one", { timeoutMs })
+      .catch(() => took.push(clock.monotonicMs() - startMs));
+    await clock.advance(1);
+  }
+  assertEquals(clock.pendingTimers, 1);
+  await clock.advance(1_000);
+  assertEquals(took, timeouts);
+  assertEquals(clock.pendingTimers, 0);
+});

@@ -1,0 +1,18 @@
+/** Which cluster a new client uses when its addresses lead to several. */
+import { assertEquals } from "@std/assert";
+import { findRival, type RivalCluster } from "../../../../raft/service/client/cluster_survey.ts";
+
+/** The client has reached cluster "a". The other servers are in these clusters; "silent" does not answer. */
+function rivalAmong(...clusterIds: string[]): Promise<RivalCluster | null> {
+  return findRival({ clusterId: "a" }, clusterIds.map((_, at) => String(at)), (address) => {
+    const clusterId = clusterIds[Number(address)] ?? "";
+    return clusterId === "silent" ? Promise.reject(new Error("no answer")) : Promise.resolve({ clusterId });
+  });
+}
+
+Deno.test("cluster survey: a rival wins only with more addresses, so a tie does not lock the client out", async () => {
+  assertEquals(await rivalAmong("a", "b"), null);
+  assertEquals(await rivalAmong("", "silent"), null);
+  assertEquals(await rivalAmong("b", "silent"), { clusterId: "b", addresses: ["0"], isLarger: false });
+  assertEquals(await rivalAmong("b", "b"), { clusterId: "b", addresses: ["0", "1"], isLarger: true });
+});

@@ -1,0 +1,67 @@
+/** The order in which a client tries servers. */
+import { assertEquals } from "@std/assert";
+import { ServerList } from "../../../../raft/service/client/server_choice.ts";
+
+/** Returns the next `count` servers, none of which leads. */
+function take(servers: ServerList, count: number): string {
+  return Array.from({ length: count }, () => servers.next()).join(" ");
+}
+
+Deno.test("ServerList: tries the given servers in turn, and others only if none of those can be reached", () => {
+  const servers = new ServerList(["a", "b"], 1);
+  assertEquals(take(servers, 5), "b a b a b");
+  servers.setMembers("id", ["a", "c", "d"]);
+  servers.found();
+  assertEquals(take(servers, 4), "a b a b");
+  servers.failed("a", 1_000);
+  assertEquals(take(servers, 2), "b b");
+  servers.failed("b", 1_000);
+  assertEquals(take(servers, 4), "c d c d");
+  servers.reached("a");
+  servers.found();
+  assertEquals(take(servers, 2), "a a");
+});
+
+Deno.test("ServerList: a server that refuses connections may be starting, and is tried in each round", () => {
+  const servers = new ServerList(["a", "b"], 0);
+  servers.setMembers("id", ["a", "b", "c"]);
+  servers.failed("b", 1);
+  assertEquals(take(servers, 4), "a b a b");
+  servers.failed("a", 1);
+  assertEquals(take(servers, 6), "a b c a b c");
+});
+
+Deno.test("ServerList: a server that is no longer a member is skipped, except in every eighth round", () => {
+  const servers = new ServerList(["a", "b"], 0);
+  servers.setMembers("id", ["a", "b", "c"]);
+  servers.setMembers("id", ["b", "d"]);
+  assertEquals([take(servers, 7), take(servers, 3), take(servers, 2)], ["b b b b b b b", "a b d", "b b"]);
+});
+
+Deno.test("ServerList: a former member that names former members does not make it forget the current ones", () => {
+  const servers = new ServerList(["a"], 0);
+  servers.setMembers("id", ["c", "d"]);
+  servers.addMembers("id", ["a", "b"]);
+  servers.addMembers("another id", ["x"]);
+  servers.failed("a", 1_000);
+  assertEquals(take(servers, 4), "c d b c");
+});
+
+Deno.test("ServerList: a client stays with the cluster that has answered, and follows only one that continues it", () => {
+  const servers = new ServerList(["a", "b", "c"], 0);
+  const isUsed = (address: string, cluster: string, ...former: string[]) =>
+    servers.isInCluster(address, cluster, former);
+  assertEquals([isUsed("a", "old"), isUsed("c", "new", "old")], [true, true], "none has answered yet");
+  servers.settle("old");
+  assertEquals([isUsed("a", "old"), isUsed("b", "other"), isUsed("d", "new", "old")], [true, false, true]);
+  servers.settle("new");
+  assertEquals([isUsed("a", "old"), isUsed("c", "new", "old"), isUsed("b", "old")], [false, true, false], "never back");
+});
+
+Deno.test("ServerList: a client goes to a cluster that has nothing to do with its own only if all given servers are in it", () => {
+  const servers = new ServerList(["a", "b"], 0);
+  servers.settle("one");
+  assertEquals([servers.isInCluster("a", "two"), servers.isInCluster("a", "two")], [false, false]);
+  assertEquals([servers.isInCluster("a", "one"), servers.isInCluster("b", "two")], [true, false], "a is back");
+  assertEquals([servers.isInCluster("a", "two"), servers.isInCluster("c", "two")], [true, false]);
+});

@@ -1,0 +1,135 @@
+/**
+ * Queries that wait for an answer: they outlive their node, and delay no call.
+ *
+ * @module
+ */
+import { assert, assertEquals, assertRejects } from "@std/assert";
+import type { Clock } from "../../../../raft/ports/clock.ts";
+import { CallError } from "../../../../raft/service/client/calls.ts";
+import { ServiceClient } from "../../../../raft/service/client/client.ts";
+import type { Waiter, Waiting } from "../../../../raft/service/protocol.ts";
+import { Service } from "../../../../raft/service/server/server.ts";
+import { Simulation } from "../../../../raft/testing/simulation.ts";
+import { Line, names, peers, protocol } from "../line_cluster.ts";
+
+const addresses = Object.values(peers);
+
+/** A line that holds the question for a word until it has the word. */
+class PatientLine extends Line {
+  readonly waiting: Waiting<string, string>;
+  readonly held = new Set<Waiter<string>>();
+  readonly #byWord = new Map<string, Waiter<string>[]>();
+
+  constructor(clock: Clock) {
+    super();
+    this.waiting = {
+      look: (word) => this.words.includes(word) ? this.query(word) : null,
+      wait: (word, waiter) => {
+        this.held.add(waiter);
+        this.#byWord.set(word, [...this.#byWord.get(word) ?? [], waiter]);
+        clock.after(waiter.waitMs, () => this.#answer(waiter, "0"));
+        return true;
+      },
+      close: () => {
+        for (const waiter of this.held) this.#answer(waiter, null);
+      },
+    };
+  }
+
+  override apply(word: string): string {
+    const result = super.apply(word);
+    for (const waiter of this.#byWord.get(word) ?? []) this.#answer(waiter, this.query(word));
+    return result;
+  }
+
+  #answer(waiter: Waiter<string>, answer: string | null): void {
+    if (this.held.delete(waiter)) waiter.answer(answer);
+  }
+}
+
+/** Runs a test with three nodes and a client that begins with the first one. */
+async function withNodes(
+  test: (
+    client: ServiceClient<string, string, string, string>,
+    simulation: Simulation,
+    start: (id: string) => Promise<void>,
+    machines: Map<string, PatientLine>,
+  ) => Promise<void>,
+): Promise<void> {
+  using simulation = new Simulation({ seed: 1 });
+  await simulation.run(async () => {
+    const machines = new Map<string, PatientLine>();
+    const start = async (id: string): Promise<void> => {
+      const platform = simulation.process(id).start();
+      const machine = new PatientLine(platform.clock);
+      machines.set(id, machine);
+      const options = { id, listen: peers[id] ?? "", peers, dataDir: "data", insecure: true, platform };
+      await Service.start(machine, options);
+    };
+    await Promise.all(names.map(start));
+    const process = simulation.process("client").start();
+    const client = new ServiceClient(addresses, protocol, { ...process, random: { next: () => 0 } });
+    await test(client, simulation, start, machines);
+  }, { timeoutMs: 300_000 });
+}
+
+Deno.test("a query that waits is answered when its answer is there, also if each node is lost in the meantime", async () => {
+  await withNodes(async (client, simulation, start) => {
+    await client.execute("first");
+    assertEquals(await client.wait("first", { waitMs: 30_000 }), "1");
+    const waits = Promise.all(["a", "b"].map((word) => client.wait(word, { waitMs: 30_000 })));
+    for (const id of names) {
+      await simulation.sleep(500);
+      simulation.process(id).kill();
+      await simulation.sleep(500);
+      await start(id);
+    }
+    await simulation.sleep(1_000);
+    await Promise.all(["a", "b"].map((word) => client.execute(word)));
+    assertEquals(await waits, ["1", "1"]);
+    assertEquals(await client.wait("nothing", { waitMs: 1_000 }), "0");
+  });
+});
+
+Deno.test("a query that waits leaves a node that is silent, soon after its answer is due", async () => {
+  await withNodes(async (client, simulation, _start, machines) => {
+    await client.execute("first");
+    const wait = client.wait("a", { waitMs: 5_000 });
+    await simulation.sleep(200);
+    const holder = names.find((id) => (machines.get(id)?.held.size ?? 0) > 0) ?? "";
+    simulation.process(holder).pause();
+    const pausedMs = simulation.nowMs;
+    await client.execute("a");
+    assertEquals(await wait, "1");
+    const tookMs = simulation.nowMs - pausedMs;
+    assert(tookMs < 8_000, `${tookMs} ms`);
+  });
+});
+
+Deno.test("calls go on while thousands of queries wait", async () => {
+  await withNodes(async (client, simulation, _start, machines) => {
+    await client.execute("first");
+    const waits = Promise.all(Array.from({ length: 5_000 }, () => client.wait("a", { waitMs: 30_000 })));
+    await simulation.sleep(1_000);
+    assertEquals([...machines.values()].reduce((sum, { held }) => sum + held.size, 0), 5_000);
+    const beganMs = simulation.nowMs;
+    await client.execute("b");
+    assert(simulation.nowMs - beganMs < 100);
+    await client.execute("a");
+    assertEquals(new Set(await waits), new Set(["1"]));
+  });
+});
+
+Deno.test("a query that waits ends by an abort and with its client", async () => {
+  await withNodes(async (client, simulation) => {
+    const aborter = new AbortController();
+    const waits = [client.wait("a", { waitMs: 30_000, signal: aborter.signal }), client.wait("a", { waitMs: 30_000 })];
+    const reasons = waits.map((wait) => assertRejects(() => wait, CallError).then(({ reason }) => reason));
+    await simulation.sleep(500);
+    aborter.abort();
+    assertEquals(await reasons[0], "aborted");
+    await client[Symbol.asyncDispose]();
+    assertEquals(await reasons[1], "closed");
+    assertEquals((await assertRejects(() => client.wait("a", { waitMs: 0 }), CallError)).reason, "closed");
+  });
+});

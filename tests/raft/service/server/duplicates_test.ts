@@ -1,0 +1,117 @@
+/** A command that a leader has put into one entry twice: rejected since cluster version 7, and survived before. */
+import { assert, assertEquals, assertThrows } from "@std/assert";
+import { ShapeError } from "../../../../raft/encoding/fields.ts";
+import { endFrame } from "../../../../raft/encoding/snapshot_frames.ts";
+import { findDuplicate, type RanBatch } from "../../../../raft/service/server/changes_entry.ts";
+import { headFrame, sessionFrames } from "../../../../raft/service/session_snapshot.ts";
+import { Sessions } from "../../../../raft/service/server/sessions.ts";
+import { TokenTable } from "../../../../raft/service/tokens.ts";
+import { SeededRandom } from "../../../../raft/testing/mod.ts";
+import { Line, protocol } from "../line_cluster.ts";
+
+const nowMs = 1_700_000_000_000;
+
+function ran(session: number, firstSerial: number, ...results: (string | null)[]): RanBatch<string> {
+  return { session, firstSerial, lowestSerial: 1, endSerial: firstSerial + results.length, results };
+}
+
+function newSessions() {
+  const events: string[] = [];
+  const sessions = new Sessions(new Line());
+  sessions.emit = (_event, message) => events.push(message);
+  return { sessions, events };
+}
+
+function restored(slices: Iterable<Uint8Array>) {
+  const found = newSessions();
+  const restoring = found.sessions.restoring();
+  for (const slice of slices) restoring.push(slice);
+  restoring.end();
+  return found;
+}
+
+/** Applies an entry with these batches of session 1, after a round trip through its encoding. */
+function applied(rejectsDuplicates: boolean, ...batches: RanBatch<string>[]) {
+  const { sessions, events } = newSessions();
+  const { commandCodec } = sessions;
+  const entry = { kind: "changes", id: 8, after: 7, changes: new Uint8Array(), batches, rejectsDuplicates } as const;
+  const results = ([{ kind: "open" }, { kind: "begin", id: 7 }, entry] as const).map((command) =>
+    sessions.apply(commandCodec.decode(commandCodec.encode(command)), { clusterTimeMs: nowMs })
+  );
+  return { sessions, events, result: results.at(-1), since: commandCodec.sinceOf(entry) };
+}
+
+Deno.test("duplicates: only a serial number with two results in one session is one", () => {
+  assertEquals(findDuplicate([ran(1, 1, "a", "b"), ran(2, 1, "c"), ran(1, 3, "d"), ran(1, 2, "e")]), {
+    session: 1,
+    serial: 2,
+  });
+  assertEquals(findDuplicate([ran(1, 1, "a"), ran(1, 2, "b"), ran(1, 2, "c")]), { session: 1, serial: 2 });
+  assertEquals(findDuplicate([ran(1, 1, "a", null), ran(1, 1, null, "b"), ran(1, 3, "c"), ran(2, 1, "d")]), null);
+  assertEquals(findDuplicate([ran(0, 0, "a"), ran(0, 0, "b")]), null);
+});
+
+Deno.test("duplicates: since version 7 the entry is void", () => {
+  const { sessions, events, result, since } = applied(true, ran(1, 1, "a", "b"), ran(1, 2, "c"));
+  assertEquals([result, since, events], [{ kind: "changes", results: null }, 7, []]);
+  assertEquals([sessions.sequence, sessions.known.look(1)?.results()], [1, []]);
+});
+
+Deno.test("duplicates: an older entry counts and is reported, and the session keeps one result", () => {
+  for (const [serial, kept] of [[1, ["a", "b"]], [2, ["a", "c"]]] as const) {
+    const { sessions, events, result, since } = applied(false, ran(1, 1, "a", "b"), ran(1, serial, "c"));
+    assertEquals([result, since], [{ kind: "changes", results: [["a", "b"], ["c"]] }, 4]);
+    assert(events.length === 1 && events[0]!.includes(`call ${serial} of session 1 was executed twice`));
+    const copy = restored(sessions.slices());
+    assertEquals([copy.sessions.known.look(1)?.results(), copy.events], [[[1, kept[0]], [2, kept[1]]], []]);
+  }
+});
+
+/** Returns a snapshot with these frozen sessions, as release 13b5482 wrote it. */
+function snapshotOf(count: number, numbers: number[], results: string[], lastId = 7): Uint8Array[] {
+  return [
+    headFrame({ sequence: 1000, clusterTimeMs: nowMs, count, tokens: new TokenTable(), lastId }),
+    ...sessionFrames({ numbers: Float64Array.from(numbers), results }, protocol.result),
+    endFrame,
+    ...new Line().snapshot(),
+  ];
+}
+
+Deno.test("duplicates: a snapshot that lists a serial number twice opens, if a leader ran its commands", () => {
+  const [numbers, results] = [[5, nowMs, 1, 3, 1, 1, 2], ["second", "first", "next"]];
+  const { sessions, events } = restored(snapshotOf(1, numbers, results));
+  assertEquals(sessions.known.look(5)?.results(), [[1, "first"], [2, "next"]]);
+  assertEquals(events.length, 1);
+  assertThrows(() => restored(snapshotOf(1, numbers, results, 0)), ShapeError, "out of order");
+  assertThrows(() => restored(snapshotOf(1, [5, nowMs, 1, 2, 2, 1], ["b", "a"])), ShapeError, "out of order");
+});
+
+Deno.test("duplicates: a snapshot whose writer lost its place has every executed command, and no wrong result", () => {
+  let opened = 0;
+  for (let seed = 1; seed <= 300; seed++) {
+    const random = new SeededRandom(seed);
+    const table = Array.from({ length: 1 + random.integer(4) }, (_, at) => {
+      const lowest = 1 + random.integer(8);
+      return { id: 1 + 3 * at, lowest, serials: Array.from({ length: random.integer(4) }, (_, step) => lowest + step) };
+    });
+    const { id: damaged } = random.pick(table);
+    const numbers = table.flatMap((
+      { id, lowest, serials },
+    ) => [id, nowMs - 100 + id, lowest, serials.length + Number(id === damaged), ...serials]);
+    numbers.push(0);
+    // The writer does not end if it takes a time for a count, so no such snapshot exists.
+    let at = 0;
+    while (at < numbers.length) at += 4 + (numbers[at + 3] ?? 0);
+    if (at > 1000) continue;
+    const results = table.flatMap(({ id, serials }) => serials.map((serial) => `${id}/${serial}`));
+    const { sessions, events } = restored(snapshotOf(table.length, numbers, results));
+    opened++;
+    assert(events.length === 1 && events[0]!.includes(`session ${damaged} `), `seed ${seed}: ${events}`);
+    for (const { id, serials } of table) {
+      const kept = sessions.known.look(id)?.results() ?? [];
+      assertEquals(kept.map(([serial]) => serial), serials, `seed ${seed}`);
+      for (const [serial, result] of kept) assert(result === null || result === `${id}/${serial}`, `seed ${seed}`);
+    }
+  }
+  assert(opened > 150);
+});

@@ -1,0 +1,105 @@
+/** A node's answer to each request and outcome. */
+import { assertEquals, assertThrows } from "@std/assert";
+import { type CborValue, decodeCbor } from "../../../../raft/encoding/cbor.ts";
+import { CborWriter } from "../../../../raft/encoding/cbor_writer.ts";
+import type { ReadOutcome, SubmitOutcome } from "../../../../raft/node/errors.ts";
+import type { ServiceRequest, SessionResult, Waiter, Waiting } from "../../../../raft/service/protocol.ts";
+import type { Refusal } from "../../../../raft/service/replies.ts";
+import { answerRequest, type Served } from "../../../../raft/service/server/requests.ts";
+import { protocol } from "../line_cluster.ts";
+
+type Node = Served<string, string, string, string>;
+
+/** Returns the reply of a node whose commands and reads have these outcomes; null while there is none. */
+function replyOf(
+  request: ServiceRequest<string, string>,
+  node: {
+    readonly submitted?: SubmitOutcome<SessionResult<string> | Refusal>;
+    readonly read?: ReadOutcome<readonly string[] | Refusal>;
+    readonly waiting?: Waiting<string, string>;
+    readonly leader?: string;
+    readonly isOutdated?: boolean;
+  },
+): CborValue {
+  const { submitted, read, waiting, leader = "n1", isOutdated = false } = node;
+  const served: Node = {
+    node: { id: "n1", leader, isOutdated },
+    machine: waiting === undefined ? { protocol } : { protocol, waiting },
+    submit: (_command, _entry, callback) => submitted !== undefined && callback(submitted),
+    read: (_queries, _consistency, callback) => read !== undefined && callback(read),
+    refusal: (reason, leader) => ({ kind: "unavailable", message: `${reason} ${leader}` }),
+    status: () => {
+      throw new Error("not asked for");
+    },
+  };
+  let said: CborValue = null;
+  answerRequest(served, request, (reply) => {
+    const writer = new CborWriter();
+    if (typeof reply === "function") reply(writer);
+    else writer.value(reply);
+    said = decodeCbor(writer.finish());
+  }, { isOpen: true });
+  return said;
+}
+
+const notDone = { kind: "notDone", reason: "notLeader", leader: "n2" } as const;
+
+Deno.test("requests: the reply tells a command's outcome", () => {
+  const execute = { kind: "execute", command: { kind: "open" }, entry: new Uint8Array() } as const;
+  const says = (submitted: SubmitOutcome<SessionResult<string> | Refusal>): CborValue =>
+    replyOf(execute, { submitted });
+  assertEquals(says({ kind: "done", result: { kind: "opened", session: 7 } }), [0, 7]);
+  assertEquals(says({ kind: "done", result: { kind: "results", results: ["a", null] } }), [0, ["a", null]]);
+  assertEquals(says({ kind: "done", result: { kind: "expired" } }), [5]);
+  assertEquals(says({ kind: "done", result: { kind: "elsewhere", number: 3 } }), [9, 3]);
+  assertEquals(says(notDone), [3, "notLeader n2"]);
+  assertEquals(says({ kind: "unknown", reason: "stopped" }), [2, "this server does not know the outcome: stopped"]);
+});
+
+Deno.test("requests: a request that is invalid here may be valid for a leader of a later version", () => {
+  const request = { kind: "badRequest", problem: "why" } as const;
+  assertEquals(replyOf(request, {}), [4, "why"]);
+  assertEquals(replyOf(request, { leader: "n2" }), [3, "notLeader n2"]);
+  assertEquals(replyOf(request, { isOutdated: true }), [3, "notLeader null"]);
+});
+
+Deno.test("requests: the reply tells a read's outcome", () => {
+  const request = { kind: "read", consistency: "stale", queries: ["q"] } as const;
+  const says = (read: ReadOutcome<readonly string[] | Refusal>): CborValue => replyOf(request, { read });
+  assertEquals(says({ kind: "done", answer: ["a"] }), [0, ["a"]]);
+  assertEquals(says({ kind: "done", answer: { kind: "elsewhere", number: 3 } }), [9, 3]);
+  // The RPC layer turns this into a reply; see failed_request_test.ts.
+  assertThrows(() => says({ kind: "failed", error: new Error("no such word") }), Error, "no such word");
+  assertEquals(says({ ...notDone, reason: "notCaughtUp" }), [3, "notCaughtUp n2"]);
+});
+
+Deno.test("requests: a query waits only if it has no answer yet, and only after a leader has confirmed the node", () => {
+  const waiters: Waiter<string>[] = [];
+  let news: string | null = null;
+  let hasRoom = true;
+  const waiting: Waiting<string, string> = {
+    look: () => news,
+    wait: (_query, waiter) => hasRoom && waiters.push(waiter) > 0,
+    close: () => {},
+  };
+  const wait = { kind: "wait", waitMs: 9, query: "q" } as const;
+  const read = { kind: "done", answer: ["now"] } as const;
+  assertEquals(replyOf(wait, { read }), [4, "this machine has no answers to wait for"]);
+  assertEquals(replyOf({ ...wait, waitMs: 0 }, { read, waiting }), [0, "now"]);
+  assertEquals([replyOf(wait, { read: notDone, waiting }), waiters.length], [[3, "notLeader n2"], 0]);
+  assertEquals([replyOf(wait, { read, waiting }), waiters.length, waiters[0]?.waitMs], [null, 1, 9]);
+  hasRoom = false;
+  assertEquals(replyOf(wait, { read, waiting }), [8, "too many queries wait at this server"]);
+  news = "news";
+  assertEquals(replyOf(wait, { waiting }), [0, "news"], "what has happened needs no leader");
+  news = null;
+  const immediate = (answer: string | null): Waiting<string, string> => ({
+    ...waiting,
+    wait: (_query, waiter) => {
+      waiter.answer(answer);
+      return true;
+    },
+  });
+  assertEquals(replyOf(wait, { read, waiting: immediate("later") }), [0, "later"]);
+  assertEquals(replyOf(wait, { read, waiting: immediate(null) }), [3, "this server no longer serves it"]);
+});

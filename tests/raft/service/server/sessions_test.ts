@@ -1,0 +1,289 @@
+/** Exactly-once execution: what runs, what is remembered, and how both are stored in a snapshot. */
+import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
+import { CborError, type CborValue, encodeCbor } from "../../../../raft/encoding/cbor.ts";
+import { CborWriter } from "../../../../raft/encoding/cbor_writer.ts";
+import type { Shape } from "../../../../raft/encoding/shape.ts";
+import { ShapeError } from "../../../../raft/encoding/fields.ts";
+import { endFrame, frameOf } from "../../../../raft/encoding/snapshot_frames.ts";
+import type { CommandContext, Protocol, SessionCommand, SessionResult } from "../../../../raft/service/protocol.ts";
+import { maxOutstanding, type SessionOptions } from "../../../../raft/service/session_table.ts";
+import { skippedNumbers } from "../../../../raft/service/sequence.ts";
+import { Sessions } from "../../../../raft/service/server/sessions.ts";
+import { SeededRandom } from "../../../../raft/testing/seeded_random.ts";
+import { mutate } from "../../encoding/random_values.ts";
+import { Line, protocol } from "../line_cluster.ts";
+
+type Command = SessionCommand<string>;
+type Machine = Sessions<string, string, string, string>;
+
+function newMachine(options?: SessionOptions): Machine {
+  return new Sessions(new Line(), options);
+}
+
+const open = { kind: "open" } as const;
+
+function batch(session: number, firstSerial: number, lowestSerial: number, ...commands: (string | null)[]): Command {
+  return { kind: "batch", session, firstSerial, lowestSerial, commands };
+}
+
+const at = (clusterTimeMs: number): { readonly clusterTimeMs: number } => ({ clusterTimeMs });
+const results = (...all: (string | null)[]): SessionResult<string> => ({ kind: "results", results: all });
+const expired: SessionResult<string> = { kind: "expired" };
+
+function wordsOf(machine: Machine): string {
+  return (machine.inner as Line).words.join(" ");
+}
+
+function bytesOf(machine: Machine): Uint8Array {
+  return joined([...machine.slices()]);
+}
+
+function joined(slices: readonly Uint8Array[]): Uint8Array {
+  const bytes = new Uint8Array(slices.reduce((sum, { length }) => sum + length, 0));
+  let end = 0;
+  for (const slice of slices) {
+    bytes.set(slice, end);
+    end += slice.length;
+  }
+  return bytes;
+}
+
+function restored(bytes: Uint8Array, cut = () => 1000, options?: SessionOptions): Machine {
+  const machine = newMachine(options);
+  const restoring = machine.restoring();
+  for (let from = 0; from < bytes.length;) {
+    const piece = bytes.slice(from, from + cut());
+    from += piece.length;
+    restoring.push(piece);
+    piece.fill(0xff);
+  }
+  restoring.end();
+  return machine;
+}
+
+Deno.test("Sessions: a command runs once, whatever batch it is in", () => {
+  const machine = newMachine();
+  assertEquals(machine.apply(open, at(0)), { kind: "opened", session: 1 });
+  assertEquals(machine.apply(batch(1, 1, 1, "a", "b", "c"), at(0)), results("1", "2", "3"));
+  assertEquals(machine.apply(batch(1, 2, 1, "b", "c", "d"), at(0)), results("2", "3", "4"));
+  assertEquals(machine.apply(batch(1, 2, 2, "b"), at(0)), results("2"));
+  assertEquals(machine.apply(batch(1, 1, 1, "a", "b"), at(0)), results(null, "2"), "the first is forgotten");
+  assertEquals(wordsOf(machine), "a b c d");
+  assertEquals(machine.apply(batch(7, 1, 1, "x"), at(0)), expired, "it was never opened");
+  assertEquals([wordsOf(machine), machine.size, machine.sequence], ["a b c d", 1, 5]);
+});
+
+Deno.test("Sessions: after a recovery, no number is given out again that a lost command may have had", () => {
+  const [whole, left] = [newMachine(), newMachine()];
+  for (const machine of [whole, left]) machine.apply(open, at(0));
+  assertEquals(whole.apply(open, at(0)), { kind: "opened", session: 2 });
+  left.recovered();
+  assertEquals(left.apply(batch(2, 1, 1, "x"), at(0)), expired, "the session of a lost command");
+  assertEquals(left.apply(open, at(0)), { kind: "opened", session: 1 + skippedNumbers + 1 });
+  assertEquals(left.apply(batch(1, 1, 1, "a"), at(0)), results("1"), "a session from before goes on");
+});
+
+Deno.test("Sessions: a command that the client gave up is skipped, also when it is repeated", () => {
+  const machine = newMachine();
+  machine.apply(open, at(0));
+  for (const _ of [1, 2]) {
+    assertEquals(machine.apply(batch(1, 1, 1, "a", null, "c"), at(0)), results("1", null, "2"));
+  }
+  assertEquals(wordsOf(machine), "a c");
+});
+
+Deno.test("Sessions: without a session a command runs each time it arrives", () => {
+  const machine = newMachine();
+  for (const count of ["1", "2"]) {
+    assertEquals(machine.apply({ kind: "plain", commands: ["a"] }, at(0)), results(count));
+  }
+  assertEquals([machine.size, machine.sequence], [0, 2]);
+});
+
+Deno.test("Sessions: a batch that runs too far ahead is refused as a whole, which limits the kept results", () => {
+  const machine = newMachine();
+  machine.apply(open, at(0));
+  assertEquals(machine.apply(batch(1, maxOutstanding, 1, "a", "b"), at(0)), expired);
+  assertEquals(machine.apply(batch(1, maxOutstanding, 1, "a"), at(0)), results("1"));
+  assertEquals(machine.apply(batch(1, maxOutstanding + 1, 2, "b"), at(0)), results("2"));
+  assertEquals(wordsOf(machine), "a b");
+});
+
+Deno.test("Sessions: they expire by cluster time only, before the command that finds them idle, and that time never goes back", () => {
+  const times: number[] = [];
+  const line = new Line();
+  const inner = Object.assign(line, {
+    apply: (word: string, { clusterTimeMs }: CommandContext) => {
+      times.push(clusterTimeMs);
+      return String(line.words.push(word));
+    },
+  });
+  const machine = new Sessions(inner, { idleMs: 1000 });
+  machine.apply(open, at(5000));
+  assertEquals(machine.apply(batch(1, 1, 1, "a"), at(6000)), results("1"));
+  assertEquals(machine.apply(batch(1, 2, 1, "b"), at(3000)), results("2"), "a group that is behind takes over");
+  assertEquals(machine.apply(batch(1, 2, 1, "b"), at(7000)), results("2"));
+  assertEquals(machine.apply(batch(1, 2, 1, "b"), at(8001)), expired);
+  assertEquals([times, machine.size], [[6000, 6000], 0]);
+});
+
+Deno.test("Sessions: large answers end the reply, and further queries are not executed", () => {
+  const asked: string[] = [];
+  const answer: Shape<string> = { ...protocol.answer, bytesOf: (text) => text.length };
+  const inner = Object.assign(new Line(), {
+    protocol: { ...protocol, answer },
+    query: (word: string) => {
+      asked.push(word);
+      return "x".repeat(400 * 1024);
+    },
+  });
+  assertEquals(new Sessions(inner).query(["a", "b", "c", "d", "e"]).length, 3);
+  assertEquals(asked, ["a", "b", "c"]);
+  assertEquals(newMachine().query(["a", "b", "c", "d", "e"]).length, 5);
+});
+
+Deno.test("Sessions: the digest is that of the inner machine, if it has one", () => {
+  assertEquals(newMachine().digest, undefined);
+  assertEquals(new Sessions(Object.assign(new Line(), { digest: () => 7 })).digest?.(), 7);
+  const machine = newMachine();
+  const digests = [expired, results(), results("1"), results("1", "2"), results("2", "1"), results(null)]
+    .map((result) => machine.digestOfResult(result));
+  assertEquals(new Set(digests).size, digests.length);
+});
+
+/** A random command of a few clients, some of which are repeated. */
+function randomCommand(random: SeededRandom, index: number): Command {
+  if (index <= 3 || random.chance(0.02)) return open;
+  if (random.chance(0.05)) return { kind: "plain", commands: [`p${index}`] };
+  const lowest = 1 + Math.floor(index / 30);
+  const commands = Array.from({ length: 1 + random.integer(3) }, (_, n) => random.chance(0.1) ? null : `${index}.${n}`);
+  return batch(1 + random.integer(3), lowest + random.integer(40), lowest, ...commands);
+}
+
+Deno.test("Sessions: a restored machine has the same bytes and continues alike, however the bytes were split", () => {
+  for (let seed = 1; seed <= 12; seed++) {
+    const random = new SeededRandom(seed);
+    const original = newMachine();
+    for (let index = 1; index <= 400; index++) original.apply(randomCommand(random, index), at(index));
+    const bytes = bytesOf(original);
+    const copy = restored(bytes, () => seed === 1 ? 1 : 1 + random.integer(5000));
+    assertEquals(bytesOf(copy).toHex(), bytes.toHex(), `seed ${seed}`);
+    assertEquals([copy.sequence, copy.size], [original.sequence, original.size]);
+    for (let index = 401; index <= 600; index++) {
+      const command = randomCommand(random, index);
+      assertEquals(copy.apply(command, at(index)), original.apply(command, at(index)));
+    }
+    assertEquals(bytesOf(copy).toHex(), bytesOf(original).toHex(), `seed ${seed}`);
+  }
+});
+
+Deno.test("Sessions: a snapshot does not contain later commands", () => {
+  const machine = newMachine();
+  machine.apply(open, at(0));
+  machine.apply(batch(1, 1, 1, "a", "b"), at(0));
+  const expected = bytesOf(machine);
+  const slices = machine.slices();
+  machine.apply(batch(1, 3, 2, "c"), at(9));
+  machine.apply(open, at(9));
+  assertEquals(joined([...slices]).toHex(), expected.toHex());
+});
+
+Deno.test("Sessions: a snapshot can have the maximum of sessions and results", () => {
+  const machine = newMachine();
+  for (let id = 1; id <= 20_000; id++) machine.apply(open, at(0));
+  for (const first of [1, 1025, 4097, maxOutstanding - 1023]) {
+    machine.apply(batch(7, first, 1, ...Array.from({ length: 1024 }, () => "a")), at(0));
+  }
+  const bytes = bytesOf(machine);
+  assertEquals(bytesOf(restored(bytes, () => 100_000)).toHex(), bytes.toHex());
+});
+
+/** A machine with large texts as results. */
+function largeMachine(length: number): Machine {
+  const result: Shape<string> = { ...protocol.result, bytesOf: (text) => text.length };
+  const large: Protocol<string, string, string, string> = { ...protocol, result };
+  return new Sessions(Object.assign(new Line(), { protocol: large, apply: () => "x".repeat(length) }));
+}
+
+Deno.test("Sessions: a snapshot can have large results, in slices that are not much larger", () => {
+  for (const [sessions, each] of [[30, 1], [2, 40]] as const) {
+    const machine = largeMachine(1024 * 1024);
+    for (let id = 1; id <= sessions; id++) machine.apply(open, at(0));
+    for (let id = 1; id <= sessions; id++) {
+      machine.apply(batch(id, 1, 1, ...Array.from({ length: each }, () => "a")), at(0));
+    }
+    const copy = largeMachine(1);
+    const restoring = copy.restoring();
+    for (const slice of machine.slices()) {
+      assert(slice.length < 3 * 1024 * 1024, `a slice of ${slice.length} bytes`);
+      restoring.push(slice);
+    }
+    restoring.end();
+    const repeated = copy.apply(batch(1, 1, 1, "a"), at(0));
+    assertEquals(repeated.kind === "results" && repeated.results[0]?.length, 1024 * 1024);
+  }
+});
+
+Deno.test("Sessions: an incomplete or invalid snapshot changes nothing", async () => {
+  const machine = newMachine();
+  machine.apply(open, at(0));
+  machine.apply(batch(1, 1, 1, "a", "b"), at(0));
+  const before = bytesOf(machine);
+  const [head, sessions, end, inner] = [...machine.slices()];
+  assert(head && sessions && end && inner);
+  const load = (...slices: Uint8Array[]): void => {
+    const restoring = machine.restoring();
+    for (const slice of slices) restoring.push(slice);
+    restoring.end();
+  };
+  const wrongs = [[], [head], [head, sessions], [head, end, inner], [head, sessions, sessions, end, inner]];
+  for (const wrong of [...wrongs, [sessions, end, inner], [encodeCbor("a")]]) {
+    assertThrows(() => load(...wrong), ShapeError);
+  }
+  const other = Uint8Array.fromHex(head.toHex().replace("7365737369", "7365737300"));
+  assertThrows(
+    () => load(other, sessions, end, inner),
+    ShapeError,
+    "this is not a snapshot of a served machine, or it is of an",
+  );
+  const chunks = ReadableStream.from([head, sessions]);
+  await assertRejects(() => machine.restore(chunks), ShapeError, "the snapshot lacks sessions");
+  assertEquals(bytesOf(machine).toHex(), before.toHex());
+});
+
+Deno.test("Sessions: values that are never written are refused", () => {
+  const writer = new CborWriter();
+  const result = encodeCbor("1");
+  const load = (count: number, ...fields: CborValue[]): void => {
+    const [head, sessions] = [["balsa-sessions", 1, 9, 50, count], fields].map((item) =>
+      frameOf(writer, () => writer.value(item))
+    );
+    restored(joined([head ?? endFrame, sessions ?? endFrame, endFrame, encodeCbor([])]));
+  };
+  load(2, 3, 40, 1, 2, 1, result, 7, result, 5, 50, 2, 0);
+  const wrongs: readonly CborValue[][] = [
+    ...[[3, 40, 1, 0, 5, 50], [3, 40, 1, 0, 5, 50, 1, 1], [3, 40, 1, 0, 5, 50, 1, 1, 1], [3, 40, 1, 1, 1, 7]],
+    ...[[0, 40, 1, 0], [3, -1, 1, 0], [3, 40, 0, 0], [3, 40, 1, -1], [3, 40, 1, 1, 0, result], ["3", 40, 1, 0]],
+  ];
+  for (const wrong of wrongs) assertThrows(() => load(1, ...wrong), ShapeError, "", JSON.stringify(wrong));
+  assertThrows(() => load(1, 3, 40, 1, 1, 1, Uint8Array.of(...result, 0)), CborError, "1 bytes after the item");
+});
+
+Deno.test("Sessions: a damaged snapshot is refused, or restores a possible state", () => {
+  const random = new SeededRandom("damage");
+  const machine = newMachine();
+  for (let index = 1; index <= 60; index++) machine.apply(randomCommand(random, index), at(index));
+  const bytes = bytesOf(machine);
+  let taken = 0;
+  for (let round = 0; round < 3_000; round++) {
+    const damaged = mutate(random, bytes);
+    try {
+      const copy = restored(damaged);
+      taken++;
+      assertEquals(restored(bytesOf(copy)).sequence, copy.sequence);
+    } catch (error) {
+      assert(error instanceof Error && /^(?:Shape|Cbor)Error$/.test(error.name), String(error));
+    }
+  }
+  assert(taken > 100 && taken < 2_900, `${taken} were taken`);
+});

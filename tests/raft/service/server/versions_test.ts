@@ -1,0 +1,129 @@
+/** Nodes of two versions in one cluster: new commands are only written once all members support them. */
+import { assertEquals, assertMatch, assertRejects } from "@std/assert";
+import { CallError } from "../../../../raft/service/client/calls.ts";
+import type { ServiceStatus } from "../../../../raft/service/status.ts";
+import { Simulation } from "../../../../raft/testing/simulation.ts";
+import { LineCluster, names } from "../line_cluster.ts";
+
+/** Nodes, some of which are replaced by another version. */
+class Upgrade {
+  readonly simulation: Simulation;
+  readonly cluster: LineCluster;
+  readonly client: ReturnType<LineCluster["client"]>;
+
+  constructor(simulation: Simulation) {
+    this.simulation = simulation;
+    this.cluster = new LineCluster(simulation);
+    this.client = this.cluster.client("client");
+  }
+
+  /** Starts nodes; restarts those that run. */
+  async start(version: number, ...ids: readonly string[]): Promise<void> {
+    for (const id of ids) if (this.simulation.process(id).isAlive) this.simulation.process(id).kill();
+    await Promise.all(ids.map((id) => this.cluster.start(id, version)));
+  }
+
+  async until(what: string, isReached: () => boolean): Promise<void> {
+    const deadlineMs = this.simulation.nowMs + 20_000;
+    while (!isReached()) {
+      if (this.simulation.nowMs > deadlineMs) throw new Error(`waited too long for ${what}`);
+      await this.simulation.sleep(20);
+    }
+  }
+
+  status(id: string): ServiceStatus {
+    const status = this.cluster.nodes.get(id)?.status();
+    if (status === undefined) throw new Error(`${id} was never started`);
+    return status;
+  }
+
+  /** Waits until a node has applied all that the leader has. */
+  async caughtUp(id: string): Promise<void> {
+    const words = (name: string): string => this.cluster.machines.get(name)?.words.join() ?? "";
+    await this.until(`${id} to catch up`, () => words(id) === words(this.cluster.leader() ?? ""));
+  }
+
+  async refused(word: string): Promise<string> {
+    const { outcome, reason, message } = await assertRejects(() => this.client.execute(word), CallError);
+    return `${outcome} ${reason}: ${message}`;
+  }
+}
+
+async function upgrade(seed: number, run: (world: Upgrade) => Promise<void>): Promise<void> {
+  using simulation = new Simulation({ seed });
+  await simulation.run(() => run(new Upgrade(simulation)));
+}
+
+Deno.test("versions: a new command, and nothing else, is refused until the last member supports it", async () => {
+  await upgrade(1, async (world) => {
+    await world.start(3, ...names);
+    assertEquals(await world.client.execute("a"), "1");
+    assertMatch(await world.refused("v4"), /^notDone invalid: .*v4 is unknown/);
+    await world.start(4, "n1");
+    await world.start(4, "n2");
+    await world.until("a new leader", () => ["n1", "n2"].includes(world.cluster.leader() ?? ""));
+    // Both are in one batch, but each gets its own outcome.
+    const [refused, done] = [world.refused("v4"), world.client.execute("b")];
+    assertEquals(
+      await refused,
+      "notDone invalid: the server refused it: all members must understand version 4 for that; n3 runs version 3: start it " +
+        "with a newer Balsa",
+    );
+    assertEquals(await done, "2");
+    assertEquals(names.map((id) => [world.status(id).version, world.status(id).clusterVersion]), [[4, 3], [4, 3], [
+      3,
+      3,
+    ]]);
+
+    await world.start(4, "n3");
+    assertEquals(await world.client.execute("v4"), "3");
+    await Promise.all(names.map((id) => world.caughtUp(id)));
+    assertEquals(names.map((id) => world.status(id).clusterVersion), [4, 4, 4]);
+  });
+});
+
+Deno.test("versions: a member that is down may be an older one; once all have answered, none is asked again", async () => {
+  await upgrade(2, async (world) => {
+    await world.start(3, ...names);
+    await world.client.execute("a");
+    await world.start(4, ...names);
+    await world.client.execute("b");
+    world.simulation.process("n3").kill();
+    await world.simulation.sleep(2_000);
+    assertMatch(await world.refused("v4 early"), /n3 does not answer: start it, or remove it$/);
+    await world.start(4, "n3");
+    await world.client.execute("v4 now");
+    world.simulation.process("n3").kill();
+    await world.start(4, "n1", "n2");
+    assertEquals(await world.client.execute("v4 without n3"), "4");
+  });
+});
+
+Deno.test("versions: a node that was downgraded too late stores and votes, serves nothing, and says which version to start", async () => {
+  for (const seed of [3, 4, 5]) {
+    await upgrade(seed, async (world) => {
+      await world.start(4, ...names);
+      await world.client.execute("a");
+      await world.client.execute("v4");
+      await world.start(3, "n2", "n3");
+      await world.until("the one that understands to lead", () => world.cluster.leader() === "n1");
+      // With the votes and disks of the others. Long enough for snapshots.
+      for (let call = 0; call < 400; call++) await world.client.execute(`${call} ${"-".repeat(100)}`);
+      const { state, waiting } = world.status("n2");
+      assertEquals(state, "waiting");
+      assertEquals(
+        waiting,
+        "n2 waits: the cluster uses version 4, and this Balsa understands 3. Start the node with a newer one; until then it " +
+          "keeps what it is sent, and serves nothing",
+      );
+      assertEquals(world.cluster.machines.get("n2")?.words.includes("v4"), false);
+      // Once more, with its stored data.
+      await world.start(3, "n2");
+      await world.client.execute("b");
+      assertEquals(world.status("n2").state, "waiting");
+      await world.start(4, "n2", "n3");
+      await world.client.execute("v4 again");
+      await Promise.all(names.map((id) => world.caughtUp(id)));
+    });
+  }
+});

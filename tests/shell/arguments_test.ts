@@ -1,0 +1,44 @@
+/** What becomes of the words of a command line before the parser sees them. */
+import { Command as Parser } from "@cliffy/command";
+import { assertEquals, assertThrows } from "@std/assert";
+import type { Option } from "../../shell/common/command.ts";
+import { clusterCommands } from "../../shell/commands/table.ts";
+import { addCommands, findCommand, hideWord, markValues, revealWord, revealWords } from "../../shell/repl/parser.ts";
+import { UsageError } from "../../shell/common/failure.ts";
+
+const sharedOptions: readonly Option[] = [["--servers <addresses:string>", ""]];
+const root = new Parser();
+addCommands(root, clusterCommands.map((command) => ({ ...command, sharedOptions })), () => {});
+
+const mark = (words: readonly string[]): string[] => markValues(findCommand(root, words));
+const hidden = hideWord;
+
+const cases: readonly (readonly [words: readonly string[], expected: readonly string[]])[] = [
+  [["append", "color", "-green", "--servers", "a:1"], ["append", "color", hidden("-green"), "--servers=a:1"]],
+  [["--servers", "a:1", "append", "color", "-green"], ["append", "--servers=a:1", "color", hidden("-green")]],
+  [["put", "t", "-5"], ["put", "t", hidden("-5")]],
+  [["put", "t", ""], ["put", "t", hidden("")]],
+  [["put", "-h"], ["put", "-h"]],
+  [["put", "t", "--misspelt"], ["put", "t", "--misspelt"]],
+  [["put", "--servers", "a:1", "--", "--k", "-"], ["put", "--servers=a:1", hidden("--k"), hidden("-")]],
+  [["scan", "--prefix", "-x", "--json"], ["scan", "--prefix=-x", "--json"]],
+  [["scan", "--prefix", "--json"], ["scan", "--prefix", "--json"]],
+  [["scan", "--prefix"], ["scan", "--prefix"]],
+  [["leader", "transfer", ""], ["leader", "transfer", hidden("")]],
+  [["member", "--servers", "a:1", "list", "-x"], ["member", "list", "--servers=a:1", "-x"]],
+];
+
+for (const [words, expected] of cases) {
+  Deno.test(`words: ${JSON.stringify(words)}`, () => assertEquals(mark(words), expected));
+}
+
+Deno.test("words: an option with an empty value is refused, of every command", () => {
+  const lines = [["get", "k", "--servers", ""], ["get", "k", "--servers="], ["token", "add", "app", "--prefix", ""]];
+  for (const words of lines) assertThrows(() => mark(words), UsageError, "its value is empty; leave --");
+  assertEquals(mark(["put", "--", "--servers", ""]), ["put", hidden("--servers"), hidden("")], "no option, but a key");
+});
+
+Deno.test("what was marked comes back as it was", () => {
+  for (const word of ["", "-", "--help", "plain", "\0"]) assertEquals(revealWord(hideWord(word)), word);
+  assertEquals(revealWords(`Too many arguments: ${hideWord("-x")}`), "Too many arguments: -x");
+});

@@ -1,0 +1,100 @@
+/** `balsa node --check` says what a node would stumble over, and leaves everything as it is. */
+import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
+import { KvServer } from "../../../kv/mod.ts";
+import { checkNode } from "../../../raft/mod.ts";
+import { runProgram } from "../../../shell/program.ts";
+import { freePorts } from "../../e2e/free_ports.ts";
+import { balsa } from "../../e2e/machines.ts";
+import { RecordedOutput } from "../fakes.ts";
+
+/** Checks a node with this file of settings, in which `DIR` is a new directory. */
+async function check(file: (directory: string) => string): Promise<{ code: number; results: string[]; notes: string }> {
+  const directory = await Deno.makeTempDir();
+  await Deno.writeTextFile(`${directory}/n1.conf`, file(directory));
+  const output = new RecordedOutput();
+  const code = await runProgram(["node", "--check", "--config", `${directory}/n1.conf`], output);
+  assertEquals([...Deno.readDirSync(directory)].map(({ name }) => name), ["n1.conf"], "it has written something");
+  await Deno.remove(directory, { recursive: true });
+  return { code, results: output.results, notes: output.notes.join("\n").replaceAll(directory, "DIR") };
+}
+
+const [port = 0, other = 0] = freePorts(2);
+
+Deno.test("node --check: a node that could start", async () => {
+  const { code, results, notes } = await check((directory) =>
+    `id = "n1"\nlisten = "127.0.0.1:${port}"\npeers = "n1=localhost:${port}"\ndata = "${directory}/new/data"\n`
+  );
+  assertEquals({ code, results }, { code: 0, results: ["n1 can start"] });
+  assertEquals(notes, "DIR/new/data has no data: the node would begin as an empty one");
+});
+
+Deno.test("node --check: every problem, with its line and what to do", async () => {
+  const { code, results, notes } = await check((directory) =>
+    [
+      'id = "n1"',
+      `listen = "192.0.2.1:${port}"`,
+      `peers = "n1=127.0.0.1:${port}"`,
+      `data = "${directory}/n1.conf"`,
+      `backups = "${directory}/n1.conf/backups"`,
+      ...["cert", "key", "ca"].map((name) => `tls-${name} = "${directory}/${name}"`),
+    ].join("\n")
+  );
+  assertEquals({ code, results }, { code: 2, results: [] });
+  assertStringIncludes(notes, "DIR/n1.conf, line 2: Cannot listen on");
+  assertStringIncludes(notes, "this machine has no address 192.0.2.1");
+  assertStringIncludes(notes, "DIR/n1.conf, line 4: DIR/n1.conf is not a directory; give another one");
+  assertStringIncludes(notes, "DIR/n1.conf, line 5: DIR/n1.conf is not a directory; give another one");
+  assertStringIncludes(notes, "DIR/n1.conf, line 6: Cannot read the certificate DIR/cert: there is no such file");
+});
+
+Deno.test("node --check: beside the running node, for another name, and with a host that nobody knows", async () => {
+  const dataDir = await Deno.makeTempDir();
+  const options = { id: "n1", listen: `127.0.0.1:${other}`, peers: { n1: `127.0.0.1:${other}` }, dataDir };
+  await using _server = await KvServer.start({ ...options, onEvent: () => {} });
+  const { problems, remarks } = await checkNode(options);
+  assertEquals(problems, []);
+  assertMatch(remarks.join("\n"), /has the data of n1\n.* is in use: by this node, if it runs/);
+  const peers = { n2: "nowhere:1" };
+  const unknown = await checkNode({ ...options, id: "n2", peers }, () => Promise.reject(new Error("not found")));
+  assertEquals(unknown.problems.map(([option]) => option), ["dataDir", "peers"]);
+  assertMatch(
+    unknown.problems.join("\n"),
+    /it belongs to node n1 of cluster balsa.*\n.*No address is known for nowhere/,
+  );
+  await Deno.remove(dataDir, { recursive: true });
+});
+
+Deno.test("node --check: a certificate that others would refuse", async () => {
+  const directory = await Deno.makeTempDir();
+  for (const name of ["one", "two"]) {
+    const init = ["tls", "init", "--peers", `n1=127.0.0.1:${port}`, "--out", `${directory}/${name}`, "--days", "1"];
+    assertEquals(await runProgram(init, new RecordedOutput()), 0);
+  }
+  const found = async (host: string, authority: string): Promise<string> => {
+    const { problems, remarks } = await checkNode({
+      ...{ id: "n1", listen: `127.0.0.1:${port}`, peers: { n1: `${host}:${port}` }, dataDir: `${directory}/n1` },
+      tls: { cert: `${directory}/one/n1.crt`, key: `${directory}/one/n1.key`, ca: `${directory}/${authority}/ca.crt` },
+    });
+    return [...problems.map((problem) => problem.join(": ")), ...remarks].join("\n");
+  };
+  assertMatch(await found("127.0.0.1", "one"), /^The certificate expires on \d{4}-\d\d-\d\d; renew it\n/);
+  assertMatch(await found("127.0.0.2", "one"), /^tls: Others cannot connect to n1: its certificate is for .*, not for/);
+  assertMatch(await found("127.0.0.1", "two"), /^tls: No authority in .* has signed .*n1\.crt/);
+  await Deno.remove(directory, { recursive: true });
+});
+
+Deno.test("node --check: with no more permissions than the node has", async () => {
+  const directory = await Deno.makeTempDir();
+  const allowed = ["--allow-env", "--allow-net", `--allow-read=${directory}`, `--allow-write=${directory}/data`];
+  const node = ["node", "--check", "--id", "n1", "--listen", `127.0.0.1:${port}`, "--peers", `n1=127.0.0.1:${port}`];
+  const check = async (...flags: string[]): Promise<{ readonly code: number; readonly err: string }> => {
+    const args = [...balsa.flatMap((word) => word === "-A" ? ["--no-prompt", ...allowed] : [word]), ...node, ...flags];
+    const { code, stderr } = await new Deno.Command(Deno.execPath(), { args, stdin: "null" }).output();
+    return { code, err: new TextDecoder().decode(stderr) };
+  };
+  assertEquals((await check("--data", `${directory}/data`)).code, 0);
+  const { code, err } = await check("--data", `${directory}/data`, "--backups", `${directory}/backups`);
+  assertEquals(code, 2);
+  assertStringIncludes(err, `--backups: Cannot write to ${directory}: Deno may not; start it with --allow-write=`);
+  await Deno.remove(directory, { recursive: true });
+});

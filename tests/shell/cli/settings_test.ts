@@ -1,0 +1,169 @@
+/** Flags that stand in a file or in the environment. */
+import { assertEquals, assertStringIncludes } from "@std/assert";
+import { runProgram } from "../../../shell/program.ts";
+import type { SettingsSources } from "../../../shell/cli/settings.ts";
+import { RecordedOutput } from "../fakes.ts";
+
+const nodeFile = `
+# the first machine
+id = n9
+listen=127.0.0.1:1
+  peers = n1=a:1,n2=b:2
+data = ./never-created
+servers = nowhere
+`;
+
+/** Runs a command that cannot work, and returns why: that shows what it was told. */
+async function complaintOf(
+  words: string,
+  variables: Readonly<Record<string, string>> = {},
+  files: Readonly<Record<string, string>> = { "node.conf": nodeFile },
+): Promise<string> {
+  const output = new RecordedOutput();
+  const sources: SettingsSources = {
+    variable: (name) => variables[name],
+    readFile(path) {
+      const text = files[path];
+      if (text === undefined) throw new Error("there is no such file");
+      return text;
+    },
+  };
+  await runProgram(words.split(" "), output, sources);
+  assertEquals(output.results, []);
+  return output.notes.join("\n");
+}
+
+const told: readonly (readonly [words: string, variables: Readonly<Record<string, string>>, complaint: string])[] = [
+  ["node --config node.conf", {}, "--peers names n1, n2; add n9"],
+  ["node --config=node.conf", {}, "--peers names n1, n2; add n9"],
+  ["--config node.conf node", {}, "--peers names n1, n2; add n9"],
+  ["node", { BALSA_CONFIG: "node.conf" }, "--peers names n1, n2; add n9"],
+  ["node --config node.conf", { BALSA_ID: "n8" }, "--peers names n1, n2; add n8"],
+  ["node --config node.conf", { BALSA_ID: "" }, "--peers names n1, n2; add n9"],
+  ["node --config node.conf --id n7", { BALSA_ID: "n8" }, "--peers names n1, n2; add n7"],
+  ["node --config node.conf --id=n7", { BALSA_ID: "n8" }, "--peers names n1, n2; add n7"],
+  ["node --config node.conf", { BALSA_MAX_RAFT_STATE: "-1" }, "Cannot use --max-raft-state -1"],
+  ["node --config node.conf", { BALSA_MAX_RAFT_STATE: "much" }, "much"],
+  [
+    "node --config node.conf",
+    { BALSA_INSECURE: "perhaps" },
+    'Cannot use BALSA_INSECURE: it is "perhaps"; write true or false',
+  ],
+  ["node --config node.conf", { BALSA_TLS_CA: "ca.crt" }, "Cannot speak TLS without --tls-cert and --tls-key"],
+  ["get k", { BALSA_SERVERS: "nowhere" }, 'Cannot read --servers "nowhere"'],
+  ["get k --config node.conf", {}, 'Cannot read --servers "nowhere"'],
+  ["member list", { BALSA_SERVERS: "nowhere" }, 'Cannot read --servers "nowhere"'],
+  ["put k -- --config node.conf", { BALSA_SERVERS: "nowhere" }, "Too many arguments"],
+  ["--config node.conf put k -17", {}, 'Cannot read --servers "nowhere"'],
+  // What is to be done to which keys is typed.
+  ["del", { BALSA_SERVERS: "a:1", BALSA_PREFIX: "users/" }, "Cannot tell what to delete"],
+  ["shards del", { BALSA_SERVERS: "a:1", BALSA_PREFIX: "users/" }, "Cannot tell what to delete"],
+];
+
+for (const [words, variables, complaint] of told) {
+  const given = Object.entries(variables).map((pair) => pair.join("=")).join(" ");
+  Deno.test(`settings: ${given} balsa ${words}`.replace("  ", " "), async () => {
+    assertStringIncludes(await complaintOf(words, variables), complaint);
+  });
+}
+
+const quoted: readonly (readonly [line: string, variable: string, complaint: string])[] = [
+  ['id = "n7"', "", "add n7"],
+  ["id = 'n7' # the seventh", "", "add n7"],
+  ["id = n7 # the seventh", "", "add n7"],
+  ["id = n7#1", "", 'the name "n7#1"'],
+  ['id = "n\\u0037"', "", "add n7"],
+  ["id = 'C:\\new'", "", "add C:\\new"],
+  ["", '"n7"', "add n7"],
+  ["", "'n7' # the seventh", "add n7"],
+  ["", "n7 # the seventh", "add n7"],
+  ["", '"n7', "Cannot use BALSA_ID: the quote at its start is never closed"],
+  ['id = "n7"8', "", 'Cannot use f, line 1: there is "8" behind the closing quote'],
+  ['id = "C:\\new\\p"', "", "\\p means nothing between double quotes in TOML; use single quotes"],
+  ['id = """n7"""', "", "write the value in one line"],
+  ["id = { name = 1 }", "", "it is a table"],
+  ["[node]", "", "begins a section, and settings have none"],
+  ["id =", "", "id is empty; give it a value"],
+  ["BALSA_ID = n7", "", 'there is no setting "BALSA_ID"; did you mean "id"?'],
+  ["tls_crt = a", "", 'there is no setting "tls_crt"; did you mean "tls-cert"?'],
+];
+
+for (const [line, variable, complaint] of quoted) {
+  Deno.test(`settings: ${line === "" ? `BALSA_ID=${variable}` : line} is read by the rules of its format`, async () => {
+    const text = `${line}\nlisten = "127.0.0.1:1"\npeers = ["n1=a:1", "n2=b:2"]\ndata = ./never-created\n`;
+    assertStringIncludes(await complaintOf("node --config f", { BALSA_ID: variable }, { f: text }), complaint);
+  });
+}
+
+Deno.test("settings: a directory that an earlier release has made of quotes and comments is found again", async () => {
+  for (const written of ['"/srv/a b"', "/srv/a b # the large disk"]) {
+    const text = `id = n1\nlisten = 127.0.0.1:1\npeers = n2=a:1\ndata = ${written}\n`;
+    const run = async (directories: readonly string[]): Promise<string> => {
+      const output = new RecordedOutput();
+      const isDirectory = (path: string): boolean => directories.includes(path);
+      const sources = { variable: () => undefined, readFile: () => text, isDirectory };
+      assertEquals(await runProgram(["node", "--config", "f"], output, sources), 2);
+      return output.notes.join("\n");
+    };
+    const found = await run([written]);
+    assertStringIncludes(found, "Cannot use data in f, line 4: it means the directory /srv/a b, but there is one");
+    assertStringIncludes(await run(["/srv/a b"]), "--peers names n2; add n1");
+  }
+});
+
+Deno.test("settings: a variable that is nearly one is named, and others are left alone", async () => {
+  const output = new RecordedOutput();
+  const variables = [
+    "BALSA_SERVRS",
+    "BALSA_PORT_7001_TCP",
+    "BALSA_SERVICE_HOST",
+    "BALSA_HOME_PAGE",
+    "BALSA_TOKEN",
+    "PATH",
+  ];
+  const sources = { variable: () => undefined, variables: () => variables, readFile: () => "" };
+  await runProgram(["get", "k", "--servers", "nowhere"], output, sources);
+  assertEquals(output.notes.slice(0, -1), [
+    'balsa: The variable BALSA_SERVRS is no setting and has no effect; did you mean "BALSA_SERVERS"?',
+  ]);
+});
+
+Deno.test("settings: a directory that no shell has completed is refused", async () => {
+  for (const path of ["~/data", "$HOME/data", "${HOME}/data"]) {
+    const words = `node --id n1 --listen 127.0.0.1:1 --peers n1=a:1 --data=${path}`;
+    assertStringIncludes(await complaintOf(words), `Cannot use --data ${path}: nothing has replaced`);
+  }
+});
+
+const files: readonly (readonly [text: string, complaint: string])[] = [
+  ["listn = a:1", 'Cannot use f, line 1: there is no setting "listn"'],
+  ["\n--listen a:1", 'Cannot use f, line 2: it is "--listen a:1"; write NAME = "VALUE"'],
+  ["id = a\nid = b", "Cannot use f, line 2: id is set twice"],
+  ["accept-loss = true", 'there is no setting "accept-loss"'],
+  ["\0\0\0", 'write NAME = "VALUE"'],
+];
+
+for (const [text, complaint] of files) {
+  Deno.test(`settings: a file with ${JSON.stringify(text)} is refused`, async () => {
+    assertStringIncludes(await complaintOf("node --config f", {}, { f: text }), complaint);
+  });
+}
+
+Deno.test("settings: a complaint of a value says where it is from", async () => {
+  const complaint = await complaintOf("node --config node.conf", { BALSA_LISTEN: "127.0.0.1" });
+  assertStringIncludes(complaint, 'Cannot read --listen "127.0.0.1"');
+  assertStringIncludes(complaint, "\n--listen is from BALSA_LISTEN\n");
+  assertStringIncludes(await complaintOf("get k --config node.conf"), "\n--servers is from node.conf, line 7\n");
+});
+
+Deno.test("settings: --check of a node is typed, never set", async () => {
+  const complaint = await complaintOf("node --config f", { BALSA_CHECK: "1" }, { f: `${nodeFile}check = true\n` });
+  assertStringIncludes(complaint, "Cannot start node n9: --peers names n1, n2; add n9");
+});
+
+Deno.test("settings: a file that cannot be read is named", async () => {
+  assertEquals(
+    await complaintOf("node --config nowhere.conf"),
+    "balsa: Cannot read --config nowhere.conf: there is no such file\nSee: balsa node --help",
+  );
+});

@@ -1,0 +1,98 @@
+/** The table of shards, who waits for whom, and what a group costs that is given up. */
+import { assertEquals } from "@std/assert";
+import type { GroupReport, GroupStatus, ShardConfiguration, ShardStatus } from "../../../kv/mod.ts";
+import { lossText, palette, renderShards } from "../../../shell/common/render.ts";
+
+const known = (servers: readonly string[]) => ({ servers, clusterId: "", givenUpAt: 0 });
+
+const configuration: ShardConfiguration = {
+  number: 7,
+  store: "",
+  shards: [1, 1, 2],
+  groups: { 1: ["a:1", "b:1"], 2: ["c:1"] },
+  known: { 1: known(["a:1", "b:1"]), 2: known(["c:1"]) },
+  tokens: [],
+  abandoned: null,
+};
+
+function status(group: number, part: Partial<GroupStatus>): GroupStatus {
+  const base = {
+    group,
+    id: `g${group}`,
+    clusterId: "",
+    store: "",
+    role: "leader",
+    isServing: true,
+    problem: "",
+    number: 7,
+  };
+  return { ...base, obligations: 0, logBytes: 0, snapshotBytes: 0, shards: [], ...part };
+}
+
+function row(shard: number, state: string, keys: number, bytes: number, peer = 0): ShardStatus {
+  return { shard, state, keys, bytes, peer, frozenAt: peer === 0 ? 0 : 7 };
+}
+
+function report(group: number, servers: readonly (GroupStatus | null)[]): GroupReport {
+  return { group, servers, latest: servers.find((server) => server !== null) ?? null };
+}
+
+function render(reports: readonly GroupReport[], withEach = false): string[] {
+  return renderShards(configuration, reports, palette(false), withEach).split("\n");
+}
+
+Deno.test("shards status: groups, sizes, who has each shard, and how far a move has come", () => {
+  const from = status(1, { shards: [row(0, "serving", 3, 2048), row(1, "serving", 0, 0), row(2, "lost", 9, 4096, 2)] });
+  const to = status(2, { shards: [row(2, "gaining", 0, 1024, 1)] });
+  assertEquals(render([report(1, [from, null]), report(2, [to])], true), [
+    "configuration 7, 3 shards, 2 groups",
+    "group  servers  leader  configuration  shards  keys    bytes  coming  leaving",
+    "    1  1 of 2   g1                  7       2     3  2.0 KiB       0        1",
+    "    2  1 of 1   g2                  7       1     0      0 B       1        0",
+    "shard  group  state              data at  keys    bytes",
+    "    0      1  served                   1     3  2.0 KiB",
+    "    1      1  served                   1     0      0 B",
+    "    2      2  waits for group 1        1     9  4.0 KiB",
+    "group 2 waits for shard 2 of group 1, 1.0 KiB of about 4.0 KiB are here",
+  ]);
+});
+
+Deno.test("shards status: a group of which no server answers, those that wait for it, and what to do", () => {
+  const waiting = status(2, { number: 6, shards: [row(1, "gaining", 0, 0, 1), row(2, "gaining", 0, 0, 1)] });
+  assertEquals(render([report(1, [null, null]), report(2, [waiting])]).slice(2), [
+    "    1  0 of 2                               2",
+    "    2  1 of 1   g2                  6       1     0    0 B       2        0",
+    "group 1: none of its servers answers",
+    "group 2: it is at configuration 6, not 7",
+    "group 2 waits for 2 shards (1, 2) of group 1: none of its servers answers",
+    "start group 1's servers on their directories; if those are lost for ever: balsa shards give-up 1",
+  ]);
+});
+
+Deno.test("shards status: when the last group has left, it says where the data is, and not that all is well", () => {
+  const abandoned = { ...configuration, shards: [0, 0, 0], groups: {}, abandoned: [2, 2, 2] };
+  const kept = status(2, { shards: [0, 1, 2].map((shard) => row(shard, "lost", 1, 10)) });
+  assertEquals(renderShards(abandoned, [report(2, [kept])], palette(false), false).split("\n").slice(3), [
+    "no group has the shards, so no key can be read. Their data is only at group 2: keep its servers, and let a group join",
+  ]);
+});
+
+Deno.test("shards status: a group that knows a newer configuration than the controller", () => {
+  const ahead = status(1, { number: 9 });
+  assertEquals(
+    render([report(1, [ahead]), report(2, [status(2, {})])]).at(-1),
+    [
+      "group 1: it knows configuration 9, and the controller only 7",
+    ].join(),
+  );
+});
+
+Deno.test("shards give-up: says for each shard whether all of it is lost, a part, or perhaps nothing", () => {
+  const loss = (shard: number, from: number | null, isUncertain = false) => ({ shard, from, isUncertain });
+  assertEquals(lossText(3, [loss(1, null), loss(2, null), loss(4, 2), loss(5, null), loss(9, 1, true)]).split("\n"), [
+    "shards 1-2, 5: all data is LOST with group 3",
+    "shard 4: taken back from group 2; what group 3 has written since is LOST",
+    "shard 9: not known; group 1 may still have the data, and does not answer",
+  ]);
+  assertEquals(lossText(3, []), "Nothing is lost: no shard is only at group 3");
+});

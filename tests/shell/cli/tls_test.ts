@@ -1,0 +1,156 @@
+/** `balsa tls init`, and flags for certificates. */
+import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
+import { TlsFiles } from "../../../raft/ports/tls_files.ts";
+import { runProgram } from "../../../shell/program.ts";
+import { RecordedOutput } from "../fakes.ts";
+
+const noSettings = { variable: () => undefined, readFile: () => "" };
+
+async function balsa(...words: string[]) {
+  const output = new RecordedOutput();
+  const exitCode = await runProgram(words, output, noSettings);
+  return { exitCode, results: output.results.join("\n"), notes: output.notes.join("\n") };
+}
+
+async function directory(): Promise<{ readonly path: string } & AsyncDisposable> {
+  const path = await Deno.makeTempDir({ prefix: "balsa-certificates-" });
+  return { path, [Symbol.asyncDispose]: () => Deno.remove(path, { recursive: true }) };
+}
+
+Deno.test("tls init: makes what is missing, and never replaces what others rely on", async () => {
+  await using place = await directory();
+  const out = `${place.path}/tls`;
+  const init = (peers: string) => balsa("tls", "init", "--out", out, "--peers", peers);
+  const first = await init("n1=10.0.0.1:7001,n2=node2.example.com:7001");
+  assertEquals(first.results, ["ca", "n1", "n2", "client"].map((name) => `${out}/${name}.crt`).join("\n"));
+  const authority = await Deno.readTextFile(`${out}/ca.crt`);
+  assertEquals((await init("n1=10.0.0.1:7001,n3=10.0.0.3:7001")).results, `${out}/n3.crt`);
+  assertStringIncludes((await init("n1=10.0.0.1:7001")).notes, "already");
+  const text = new TextDecoder().decode(
+    (await new Deno.Command("openssl", { args: ["x509", "-in", `${out}/n2.crt`, "-noout", "-text"] }).output()).stdout,
+  );
+  assertStringIncludes(text, "DNS:node2.example.com, DNS:localhost, IP Address:127.0.0.1");
+  assertStringIncludes(text, "TLS Web Server Authentication, TLS Web Client Authentication");
+  assertEquals(((await Deno.stat(`${out}/n2.key`)).mode ?? 0) & 0o077, 0);
+  await Deno.remove(`${out}/ca.key`);
+  const { exitCode, notes } = await init("n4=10.0.0.4:7001");
+  assertStringIncludes(notes, `${out}/ca.crt exists but ${out}/ca.key is missing; restore it, or delete both`);
+  assertEquals([exitCode, await Deno.readTextFile(`${out}/ca.crt`)], [1, authority]);
+});
+
+Deno.test("tls init: without openssl it says what to install", async () => {
+  await using place = await directory();
+  const path = Deno.env.get("PATH") ?? "";
+  Deno.env.set("PATH", place.path);
+  try {
+    const { exitCode, notes } = await balsa("tls", "init", "--out", place.path, "--peers", "n1=10.0.0.1:7001");
+    assertEquals(exitCode, 1);
+    assertStringIncludes(notes, "openssl is not installed");
+  } finally {
+    Deno.env.set("PATH", path);
+  }
+});
+
+Deno.test("files that cannot be used are named, with what to do, before anything is dialled", async () => {
+  await using place = await directory();
+  const { path } = place;
+  await balsa("tls", "init", "--out", path, "--peers", "n1=127.0.0.1:1");
+  await Deno.writeTextFile(`${path}/empty`, "");
+  const weak = [
+    "req",
+    "-x509",
+    "-newkey",
+    "rsa:1024",
+    "-nodes",
+    "-subj",
+    "/CN=weak",
+    "-keyout",
+    "weak.key",
+    "-out",
+    "weak.crt",
+  ];
+  await new Deno.Command("openssl", { args: weak, cwd: path, stderr: "null" }).output();
+  const cases: readonly (readonly [cert: string, key: string, ca: string, complaint: string])[] = [
+    ["nowhere", "client.key", "ca.crt", `Cannot read the certificate ${path}/nowhere: `],
+    ["ca.crt/x", "client.key", "ca.crt", `Cannot read the certificate ${path}/ca.crt/x: `],
+    ["client.crt", "weak.key", "ca.crt", `Cannot use ${path}/client.crt with ${path}/weak.key: the key belongs`],
+    ["weak.crt", "weak.key", "ca.crt", `Cannot use ${path}/weak.key: it is not strong enough`],
+    ["client.crt", "n1.key", "ca.crt", `Cannot use ${path}/client.crt with ${path}/n1.key: the key belongs to another`],
+    ["client.crt", "ca.crt", "ca.crt", `Cannot use ${path}/ca.crt: it is not a private key in PEM format`],
+    ["empty", "client.key", "ca.crt", `Cannot use ${path}/empty: it is not a certificate in PEM format`],
+    ["client.crt", "client.key", "empty", `Cannot use ${path}/empty: it holds no certificate in PEM format`],
+    [
+      "client.crt",
+      "client.key",
+      "n1.crt",
+      `the certificate of "n1" is not an authority's; give the file of the authority`,
+    ],
+  ];
+  for (const [cert, key, ca, complaint] of cases) {
+    const files = ["--tls-cert", `${path}/${cert}`, "--tls-key", `${path}/${key}`, "--tls-ca", `${path}/${ca}`];
+    for (const command of [["get", "k", "--servers", "127.0.0.1:1"], ["member", "list", "--servers", "127.0.0.1:1"]]) {
+      const { exitCode, notes } = await balsa(...command, ...files);
+      assertEquals([exitCode, notes.split("\n").length], [1, 1], notes);
+      assertStringIncludes(notes, complaint);
+    }
+    const node = ["node", "--id=n1", "--listen=127.0.0.1:0", "--peers=n1=127.0.0.1:1", `--data=${path}/data`];
+    assertStringIncludes((await balsa(...node, ...files)).notes, complaint);
+  }
+  assertEquals([...Deno.readDirSync(path)].some(({ name }) => name === "data"), false, "a data directory was made");
+});
+
+const docs = new URL("../../../docs/", import.meta.url);
+
+Deno.test("docs/tls.md: its openssl commands make certificates that are accepted", async () => {
+  await using place = await directory();
+  const guide = await Deno.readTextFile(new URL("tls.md", docs));
+  const commands = guide.split("```").find((block) => block.startsWith("sh\n# The authority")) ?? "";
+  const { code, stderr } = await new Deno.Command("sh", { args: ["-ec", commands.slice(3)], cwd: place.path }).output();
+  assertEquals(code, 0, new TextDecoder().decode(stderr));
+  for (const name of ["n1", "client"]) {
+    const [cert, key, ca] = [`${name}.crt`, `${name}.key`, "ca.crt"].map((file) => `${place.path}/${file}`);
+    assertEquals(new TlsFiles({ cert: cert ?? "", key: key ?? "", ca: ca ?? "" }).contents.authorities.length, 1);
+  }
+});
+
+Deno.test("docs/deploy: its files name settings that there are", async () => {
+  const conf = await Deno.readTextFile(new URL("deploy/balsa.conf", docs));
+  const complaintAbout = async (settings: string): Promise<string> => {
+    const output = new RecordedOutput();
+    const sources = { variable: () => undefined, readFile: () => settings };
+    await runProgram(["node", "--config", "balsa.conf"], output, sources);
+    return output.notes.join();
+  };
+  assertStringIncludes(await complaintAbout(conf), "Cannot read the certificate /etc/balsa/n1.crt");
+  const files = ["deploy.md", "tls.md", "deploy/Dockerfile", "deploy/kubernetes.yaml"];
+  const text = (await Promise.all(files.map((file) => Deno.readTextFile(new URL(file, docs))))).join();
+  const variables = new Set(text.match(/\bBALSA_[A-Z_]+\b/g)).difference(new Set(["BALSA_CONFIG", "BALSA_PORT"]));
+  const lines = [...variables].map((name) => `${name.slice(6).toLowerCase().replaceAll("_", "-")} = 0`);
+  const settings = [...lines, "no-such-flag = 0"].join("\n");
+  assertStringIncludes(await complaintAbout(settings), 'there is no setting "no-such-flag"');
+});
+
+Deno.test("tls init: keys can be used although openssl would leave out the name of their curve, as an older LibreSSL does", async () => {
+  await using place = await directory();
+  const path = Deno.env.get("PATH") ?? "";
+  // Asks for the curve's numbers wherever a curve is given; what follows may overrule that.
+  const script = `#!/bin/bash
+    for word; do words+=("$word"); [[ $word == ec_paramgen_curve:* ]] && words+=(-pkeyopt ec_param_enc:explicit); done
+    PATH='${path}' exec openssl "\${words[@]}"`;
+  await Deno.writeTextFile(`${place.path}/openssl`, script, { mode: 0o755 });
+  try {
+    Deno.env.set("PATH", `${place.path}:${path}`);
+    assertEquals((await balsa("tls", "init", "--out", place.path, "--peers", "n1=10.0.0.1:7001")).exitCode, 0);
+  } finally {
+    Deno.env.set("PATH", path);
+  }
+  new TlsFiles({ cert: `${place.path}/n1.crt`, key: `${place.path}/n1.key`, ca: `${place.path}/ca.crt` });
+});
+
+Deno.test("docs/deploy: systemd does not give up, and Kubernetes is told where the image is", async () => {
+  const read = (name: string) => Deno.readTextFile(new URL(`../../../docs/deploy/${name}`, import.meta.url));
+  // By default a unit that fails five times within ten seconds stays down.
+  assertStringIncludes((await read("balsa.service")).split("[Service]")[0] ?? "", "\nStartLimitIntervalSec=0\n");
+  // A name without a host is one of Docker Hub's, and one without a version is always the newest.
+  assertMatch(await read("kubernetes.yaml"), /^ +image: [\w-]+(?:\.[\w-]+)+\/balsa:\d/m);
+});

@@ -1,0 +1,190 @@
+/** What import takes, as people have it, and what it refuses. */
+import { assertEquals, assertStringIncludes } from "@std/assert";
+import { contentsOf, KvServer } from "../../../kv/mod.ts";
+import { openBackup, saveBackup } from "../../../raft/mod.ts";
+import { LineRunner } from "../../../shell/repl/line_runner.ts";
+import { fakeContext } from "../fakes.ts";
+
+interface Imported {
+  readonly code: number;
+  readonly notes: string;
+  readonly keys: readonly string[];
+}
+
+/** Imports a file into an empty store. */
+async function imported(text: string | Uint8Array): Promise<Imported> {
+  const path = await Deno.makeTempFile();
+  try {
+    await using server = await KvServer.inMemory();
+    await using clerk = server.clerk();
+    await Deno.writeFile(path, typeof text === "string" ? new TextEncoder().encode(text) : text);
+    const { context, output } = fakeContext({ clerk });
+    const code = await new LineRunner(context).run(`import ${path}`);
+    const { entries } = await clerk.range();
+    const keys = entries.map(({ key, value }) => `${key}=${typeof value === "string" ? value : `0x${value.toHex()}`}`);
+    return { code, notes: output.notes.join("\n").replaceAll(path, "FILE"), keys };
+  } finally {
+    await Deno.remove(path);
+  }
+}
+
+const both = ["color=blue", "size=5"];
+const etcd = '{"key":"Y29sb3I=","create_revision":2,"mod_revision":2,"version":1,"value":"Ymx1ZQ=="}';
+const consul = '{"key":"color","flags":0,"value":"Ymx1ZQ=="},{"key":"size","flags":0,"value":"NQ=="}';
+const utf16 = new Uint8Array(
+  Uint16Array.from("\ufeffkey;value\r\ncolor;blue\r\nsize;5\r\n", (c) => c.charCodeAt(0)).buffer,
+);
+
+const gzip = await new Response(
+  ReadableStream.from([new TextEncoder().encode('[{"key":"color","value":"blue"},{"key":"size","value":"5"}]')])
+    .pipeThrough(new CompressionStream("gzip")),
+).bytes();
+
+const forms: readonly (readonly [name: string, text: string | Uint8Array, form: string, keys?: readonly string[]])[] = [
+  ["lines of JSON", '{"key":"color","value":"blue"}\n{"key":"size","value":"5","version":7}\n', ""],
+  ["a number is text, as it was written", '{"key":"price","value":1.10}\n{"key":"on","value":true}', "", [
+    "on=true",
+    "price=1.10",
+  ]],
+  ["an array in one line", '[{"key":"color","value":"blue"},{"key":"size","value":"5"}]', ""],
+  [
+    "an array over many lines",
+    '\n[\n  {\n    "key": "color",\n    "value": "blue"\n  },\n  { "key": "size", "value": "5" }\n]\n',
+    "",
+  ],
+  ["texts with brackets and quotes", '[{"key":"a","value":"}]\\"\\\\"},{"key":"b","value":"["}]', "", [
+    'a=}]"\\',
+    "b=[",
+  ]],
+  ["an object", '{\n  "color": "blue",\n  "size": 5\n}', "an object: "],
+  ["the answer of etcd", `{"header":{"revision":7},"kvs":[${etcd}],"count":1}`, "etcd: ", ["color=blue"]],
+  [
+    "entries of etcd, one a line",
+    `${etcd}\n${etcd.replace("Y29sb3I=", "YQ==").replace("Ymx1ZQ==", "/w==")}`,
+    "etcd: ",
+    [
+      "a=0xff",
+      "color=blue",
+    ],
+  ],
+  [
+    "an empty value of etcd, which leaves it out",
+    `{"key":"YQ==","create_revision":2,"mod_revision":2,"version":1}`,
+    "etcd: ",
+    [
+      "a=",
+    ],
+  ],
+  ["consul kv export", `[\n\t${consul.replace("},{", "},\n\t{")}\n]`, "Consul: "],
+  [
+    "the HTTP API of Consul",
+    '[{"LockIndex":0,"Key":"a","Flags":0,"Value":null,"CreateIndex":1,"ModifyIndex":1}]',
+    "Consul: ",
+    [
+      "a=",
+    ],
+  ],
+  ["CSV with names", "key,value\ncolor,blue\nsize,5\n", "CSV: "],
+  ["CSV with the columns the other way round", "Value,Key\nblue,color\n5,size\n", "CSV: "],
+  ["CSV without names", "color,blue\nsize,5\n", "CSV: "],
+  ["CSV of a spreadsheet: UTF-16, semicolons, line ends of Windows", utf16, "CSV: "],
+  ["CSV with empty rows and columns", "sep=;\r\nkey;value;;\r\ncolor;blue;;\r\n;;;\r\nsize;5;;\r\n", "CSV: "],
+  ["CSV with spaces behind its commas", "key, value\ncolor, blue\nsize, 5\n   \n", "CSV: "],
+  ["CSV of old Macs", "key,value\rcolor,blue\rsize,5\r", "CSV: "],
+  ["a gzip file", gzip, ""],
+  ["CSV with quotes and line feeds", 'key,value\n"a,b","say ""hi""\nyou"\n', "CSV: ", ['a,b=say "hi"\nyou']],
+];
+
+for (const [name, text, form, keys = both] of forms) {
+  Deno.test(`import: ${name}`, async () => {
+    const found = await imported(text);
+    assertEquals([found.keys, found.code], [keys, 0], found.notes);
+    assertEquals(found.notes.split("\n")[0], `${form}${keys.length} ${keys.length === 1 ? "key" : "keys"} imported`);
+  });
+}
+
+const first = '{"key":"a","value":"1"}';
+const refused: readonly (readonly [text: string | Uint8Array, problem: string])[] = [
+  [
+    `${first}\n{"key":"b","value":"1","ttl":60}`,
+    'line 2: "ttl" is not known, and would be lost; keys that end are put with a lease',
+  ],
+  [`${first}\n{"key":"b","vaule":"1"}`, 'line 2: "vaule" is not known, and would be lost; did you mean "value"?'],
+  [`${first}\n{"name":"b"}`, 'line 2: it has no "key"'],
+  [`{"name":"b"}\n${first}`, 'line 1: it has no "key"'],
+  [`${first}\n{"key":"b","value":{}}`, "line 2: it must be"],
+  [`${first}\n{"key":"b","value":"1}`, "line 2: a text in it has no closing quote"],
+  [`${first}\n{"key":"b",}`, "line 2: it is not JSON"],
+  ['{"a":{"b":1}}', 'the value of "a" is an object; write it as text'],
+  [`[${first},\n${first}`, "line 1: what begins there never ends"],
+  ['{"key":"a","flags":0,"value":"blue!"}', 'the value of "a" is not base64, as Consul writes it'],
+  ['{"key":"/w==","mod_revision":1,"value":""}', "the key of etcd is not text in UTF-8"],
+  ["SQLite format 3\0", "Cannot import this file: it is a database of SQLite, as Deno.openKv makes it"],
+  ["color blue", 'line 1: it is "color blue"; it must be'],
+  ["key\tvalue\na\tb", "line 1: its columns are divided by tabs; save it as CSV"],
+  ["key,value,notes\na,b,c", 'line 1: it has 3 columns: "key,value,notes"; keep two'],
+  ["key,value\n,b", "line 2: the key is empty"],
+  ["a,b;c", "comma or semicolon could divide its columns"],
+  ["key,value\na,1,2", "line 2: it has 3 columns"],
+  ['key,value\npipe,5" wide\n', "line 2: a quote that is opened there is never closed"],
+  ['key,value\npipe,5" or 6"\n', "line 2: a quote stands within a cell"],
+  ["my keys,\nkey,value\na,1", "line 2: the names of the columns must stand in the first line"],
+  [
+    Uint8Array.from("key,value\nCaf\xe9,1\n", (c) => c.charCodeAt(0)),
+    "Cannot import FILE: line 2 is not UTF-8: the byte 0xe9",
+  ],
+];
+
+for (const [text, problem] of refused) {
+  Deno.test(`import: refuses ${JSON.stringify(typeof text === "string" ? text : "Latin-1")}`, async () => {
+    const { code, notes } = await imported(text);
+    assertEquals(code, 1);
+    assertStringIncludes(notes, problem);
+  });
+}
+
+Deno.test("import: says what it could not take over", async () => {
+  const leased = etcd.replace('"version"', '"lease":77,"version"');
+  const { notes } = await imported(`{"header":{},"kvs":[${leased}],"more":true}`);
+  assertEquals(notes.split("\n"), [
+    "etcd: 1 key imported",
+    "etcd has more keys than this answer: export them without --limit",
+    "Keys that had a lease, and stay until they are deleted: 1",
+  ]);
+});
+
+Deno.test("export and import keep what was written through Deno.openKv, with its types and its end", async () => {
+  const entries = [
+    { key: "\x02users\0\x02Ad\xc3\xa1\0", data: new Uint8Array([255, 15, 73, 2]), encoding: "v8", expiresAtMs: 0 },
+    { key: "\x02visits\0", data: new Uint8Array(8).fill(1), encoding: "le64", expiresAtMs: 4_000_000_000_000 },
+  ] as const;
+  const path = await Deno.makeTempFile();
+  const dataDir = await Deno.makeTempDir();
+  await using server = await KvServer.start({ id: "n1", listen: "127.0.0.1:0", peers: { n1: "127.0.0.1:0" }, dataDir });
+  await using clerk = server.clerk();
+  const { context, output } = fakeContext({ clerk });
+  const run = new LineRunner(context);
+  await clerk.put("color", "blue");
+  await clerk.putOpenKvEntries(entries);
+  assertEquals(await run.run("export"), 0);
+  const text = output.results.join("\n");
+  assertEquals(text.split("\n"), [
+    '{"key":"color","value":"blue"}',
+    '{"openKv":"\\u0002users\\u0000\\u0002AdÃ¡\\u0000","v8":"ff0f4902"}',
+    '{"openKv":"\\u0002visits\\u0000","le64":"0101010101010101","expiresAtMs":4000000000000}',
+  ]);
+  const backup = await saveBackup(path, [server.address]);
+  assertEquals((await contentsOf(await openBackup(path)))?.openKvKeys, 2, `of ${backup.bytes} bytes`);
+  await Deno.remove(path);
+  await Deno.writeTextFile(path, text);
+  await using other = await KvServer.inMemory();
+  await using otherClerk = other.clerk();
+  const { context: otherContext, output: otherOutput } = fakeContext({ clerk: otherClerk });
+  assertEquals(await new LineRunner(otherContext).run(`import ${path}`), 0);
+  assertEquals(otherOutput.notes, ["3 keys imported"]);
+  const found: unknown[] = [];
+  const keys = await Array.fromAsync(otherClerk.snapshot({ onOpenKvEntry: (entry) => found.push(entry) }));
+  assertEquals([keys.length, found], [1, [...entries]]);
+  await Deno.remove(path);
+  await Deno.remove(dataDir, { recursive: true });
+});

@@ -1,0 +1,126 @@
+/**
+ * member and leader: what they print on a cluster that answers at once, and what they do to real nodes.
+ */
+import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
+import { KvServer } from "../../../kv/mod.ts";
+import { LineRunner } from "../../../shell/repl/line_runner.ts";
+import { choosePorts } from "../../../shell/process/local_cluster.ts";
+import { runProgram } from "../../../shell/program.ts";
+import { until } from "../../e2e/until.ts";
+import { fakeContext, RecordedOutput } from "../fakes.ts";
+
+Deno.test("members: a table of names, addresses, roles, who answers and how far the logs are; or JSON", async () => {
+  const { context, output } = fakeContext();
+  const runner = new LineRunner(context);
+  assertEquals(await runner.run("member list"), 0);
+  assertEquals(output.results[0]?.split("\n"), [
+    "name  address         role    answers  last entry",
+    "n1    127.0.0.1:7001  leader  yes              12",
+    "n2    127.0.0.1:7002  voter   no                7",
+  ]);
+  assertEquals(await runner.run("member list --json"), 0);
+  assertEquals(JSON.parse(output.results[1] ?? "").members[1].name, "n2");
+});
+
+Deno.test("members: changes tell on standard error how far they are, and take what they take", async () => {
+  const { context, output, members } = fakeContext();
+  const runner = new LineRunner(context);
+  for (const line of ["member add n4 a:4", "member move n4 b:4", "member remove n4", "leader transfer n2"]) {
+    assertEquals(await runner.run(line), 0, line);
+  }
+  const asked = ["add n4 a:4", "move n4 b:4", "remove n4", "lead n2"];
+  assertEquals(members.asked, asked);
+  assertEquals(output.notes, asked.map((what) => `${what}: done`));
+  assertEquals(output.results, ["n1 at 127.0.0.1:7001"], "who leads after the transfer");
+  assertEquals(await runner.run("leader transfer"), 0);
+  assertEquals(members.asked.at(-1), "lead any");
+  assertEquals(members.options.map(({ timeoutMs }) => timeoutMs), [
+    ...[Infinity, Infinity, Infinity],
+    ...[Infinity, 5_000, Infinity, 5_000],
+  ]);
+});
+
+Deno.test("members: Ctrl-C gives a change up at once, and says that it may still be made", async () => {
+  const { context, output } = fakeContext();
+  const interrupt = new AbortController();
+  context.signal = interrupt.signal;
+  const running = new LineRunner(context).run("member remove stuck");
+  interrupt.abort();
+  assertEquals(await running, 3);
+  assertEquals(output.notes.at(-1), "Interrupted; the change may still be made; see: member list");
+});
+
+async function balsa(...words: string[]): Promise<{ exitCode: number; results: string; notes: string }> {
+  const output = new RecordedOutput();
+  const exitCode = await runProgram(words, output);
+  return { exitCode, results: output.results.join("\n"), notes: output.notes.join("\n") };
+}
+
+Deno.test("members: a cluster grows, a member moves, and others leave; what makes no sense changes nothing", async () => {
+  const dir = await Deno.makeTempDir({ prefix: "balsa-members-" });
+  const addresses = choosePorts(0, 4).map((port) => `127.0.0.1:${port}`);
+  const [n1 = "", n2 = "", moved = "", nowhere = ""] = addresses;
+  const start = (id: string, listen: string, data = id): Promise<KvServer> =>
+    KvServer.start({ id, listen, dataDir: `${dir}/${data}`, ...(id === "n1" ? { peers: { n1 } } : { join: [n1] }) });
+  const servers = ["--servers", n1];
+  const table = async (): Promise<string[]> =>
+    (await balsa("member", "list", ...servers)).results.split("\n").slice(1).map((row) =>
+      row.split(/ +/).slice(0, 4).join(" ")
+    );
+  try {
+    await using _first = await start("n1", n1);
+    await using second = await start("n2", n2);
+    await until("n2 to know what it waits for", () => second.status().waiting.includes("member add"));
+    const status = await balsa("status", "--servers", n2);
+    assertStringIncludes(
+      status.results,
+      `n2 waits: cluster balsa (n1) does not know n2; run: balsa member add n2 ${n2} --servers ${n1} (in a program: MembersClient.add)`,
+    );
+
+    const added = await balsa("member", ...servers, "add", "n2", n2);
+    assertEquals([added.exitCode, added.results], [0, ""]);
+    assertEquals(added.notes.split("\n").at(-1), "n2 votes: 2 voters, of which 2 must agree");
+    assertEquals(await table(), [`n1 ${n1} leader yes`, `n2 ${n2} voter yes`]);
+
+    const refused: readonly (readonly [words: string[], reason: string])[] = [
+      [["member", "add", "n2", n2], `Cannot add n2: n2 is a member already, at ${n2}`],
+      [
+        ["member", "add", "n2", nowhere],
+        `n2 is a member already, at ${n2}; to move it: balsa member move n2 ${nowhere}`,
+      ],
+      [["member", "add", "n3", n2], `Cannot add n3: ${n2} is the address of member n2`],
+      [["member", "add", "n3", nowhere], `no node answers at ${nowhere}`],
+      [["member", "move", "n2", n1], `Cannot move n2: ${n1} is the address of member n1`],
+      [["member", "move", "n3", nowhere], "the cluster has no member n3; its members are n1, n2"],
+      [["member", "remove", "n3"], "the cluster has no member n3; its members are n1, n2"],
+      [["leader", "transfer", "n3"], "n3 is no voter; the voters are n1, n2"],
+      [["member", "list", "--cluster", "other", "--timeout", "50"], `this is cluster "balsa", not "other"`],
+    ];
+    for (const [words, reason] of refused) {
+      const { exitCode, results, notes } = await balsa(...words, ...servers);
+      assertEquals([exitCode, results], [1, ""], words.join(" "));
+      assertStringIncludes(notes, reason);
+    }
+    assertEquals(await table(), [`n1 ${n1} leader yes`, `n2 ${n2} voter yes`]);
+
+    assertEquals(await balsa("leader", "transfer", "n2", ...servers), {
+      exitCode: 0,
+      results: `n2 at ${n2}`,
+      notes: "",
+    });
+    assertEquals((await balsa("leader", ...servers)).results, `n2 at ${n2}`);
+    await using _elsewhere = await start("n2", moved, "empty");
+    assertMatch(
+      (await balsa("member", "move", "n2", moved, ...servers)).notes,
+      /n2 votes: 2 voters, of which 2 must agree$/,
+    );
+    assertEquals((await table())[1]?.startsWith(`n2 ${moved} `), true);
+
+    const removed = await balsa("member", "remove", "n2", ...servers);
+    assertEquals(removed, { exitCode: 0, results: "", notes: "n2 has left: 1 voter decides alone" });
+    const last = await balsa("member", "remove", "n1", ...servers);
+    assertEquals([last.exitCode, last.notes], [1, "balsa: Cannot remove n1: n1 is the last voter"]);
+  } finally {
+    await Deno.remove(dir, { recursive: true });
+  }
+});

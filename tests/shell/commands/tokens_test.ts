@@ -1,0 +1,66 @@
+/** token, --token and BALSA_TOKEN: what is typed wrongly, and what is printed. */
+import { assertEquals, assertStringIncludes } from "@std/assert";
+import { KvServer } from "../../../kv/mod.ts";
+import { runProgram } from "../../../shell/program.ts";
+import { RecordedOutput } from "../fakes.ts";
+
+async function balsa(words: string, variables: Readonly<Record<string, string>> = {}): Promise<string[]> {
+  const output = new RecordedOutput();
+  const sources = { variable: (name: string) => variables[name], readFile: () => "" };
+  const code = await runProgram(words.split(" "), output, sources);
+  return [String(code), output.results.join("\n"), output.notes[0]?.split("\n")[0] ?? ""];
+}
+
+const someToken = `ops.${"7f".repeat(32)}`;
+const mistakes: readonly (readonly [words: string, complaint: string])[] = [
+  ["token", "say token list, add or remove"],
+  ["token add ops --servers 127.0.0.1:1", "it has no rights; add --read, --write or --admin"],
+  ["token add a.b --read --servers 127.0.0.1:1", "its name must be 1 to 64 letters"],
+  ["token add ops --admin --prefix a --servers 127.0.0.1:1", "leave the prefix out, or admin"],
+  ["token add ops --admin --servers 10.0.0.1:1", "tokens beyond this machine need TLS"],
+  ["get k --token ops --servers 127.0.0.1:1", "it is not of the form that balsa token add prints"],
+  [`get k --token ${someToken} --servers 127.0.0.1:1,10.0.0.1:1`, "on its way to 10.0.0.1:1"],
+];
+
+for (const [words, complaint] of mistakes) {
+  Deno.test(`tokens: balsa ${words.replace(someToken, "TOKEN")} says what to do`, async () => {
+    const [, result, note = ""] = await balsa(words);
+    assertEquals(result, "");
+    assertStringIncludes(note, complaint);
+    assertEquals(note.includes("7f7f"), false, "a secret is not repeated");
+  });
+}
+
+Deno.test("tokens: rights are typed, and never found in the environment", async () => {
+  const variables = { BALSA_ADMIN: "true", BALSA_READ: "true", BALSA_SERVERS: "127.0.0.1:1" };
+  assertStringIncludes((await balsa("token add ops", variables))[2] ?? "", "it has no rights");
+});
+
+Deno.test("tokens: add prints the secret alone, list shows rights, and the last one opens the cluster when it goes", async () => {
+  const dataDir = await Deno.makeTempDir({ prefix: "balsa-tokens-" });
+  {
+    const listen = "127.0.0.1:0";
+    await using server = await KvServer.start({ id: "n1", listen, peers: { n1: listen }, dataDir });
+    const env = { BALSA_SERVERS: server.address };
+    const open = "There is no token: every client that can connect may do everything";
+    assertEquals(await balsa("token list", env), ["0", "", open]);
+    const [, ops = ""] = await balsa("token add ops --admin", env);
+    const asOps = { ...env, BALSA_TOKEN: ops };
+    await balsa("token add app --read --write --prefix app/", asOps);
+    assertEquals((await balsa("token list", asOps))[1]?.split("\n"), [
+      "name  rights       keys",
+      "ops   admin        all",
+      'app   read, write  "app/"',
+    ]);
+    // As files and "docker run --env-file" pass it on.
+    for (const written of [`\ufeff${ops}\r\n`, `"${ops}"`]) {
+      assertEquals((await balsa("token list", { ...env, BALSA_TOKEN: written }))[0], "0");
+    }
+    assertStringIncludes((await balsa("get k", env))[2] ?? "", "this cluster requires a token");
+    assertStringIncludes((await balsa("token remove ops", asOps))[2] ?? "", "is the last token with the right admin");
+    assertEquals(await balsa("token remove app", asOps), ["0", "", ""]);
+    assertEquals(await balsa("token remove ops", asOps), ["0", "", open]);
+    assertEquals((await balsa("put k v", env))[0], "0");
+  }
+  await Deno.remove(dataDir, { recursive: true });
+});

@@ -1,0 +1,60 @@
+import { assertEquals, assertThrows } from "@std/assert";
+import { UsageError } from "../../../shell/common/failure.ts";
+import {
+  fromArguments,
+  nodeCommandLine,
+  type NodeSettings,
+  toArguments,
+} from "../../../shell/process/node_settings.ts";
+
+const node = { id: "n1", listen: "127.0.0.1:1", dataDir: "-a dir,with=signs", clusterName: "a b", isInsecure: false };
+const allSettings: readonly NodeSettings[] = [
+  { ...node, peers: { n1: "127.0.0.1:1", n2: "[::1]:2" } },
+  { ...node, join: ["127.0.0.1:2", "host:3"], isInsecure: true },
+  { ...node, join: ["host:3"], backups: { directory: "b c", everyMs: 86_400_000, keep: 7 } },
+  {
+    ...node,
+    join: ["host:3"],
+    tls: { cert: "a b.crt", key: "-k", ca: "c,d" },
+    maxRaftState: 1_000_000,
+    upgradeAfterMs: 5_000,
+  },
+  { ...node, peers: { n1: "127.0.0.1:1" }, shards: { group: 7, controllers: ["127.0.0.1:5", "127.0.0.1:6"] } },
+];
+
+for (const settings of allSettings) {
+  Deno.test(`a process is told ${Object.keys(settings).join(", ")} as they are`, () => {
+    // Without the properties that are undefined.
+    assertEquals(JSON.parse(JSON.stringify(fromArguments(toArguments(settings)))), settings);
+  });
+}
+
+const mistakes: readonly (readonly [args: string, complaint: string])[] = [
+  ["n1 127.0.0.1:1", "Unexpected argument 'n1'"],
+  ["--id n1 --listen 127.0.0.1:1 --join a:1", "--data are needed"],
+  ["--id n1 --listen 127.0.0.1:1 --data d", "without --peers or --join"],
+  ["--id n1 --listen 127.0.0.1:1 --data d --peers n1=a:1 --join a:1", "both --peers and --join"],
+  ["--id n1 --listen 127.0.0.1:1 --data d --join a", `Cannot read --join "a"`],
+  ["--id n1 --listen 127.0.0.1:1 --data d --frobnicate", "--frobnicate"],
+  ["--id n1 --listen 127.0.0.1:1 --data d --join a:1 --tls-key k", "without --tls-cert and --tls-ca"],
+  ["--id n1 --listen 127.0.0.1:1 --data d --join a:1 --backup-keep 7", "--backups is missing"],
+  ["--id n1 --listen 127.0.0.1:1 --data d --join a:1 --backups b --backup-keep 0", 'Cannot read --backup-keep "0"'],
+  ["--id n1 --listen 127.0.0.1:1 --data d --join a:1 --backups b --backup-every 5", "from 1000ms on"],
+  [
+    "--id n1 --listen 127.0.0.1:1 --data d --join a:1 --max-raft-state 0",
+    "Cannot use --max-raft-state 0: write an amount from 1B on",
+  ],
+];
+
+for (const [args, complaint] of mistakes) {
+  Deno.test(`a process cannot be told ${args}`, () => {
+    assertThrows(() => fromArguments(args.split(" ")), UsageError, complaint);
+  });
+}
+
+Deno.test("a node of this machine may reach every port of it, for members may join later, and no other host", () => {
+  const { listen } = node;
+  const permission = nodeCommandLine({ ...node, peers: { n1: listen, n2: "127.0.0.2:2" } })
+    .find((word) => word.startsWith("--allow-net"));
+  assertEquals(permission, "--allow-net=127.0.0.1,localhost,[::1],127.0.0.2");
+});

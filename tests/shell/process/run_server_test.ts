@@ -1,0 +1,65 @@
+/**
+ * What becomes of a server that stops, by itself or because it is told to: the same for nodes, coordinators and members of
+ * shard groups.
+ */
+import { assertEquals } from "@std/assert";
+import { choosePorts } from "../../../shell/process/local_cluster.ts";
+import { eachLine } from "../../../raft/encoding/text.ts";
+import { nodeCommandLine, untilInputEndsFlag } from "../../../shell/process/node_settings.ts";
+import { runServer, type StartServer } from "../../../shell/process/run_server.ts";
+
+const settings = {
+  ...{ id: "n1", listen: "127.0.0.1:7001", peers: { n1: "127.0.0.1:7001" } },
+  ...{ dataDir: "data", clusterName: "balsa", isInsecure: false },
+};
+
+/** Starts servers that call `onRunning` as soon as they run, and counts them. */
+function counted(onRunning: (onStopped: (reason: Error) => void) => void) {
+  const counts = { started: 0, disposed: 0 };
+  const start: StartServer = ({ onStopped }) => {
+    counts.started++;
+    onRunning((reason) => onStopped?.(reason));
+    return Promise.resolve({
+      address: "127.0.0.1:7001",
+      [Symbol.asyncDispose]: () => {
+        counts.disposed++;
+        return Promise.resolve();
+      },
+    });
+  };
+  return { counts, start };
+}
+
+Deno.test("server: one that has failed is not started again, and the exit code says so", async () => {
+  const { counts, start } = counted((onStopped) => onStopped(new Error("the disk is full")));
+  assertEquals(await runServer(settings, start, new AbortController().signal), 1);
+  assertEquals(counts, { started: 1, disposed: 1 });
+});
+
+Deno.test("server: one that is told to stop is disposed of, which hands leadership over, and the exit code is 0", async () => {
+  const stop = new AbortController();
+  const { counts, start } = counted(() => stop.abort());
+  assertEquals(await runServer(settings, start, stop.signal), 0);
+  assertEquals(counts, { started: 1, disposed: 1 });
+});
+
+for (const signal of ["SIGTERM", "SIGINT"] as const) {
+  Deno.test(`server: one that a supervisor runs, with nothing on standard input, runs until ${signal} and exits with 0`, async () => {
+    const dataDir = await Deno.makeTempDir({ prefix: "balsa-stop-" });
+    const address = `127.0.0.1:${choosePorts(0, 1)[0]}`;
+    const args = nodeCommandLine({ ...settings, listen: address, peers: { n1: address }, dataDir })
+      .filter((word) => word !== untilInputEndsFlag);
+    const child = new Deno.Command(Deno.execPath(), { args, stdin: "null", stdout: "piped", stderr: "null" }).spawn();
+    try {
+      let hasLed = false;
+      for await (const line of eachLine(child.stdout)) {
+        hasLed = line.endsWith("n1 leaderChanged: leads term 2");
+        if (hasLed) break;
+      }
+      if (hasLed) child.kill(signal);
+      assertEquals([(await child.status).code, hasLed], [0, true]);
+    } finally {
+      await Deno.remove(dataDir, { recursive: true });
+    }
+  });
+}

@@ -1,0 +1,268 @@
+import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
+import { eachLine } from "../../../raft/encoding/text.ts";
+import { CommandFailed } from "../../../shell/common/failure.ts";
+import { LineRunner, runBatch } from "../../../shell/repl/line_runner.ts";
+import { complete } from "../../../shell/repl/repl.ts";
+import { fakeContext } from "../fakes.ts";
+
+function streamOf(...chunks: string[]): ReadableStream<Uint8Array> {
+  return ReadableStream.from(chunks.map((chunk) => new TextEncoder().encode(chunk)));
+}
+
+Deno.test("a batch prints results only", async () => {
+  const { context, output } = fakeContext();
+  const exitCode = await runBatch(context, streamOf("put color blue\nappend color -green\nget color\nget missing\n"));
+  assertEquals(exitCode, 0);
+  assertEquals(output.results, ["blue-green", ""]);
+  assertEquals(output.notes, []);
+});
+
+Deno.test("a get asks for the consistency that it was given, and for a linearizable answer unless it was", async () => {
+  const { context, store } = fakeContext();
+  const asked: unknown[] = [];
+  store.get = (_key, options) => {
+    asked.push(options?.consistency);
+    return Promise.resolve({ value: "", version: 0 });
+  };
+  const runner = new LineRunner(context);
+  for (const line of ["get color", "get color --consistency stale", "get --key --consistency=lease"]) {
+    assertEquals(await runner.run(line), 0, line);
+  }
+  assertEquals(asked, ["linearizable", "stale", "lease"]);
+});
+
+Deno.test("a batch goes on after an error, names the line and fails in the end", async () => {
+  const { context, output } = fakeContext();
+  const exitCode = await runBatch(context, streamOf("put a 1\nget broken\nfrobnicate\n\nget a"));
+  assertEquals(exitCode, 1);
+  assertEquals(output.results, ["1"]);
+  assertEquals(output.notes.length, 2);
+  assertEquals(output.notes[0], "line 2: Cannot reach the key: it is broken");
+  assertStringIncludes(output.notes[1] ?? "", 'line 3: Unknown command "frobnicate"');
+});
+
+Deno.test("a batch ends at exit", async () => {
+  const { context, output } = fakeContext();
+  assertEquals(await runBatch(context, streamOf("get a\nexit\nget b\n")), 0);
+  assertEquals(output.results.length, 1);
+});
+
+Deno.test("a batch may have a byte-order mark and the line ends of Windows; what is not UTF-8 is refused", async () => {
+  const { context, output } = fakeContext();
+  assertEquals(await runBatch(context, streamOf("\ufeffput color grün\r\nget color\r\n")), 0);
+  assertEquals(output.results, ["grün"]);
+  const latin1 = ReadableStream.from([Uint8Array.from("put a Caf\xe9\n", (character) => character.charCodeAt(0))]);
+  await assertRejects(() => runBatch(context, latin1), CommandFailed, "Cannot read the commands: line 1 is not UTF-8");
+});
+
+Deno.test("a batch prints values as they are, control characters too", async () => {
+  const { context, output } = fakeContext();
+  await runBatch(context, streamOf("put a \x1b[31m\nget a\n"));
+  assertEquals(output.results, ["\x1b[31m"]);
+});
+
+Deno.test("readLines joins lines and characters that were cut in two", async () => {
+  const bytes = new TextEncoder().encode("grün\r\nblau\n\nrot");
+  const cut = bytes.indexOf(0xc3) + 1;
+  const lines = [];
+  for await (const line of eachLine(ReadableStream.from([bytes.slice(0, cut), bytes.slice(cut)]))) lines.push(line);
+  assertEquals(lines, ["grün", "blau", "", "rot"]);
+});
+
+Deno.test("on a terminal writes are confirmed and values are harmless", async () => {
+  const { context, output } = fakeContext({ isTerminal: true });
+  const runner = new LineRunner(context);
+  assertEquals(await runner.run("put a \x1b[2J"), 0);
+  assertEquals(await runner.run("get a"), 0);
+  assertEquals(output.results, ["ok", "\\x1b[2J"]);
+});
+
+const mistakes: readonly (readonly [line: string, ...complaints: string[]])[] = [
+  ["frobnicate", 'Unknown command "frobnicate"', "type help"],
+  ["get", "key", "usage: get <key>"],
+  ["get a b", "Too many arguments: b"],
+  ["get a --consistency fresh", "Cannot read with --consistency fresh: there are linearizable, lease and stale"],
+  ["get a --consistncy stale", "--consistncy"],
+  ["put a", "value", "usage: put <key> <value>"],
+  ["put a b c", "Too many arguments: c", 'put a "b c"'],
+  ['put "a', "column 5"],
+  ["time maybe", 'Cannot set time to "maybe"', "time on"],
+  ["help frobnicate", 'no command "frobnicate"'],
+  ["status --jsno", "--jsno"],
+  ["member", "say member list, add, remove or move", "type help member"],
+  ["member add n4", "Missing argument: address", "usage: member add <name> <host:port>"],
+  ["member add n4 4", '"4" has no port'],
+  ["leader n2", 'Unknown command "n2"'],
+  ["leader transfer n1 n2", "Too many arguments: n2", "usage: leader transfer [<name>]"],
+];
+
+for (const [line, ...complaints] of mistakes) {
+  Deno.test(`${JSON.stringify(line)} is explained and ends nothing`, async () => {
+    const { context, output } = fakeContext();
+    const runner = new LineRunner(context);
+    assert(await runner.run(line) !== 0);
+    for (const complaint of complaints) assertStringIncludes(output.notes.join("\n"), complaint);
+    assert(!output.notes.join("\n").includes("\0"));
+    assert(!output.notes.join("\n").includes("    at "), "an expected error shows no stack trace");
+    assertEquals(output.results, []);
+    assertEquals(await runner.run("get still-alive"), 0);
+    assertEquals(output.results, [""]);
+  });
+}
+
+Deno.test("keys and values may look like options or be empty", async () => {
+  const { context, store } = fakeContext();
+  const runner = new LineRunner(context);
+  for (const line of ["put -k --v", "put -- -h", 'put "" ""', "put --help x", "append -k -5"]) {
+    assertEquals(await runner.run(line), 0, line);
+  }
+  assertEquals([...store.values], [["-k", "--v-5"], ["--", "-h"], ["", ""], ["--help", "x"]]);
+});
+
+Deno.test("aborting the signal gives up the call in flight and says that a write may still take effect", async () => {
+  const { context, output } = fakeContext();
+  const abort = new AbortController();
+  context.signal = abort.signal;
+  const running = new LineRunner(context).run("put stuck x");
+  abort.abort();
+  assertEquals(await running, 3);
+  assertEquals(output.notes, ["Interrupted; the put may still take effect"]);
+});
+
+Deno.test("a call that outlasts the timeout says so and what it waited for", async () => {
+  const { context, output } = fakeContext({ timeoutMs: 5 });
+  context.waiting.show({ kind: "silence", text: "Waiting for a server" }, 1000);
+  assertEquals(await new LineRunner(context).run("get stuck"), 1);
+  assertStringIncludes(
+    output.notes.at(-1) ?? "",
+    'Cannot get "stuck": no answer within 5 ms (Waiting for a server)',
+  );
+});
+
+Deno.test("time on shows how long a call takes, apart from the results", async () => {
+  const { context, output } = fakeContext();
+  const runner = new LineRunner(context);
+  await runner.run("time on");
+  await runner.run("get a");
+  assertEquals(output.results, [""]);
+  assert(/^\d+\.\d+ ms$/.test(output.notes.join("")), output.notes.join());
+  await runner.run("time off");
+  await runner.run("get a");
+  assertEquals(output.notes.length, 1);
+});
+
+Deno.test("status and leader", async () => {
+  const { context, output } = fakeContext();
+  const runner = new LineRunner(context);
+  assertEquals(await runner.run("leader"), 0);
+  assertEquals(output.results, ["n1 at 127.0.0.1:7001"]);
+  assertEquals(await runner.run("status --json"), 0);
+  assertEquals(JSON.parse(output.results[1] ?? "")[1], {
+    kind: "down",
+    address: "127.0.0.1:7002",
+    reason: "connection refused",
+  });
+});
+
+Deno.test("status fails when no server answers", async () => {
+  const { context } = fakeContext({ reports: [{ kind: "down", address: "a:1", reason: "connection refused" }] });
+  const runner = new LineRunner(context);
+  assertEquals(await runner.run("status"), 1);
+});
+
+Deno.test("help lists every command, or one", async () => {
+  const { context, output } = fakeContext();
+  const runner = new LineRunner(context);
+  await runner.run("help");
+  for (const name of ["get", "put", "append", "status", "leader transfer", "member add", "time", "clear", "exit"]) {
+    assertStringIncludes(output.results.join("\n"), `\n${name}`);
+  }
+  await runner.run("put --help");
+  assertStringIncludes(output.results.at(-1) ?? "", "put <key> <value>");
+  await runner.run("help member");
+  assertEquals(output.results.at(-1)?.split("\n").length, 5);
+});
+
+Deno.test("completion offers commands, keys used before and settings", () => {
+  assertEquals(complete("pu", []), [["put "], "pu"]);
+  assertEquals(complete("", [])[0].length, 22);
+  assertEquals(complete("m", []), [["member "], "m"]);
+  assertEquals(complete("member ", []), [["add ", "list ", "move ", "remove "], ""]);
+  assertEquals(complete("leader t", []), [["transfer "], "t"]);
+  assertEquals(complete("token ", []), [["add ", "list ", "remove "], ""]);
+  assertEquals(complete("get co", ["color", "count", "name", "co lor"]), [["color ", "count "], "co"]);
+  assertEquals(complete("time o", []), [["off ", "on "], "o"]);
+  assertEquals(complete("put color b", ["blue"]), [[], "b"]);
+  assertEquals(complete("get color --c", []), [["--consistency "], "--c"]);
+  assertEquals(complete("get color --consistency ", []), [["lease ", "linearizable ", "stale "], ""]);
+  assertEquals(complete("lease k", []), [["keep-alive "], "k"]);
+  assertEquals(complete("help pu", []), [["put "], "pu"]);
+});
+
+const habits: readonly (readonly [line: string, complaint: string])[] = [
+  ["set color red", 'here it is "put"'],
+  ["KEYS users:*", 'here it is "scan", as in: scan --prefix users:'],
+  ["delete color", 'here it is "del"'],
+  ["rm color", 'here it is "del"'],
+  ["hset user name Ada", "put JSON, or a key for each part"],
+  ["expire color 60", "lease grant 60s"],
+  ["endpoint status", 'here it is "status"'],
+  ["get --prefix users", "scan --prefix"],
+  ["snapshot save x", "leave with exit, and type balsa snapshot"],
+  ["scna", 'did you mean "scan"?'],
+];
+
+for (const [line, complaint] of habits) {
+  Deno.test(`${line}: what other shells have leads to what is here`, async () => {
+    const { context, output } = fakeContext();
+    assertEquals(await new LineRunner(context).run(line), 2);
+    assertStringIncludes(output.notes.join("\n"), complaint);
+  });
+}
+
+Deno.test("capitals, copied prompts and words for help and exit work", async () => {
+  const { context, output, store } = fakeContext();
+  const runner = new LineRunner(context);
+  const lines = [
+    "PUT Color Blue",
+    "balsa put a 1",
+    "balsa> put b 2",
+    "$ balsa put c 3",
+    "put -- t -17",
+    "put u -- -18",
+  ];
+  for (const line of [...lines, "Member LIST", "status;", "?"]) assertEquals(await runner.run(line), 0, line);
+  assertEquals([...store.values], [["Color", "Blue"], ["a", "1"], ["b", "2"], ["c", "3"], ["t", "-17"], ["u", "-18"]]);
+  assertStringIncludes(output.results.join("\n"), "what it does");
+  assertEquals([await runner.run("\\q"), context.isLeaving], [0, true]);
+});
+
+Deno.test("a missing key is told from an empty value, and bytes from their digits", async () => {
+  const terminal = fakeContext({ isTerminal: true });
+  const runner = new LineRunner(terminal.context);
+  await runner.run('put empty ""');
+  for (const line of ["get empty", "get missing"]) assertEquals(await runner.run(line), 0);
+  assertEquals([terminal.output.results, terminal.output.notes], [["ok", ""], ['There is no key "missing"']]);
+  const { context, output, store } = fakeContext();
+  const get = store.get.bind(store);
+  store.get = (key) => key === "bytes" ? Promise.resolve({ value: new Uint8Array([1, 2]), version: 3 }) : get(key);
+  for (const line of ["put text 0x0102", "get text --json", "get bytes --json", "get missing --json"]) {
+    assertEquals(await new LineRunner(context).run(line), 0);
+  }
+  assertEquals(output.results, [
+    '{"key":"text","value":"0x0102","version":1}',
+    '{"key":"bytes","value":"0x0102","bytes":"0102","version":3}',
+    '{"key":"missing","value":"","version":0}',
+  ]);
+});
+
+Deno.test("status and help fit on a terminal of 80 columns, unless all is asked for", async () => {
+  for (
+    const [line, isNarrow] of [["status", true], ["help", true], ["help scan", true], ["status --wide", false]] as const
+  ) {
+    const { context, output } = fakeContext({ isTerminal: true });
+    assertEquals(await new LineRunner(context).run(line), 0);
+    const widest = Math.max(...output.results.join("\n").split("\n").map((text) => text.length));
+    assertEquals(widest <= 80, isNarrow, `${line} has ${widest} columns`);
+  }
+});

@@ -1,0 +1,185 @@
+/**
+ * Clients on a bad day: Clerks that know the addresses of all nodes, and go on while the operator works. Each notes which cluster
+ * serves it.
+ *
+ * @module
+ */
+import { Clerk } from "../../../kv/client/clerk.ts";
+import { ClerkError } from "../../../kv/client/errors.ts";
+import type { Platform } from "../../../raft/embed/platform.ts";
+import { sleep } from "../../../raft/ports/clock.ts";
+import type { Connect } from "../../../raft/service/client/options.ts";
+import { statusRequest } from "../../../raft/service/protocol.ts";
+import { type SeededRandom, type Simulation } from "../../../raft/testing/mod.ts";
+import { type BodyReader, RpcClient, type RpcOutcome } from "../../../raft/wire/rpc.ts";
+import { Violation } from "../violation.ts";
+import { neverTold } from "../workload.ts";
+import type { Clusters } from "./clusters.ts";
+
+/** Time for a call, in milliseconds. */
+const timeoutMs = 4_000;
+
+/** Ends every token, so that none is a part of another. */
+const terminator = ";";
+
+const keys = ["a", "b", "c"];
+
+/** An append. */
+interface Write {
+  readonly token: string;
+  readonly key: string;
+  fate: "open" | "done" | "unknown" | "notDone";
+  /** The cluster that has acknowledged it. */
+  clusterId: string;
+  /** Its place in the order in which writes ended; Infinity while it is open. */
+  endedAt: number;
+}
+
+/** What the clients work with. */
+export interface ClientsOptions {
+  /** The world. */
+  readonly simulation: Simulation;
+  /** Judges who serves them. */
+  readonly clusters: Clusters;
+  /** The addresses that programs know. */
+  readonly addresses: () => readonly string[];
+  /** The cluster that a node is in now, by member id; "" if that is not known. */
+  readonly clusterOf: (nodeId: string) => string;
+}
+
+export class Clients {
+  /** Calls that were answered. */
+  answered = 0;
+  readonly #options: ClientsOptions;
+  readonly #random: SeededRandom;
+  readonly #writes: Write[] = [];
+  #ended = 0;
+  #begun = 0;
+  #isStopped = false;
+  readonly #running: Promise<void>[] = [];
+
+  /** None runs. */
+  constructor(options: ClientsOptions) {
+    this.#options = options;
+    this.#random = options.simulation.random.stream("clients");
+  }
+
+  /** How many writes have ended; names this moment for {@link Clusters.add}. */
+  get ended(): number {
+    return this.#ended;
+  }
+
+  /** No further call begins; resolves when all have ended. */
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    await Promise.all(this.#running);
+  }
+
+  /** Starts a client that makes so many calls, with a pause of `thinkMs` on average between two. Each has a session of its own. */
+  start(calls: number, thinkMs: number): void {
+    const running = this.#run(calls, thinkMs);
+    running.catch((error) => this.#options.simulation.scheduler.fail(error));
+    this.#running.push(running);
+  }
+
+  async #run(calls: number, thinkMs: number): Promise<void> {
+    const name = `client ${++this.#begun}`;
+    const random = this.#random.stream(name);
+    const platform = this.#options.simulation.process(name).start();
+    const served = { clusterId: "" };
+    await using clerk = this.#clerk(name, platform, served);
+    for (let call = 0; call < calls && !this.#isStopped; call++) {
+      try {
+        if (random.chance(0.2)) await clerk.get(random.pick(keys));
+        else await this.#append(clerk, random.pick(keys), served);
+        this.answered++;
+      } catch (error) {
+        if (!(error instanceof ClerkError)) throw error;
+      }
+      await sleep(platform.clock, random.between(0, 2 * thinkMs));
+    }
+  }
+
+  /** Reads everything. Throws a {@link Violation} if the cluster lacks what it must have, or has something twice. */
+  async check(clusterId: string): Promise<void> {
+    const platform = this.#options.simulation.process("auditor").start();
+    await using clerk = this.#clerk("auditor", platform, { clusterId: "" });
+    for (const key of keys) {
+      const problem = this.#problemOf(key, await clerk.get(key, { timeoutMs: 20_000 }), clusterId);
+      if (problem !== null) throw new Violation("acknowledged-writes", problem);
+    }
+    this.#options.simulation.process("auditor").kill();
+  }
+
+  async #append(clerk: Clerk, key: string, served: { readonly clusterId: string }): Promise<void> {
+    const write: Write = { token: `<${this.#writes.length}`, key, fate: "open", clusterId: "", endedAt: Infinity };
+    this.#writes.push(write);
+    try {
+      await clerk.append(key, write.token + terminator);
+      write.fate = "done";
+      write.clusterId = served.clusterId;
+    } catch (error) {
+      if (!(error instanceof ClerkError)) throw error;
+      write.fate = error.code === "unknown" ? "unknown" : "notDone";
+      if (neverTold.test(error.message)) {
+        throw new Violation("exactly-once", `${write.token} to ${key}: ${error.message}`);
+      }
+      throw error;
+    } finally {
+      write.endedAt = ++this.#ended;
+    }
+  }
+
+  #problemOf(key: string, value: string, clusterId: string): string | null {
+    const tokens = value.split(terminator).slice(0, -1);
+    const twice = tokens.find((token, at) => tokens.indexOf(token) !== at);
+    if (twice !== undefined) return `${key} holds ${twice} twice`;
+    for (const write of this.#writes) {
+      const has = tokens.includes(write.token);
+      if (write.key !== key) {
+        if (has) return `${key} holds ${write.token}, which was written to ${write.key}`;
+      } else if (has && write.fate === "notDone") {
+        return `${key} holds ${write.token}, of which the client was told that it was not done`;
+      } else if (!has && write.fate === "done") {
+        if (!this.#options.clusters.mustHave(clusterId, write.clusterId, write.endedAt)) continue;
+        return `${key} lacks ${write.token}, which cluster ${write.clusterId} has acknowledged, and ${clusterId} must have`;
+      }
+    }
+    return null;
+  }
+
+  #clerk(name: string, { network, clock, random }: Platform, served: { clusterId: string }): Clerk {
+    const { simulation, clusters, clusterOf, addresses } = this.#options;
+    const onDone = ({ nodeId, clusterId }: RpcClient["server"]): void => {
+      // A node that was connected to before it was in a cluster.
+      const id = clusterId || clusterOf(nodeId);
+      try {
+        clusters.served(name, id, served.clusterId);
+      } catch (error) {
+        simulation.scheduler.fail(error);
+      }
+      served.clusterId = id;
+    };
+    const connect: Connect = async (address, options) => {
+      const client = await RpcClient.connect(network, address, { clock, ...options });
+      return watched(client, () => onDone(client.server));
+    };
+    return new Clerk(addresses(), { network, clock, random, connect, timeoutMs });
+  }
+}
+
+/** The same connection; tells of each answer that only a cluster can give. */
+function watched(client: RpcClient, onDone: () => void): RpcClient {
+  const call = client.call.bind(client) as (
+    body: Parameters<RpcClient["call"]>[0],
+    callback: (outcome: RpcOutcome) => void,
+    readBody?: BodyReader<unknown>,
+  ) => () => void;
+  const noting: typeof call = (body, callback, ...rest) =>
+    call(body, (outcome) => {
+      const isDone = outcome.kind === "reply" && (outcome.body as { readonly kind?: string } | null)?.kind === "done";
+      if (isDone && body !== statusRequest) onDone();
+      callback(outcome);
+    }, ...rest);
+  return Object.assign(client, { call: noting });
+}

@@ -1,0 +1,173 @@
+/**
+ * The machines of a bad day, and the commands that an operator runs on them: those of the product, on simulated disks.
+ *
+ * @module
+ */
+import { KvServer } from "../../../kv/kv_server.ts";
+import type { Backup } from "../../../raft/admin/backup.ts";
+import { nameOf } from "../../../raft/core/types.ts";
+import { currentVersion } from "../../../raft/core/version.ts";
+import { MembersClient, MembersError } from "../../../raft/members/client.ts";
+import { electionTimeoutMs, type Timing } from "../../../raft/node/options.ts";
+import { openSnapshot } from "../../../raft/node/state_machine.ts";
+import type { Platform } from "../../../raft/embed/platform.ts";
+import { fetchView } from "../../../raft/service/views.ts";
+import type { Simulation } from "../../../raft/testing/mod.ts";
+import type { NodeFlags } from "../outsiders.ts";
+import { Violation } from "../violation.ts";
+
+/** The data directory of every node, on the disk of its own machine. */
+export const dataDir = "data";
+
+export class Machines {
+  /** Names of all nodes. */
+  readonly names: readonly string[];
+  /** `--peers` as it was written on the first day, and still stands in every unit file. */
+  readonly peers: Readonly<Record<string, string>>;
+  /** The version that nodes support from their next start on. */
+  version: number = currentVersion;
+  readonly #simulation: Simulation;
+  readonly #options: { readonly timing: Timing; readonly maxRaftState: number };
+  readonly #servers = new Map<string, KvServer>();
+  readonly #addresses = new Map<string, string>();
+  #moves = 0;
+
+  /** None runs. */
+  constructor(
+    simulation: Simulation,
+    count: number,
+    options: { readonly timing: Timing; readonly maxRaftState: number },
+  ) {
+    this.#simulation = simulation;
+    this.#options = options;
+    this.names = Array.from({ length: count }, (_, at) => `n${at + 1}`);
+    for (const [at, name] of this.names.entries()) this.#addresses.set(name, `127.0.0.1:${7001 + at}`);
+    this.peers = Object.fromEntries(this.#addresses);
+  }
+
+  /** How long a follower waits for its leader, in milliseconds. */
+  get electionTimeoutMs(): number {
+    return electionTimeoutMs(this.#options.timing);
+  }
+
+  /** `--peers` as it would be right now. */
+  get presentPeers(): Readonly<Record<string, string>> {
+    return Object.fromEntries(this.#addresses);
+  }
+
+  /** Where all nodes listen now. */
+  get addresses(): string[] {
+    return [...this.#addresses.values()];
+  }
+
+  /** Where a node listens. */
+  addressOf(name: string): string {
+    return this.#addresses.get(name) ?? "";
+  }
+
+  /** The server of a node that runs; undefined for others. */
+  server(name: string): KvServer | undefined {
+    return this.#simulation.process(name).isAlive ? this.#servers.get(name) : undefined;
+  }
+
+  /** All servers that run. */
+  get servers(): KvServer[] {
+    return this.names.flatMap((name) => this.server(name) ?? []);
+  }
+
+  /** The server that leads a cluster, if there is one. */
+  leaderOf(clusterId: string): KvServer | undefined {
+    return this.servers.find((server) => {
+      const { role, clusterId: own, waiting } = server.status();
+      return role === "leader" && own === clusterId && waiting === "";
+    });
+  }
+
+  /** Starts a node that does not run; with the flags of the first day, unless others are given. */
+  start(name: string, flags: NodeFlags = { peers: { ...this.peers, [name]: this.addressOf(name) } }): void {
+    const process = this.#simulation.process(name);
+    if (process.isAlive) return;
+    this.#servers.delete(name);
+    const platform = { ...process.start(), version: this.version };
+    const life = process.lives;
+    const failed = (error: unknown): void => {
+      if (!process.isAlive || process.lives !== life) return;
+      this.#simulation.scheduler.fail(new Violation("node-failure", `${name}: ${error}`, { cause: error }));
+    };
+    const options = { id: name, listen: this.addressOf(name), dataDir, platform, ...this.#options, ...flags };
+    KvServer.start({ ...options, onStopped: (reason) => reason === null || failed(reason) }).then((server) => {
+      if (process.isAlive && process.lives === life) this.#servers.set(name, server);
+    }, failed);
+  }
+
+  /** Ends a node. */
+  stop(name: string): void {
+    this.#simulation.process(name).kill();
+  }
+
+  /** From its next start on a node, which is stopped, listens where none has. */
+  move(name: string): void {
+    this.#addresses.set(name, `127.0.0.1:${7101 + this.#moves++}`);
+  }
+
+  /** A node, which is stopped, gets an empty directory. */
+  empty(name: string): void {
+    this.#simulation.process(name).disk.restore(dataDir, new Map(), true);
+  }
+
+  /** Runs a command on the machine of a node, which is stopped. */
+  async command<Result>(name: string, run: (platform: Platform) => Promise<Result>): Promise<Result> {
+    const process = this.#simulation.process(name);
+    const platform = process.start();
+    try {
+      return await run(platform);
+    } finally {
+      process.kill();
+    }
+  }
+
+  /** `balsa member add`, or `move`; returns why it was not done, "" if it was. */
+  async change(action: "add" | "move", name: string, address: string): Promise<string> {
+    const process = this.#simulation.process("operator");
+    const { network, clock } = process.start();
+    try {
+      await new MembersClient(this.addresses, { network, clock, timeoutMs: 10_000 })[action](name, address);
+      return "";
+    } catch (error) {
+      if (!(error instanceof MembersError)) throw error;
+      return error.message;
+    } finally {
+      process.kill();
+    }
+  }
+
+  /** `balsa snapshot save`, into memory. */
+  async backup(): Promise<Backup> {
+    const process = this.#simulation.process("backups");
+    const { network, clock } = process.start();
+    try {
+      const { node, chunks } = await fetchView(this.addresses, { network, clock });
+      const kept = await Array.fromAsync(chunks, (chunk) => chunk.slice());
+      const again = async function* (): AsyncGenerator<Uint8Array> {
+        yield* kept;
+      };
+      const { header: { applied: last, clusterTimeMs } } = await openSnapshot(again());
+      const { clusterName, clusterId } = node;
+      return { info: { clusterName, clusterId, last, clusterTimeMs, bytes: 0 }, chunks: again };
+    } finally {
+      process.kill();
+    }
+  }
+
+  /** What all nodes are doing. */
+  describe(): string {
+    return this.names.map((name) => {
+      const server = this.server(name);
+      if (server === undefined) return `${name} ${this.#simulation.process(name).state}`;
+      const { role, clusterId, waiting, lastApplied } = server.status();
+      const { voters, learners } = server.service.node.status().configuration;
+      const members = `${voters.map(nameOf).join()}|${learners.map(nameOf).join()}`;
+      return `${name} ${role} in ${clusterId || "no cluster"} (${members}) at ${lastApplied} ${waiting}`.trimEnd();
+    }).join("; ");
+  }
+}

@@ -1,0 +1,300 @@
+/**
+ * An operator on a bad day: most machines are silent, a backup must do, disks are lost after all nodes have moved. It uses the
+ * commands that the pages name, reads what nodes say, and does that; but it forgets machines that come back with old directories,
+ * takes one recovery for another, and never changes a unit file.
+ *
+ * @module
+ */
+import { restoreBackup } from "../../../raft/admin/backup.ts";
+import { chooseDirectory, inspectDataDirectory, recoverDataDirectory } from "../../../raft/admin/disk.ts";
+import type { DirectoryReport } from "../../../raft/storage/examine.ts";
+import type { SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
+import type { Counters } from "../counters.ts";
+import { Violation } from "../violation.ts";
+import type { Clients } from "./clients.ts";
+import type { Clusters } from "./clusters.ts";
+import { dataDir, type Machines } from "./machines.ts";
+
+/** All nodes must be voters of one cluster, with equal states, after so long, in milliseconds. */
+const settleMs = 120_000;
+
+/** Pause between two looks at the nodes, in milliseconds. */
+const pollMs = 100;
+
+/** What an operator works with. */
+export interface OperatorContext {
+  /** The world. */
+  readonly simulation: Simulation;
+  /** The nodes. */
+  readonly machines: Machines;
+  /** What is known of clusters. */
+  readonly clusters: Clusters;
+  /** Those who use them. */
+  readonly clients: Clients;
+  /** Counts of what was done. */
+  readonly counters: Counters;
+}
+
+export class BadDayOperator {
+  readonly #context: OperatorContext;
+  readonly #random: SeededRandom;
+  /** Whether it looks up where the others are, or has nothing but what nodes say. */
+  #looksUpAddresses = true;
+  /** The present addresses with which a node was started, by name: once is enough. */
+  readonly #corrected = new Map<string, string>();
+  /** What had ended when all nodes were last seen to have everything; nothing after a disk was emptied. */
+  #everywhere = 0;
+
+  /** Does nothing yet. */
+  constructor(context: OperatorContext) {
+    this.#context = context;
+    this.#random = context.simulation.random.stream("operator");
+  }
+
+  /** Something terrible happens, and the operator does what it can. */
+  async meetDisaster(): Promise<void> {
+    const { machines: { names } } = this.#context;
+    const disasters = [() => this.#recover(), () => this.#recover(), () => this.#restore()];
+    if (names.length > 2) disasters.push(() => this.#loseDiskAfterMoves(), () => this.#recoverByMistake());
+    this.#looksUpAddresses = true;
+    await this.#random.pick(disasters)();
+  }
+
+  /** Does what the nodes say until all are voters of one cluster with equal states; returns its id. */
+  async settle(): Promise<string> {
+    const { simulation, machines, clients } = this.#context;
+    const deadlineMs = simulation.nowMs + settleMs;
+    let answers = "";
+    for (;;) {
+      const { ended } = clients;
+      const clusterId = this.#settled();
+      if (clusterId !== null) {
+        // What is applied may not be on all disks yet.
+        await simulation.sleep(500);
+        this.#everywhere = ended;
+        return clusterId;
+      }
+      if (simulation.nowMs > deadlineMs) {
+        throw new Violation(
+          "convergence",
+          `the operator cannot bring all nodes together: ${machines.describe()}; ${answers}`,
+        );
+      }
+      for (const name of machines.names) answers = await this.#obey(name) || answers;
+      await simulation.sleep(pollMs);
+    }
+  }
+
+  /** The cluster of which all nodes are voters, with all that it has decided; null if there is none. */
+  #settled(): string | null {
+    const { machines: { names, servers } } = this.#context;
+    const leader = servers.find((server) => server.status().role === "leader");
+    if (leader === undefined || servers.length < names.length) return null;
+    const { configuration: { voters, outgoing } } = leader.service.node.status();
+    const { clusterId, commitIndex } = leader.status();
+    if (voters.length !== names.length || outgoing.length > 0) return null;
+    const isPart = servers.map((server) => server.status()).every((one) =>
+      one.clusterId === clusterId && one.waiting === "" && one.lastApplied >= commitIndex
+    );
+    return isPart ? clusterId : null;
+  }
+
+  /** Starts a node that does not run; reads what one waits for, and does it. Returns what that came to. */
+  async #obey(name: string): Promise<string> {
+    const { machines, simulation } = this.#context;
+    if (!simulation.process(name).isAlive) {
+      machines.start(name);
+      return "";
+    }
+    const waiting = machines.server(name)?.status().waiting ?? "";
+    const contact = /start it with: --join (\S+)/.exec(waiting)?.[1];
+    if (contact !== undefined) {
+      machines.stop(name);
+      machines.start(name, { join: [contact] });
+      return "";
+    }
+    if (new RegExp(`[Ss]tart ${name} with an empty directory`).test(waiting)) {
+      this.#empty(name);
+      machines.start(name);
+      return "";
+    }
+    const addresses = machines.addresses.join();
+    const isOutdated = waiting.includes("no answer from") && addresses !== Object.values(machines.peers).join();
+    if (this.#looksUpAddresses && isOutdated && this.#corrected.get(name) !== addresses) {
+      this.#corrected.set(name, addresses);
+      machines.stop(name);
+      machines.start(name, { peers: machines.presentPeers });
+      return "";
+    }
+    const [, action, who, address] = /run: balsa member (add|move) (\S+) (\S+)/.exec(waiting) ?? [];
+    if ((action !== "add" && action !== "move") || who === undefined || address === undefined) return "";
+    return `${action} ${who}: ${await machines.change(action, who, address)}`;
+  }
+
+  #empty(name: string): void {
+    const { machines } = this.#context;
+    machines.stop(name);
+    machines.empty(name);
+    this.#corrected.delete(name);
+    this.#everywhere = 0;
+  }
+
+  /**
+   * Ends nodes, one after the other, while clients go on. At times the leader is cut off before: it goes on with entries that no other node
+   * gets, while the others elect another, and begin anew.
+   */
+  async #stop(names: readonly string[]): Promise<void> {
+    const { simulation, machines, clients } = this.#context;
+    const { network } = simulation;
+    const leader = machines.names.find((name) => machines.server(name)?.status().role === "leader") ?? "";
+    const isCutOff = names.length > 2 && this.#random.chance(0.4);
+    const others = isCutOff ? machines.names.filter((name) => name !== leader) : [];
+    for (const other of others) {
+      network.block(leader, other);
+      network.block(other, leader);
+    }
+    for (let client = 0; isCutOff && client < 20; client++) clients.start(1, 0);
+    if (isCutOff) await simulation.sleep(this.#random.between(1, 4) * machines.electionTimeoutMs);
+    for (const name of this.#random.shuffle(names)) {
+      await simulation.sleep(this.#random.between(0, isCutOff ? 100 : 1_500));
+      machines.stop(name);
+    }
+    for (const other of others) {
+      network.unblock(leader, other);
+      network.unblock(other, leader);
+    }
+  }
+
+  /** Some machines are silent. The operator recovers the cluster from one of those at hand; later the others come back. */
+  async #recover(): Promise<void> {
+    const { machines, counters } = this.#context;
+    const { names } = machines;
+    // In a quarter of all cases a majority may live, and the operator does not know.
+    const silent = this.#random.chance(0.75) ? names : names.filter(() => this.#random.chance(0.6));
+    await this.#stop(silent);
+    const atHand = silent.filter(() => this.#random.chance(0.6));
+    if (atHand.length === 0) return;
+    const reports = new Map<DirectoryReport, string>();
+    for (const name of atHand) {
+      reports.set(await machines.command(name, (platform) => inspectDataDirectory(dataDir, platform)), name);
+    }
+    const choice = chooseDirectory([...reports.keys()]);
+    if (typeof choice === "string") throw new Violation("clusters", `nothing to recover from: ${choice}`);
+    const chosen = reports.get(choice.newest) ?? "";
+    const formerId = choice.newest.meta?.clusterId ?? "";
+    const hasMajority = this.#hasMajority(choice.newest, [...reports.keys()]);
+    const keeps = hasMajority ? this.#context.clients.ended : this.#everywhere;
+    await this.#recoverFrom(chosen, formerId, keeps);
+    counters.add("cluster recovered from a directory");
+    const other = atHand.find((name) => name !== chosen);
+    if (other !== undefined && this.#random.chance(0.15)) {
+      counters.add("cluster recovered twice");
+      await this.#recoverFrom(other, formerId, this.#everywhere);
+    }
+    await this.#comeBack(names.filter((name) => name !== chosen), chosen);
+  }
+
+  /** One follower is silent, and the operator recovers the cluster from it. All others live and can be reached: nothing may be lost. */
+  async #recoverByMistake(): Promise<void> {
+    const { simulation, machines, counters } = this.#context;
+    const name = this.#random.pick(machines.names.filter((one) => machines.server(one)?.status().role !== "leader"));
+    const formerId = machines.server(name)?.status().clusterId ?? "";
+    machines.stop(name);
+    await simulation.sleep(this.#random.between(0, 3_000));
+    await this.#recoverFrom(name, formerId, Infinity);
+    counters.add("cluster recovered beside a living majority");
+    machines.start(name);
+  }
+
+  async #recoverFrom(name: string, formerId: string, keeps: number): Promise<void> {
+    const { machines, clusters } = this.#context;
+    const { meta } = await machines.command(name, async (platform) => {
+      await recoverDataDirectory(dataDir, platform);
+      return await inspectDataDirectory(dataDir, platform);
+    });
+    clusters.add(meta?.clusterId ?? "", formerId, keeps);
+  }
+
+  /** Whether the operator has the directories of a majority: then the newest has all that was ever acknowledged. */
+  #hasMajority({ state }: DirectoryReport, reports: readonly DirectoryReport[]): boolean {
+    const { voters = [], outgoing = [] } = state?.configuration ?? {};
+    const ids = reports.flatMap(({ meta }) => meta?.memberId ?? []);
+    return [voters, outgoing].every((group) =>
+      group.length === 0 || 2 * group.filter((id) => ids.includes(id)).length > group.length
+    );
+  }
+
+  /** The chosen node starts, and the others come back: with old directories that were forgotten, or as the page says. */
+  async #comeBack(others: readonly string[], chosen: string): Promise<void> {
+    const { simulation, machines, counters } = this.#context;
+    const forgotten = new Set<string>();
+    for (const name of others) {
+      if (simulation.process(name).isAlive) continue;
+      if (this.#random.chance(0.6)) forgotten.add(name);
+      else this.#empty(name);
+    }
+    // A switch may have failed, too: clients reach the old nodes before those of the new cluster do.
+    if (this.#random.chance(0.3)) this.#keepApart(chosen, others);
+    const order = this.#random.chance(0.7) ? [chosen, ...others] : this.#random.shuffle([chosen, ...others]);
+    for (const name of order) {
+      if (forgotten.has(name)) counters.add("former node started beside the new cluster");
+      machines.start(name);
+      await simulation.sleep(this.#random.pick([0, 20, 300, 3_000]) * this.#random.next());
+    }
+  }
+
+  /** Cuts the links between a node and the others for a while. */
+  #keepApart(name: string, others: readonly string[]): void {
+    const { simulation: { network, scheduler }, clusters, counters } = this.#context;
+    counters.add("two clusters that cannot reach each other");
+    clusters.areApart = true;
+    for (const other of others) {
+      network.block(name, other);
+      network.block(other, name);
+    }
+    scheduler.after(this.#random.between(2_000, 10_000), () => {
+      for (const other of others) {
+        network.unblock(name, other);
+        network.unblock(other, name);
+      }
+      clusters.areApart = false;
+    });
+  }
+
+  /** A backup is put back, at the same addresses, while the former cluster's directories are still there. */
+  async #restore(): Promise<void> {
+    const { simulation, machines, clusters, clients, counters } = this.#context;
+    const keeps = clients.ended;
+    const backup = await machines.backup();
+    await simulation.sleep(this.#random.between(0, 3_000));
+    const [first = "", ...others] = machines.names;
+    await this.#stop(this.#random.chance(0.8) ? machines.names : [first]);
+    this.#empty(first);
+    const { meta } = await machines.command(first, async (platform) => {
+      await restoreBackup(backup, { id: first, peers: machines.presentPeers, dataDir, platform });
+      return await inspectDataDirectory(dataDir, platform);
+    });
+    clusters.add(meta?.clusterId ?? "", backup.info.clusterId, keeps);
+    counters.add("backup restored beside the former cluster");
+    await this.#comeBack(others, first);
+  }
+
+  /** All nodes but one have moved, and it still has its old `--peers`. Then its disk is lost. */
+  async #loseDiskAfterMoves(): Promise<void> {
+    const { simulation, machines, counters } = this.#context;
+    const unlucky = this.#random.pick(machines.names);
+    for (const name of machines.names) {
+      if (name === unlucky) continue;
+      machines.stop(name);
+      machines.move(name);
+      // It has the present addresses, as its operator has just written them down.
+      machines.start(name, { peers: machines.presentPeers });
+      await this.settle();
+    }
+    this.#looksUpAddresses = false;
+    this.#empty(unlucky);
+    counters.add("disk lost after all others have moved");
+    await simulation.sleep(this.#random.pick([0, 500, 5_000]));
+    machines.start(unlucky);
+  }
+}

@@ -1,0 +1,105 @@
+/**
+ * A bad day: disasters one after the other, each with an operator who does its best, and not all of it right. In the end all nodes
+ * are in one cluster, which has everything that was acknowledged, except what an operator was told to be lost; no client was served
+ * by two clusters in turn; and none was founded without need.
+ *
+ * There is no nemesis. Now and then the nodes of two clusters cannot reach each other, and then both serve; but no client goes back.
+ *
+ * @module
+ */
+import { type SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
+import { Counters } from "../counters.ts";
+import { runScenario, type Scenario } from "../scenario.ts";
+import type { RunOptions, SeedReport } from "../seed_report.ts";
+import { Clients } from "./clients.ts";
+import { Clusters } from "./clusters.ts";
+import { Machines } from "./machines.ts";
+import { BadDayOperator } from "./operator.ts";
+
+/** Pause between two looks at who leads, in milliseconds. */
+const pollMs = 50;
+
+class BadDay implements Scenario {
+  readonly simulation: Simulation;
+  readonly counters = new Counters();
+  readonly clusters: Clusters;
+  readonly machines: Machines;
+  readonly clients: Clients;
+  readonly operator: BadDayOperator;
+  readonly #random: SeededRandom;
+
+  constructor(seed: number, { record = false }: RunOptions) {
+    this.simulation = new Simulation({ seed: `bad day ${seed}`, record });
+    const { simulation, counters } = this;
+    const random = this.#random = simulation.random.stream("plan");
+    this.clusters = new Clusters(simulation);
+    const timing = { tickMs: random.pick([15, 50]), heartbeatTicks: 2, electionTimeoutTicks: 10, clockDriftBound: 1.1 };
+    this.machines = new Machines(simulation, random.pick([1, 2, 3, 3, 3, 4, 5]), {
+      timing,
+      maxRaftState: random.pick([-1, 2_000, 1_000_000]),
+    });
+    const { clusters, machines } = this;
+    this.clients = new Clients({
+      ...{ simulation, clusters, addresses: () => machines.addresses },
+      clusterOf: (nodeId) =>
+        machines.servers.find(({ service }) => service.node.id === nodeId)?.status().clusterId ?? "",
+    });
+    this.operator = new BadDayOperator({ simulation, machines, clusters, clients: this.clients, counters });
+  }
+
+  get names(): readonly string[] {
+    return this.machines.names;
+  }
+
+  get answered(): number {
+    return this.clients.answered;
+  }
+
+  async live(): Promise<void> {
+    const { simulation, machines, clusters, clients, operator } = this;
+    for (const name of machines.names) machines.start(name);
+    clusters.add(await operator.settle(), null);
+    this.#watch();
+    let clusterId = "";
+    for (let disasters = 1 + this.#random.integer(3); disasters > 0; disasters--) {
+      // Some work all day, some now and then, and new ones come all the time.
+      for (const thinkMs of [50, 200, 2_000, 10_000]) clients.start(Infinity, thinkMs);
+      const newcomers = this.#random.between(50, 500);
+      let isOver = false;
+      const come = (): void => {
+        if (isOver) return;
+        // Some come back after a while, with a session that the cluster may have lost.
+        clients.start(this.#random.pick([1, 2, 6]), this.#random.pick([100, 1_000, 4_000]));
+        simulation.scheduler.after(newcomers, come);
+      };
+      come();
+      await simulation.sleep(this.#random.between(500, 4_000));
+      await operator.meetDisaster();
+      clusterId = await operator.settle();
+      isOver = true;
+    }
+    await simulation.sleep(2_000);
+    await clients.stop();
+    await clients.check(clusterId);
+  }
+
+  /** Looks who leads, all day. */
+  #watch(): void {
+    const { simulation, machines, clusters } = this;
+    const statuses = machines.servers.map((server) => server.status());
+    try {
+      const led = statuses.filter(({ role, clusterId, waiting }) =>
+        role === "leader" && clusterId !== "" && waiting === ""
+      );
+      clusters.led(new Set(led.map(({ clusterId }) => clusterId)));
+    } catch (error) {
+      simulation.scheduler.fail(error);
+    }
+    simulation.scheduler.after(pollMs, () => this.#watch());
+  }
+}
+
+/** Runs the bad day of a seed; never rejects for what the system under test does. */
+export function runRecoveries(seed: number, options: RunOptions = {}): Promise<SeedReport> {
+  return runScenario(seed, options, new BadDay(seed, options));
+}

@@ -1,0 +1,151 @@
+/**
+ * A film of a seed: the last seconds of a run as a page of its own, drawn like the playground, from what the production code did.
+ *
+ * @module
+ */
+import { describeMessage } from "../../web/messages.ts";
+import { record } from "../../web/recorder.ts";
+import { emptyTape, type Flight, forgetBefore, linkName, type Tape } from "../../web/tape.ts";
+import type { PeerMessage, RaftEvent } from "../../raft/core/message.ts";
+import { Raft } from "../../raft/core/raft.ts";
+import { nameOf } from "../../raft/core/types.ts";
+import type { Simulation } from "../../raft/testing/mod.ts";
+import { TcpTransport } from "../../raft/wire/tcp_transport.ts";
+import { runSeed } from "./run_seed.ts";
+import type { RunOptions, SeedReport } from "./seed_report.ts";
+import { traceReplayPage } from "../../tools/site.ts";
+
+/** So much is kept, in milliseconds of the cluster. */
+const keptMs = 20_000;
+/** What is older is forgotten once in so many messages. */
+const forgetEvery = 5_000;
+
+/** Runs a seed and writes its film; what an option of the run says holds here, too. */
+export async function replaySeed(seed: number, options: RunOptions, file: string): Promise<SeedReport> {
+  let tape: Tape = emptyTape([]);
+  const simulations: Simulation[] = [];
+  // A seed may have two clusters, one after the other. The last one is shown: a violation ends the run.
+  const watch = (simulation: Simulation, names: readonly string[]): Disposable => {
+    simulations.push(simulation);
+    tape = emptyTape(names);
+    return film(simulation, tape);
+  };
+  const report = await runSeed(seed, { ...options, watch });
+  const { violation } = report;
+  const endMs = simulations.at(-1)?.nowMs ?? 0;
+  forgetBefore(tape, endMs - keptMs);
+  const title = violation === null ? `Seed ${seed}: all checks held` : `Seed ${seed}: violation of ${violation.check}`;
+  const text = violation === null ? "" : plain(violation.message);
+  const rule = violation === null ? "" : await ruleOf(violation.check);
+  await Deno.writeTextFile(file, await traceReplayPage({ title, text, rule, endMs, tape }));
+  return report;
+}
+
+/** Names in place of member ids and lives. */
+function plain(message: string): string {
+  return message.replace(/\b(n\d+)#[#\w]+/g, "$1");
+}
+
+/** What an invariant says, from the top of its module; empty for other checks. */
+async function ruleOf(check: string): Promise<string> {
+  const file = new URL(`./invariants/${check.replaceAll("-", "_")}.ts`, import.meta.url);
+  const text = await Deno.readTextFile(file).catch(() => "");
+  const [, comment = ""] = /^\/\*\*\n(.*?)\n \*\n/s.exec(text) ?? [];
+  return comment.replace(/^ \* ?/gm, "").replaceAll("\n", " ");
+}
+
+/** Puts messages, cuts and faults on the tape, beside what nodes do. */
+function film(simulation: Simulation, tape: Tape): Disposable {
+  const recording = record(simulation, tape);
+  const { send } = TcpTransport.prototype;
+  const { step } = Raft.prototype;
+  const { trace } = simulation;
+  const line = trace.line.bind(trace);
+  const messages = new Messages(simulation, tape);
+  let isOver = false;
+  TcpTransport.prototype.send = function (message: PeerMessage): void {
+    messages.sent(message);
+    send.call(this, message);
+  };
+  Raft.prototype.step = function (event: RaftEvent): void {
+    if (event.type === "message") messages.received(event.message);
+    step.call(this, event);
+  };
+  trace.line = (timeMs: number, text: string): void => {
+    line(timeMs, text);
+    const [, change, violation] = /^(?:network: (.*)|VIOLATION of (.*))$/s.exec(text) ?? [];
+    if (change !== undefined) {
+      tape.notes.push({ atMs: timeMs, kind: "fault", text: change });
+      tape.cuts.push({ atMs: timeMs, links: cutLinks(simulation, tape.nodes) });
+    }
+    // It is told again as the run ends.
+    if (violation !== undefined && !isOver) {
+      tape.notes.push({ atMs: timeMs, kind: "violation", text: plain(violation) });
+    }
+    isOver ||= violation !== undefined;
+  };
+  return {
+    [Symbol.dispose](): void {
+      TcpTransport.prototype.send = send;
+      Raft.prototype.step = step;
+      trace.line = line;
+      recording[Symbol.dispose]();
+    },
+  };
+}
+
+/** Links that let nothing through in one direction at least. */
+function cutLinks({ network }: Simulation, nodes: readonly string[]): string[] {
+  const isCut = (one: string, other: string): boolean => network.isBlocked(one, other) || network.isBlocked(other, one);
+  return nodes.flatMap((one, at) =>
+    nodes.slice(at + 1).filter((other) => isCut(one, other)).map((other) => linkName(one, other))
+  );
+}
+
+/** Finds for each message that arrives the one that was sent; what never arrives was lost. */
+class Messages {
+  readonly #simulation: Simulation;
+  readonly #tape: Tape;
+  /** Messages that have not arrived, by what they say. */
+  readonly #inFlight = new Map<string, Flight[]>();
+  #count = 0;
+
+  constructor(simulation: Simulation, tape: Tape) {
+    this.#simulation = simulation;
+    this.#tape = tape;
+  }
+
+  sent(message: PeerMessage): void {
+    const [from, to] = [nameOf(message.from), nameOf(message.to)];
+    if (message.type === "StateDigest" || !this.#tape.nodes.includes(from) || !this.#tape.nodes.includes(to)) return;
+    const { nowMs } = this.#simulation;
+    const text = describeMessage(message);
+    const entries = message.type === "AppendEntries" ? message.entries.length : 0;
+    // Until it arrives it counts as lost half a millisecond after it was sent.
+    const end = { endMs: nowMs + 0.5, isLost: true };
+    const flight = { id: ++this.#count, from, to, type: message.type, text, entries, sentMs: nowMs, ...end };
+    this.#tape.flights.push(flight);
+    const key = keyOf(message);
+    const waiting = this.#inFlight.get(key);
+    if (waiting === undefined) this.#inFlight.set(key, [flight]);
+    else waiting.push(flight);
+    if (this.#count % forgetEvery > 0) return;
+    forgetBefore(this.#tape, nowMs - keptMs);
+    for (const [name, [oldest]] of this.#inFlight) {
+      if (oldest === undefined || oldest.sentMs < nowMs - keptMs) this.#inFlight.delete(name);
+    }
+  }
+
+  received(message: PeerMessage): void {
+    const flight = this.#inFlight.get(keyOf(message))?.shift();
+    if (flight === undefined) return;
+    flight.endMs = this.#simulation.nowMs;
+    flight.isLost = false;
+  }
+}
+
+function keyOf(message: PeerMessage): string {
+  return `${message.from} ${message.to} ${message.type} ${message.term} ${
+    message.type === "StateDigest" ? "" : describeMessage(message)
+  }`;
+}

@@ -1,0 +1,102 @@
+/**
+ * The built site in Chromium, where the bundle runs with the stand-ins of `tools/browser.ts` for Node's modules. The live page of
+ * a real node is tested in `e2e/monitoring_long_test.ts`.
+ *
+ * @module
+ */
+import { assertEquals, assertNotEquals, assertRejects } from "@std/assert";
+import { scenes } from "../../web/scenes.ts";
+import { buildSite } from "../../tools/site.ts";
+import { BrowserPage } from "../runtimes/browser_page.ts";
+import { skipsChromium } from "../runtimes/chromium.ts";
+import { replaySeed } from "../simulation/trace_replay.ts";
+
+const contentTypes: Readonly<Record<string, string>> = { html: "text/html", js: "text/javascript", css: "text/css" };
+
+function serveFiles(directory: string): Deno.HttpServer<Deno.NetAddr> {
+  return Deno.serve({ hostname: "127.0.0.1", port: 0, onListen: () => {} }, async ({ url }) => {
+    const { pathname } = new URL(url);
+    const body = await Deno.readFile(directory + pathname).catch(() => null);
+    const type = contentTypes[pathname.split(".").at(-1) ?? ""] ?? "application/octet-stream";
+    return new Response(body, { status: body === null ? 404 : 200, headers: { "content-type": type } });
+  });
+}
+
+/** Opens a scene, and lets it run at full speed. */
+async function startScene(page: BrowserPage, site: string, id: string): Promise<void> {
+  await page.open(`${site}/docs/playground/index.html#${id}`);
+  // The page catches errors of the start, and shows them instead of the nodes.
+  const [shown] = await page.untilText("#stage .name, main", /^n1$|(?:scene cannot begin|playground cannot start).*/);
+  assertEquals(shown, "n1");
+  await page.evaluate(`document.getElementById("speed").value = 4`);
+}
+
+/** Waits until the stage shows a leader whose name matches `name`; returns the name. */
+async function untilLeader(page: BrowserPage, name = "n\\d"): Promise<string> {
+  const [, leader = ""] = await page.untilText("#stage .node.leader .name", new RegExp(`^(${name})$`));
+  return leader;
+}
+
+async function killTheLeader(page: BrowserPage, site: string): Promise<void> {
+  await startScene(page, site, "live");
+  await page.untilText("#tally", /acknowledged/);
+  const leader = await untilLeader(page);
+  await page.evaluate(`document.getElementById("kill").click()`);
+  await page.untilText("#stage .node.off .name", new RegExp(`^${leader}$`));
+  await untilLeader(page, `(?!${leader})n\\d`);
+  const [writes] = await page.untilText("#tally", /^\d+/);
+  await page.untilText("#tally", new RegExp(`^(?!${writes} )\\d+ writes`));
+}
+
+async function replayTrace(page: BrowserPage, site: string, directory: string): Promise<void> {
+  await replaySeed(2, { chaosMs: 2_000, focus: "coups" }, `${directory}/film.html`);
+  await page.open(`${site}/film.html`);
+  await untilLeader(page);
+  assertNotEquals(await page.texts("#logs td"), []);
+  const [end] = await page.untilText("#time", /.+/);
+  await page.evaluate(
+    `document.getElementById("line").value = 0; document.getElementById("line").dispatchEvent(new Event("input"))`,
+  );
+  await page.untilText("#time", new RegExp(`^(?!${RegExp.escape(end)}$).`));
+}
+
+Deno.test({
+  name: "the built site works in Chromium, without an error on the console",
+  ignore: await skipsChromium(),
+  async fn(test) {
+    await using cleanup = new AsyncDisposableStack();
+    const directory = await Deno.makeTempDir({ prefix: "balsa-site-" });
+    cleanup.defer(() => Deno.remove(directory, { recursive: true }));
+    await buildSite(directory);
+    const site = `http://127.0.0.1:${cleanup.use(serveFiles(directory)).addr.port}`;
+    const page = cleanup.use(await BrowserPage.start());
+    const step = (name: string, body: () => Promise<unknown>): Promise<boolean> =>
+      test.step(name, async () => {
+        page.errors.length = 0;
+        await body();
+        assertEquals(page.errors, []);
+      });
+
+    await step("the front page links to the playground", async () => {
+      await page.open(`${site}/index.html`);
+      await page.untilText("nav a", /^Playground$/);
+    });
+    for (const { id, title } of scenes) {
+      await step(`the scene "${title}" starts and has a leader`, async () => {
+        await startScene(page, site, id);
+        assertEquals(await page.texts("#title"), [title]);
+        await untilLeader(page);
+        assertEquals((await page.texts("#notes li")).filter((text) => /ends here|does not start/.test(text)), []);
+      });
+    }
+    await step('"Kill the leader" elects another, and writes continue', () => killTheLeader(page, site));
+    await step("the trace replay page shows a run, and seeks in it", () => replayTrace(page, site, directory));
+    await test.step("errors on the console are noticed", async () => {
+      for (const script of ['console.error("x")', "setTimeout(() => missing())", 'fetch("/missing")']) {
+        page.errors.length = 0;
+        await page.evaluate(script);
+        await assertRejects(() => page.untilText("#missing", /./), Error, "The console has errors");
+      }
+    });
+  },
+});

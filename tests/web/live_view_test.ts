@@ -1,0 +1,123 @@
+/** What the page of a live cluster says of it, and that a node serves the page that its sources give. */
+import { assert, assertEquals, assertMatch } from "@std/assert";
+import {
+  changesBetween,
+  cutLinks,
+  figuresOf,
+  frameOf,
+  leaderOf,
+  problemOf,
+  summaryOf,
+  verdictOf,
+} from "../../web/live_view.ts";
+import {
+  type ClusterStatus,
+  type MemberReport,
+  type ServiceStatus,
+  statusFromCbor,
+} from "../../raft/service/status.ts";
+import { livePageFile, livePageModule } from "../../tools/live_page.ts";
+
+function up(id: string, changes: Partial<ServiceStatus> = {}): MemberReport {
+  const told = { id, state: "running", role: "follower", term: 4, commitIndex: 9, lastApplied: 9 };
+  return { id, address: `${id}:7001`, kind: "up", status: { ...statusFromCbor(told), ...changes } };
+}
+
+function down(id: string): MemberReport {
+  return { id, address: `${id}:7001`, kind: "down", reason: "connection refused" };
+}
+
+/** Three voters, as n1 sees them. */
+function cluster(...members: MemberReport[]): ClusterStatus {
+  return { self: "n1", clusterName: "balsa", voters: ["n1", "n2", "n3"], members };
+}
+
+const peers = (isConnected: boolean) =>
+  ["n1", "n3"].map((id) => ({ id, address: `${id}:7001`, connected: id === "n1" || isConnected }));
+const leader = up("n2", { role: "leader", peers: peers(false) });
+const healthy = cluster(up("n1"), leader, up("n3"));
+
+Deno.test("live page: one sentence says how the cluster is", () => {
+  const says = (...members: MemberReport[]) => Object.values(verdictOf(cluster(...members)));
+  assertEquals(says(up("n1"), leader, up("n3")), ["All 3 members answer; n2 leads term 4.", "good"]);
+  assertEquals(says(up("n1"), leader, down("n3")), [
+    "n3 does not answer n1. The others are a majority and go on: n2 leads term 4.",
+    "warning",
+  ]);
+  assertEquals(says(up("n1"), leader, up("n3", { state: "diverged" }))[0]?.slice(0, 16), "n3 has stopped. ");
+  assertEquals(says(up("n1"), down("n2"), up("n3")), [
+    "n2 does not answer n1. The cluster has no leader at the moment; the members are electing one.",
+    "bad",
+  ]);
+  assertEquals(says(up("n1"), down("n2"), down("n3")), [
+    "No majority: n2 and n3 do not answer n1. " +
+    "The cluster takes no writes until 2 of its 3 voters run and reach each other.",
+    "bad",
+  ]);
+  assertEquals(says(up("n1", { state: "waiting", waiting: "n1 waits for n2" })), ["n1 waits for n2", "bad"]);
+});
+
+Deno.test("live page: the title says how many run", () => {
+  assertEquals([healthy, cluster(up("n1"), leader, down("n3"))].map(summaryOf), ["3 of 3 run", "2 of 3 run"]);
+});
+
+Deno.test("live page: a learner that answers is no part of a majority", () => {
+  assertMatch(verdictOf(cluster(up("n1"), down("n2"), down("n3"), up("n4"))).text, /^No majority: n2 and n3 do not/);
+});
+
+Deno.test("live page: the leader is the one of the latest term", () => {
+  assertEquals(leaderOf(cluster(up("n1", { role: "leader", term: 3 }), leader))?.id, "n2");
+  assertEquals(leaderOf(cluster(up("n1"), up("n2", { role: "leader", state: "failed" }))), null);
+});
+
+Deno.test("live page: a silent member that the leader reaches is cut from the reporting node only", () => {
+  assertEquals(cutLinks(healthy), []);
+  assertEquals(cutLinks(cluster(up("n1"), leader, down("n3"))), ["n1 n3", "n2 n3"]);
+  const reached = up("n2", { role: "leader", peers: peers(true) });
+  assertEquals(cutLinks(cluster(up("n1"), reached, down("n3"))), ["n1 n3"]);
+});
+
+Deno.test("live page: what has changed", () => {
+  assertEquals(changesBetween(healthy, healthy), []);
+  const without = cluster(up("n1"), down("n2"), up("n3"));
+  assertEquals(changesBetween(healthy, without), ["n2 does not answer", "No leader"]);
+  const after = cluster(up("n1", { role: "leader", term: 5 }), up("n2"), up("n4"));
+  assertEquals(changesBetween(without, after), [
+    "n2 answers again",
+    "n4 is a member",
+    "n3 is no member any more",
+    "n1 leads term 5",
+  ]);
+});
+
+Deno.test("live page: a member's figures and problems", () => {
+  const status: ServiceStatus = {
+    ...statusFromCbor({ id: "n1", commitIndex: 1_007, lastApplied: 1_006, logBytes: 1_536, connections: 3 }),
+    maxConnections: 4_096,
+    syncP99Ms: 0.419,
+    figures: { storeBytes: 2 ** 20, quotaBytes: 2 ** 22 },
+  };
+  assertEquals(Object.fromEntries(figuresOf(status, cluster(up("n2", { commitIndex: 1_009 })))), {
+    "Committed": "entry 1,007",
+    "Commit lag": "2 entries",
+    "Apply lag": "1 entry",
+    "Log": "1.5 KiB",
+    "Snapshot": "none",
+    "Store": "1.0 MiB, 25.0 %",
+    "Client connections": "3 of 4,096",
+    "fsync p99": "0.42 ms",
+  });
+  assertEquals([up("n1"), down("n1")].map(problemOf), ["", "connection refused"]);
+  assertMatch(problemOf(up("n1", { isDiskFull: true })), /^The disk is full/);
+  assertMatch(problemOf(up("n1", { state: "failed" })), /has failed; its log says why/);
+  assertEquals([up("n1"), down("n1"), up("n1", { state: "failed" })].map((member) => frameOf(member).power), [
+    "on",
+    "silent",
+    "stopped",
+  ]);
+});
+
+Deno.test("live page: the one in raft/monitoring is what its sources give", async () => {
+  const isSame = await Deno.readTextFile(livePageFile) === await livePageModule();
+  assert(isSame, "raft/monitoring/live_page.ts is not what its sources give; run: deno task live-page");
+});

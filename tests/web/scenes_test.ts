@@ -1,0 +1,117 @@
+/**
+ * The playground's scenes show what their texts say: the production code plays them here as it does in a page.
+ *
+ * @module
+ */
+import { assert, assertEquals } from "@std/assert";
+import { scenes } from "../../web/scenes.ts";
+import { latest, newestEntry, type NodeFrame, termAt } from "../../web/tape.ts";
+import { World } from "../../web/world.ts";
+
+/** Plays a scene to its end. */
+async function play(id: string): Promise<World> {
+  const scene = scenes.find((one) => one.id === id);
+  assert(scene !== undefined, `there is no scene ${id}`);
+  const world = new World(scene.world);
+  await world.simulation.run(async () => {
+    await scene.prepare(world);
+    world.tape.notes.length = 0;
+    await scene.play(world);
+  });
+  return world;
+}
+
+/** How all nodes were when something was said. */
+function framesAt(world: World, text: string): NodeFrame[] {
+  const note = world.tape.notes.find((one) => one.text.includes(text));
+  assert(note !== undefined, `nothing was said of "${text}"`);
+  return world.tape.nodes.map((name) => latest(world.tape.frames[name] ?? [], note.atMs)).filter((one) =>
+    one !== undefined
+  );
+}
+
+function told(world: World, pattern: RegExp): number {
+  return world.tape.notes.filter(({ text }) => pattern.test(text)).length;
+}
+
+Deno.test("scene: an election, and another one when the leader is gone", async () => {
+  using world = await play("election");
+  assertEquals(told(world, /leads term/), 2);
+});
+
+Deno.test("scene: a split vote leaves a term without a leader", async () => {
+  using world = await play("split-vote");
+  const candidates = framesAt(world, "Two votes for each").filter(({ role }) => role === "candidate");
+  assertEquals(candidates.length, 2);
+  const [{ term } = { term: 0 }] = candidates;
+  assertEquals(candidates.map((one) => one.term), [term, term]);
+  assertEquals(told(world, new RegExp(`leads term ${term}\\b`)), 0);
+  assertEquals(told(world, /leads term/), 1);
+});
+
+Deno.test("scene: after a partition the old leader gives up what it had not committed", async () => {
+  using world = await play("partition");
+  assert(told(world, /gives up/) >= 1);
+  assertEquals(told(world, /^get color: "green"/), 1);
+});
+
+Deno.test("scene: Figure 8, an entry on a majority that is not committed, and then replaced", async () => {
+  using world = await play("figure-8");
+  const before = framesAt(world, "is on a majority");
+  const index = Number(
+    world.tape.notes.map(({ text }) => /^Entry (\d+) is on a majority/.exec(text)?.[1]).find(Boolean),
+  );
+  const holders = before.filter((frame) => termAt(frame, index) === 2);
+  assert(holders.length >= 3);
+  for (const { commit } of before) assert(commit < index, `entry ${index} is committed`);
+  const said = world.tape.notes.find(({ text }) => text.includes("is on a majority"));
+  const shown = newestEntry(world.tape, said?.atMs ?? 0);
+  assertEquals([shown?.index, shown?.isSafe], [index, false]);
+  const after = world.tape.nodes.map((name) => world.node(name)).filter((one) => one?.power === "on");
+  for (const frame of after) {
+    assert(frame !== undefined && frame.commit >= index);
+    assertEquals(termAt(frame, index), 3);
+  }
+});
+
+Deno.test("scene: a latecomer gets a snapshot", async () => {
+  using world = await play("snapshot");
+  assertEquals(told(world, /has received a snapshot/), 1);
+  assert(world.tape.flights.some(({ type }) => type === "InstallSnapshot"));
+});
+
+Deno.test("live: a client goes on when the leader is killed, and an entry is safe once a majority has it", async () => {
+  using world = new World({ nodes: 5, seed: 1 });
+  let writes = 0;
+  await world.simulation.run(async () => {
+    await world.until(() => world.leader !== null, "a leader");
+    void world.keepWriting("visits", () => void writes++);
+    const holders = new Set<string>();
+    await world.until(() => {
+      const entry = newestEntry(world.tape, world.nowMs);
+      // An entry of an earlier term needs more than a majority.
+      if (entry !== null && entry.term === world.node(world.leader ?? "")?.term) {
+        holders.add(`${entry.holders.length > 2} ${entry.isSafe}`);
+      }
+      return writes >= 5;
+    }, "five writes");
+    assertEquals([...holders].sort(), ["false false", "true true"]);
+    const dead = world.leader;
+    world.killLeader();
+    const before = writes;
+    await world.until(() => writes > before + 5, "more writes");
+    assert(world.leader !== dead);
+    world.mend();
+    await world.until(() => world.tape.nodes.every((name) => (world.node(name)?.commit ?? 0) > 10), "all nodes");
+  });
+});
+
+Deno.test("scenes: the code that they name is there", async () => {
+  for (const { source } of scenes) {
+    const text = await Deno.readTextFile(new URL(`../../${source.file}`, import.meta.url));
+    assert(
+      new RegExp(`^(?:export function|function| ) *${source.name}\\(`, "m").test(text),
+      `${source.name} in ${source.file}`,
+    );
+  }
+});

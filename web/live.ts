@@ -1,0 +1,120 @@
+/// <reference lib="dom" />
+/**
+ * The page of a live cluster: asks the node that serves it once a second, and draws what it says.
+ *
+ * @module
+ */
+import { byId, html, setAttributes, setText } from "./elements.ts";
+import {
+  changesBetween,
+  cutLinks,
+  figuresOf,
+  frameOf,
+  problemOf,
+  summaryOf,
+  type Verdict,
+  verdictOf,
+} from "./live_view.ts";
+import { describeRole, Stage, termClass } from "./stage.ts";
+import { emptyTape } from "./tape.ts";
+import type { ClusterStatus } from "../raft/service/status.ts";
+
+/** Between an answer and the next question, in milliseconds. */
+const pauseMs = 1_000;
+/** A node that takes longer counts as silent. It may have to wait for other members itself. */
+const patienceMs = 5_000;
+/** So many changes are listed. */
+const listedNotes = 100;
+
+const main = byId("cluster", HTMLElement);
+const state = byId("state", HTMLParagraphElement);
+const notes = byId("notes", HTMLOListElement);
+
+let shown: ClusterStatus | null = null;
+let tape = emptyTape([]);
+let stage: Stage | null = null;
+/** When the node was last heard. */
+let heard = new Date();
+
+function note(text: string): void {
+  const now = new Date();
+  const time = html("time", { datetime: now.toISOString() }, now.toLocaleTimeString());
+  notes.prepend(html("li", {}, time, " ", text));
+  while (notes.children.length > listedNotes) notes.lastElementChild?.remove();
+}
+
+function say({ text, kind }: Verdict): void {
+  setText(state, text);
+  setAttributes(state, { class: kind });
+}
+
+function drawStage(cluster: ClusterStatus): void {
+  const names = cluster.members.map(({ id }) => id);
+  if (stage === null || names.join() !== tape.nodes.join()) {
+    stage?.close();
+    tape = emptyTape(names);
+    stage = new Stage(byId("stage", SVGSVGElement), tape, null);
+  }
+  for (const member of cluster.members) tape.frames[member.id]?.splice(0, 1, frameOf(member));
+  tape.cuts.splice(0, 1, { atMs: 0, links: cutLinks(cluster) });
+  stage.draw(0);
+}
+
+function drawNodes(cluster: ClusterStatus): void {
+  byId("nodes", HTMLElement).replaceChildren(...cluster.members.map((member) => {
+    const frame = frameOf(member);
+    const isOn = frame.power === "on";
+    const role = isOn && frame.term > 0 ? `${describeRole(frame)}, term ${frame.term}` : describeRole(frame);
+    const problem = problemOf(member);
+    const figures = member.kind === "up" ? figuresOf(member.status, cluster) : [];
+    return html(
+      "article",
+      { class: isOn ? `${frame.role} ${termClass(frame.term)}` : "off" },
+      html("h2", {}, member.id, " ", html("span", {}, role)),
+      html("p", { class: "address" }, member.address),
+      ...(problem === "" ? [] : [html("p", { class: "bad" }, problem)]),
+      html("dl", {}, ...figures.flatMap(([name, value]) => [html("dt", {}, name), html("dd", {}, value)])),
+    );
+  }));
+}
+
+function show(cluster: ClusterStatus): void {
+  const summary = summaryOf(cluster);
+  document.title = `${summary}: ${cluster.clusterName}`;
+  setText(byId("title", HTMLHeadingElement), summary);
+  setText(byId("seen", HTMLParagraphElement), `Cluster ${cluster.clusterName}, as ${cluster.self} sees it`);
+  main.hidden = false;
+  drawStage(cluster);
+  drawNodes(cluster);
+  const changes = shown === null ? [verdictOf(cluster).text] : changesBetween(shown, cluster);
+  for (const text of changes) note(text);
+  shown = cluster;
+}
+
+/** Asks the node, and returns what is to be said. What is shown from earlier becomes pale when it does not tell. */
+async function ask(): Promise<Verdict> {
+  const name = shown?.self ?? `The node at ${location.host}`;
+  try {
+    const response = await fetch("status.json", { signal: AbortSignal.timeout(patienceMs) });
+    main.classList.toggle("old", !response.ok);
+    heard = new Date();
+    if (!response.ok) return { text: `${name} cannot tell yet: ${await response.text()}`, kind: "bad" };
+    const cluster: ClusterStatus = await response.json();
+    show(cluster);
+    return verdictOf(cluster);
+  } catch {
+    main.classList.add("old");
+    const since = `${name} has not answered since ${heard.toLocaleTimeString()}.`;
+    const next = "The others may be well: open the page of another node.";
+    return { text: shown === null ? `${since} ${next}` : `${since} Below is what it said last. ${next}`, kind: "bad" };
+  }
+}
+
+for (;;) {
+  say(await ask());
+  await new Promise((resolve) => setTimeout(resolve, pauseMs));
+  // A page that is not seen costs nothing.
+  while (document.hidden) {
+    await new Promise((resolve) => document.addEventListener("visibilitychange", resolve, { once: true }));
+  }
+}

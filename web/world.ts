@@ -1,0 +1,325 @@
+/**
+ * A cluster of real servers in simulated machines, with what a page can do to it: cut power and links, delay and lose messages,
+ * write and read. Everything that happens is on its tape.
+ *
+ * @module
+ */
+import { Clerk, KvServer, type KvServerOptions, type Platform } from "../mod.ts";
+import type { Message, PeerMessage } from "../raft/core/message.ts";
+import type { Entry } from "../raft/core/types.ts";
+import { decodeMessage } from "../raft/wire/message_codec.ts";
+import { type FrameInfo, type HeldFrame, Simulation, type Timer } from "../raft/testing/mod.ts";
+import { describeMessage } from "./messages.ts";
+import { record } from "./recorder.ts";
+import { emptyTape, type Flight, latest, linkName, type NodeFrame, type Tape } from "./tape.ts";
+
+/** What makes a {@link World}. */
+export interface WorldOptions {
+  /** How many nodes: n1, n2, …. */
+  readonly nodes: number;
+  /** Everything that is drawn comes from here. */
+  readonly seed: number;
+  /** More options for each server. */
+  readonly server?: Pick<KvServerOptions, "limits" | "maxRaftState" | "timeoutMs">;
+}
+
+/** Between two nodes a message takes so long, in milliseconds; always the same on one link. */
+const flightMs = { least: 10, most: 25 };
+
+/** Between two writes of the client that never stops, in milliseconds. */
+const pauseMs = 25;
+
+/** So many writes can be told apart in the logs; none is under way for longer. */
+const maxNamed = 200;
+
+/** The length of a frame stands before its item. */
+const frameHeaderBytes = 4;
+
+/** A message under way. */
+interface Launched {
+  readonly flight: Flight;
+  readonly deliver: () => void;
+  timer: Timer;
+}
+
+export class World implements Disposable {
+  /** What has happened. */
+  readonly tape: Tape;
+  /** Virtual time, in which everything runs. */
+  readonly simulation: Simulation;
+  /** Loses every message for which it returns true. */
+  losesMessage: (message: Message, from: string, to: string) => boolean = () => false;
+  /**
+   * How much longer than the shortest election timeout a node waits, in multiples of it; drawn in [0, 1) where nothing is said.
+   * Counts from the next leader on that the node hears of.
+   */
+  readonly patience = new Map<string, number>();
+  readonly #options: WorldOptions;
+  readonly #peers: Readonly<Record<string, string>>;
+  readonly #recording: Disposable;
+  readonly #clerk: Clerk;
+  readonly #launched = new Map<number, Launched>();
+  readonly #cut = new Set<string>();
+  /** What was written and not yet seen in a log, to name entries by. */
+  readonly #written: { readonly label: string; readonly parts: readonly string[] }[] = [];
+  #nextFlight = 1;
+
+  /** All nodes start at once. */
+  constructor(options: WorldOptions) {
+    this.#options = options;
+    const names = Array.from({ length: options.nodes }, (_, position) => `n${position + 1}`);
+    this.#peers = Object.fromEntries(names.map((name, position) => [name, `127.0.0.1:${7001 + position}`]));
+    this.tape = emptyTape(names);
+    this.simulation = new Simulation({
+      seed: options.seed,
+      guard: false,
+      network: { latency: { minMs: 0.001, maxMs: 0.001 }, fragmentProbability: 0 },
+    });
+    this.simulation.network.intercept((frame) => this.#judge(frame));
+    this.#recording = record(this.simulation, this.tape);
+    for (const name of names) this.powerOn(name);
+    this.tape.notes.length = 0;
+    // Sooner than usual it asks another server, for time passes slowly here.
+    const patience = { timeoutMs: 3_000, attemptTimeoutMs: 300 };
+    this.#clerk = new Clerk(Object.values(this.#peers), { ...this.simulation.process("you").start(), ...patience });
+  }
+
+  /** The time of the cluster, in milliseconds. */
+  get nowMs(): number {
+    return this.simulation.nowMs;
+  }
+
+  /** How a node is now. */
+  node(name: string): NodeFrame | undefined {
+    return latest(this.tape.frames[name] ?? [], this.nowMs);
+  }
+
+  /** The node that leads the latest term, unless it is dead. */
+  get leader(): string | null {
+    const leaders = this.tape.nodes.filter((name) =>
+      this.node(name)?.power === "on" && this.node(name)?.role === "leader"
+    );
+    return leaders.sort((one, other) => (this.node(other)?.term ?? 0) - (this.node(one)?.term ?? 0))[0] ?? null;
+  }
+
+  /** Starts a node that is off. */
+  powerOn(name: string): void {
+    const process = this.simulation.process(name);
+    if (process.isAlive) return;
+    const machine = process.start();
+    const random = { next: () => this.patience.get(name) ?? machine.random.next() };
+    const platform: Platform = { ...machine, random };
+    const peers = this.#peers;
+    KvServer.start({ id: name, listen: peers[name] ?? "", peers, dataDir: "data", platform, ...this.#options.server })
+      .catch((error) => this.#tell("fault", `${name} does not start: ${error.message}`));
+  }
+
+  /** Cuts a node's power. */
+  powerOff(name: string): void {
+    this.simulation.process(name).kill({ kind: "power", disk: "none" });
+  }
+
+  /** Whether the link between two nodes is cut. */
+  isCut(one: string, other: string): boolean {
+    return this.#cut.has(linkName(one, other));
+  }
+
+  /** Cuts a link both ways, or mends it. */
+  setCut(one: string, other: string, isCut: boolean): void {
+    const name = linkName(one, other);
+    if (one === other || this.#cut.has(name) === isCut) return;
+    const { network } = this.simulation;
+    for (const [from, to] of [[one, other], [other, one]] as const) {
+      isCut ? network.block(from, to) : network.unblock(from, to);
+    }
+    if (isCut) this.#cut.add(name);
+    else this.#cut.delete(name);
+    this.tape.cuts.push({ atMs: this.nowMs, links: [...this.#cut] });
+    if (!isCut) return;
+    for (const { flight } of [...this.#launched.values()]) {
+      if (linkName(flight.from, flight.to) === name) this.lose(flight.id);
+    }
+  }
+
+  /** Cuts these nodes off from the others; without any, all reach each other again. */
+  partition(...group: readonly string[]): void {
+    const { nodes } = this.tape;
+    for (const one of nodes) {
+      for (const other of nodes) this.setCut(one, other, group.includes(one) !== group.includes(other));
+    }
+  }
+
+  /** Loses a message that is under way. */
+  lose(id: number): void {
+    const launched = this.#launched.get(id);
+    if (launched === undefined) return;
+    launched.timer.cancel();
+    this.#land(launched, true);
+  }
+
+  /** Lets a message arrive later than it would. */
+  delay(id: number, byMs: number): void {
+    const launched = this.#launched.get(id);
+    if (launched === undefined) return;
+    launched.timer.cancel();
+    launched.flight.endMs += byMs;
+    launched.timer = this.simulation.scheduler.at(launched.flight.endMs, () => this.#arrive(launched));
+  }
+
+  /** Cuts the leader's power, if there is a leader. */
+  killLeader(): void {
+    const { leader } = this;
+    if (leader !== null) this.powerOff(leader);
+  }
+
+  /** Gives all nodes power, and mends all links. */
+  mend(): void {
+    this.partition();
+    for (const name of this.tape.nodes) this.powerOn(name);
+  }
+
+  /** Writes on and on, without a word about it, and tells `onWritten` how long each write took. Ends with the cluster. */
+  async keepWriting(key: string, onWritten: (tookMs: number) => void): Promise<void> {
+    for (let count = 1;; count++) {
+      this.#name(key, String(count));
+      const startedMs = this.nowMs;
+      if (await this.#clerk.put(key, String(count)).then(() => true, () => false)) onWritten(this.nowMs - startedMs);
+      await this.sleep(pauseMs);
+    }
+  }
+
+  #name(key: string, value: string): void {
+    this.#written.push({ label: `${key}=${shorten(value)}`, parts: [asEncoded(key), asEncoded(value)] });
+    if (this.#written.length > maxNamed) this.#written.shift();
+  }
+
+  /** Writes, as a client that reaches every node. */
+  async put(key: string, value: string): Promise<string> {
+    this.#name(key, value);
+    return await this.#call(`put ${key} ${shorten(value)}`, async () => {
+      await this.#clerk.put(key, value);
+      return "done";
+    });
+  }
+
+  /** Reads, as a client that reaches every node. */
+  async get(key: string): Promise<string> {
+    return await this.#call(`get ${key}`, async () => JSON.stringify(await this.#clerk.get(key)));
+  }
+
+  /** Tells what a scene is about to show. */
+  tell(text: string): void {
+    this.#tell("story", text);
+  }
+
+  /** Resolves after so much time of the cluster. */
+  sleep(durationMs: number): Promise<void> {
+    return this.simulation.sleep(durationMs);
+  }
+
+  /** Resolves once `condition` holds, which is asked every millisecond; rejects after a minute of the cluster's time. */
+  async until(condition: () => boolean, what: string): Promise<void> {
+    const untilMs = this.nowMs + 60_000;
+    while (!condition()) {
+      if (this.nowMs > untilMs) throw new Error(`Waited a minute for ${what}`);
+      await this.sleep(1);
+    }
+  }
+
+  /** Ends all processes. */
+  [Symbol.dispose](): void {
+    this.simulation[Symbol.dispose]();
+    this.#recording[Symbol.dispose]();
+  }
+
+  async #call(what: string, run: () => Promise<string>): Promise<string> {
+    const startedMs = this.nowMs;
+    const outcome = await run().catch((error) => error instanceof Error ? error.message : String(error));
+    const text = `${what}: ${outcome}`;
+    this.#tell("client", `${text} (${Math.round(this.nowMs - startedMs)} ms)`);
+    return text;
+  }
+
+  #tell(kind: "story" | "client" | "fault", text: string): void {
+    this.tape.notes.push({ atMs: this.nowMs, kind, text });
+  }
+
+  #judge({ from, to, role, bytes }: FrameInfo): HeldFrame | null {
+    const message = role === "peer" && from !== to ? readMessage(bytes.subarray(frameHeaderBytes)) : null;
+    if (message === null || message.type === "StateDigest") return null;
+    if (message.type === "AppendEntries") this.#label(message.entries);
+    return { kind: "held", take: (deliver) => this.#launch(message, from, to, deliver) };
+  }
+
+  #launch(message: Message, from: string, to: string, deliver: () => void): void {
+    const { scheduler, random, nowMs } = this.simulation;
+    const takesMs = random.stream(linkName(from, to)).between(flightMs.least, flightMs.most);
+    const isLost = this.isCut(from, to) || this.losesMessage(message, from, to);
+    const endMs = nowMs + (isLost ? takesMs / 2 : takesMs);
+    const entries = message.type === "AppendEntries" ? message.entries.length : 0;
+    const id = this.#nextFlight++;
+    const flight = {
+      id,
+      from,
+      to,
+      type: message.type,
+      text: describeMessage(message),
+      entries,
+      sentMs: nowMs,
+      endMs,
+      isLost,
+    };
+    this.tape.flights.push(flight);
+    if (isLost) return;
+    const launched: Launched = { flight, deliver, timer: scheduler.at(endMs, () => this.#arrive(launched)) };
+    this.#launched.set(id, launched);
+  }
+
+  #arrive(launched: Launched): void {
+    this.#land(launched, !this.simulation.process(launched.flight.to).isAlive);
+    launched.deliver();
+  }
+
+  #land({ flight }: Launched, isLost: boolean): void {
+    this.#launched.delete(flight.id);
+    flight.endMs = this.nowMs;
+    flight.isLost = isLost;
+  }
+
+  /** Names entries that a leader sends by what was written. */
+  #label(entries: readonly Entry[]): void {
+    for (const entry of entries) {
+      const name = `${entry.index}.${entry.term}`;
+      if (name in this.tape.labels || entry.kind !== "command") continue;
+      const text = asText(entry.data);
+      const written = this.#written.findLast(({ parts }) => parts.every((part) => text.includes(part)));
+      if (written !== undefined) this.tape.labels[name] = written.label;
+    }
+  }
+}
+
+/** Each byte as one character. */
+function asText(bytes: Uint8Array): string {
+  let text = "";
+  for (const byte of bytes) text += String.fromCharCode(byte);
+  return text;
+}
+
+/** A text as it stands in a command: CBOR puts the length before a short one, and so tells it from a part of another. */
+function asEncoded(text: string): string {
+  const bytes = new TextEncoder().encode(text);
+  return (bytes.length < 24 ? String.fromCharCode(0x60 + bytes.length) : "") + asText(bytes);
+}
+
+function shorten(value: string): string {
+  return value.length > 12 ? `${value.slice(0, 11)}…` : value;
+}
+
+/** The message in a frame; null for a handshake or a ping. */
+function readMessage(item: Uint8Array): PeerMessage | null {
+  try {
+    return decodeMessage(item);
+  } catch {
+    return null;
+  }
+}
