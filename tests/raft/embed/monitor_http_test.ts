@@ -1,14 +1,8 @@
 /** Answers over HTTP, and the health of a node. */
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
-import {
-  answer,
-  cachedFor,
-  type HealthSample,
-  serveHttp,
-  warningsOf,
-  whyNotAlive,
-  whyNotReady,
-} from "../../../raft/embed/monitor.ts";
+import { type HealthSample, warningsOf, whyNotAlive, whyNotReady } from "../../../raft/embed/health.ts";
+import { cachedFor } from "../../../raft/monitoring/cached.ts";
+import { answer, serveHttp } from "../../../raft/monitoring/http.ts";
 import { NodeMetrics } from "../../../raft/monitoring/metrics.ts";
 import type { ManagedNode, NodeStatus } from "../../../raft/node/options.ts";
 import { ManualClock } from "../../manual_clock.ts";
