@@ -62,7 +62,8 @@ export {
   UnknownOutcomeError,
   type UnknownReason,
 } from "./node/errors.ts";
-export type { ApplyContext, CommandCodec, SnapshotSource, StateFigures, StateMachine } from "./node/state_machine.ts";
+export type { ApplyContext, CommandCodec, SnapshotSource, StateMachine } from "./node/state_machine.ts";
+export type { StateFigures } from "./monitoring/state_metrics.ts";
 
 export {
   CallError,

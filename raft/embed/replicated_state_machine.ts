@@ -5,6 +5,7 @@
  * @module
  */
 import type { LogIndex, NodeId } from "../core/types.ts";
+import { setStateGauges } from "../monitoring/state_metrics.ts";
 import { Commands, type SubmitCallback } from "../node/commands.ts";
 import { NotDoneError, type ReadOutcome, UnknownOutcomeError } from "../node/errors.ts";
 import { isCutOff } from "../node/leader_contact.ts";
@@ -89,15 +90,9 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
       clock: ports.clock,
       node: () => this.node,
     });
-    ports.metrics?.onRead(({ pendingCommands, storeKeys, openKvKeys, storeBytes, storeQuota, storeFit, sessions }) => {
-      pendingCommands.set(this.#commands.size);
-      const figures = options.machine.figures?.();
-      storeKeys.set(figures?.keys);
-      openKvKeys.set(figures?.openKvKeys);
-      storeBytes.set(figures?.storeBytes);
-      storeQuota.set(figures?.quotaBytes);
-      storeFit.set(figures?.fitBytes);
-      sessions.set(figures?.sessions);
+    ports.metrics?.onRead((instruments) => {
+      instruments.pendingCommands.set(this.#commands.size);
+      setStateGauges(instruments, options.machine.figures?.());
     });
     this.node = new RaftNode({
       ...ports,

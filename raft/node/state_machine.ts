@@ -20,6 +20,7 @@
  */
 import type { EntryId, LogIndex, Term } from "../core/types.ts";
 import { type CborValue, decodeCbor, encodeCbor } from "../encoding/cbor.ts";
+import type { StateFigures } from "../monitoring/state_metrics.ts";
 
 /** The position and time of a command; equal on every node. */
 export interface ApplyContext {
@@ -50,22 +51,6 @@ export function sourceOf(slices: Iterable<Uint8Array>): SnapshotSource {
       held = null;
     },
   };
-}
-
-/** The size of a state. Unknown figures are omitted. */
-export interface StateFigures {
-  /** Number of keys. */
-  readonly keys?: number;
-  /** Number of keys that were written through `Deno.openKv`; `keys` does not contain them. */
-  readonly openKvKeys?: number;
-  /** Bytes of keys and values. */
-  readonly storeBytes?: number;
-  /** Limit of `storeBytes`. */
-  readonly quotaBytes?: number;
-  /** The limit that this node's own memory would allow. */
-  readonly fitBytes?: number;
-  /** Number of clients' sessions. */
-  readonly sessions?: number;
 }
 
 /** Turns commands into bytes and back. `decode(encode(command))` must equal the command. */

@@ -11,13 +11,8 @@ import { mixWord } from "../../encoding/checksums.ts";
 import { ShapeError } from "../../encoding/fields.ts";
 import { endFrame, FrameReader } from "../../encoding/snapshot_frames.ts";
 import type { Tell } from "../../monitoring/events.ts";
-import {
-  type ApplyContext,
-  type SnapshotSource,
-  sourceOf,
-  type StateFigures,
-  type StateMachine,
-} from "../../node/state_machine.ts";
+import type { StateFigures } from "../../monitoring/state_metrics.ts";
+import { type ApplyContext, type SnapshotSource, sourceOf, type StateMachine } from "../../node/state_machine.ts";
 import { digestOf } from "../../node/value_digest.ts";
 import {
   type ChangesEntry,

@@ -1,0 +1,32 @@
+/**
+ * The statistics that a state machine can report, and the gauge for each. The layers in between pass them through unread.
+ *
+ * @module
+ */
+import type { NodeInstruments } from "./metrics.ts";
+
+/** Statistics about a state machine's state. Each is exported as a metric; omit those that do not apply. */
+export interface StateFigures {
+  /** Number of keys. */
+  readonly keys?: number;
+  /** Number of keys written through `Deno.openKv`; not included in `keys`. */
+  readonly openKvKeys?: number;
+  /** Total size of keys and values, in bytes. */
+  readonly storeBytes?: number;
+  /** Upper limit of `storeBytes`. */
+  readonly quotaBytes?: number;
+  /** The largest `storeBytes` that fits in this node's memory. */
+  readonly fitBytes?: number;
+  /** Number of client sessions. */
+  readonly sessions?: number;
+}
+
+/** Sets the gauge of each statistic that is present. */
+export function setStateGauges(instruments: NodeInstruments, statistics: StateFigures | undefined): void {
+  instruments.storeKeys.set(statistics?.keys);
+  instruments.openKvKeys.set(statistics?.openKvKeys);
+  instruments.storeBytes.set(statistics?.storeBytes);
+  instruments.storeQuota.set(statistics?.quotaBytes);
+  instruments.storeFit.set(statistics?.fitBytes);
+  instruments.sessions.set(statistics?.sessions);
+}
