@@ -153,23 +153,18 @@ export {
 
 export { RaftNode } from "./node/node.ts";
 export type { ReadIndexCallback, ReadIndexOutcome } from "./node/reads.ts";
-export type { NodeState, NodeStatus } from "./node/options.ts";
+export type { NodeState, NodeStatus } from "./node/status.ts";
 export { DivergenceError, type DivergenceVerdict } from "./node/replica_check.ts";
+export type { ClusterView, ManagedNode, MembersPort, ReadableState, VersionObstacle } from "./node/members_port.ts";
 export {
   type Applier,
-  type ClusterView,
   defaultLimits,
-  defaultTiming,
   type LogQuota,
-  type ManagedNode,
-  type MembersPort,
   type NodePorts,
   type RaftLimits,
   type RaftNodeOptions,
-  type ReadableState,
-  type Timing,
-  type VersionObstacle,
 } from "./node/options.ts";
+export { defaultTiming, type Timing } from "./node/timing.ts";
 export { type Clock, realClock, type Timer } from "./ports/clock.ts";
 export { type Random, realRandom } from "./ports/clock.ts";
 

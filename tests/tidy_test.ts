@@ -26,8 +26,11 @@ import type { Source } from "./tidy/source.ts";
 const replicatedMachine = [
   "raft/embed/replicated_state_machine.ts",
   "raft/node/errors.ts",
+  "raft/node/members_port.ts",
   "raft/node/options.ts",
   "raft/node/state_machine.ts",
+  "raft/node/status.ts",
+  "raft/node/timing.ts",
   "raft/node/value_digest.ts",
 ];
 

@@ -7,7 +7,7 @@ import { keepVersionsSince, maxStoreBytes } from "../limits.ts";
 import type { Operation } from "../operations/mod.ts";
 import { getHeapStatistics } from "node:v8";
 import type { Platform } from "../../raft/mod.ts";
-import { defaultUpgradeAfterMs, type VersionObstacle } from "../../raft/node/options.ts";
+import { defaultUpgradeAfterMs, type VersionObstacle } from "../../raft/node/members_port.ts";
 import type { Clock, Timer } from "../../raft/ports/clock.ts";
 
 /**

@@ -4,7 +4,7 @@
  * @module
  */
 import type { EventName } from "../monitoring/events.ts";
-import type { ManagedNode } from "../node/options.ts";
+import type { ManagedNode } from "../node/members_port.ts";
 import type { CertificateEnd } from "../ports/tls_files.ts";
 
 /** Returns why the process should be restarted; null if its node runs or is about to. */

@@ -12,7 +12,7 @@ import { cachedFor } from "../monitoring/cached.ts";
 import { EventLog, type NodeEvent, type Tell, textLine, writeLine } from "../monitoring/events.ts";
 import { answer, type HttpServer, serveHttp, type Watched } from "../monitoring/http.ts";
 import { exportMetrics, type Gauge, type NodeInstruments, NodeMetrics } from "../monitoring/metrics.ts";
-import type { ManagedNode } from "../node/options.ts";
+import type { ManagedNode } from "../node/members_port.ts";
 import type { Clock, Timer } from "../ports/clock.ts";
 import type { DiskRoom, FileSystem } from "../ports/file_system.ts";
 import { type CertificateEnd, certificateEndOf, type TlsOptions } from "../ports/tls_files.ts";

@@ -10,14 +10,10 @@ import { Commands, type SubmitCallback } from "../node/commands.ts";
 import { NotDoneError, type ReadOutcome, UnknownOutcomeError } from "../node/errors.ts";
 import { isCutOff } from "../node/leader_contact.ts";
 import { RaftNode } from "../node/node.ts";
-import {
-  type MachineOptions,
-  type MembersPort,
-  type NodePorts,
-  type NodeStatus,
-  slowestBytesPerMs,
-  type VersionObstacle,
-} from "../node/options.ts";
+import type { MembersPort, VersionObstacle } from "../node/members_port.ts";
+import type { MachineOptions, NodePorts } from "../node/options.ts";
+import type { NodeStatus } from "../node/status.ts";
+import { slowestBytesPerMs } from "../node/timing.ts";
 import type { ReadIndexOutcome } from "../node/reads.ts";
 import type { SnapshotView } from "../node/snapshots.ts";
 import { cborCodec, type CommandCodec } from "../node/state_machine.ts";

@@ -8,7 +8,7 @@ import { emptyConfiguration, membersOf } from "../core/configuration.ts";
 import { type Configuration, nameOf, type NodeId } from "../core/types.ts";
 import type { OpenStorageOptions } from "./open_storage.ts";
 import { NodeClient } from "./protocol.ts";
-import type { ClusterView } from "../node/options.ts";
+import type { ClusterView } from "../node/members_port.ts";
 import type { Random } from "../ports/clock.ts";
 import type { MetaFile } from "../storage/meta.ts";
 import { anonymousHello, type Caller, type ConnectionRole, type Hello } from "../wire/hello.ts";

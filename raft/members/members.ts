@@ -45,7 +45,7 @@ import { MembershipManager } from "./membership_manager.ts";
 import { addText, namesOf, olderText } from "./next_membership.ts";
 import { type About, type MemberReply, type MemberRequest, NodeClient, serveRequests } from "./protocol.ts";
 import { replyFrom, sourceOfRunning } from "./repair.ts";
-import type { ClusterView, ManagedNode, MembersPort, VersionObstacle } from "../node/options.ts";
+import type { ClusterView, ManagedNode, MembersPort, VersionObstacle } from "../node/members_port.ts";
 import type { Caller, Hello, HelloReply } from "../wire/hello.ts";
 import type { AcceptedConnection, HelloRefusal } from "../wire/listener.ts";
 import type { TcpTransport } from "../wire/tcp_transport.ts";

@@ -29,7 +29,7 @@ import {
   NodeClient,
   type NodeClientOptions,
 } from "./protocol.ts";
-import type { ReadableState } from "../node/options.ts";
+import type { ReadableState } from "../node/members_port.ts";
 import { agreement, KnownLog, learnFromEachOther, runsOf, type TermRun } from "../storage/known_log.ts";
 import { type DamagedLog, missingEntries } from "../storage/damaged_log.ts";
 

@@ -13,7 +13,7 @@ import {
   type SnapshotMeta,
   zeroEntryId,
 } from "../core/types.ts";
-import type { NodeContext } from "./options.ts";
+import type { NodeContext } from "./context.ts";
 
 /** Most entries applied between two looks at the clock; fewer when the state machine is slow. */
 const maxSliceEntries = 256;

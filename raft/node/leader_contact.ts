@@ -5,7 +5,7 @@
  */
 import type { RaftStatus } from "../core/raft.ts";
 import type { EntryId, LogIndex, NodeId, Term } from "../core/types.ts";
-import type { NodeContext } from "./options.ts";
+import type { NodeContext } from "./context.ts";
 
 /** After this many heartbeats without a message, the leader may be gone: callers are no longer sent to it. */
 const missedHeartbeats = 3;

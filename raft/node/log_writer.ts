@@ -18,7 +18,7 @@ import { invariant } from "../core/invariant.ts";
 import type { RaftStatus } from "../core/raft.ts";
 import type { PersistBatch } from "../core/ready.ts";
 import type { NodeId } from "../core/types.ts";
-import type { NodeContext } from "./options.ts";
+import type { NodeContext } from "./context.ts";
 import { DiskFullError } from "../storage/storage.ts";
 
 /** How many election timeouts a write may take before the leader looks for a voter with a better disk. */

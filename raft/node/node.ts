@@ -26,18 +26,11 @@ import { Commands, type CommandTaker, type NodeCommands, type ProposeCallback } 
 import { LostDataError } from "./errors.ts";
 import { LeaderContact, successorIn } from "./leader_contact.ts";
 import { LogWriter } from "./log_writer.ts";
-import {
-  defaultLimits,
-  defaultTiming,
-  electionTimeoutMs,
-  type ManagedNode,
-  type NodeContext,
-  type NodeState,
-  type NodeStatus,
-  type RaftNodeOptions,
-  type ReadableState,
-  type Timing,
-} from "./options.ts";
+import type { NodeContext } from "./context.ts";
+import type { ManagedNode, ReadableState } from "./members_port.ts";
+import { defaultLimits, type RaftNodeOptions } from "./options.ts";
+import type { NodeState, NodeStatus } from "./status.ts";
+import { defaultTiming, electionTimeoutMs, type Timing } from "./timing.ts";
 import { type ReadIndexCallback, Reads } from "./reads.ts";
 import { DivergenceError, ReplicaCheck } from "./replica_check.ts";
 import { SnapshotExchange } from "./snapshots.ts";

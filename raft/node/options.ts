@@ -1,87 +1,20 @@
 /**
- * What a node and the parts around it know of each other: its status, its timing and limits, its options, and those of a
- * replicated state machine.
+ * The options of a node and of a replicated state machine.
  *
  * @module
  */
 import type { RaftConfig } from "../core/config.ts";
-import type { Membership } from "../core/configuration.ts";
-import type { PeerMessage, RaftEvent } from "../core/message.ts";
-import type { Raft, RaftStatus } from "../core/raft.ts";
-import type {
-  Configuration,
-  ConfigurationEntry,
-  Entry,
-  EntryId,
-  LogIndex,
-  NodeId,
-  SnapshotMeta,
-  Term,
-} from "../core/types.ts";
+import type { Entry, NodeId, SnapshotMeta } from "../core/types.ts";
 import type { Tell } from "../monitoring/events.ts";
 import type { NodeMetrics } from "../monitoring/metrics.ts";
-import type { NodeCommands, ProposeCallback } from "./commands.ts";
-import type { ReadIndexCallback } from "./reads.ts";
-import type { StateMachine } from "./state_machine.ts";
 import type { Clock, Random } from "../ports/clock.ts";
-import type { Storage, StorageStatus } from "../storage/storage.ts";
+import type { Storage } from "../storage/storage.ts";
 import type { Transport } from "../wire/transport.ts";
-
-/**
- * Whether a node takes part. A failed node has broken an invariant or lost its disk. A diverged node's state differs
- * from the other replicas', or may differ. Both stay silent until they are restarted.
- */
-export type NodeState = "running" | "stopped" | "failed" | "diverged";
-
-/** The core's status, with that of the driver and the disk. */
-export interface NodeStatus extends RaftStatus {
-  /** Whether the node takes part. */
-  readonly state: NodeState;
-  /** What the node waits for and what to do next, as text for operators; empty for a member in service. */
-  readonly waiting: string;
-  /**
-   * The last index at which a majority of the replicas, including this one, had the same state; 0 if there is none yet.
-   */
-  readonly agreedIndex: LogIndex;
-  /** Whether the disk is full. The node takes no commands then. */
-  readonly isDiskFull: boolean;
-  /** What the disk stores. */
-  readonly storage: StorageStatus;
-}
-
-/**
- * How fast a node reacts. All nodes of a cluster should use the same values; reads by lease are linearizable only then.
- */
-export interface Timing {
-  /** Length of a tick in milliseconds; > 0. The next two are counted in ticks. */
-  readonly tickMs: number;
-  /** Ticks between heartbeats of a leader; >= 1. */
-  readonly heartbeatTicks: number;
-  /** Ticks without a leader before a follower campaigns, drawn from [n, 2n); > 2 * heartbeatTicks. */
-  readonly electionTimeoutTicks: number;
-  /**
-   * How many times as fast as one node's monotonic clock another's may run; >= 1. Only reads by lease rely on it: the
-   * larger it is, the shorter a lease. See {@link RaftConfig.clockDriftBound}.
-   */
-  readonly clockDriftBound: number;
-}
-
-/**
- * Heartbeats every 50 ms, elections after 300 to 600 ms: for nodes in one data centre. Clocks may differ by a factor of
- * two, which leaves a lease 112 ms.
- */
-export const defaultTiming: Timing = {
-  tickMs: 25,
-  heartbeatTicks: 2,
-  electionTimeoutTicks: 12,
-  clockDriftBound: 2,
-};
-
-/**
- * The slowest pace at which a large request may travel, from the client to the leader and on to a follower: 0.4 Mbit/s. Who waits
- * for its answer waits longer by that. Sent again before it has arrived, it would fill a slow line with copies of itself.
- */
-export const slowestBytesPerMs = 50;
+import type { NodeCommands } from "./commands.ts";
+import type { MembersPort } from "./members_port.ts";
+import type { StateMachine } from "./state_machine.ts";
+import type { NodeStatus } from "./status.ts";
+import type { Timing } from "./timing.ts";
 
 /** The core's limits; see {@link RaftConfig} for each. */
 export type RaftLimits = Pick<
@@ -115,84 +48,6 @@ export interface LogQuota {
   fill(bytes: number): void;
   /** Whether a follower must reject entries for now. */
   readonly isExceeded: boolean;
-}
-
-/** The cluster as a node sees it. */
-export interface ClusterView {
-  /** The leader that the node follows, possibly itself; null if there is none. */
-  readonly leader: NodeId | null;
-  /** The latest configuration in its log. */
-  readonly configuration: Configuration;
-}
-
-/** A running node, as its membership logic sees it. */
-export interface ManagedNode {
-  /** Its member id. */
-  readonly id: NodeId;
-  /** The part of its log that other nodes may read. */
-  readonly readableState: ReadableState;
-  /** Its status. */
-  status(): NodeStatus;
-  /** See `RaftNode.hasCaughtUp`. */
-  readonly hasCaughtUp: boolean;
-  /** See `RaftNode.changeConfiguration`. */
-  changeConfiguration(membership: Membership, callback: ProposeCallback): void;
-  /** See `RaftNode.transferLeadership`. */
-  transferLeadership(to: NodeId): void;
-  /** See `RaftNode.handOver`. */
-  handOver(): Promise<void>;
-  /** See `RaftNode.readIndex`. */
-  readIndex(callback: ReadIndexCallback, timeoutMs: number): void;
-}
-
-/** Decides whether a node takes part, and with which member id; see `raft/members/`. */
-export interface MembersPort {
-  /**
-   * Resolves when the node belongs to a cluster: to the cluster's first entry if the node's log may lack it. Before,
-   * the node receives and sends nothing. Rejects with the error that stops the node.
-   */
-  readonly entered: Promise<ConfigurationEntry | null>;
-  /** What the node waits for and what to do next, as text for operators; empty for a member in service. */
-  readonly waiting: string;
-  /** Whether another cluster continues this one: the node serves nothing. */
-  readonly isContinued?: boolean;
-  /** Called once with the node, before it runs. */
-  attach(node: ManagedNode): void;
-  /** Called when the leader or the configuration has changed. */
-  changed(view: ClusterView): void;
-  /** Called once per election timeout. */
-  tick(): void;
-  /**
-   * Raises the cluster's version if all members understand it, and were found to at each call of the last
-   * `understoodForMs`, 0 unless given. Resolves to the obstacle, or null. See `core/version.ts`.
-   */
-  raiseVersion(version: number, understoodForMs?: number): Promise<VersionObstacle | null>;
-}
-
-/**
- * How long all members must have understood a version before a leader raises the cluster's to it unasked, in milliseconds: the time in
- * which an operator may find out that the older release was better.
- */
-export const defaultUpgradeAfterMs: number = 10 * 60 * 1000;
-
-/** Why a cluster's version cannot be raised. */
-export type VersionObstacle = "notUnderstood" | "notLeader" | "configurationChangeInProgress";
-
-/** What other nodes may read of a running node's log. It changes while the node runs. */
-export interface ReadableState {
-  /** Latest term the node has seen. */
-  readonly currentTerm: Term;
-  /** Its log. */
-  readonly log: {
-    /** Index of the first entry that is not compacted away. */
-    readonly firstIndex: LogIndex;
-    /** The last entry. */
-    readonly last: EntryId;
-    /** Term of the entry at `index`; undefined if it is compacted away or does not exist yet. */
-    termAt(index: LogIndex): Term | undefined;
-    /** Entries from index `from` on. */
-    slice(from: LogIndex, maxEntries: number, maxBytes: number): readonly Entry[];
-  };
 }
 
 /** What committed entries are applied to; in Balsa a `StateMachineDriver`. */
@@ -247,28 +102,6 @@ export interface RaftNodeOptions extends NodePorts {
   readonly onStopped?: ((reason: Error | null) => void) | undefined;
 }
 
-/** What the parts of a {@link RaftNode} share. */
-export interface NodeContext extends Pick<RaftNodeOptions, "id" | "storage" | "clock" | "applier" | "tell"> {
-  /** The latest version that the node understands. */
-  readonly version: number;
-  /** How fast it reacts. */
-  readonly timing: Timing;
-  /** Its core, to be read. */
-  readonly raft: Raft;
-  /** Sends to another node. */
-  readonly send: (message: PeerMessage) => void;
-  /** Passes an event to the core, in the next turn. */
-  readonly enqueue: (event: RaftEvent) => void;
-  /** Asks for a turn. */
-  readonly wake: () => void;
-  /** Stops the node for good, because a part of it is broken. */
-  readonly fail: (error: unknown) => void;
-}
-
-/** The shortest election timeout in milliseconds. */
-export function electionTimeoutMs(timing: Timing): number {
-  return timing.tickMs * timing.electionTimeoutTicks;
-}
 /** Options of a replicated machine, apart from those of its node. */
 export interface MachineOptions<Command, Result, Query = never, Answer = never> {
   /** The machine, in its initial state. The log and snapshots restore its last state. */
@@ -288,25 +121,4 @@ export interface MachineOptions<Command, Result, Query = never, Answer = never> 
   readonly onStatus?: ((status: NodeStatus) => void) | undefined;
   /** Called once when the node has stopped: with the error if it failed, otherwise with null. Must not throw. */
   readonly onStopped?: ((reason: Error | null) => void) | undefined;
-}
-
-/** What the parts of a replicated machine share. */
-export interface MachineContext {
-  /** See {@link MachineOptions.maxRaftState}. */
-  readonly maxRaftStateBytes: number;
-  /** Time. */
-  readonly clock: Clock;
-  /** Returns the node whose entries are applied. */
-  readonly node: () => {
-    /** Index of the last applied entry. */
-    readonly appliedIndex: LogIndex;
-    /** See `RaftNode.storageStatus`. */
-    storageStatus(): Pick<StorageStatus, "logBytes" | "snapshotBytes">;
-    /** See `RaftNode.logBytesThrough`. */
-    logBytesThrough(index: LogIndex): number;
-    /** See `RaftNode.saveSnapshot`. */
-    saveSnapshot(snapshot: SnapshotMeta, chunks: AsyncIterable<Uint8Array>): Promise<boolean>;
-    /** See `RaftNode.fail`. */
-    fail(error: unknown): void;
-  };
 }

@@ -22,7 +22,7 @@ import { hasQuorum, isVoter, membersOf } from "../core/configuration.ts";
 import type { StateDigest } from "../core/message.ts";
 import type { Configuration, Entry, LogIndex, NodeId } from "../core/types.ts";
 import { crc32, mixWord } from "../encoding/checksums.ts";
-import type { NodeContext } from "./options.ts";
+import type { NodeContext } from "./context.ts";
 
 /** Digests are compared at indexes that are multiples of this. */
 export const checkpointEntries = 256;

@@ -9,7 +9,8 @@ import { scopedIdsVersion } from "../core/version.ts";
 import type { Commands } from "./commands.ts";
 import { LogPace, Snapshotter, type SnapshotView } from "./snapshots.ts";
 import type { RaftNode } from "./node.ts";
-import type { Applier, LogQuota, MachineContext } from "./options.ts";
+import type { MachineContext } from "./context.ts";
+import type { Applier, LogQuota } from "./options.ts";
 import { checkpointEntries, ReplicaDigest } from "./replica_check.ts";
 import {
   type CommandCodec,

@@ -37,7 +37,7 @@ import { Follow, LostContact } from "./follow.ts";
 import { initialProblem, ObjectMachine, type ObjectResult, type ReplicatedCommand } from "./object_machine.ts";
 import { MemberPrograms } from "./old_commands.ts";
 import { decodePlain, encodePlain } from "./state.ts";
-import { defaultUpgradeAfterMs } from "../node/options.ts";
+import { defaultUpgradeAfterMs } from "../node/members_port.ts";
 import { type NodeOptions, realPlatform } from "../embed/open.ts";
 import { CallError } from "../service/client/calls.ts";
 import { changesVersion } from "../service/server/changes_entry.ts";

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { defaultTiming } from "../../raft/node/options.ts";
+import { defaultTiming } from "../../raft/node/timing.ts";
 
 /** Bytes of a heartbeat and of its answer: about those of Balsa's. */
 const messageBytes = 64;

@@ -5,7 +5,7 @@
  */
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { Clerk, ClerkError, KvServer } from "../../kv/mod.ts";
-import { defaultTiming, electionTimeoutMs } from "../../raft/node/options.ts";
+import { defaultTiming, electionTimeoutMs } from "../../raft/node/timing.ts";
 import { defaultDiskProfile, type SimulatedDisk, Simulation } from "../../raft/testing/mod.ts";
 
 const timeoutMs = electionTimeoutMs(defaultTiming);

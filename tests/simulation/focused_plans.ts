@@ -5,7 +5,7 @@
  *
  * @module
  */
-import { defaultTiming, electionTimeoutMs, type Timing } from "../../raft/node/options.ts";
+import { defaultTiming, electionTimeoutMs, type Timing } from "../../raft/node/timing.ts";
 import {
   courseLongReordering,
   courseUnreliable,

@@ -5,7 +5,7 @@
  */
 import { hasQuorum, type Membership } from "../../raft/core/configuration.ts";
 import { type Configuration, nameOf, type NodeId } from "../../raft/core/types.ts";
-import { electionTimeoutMs } from "../../raft/node/options.ts";
+import { electionTimeoutMs } from "../../raft/node/timing.ts";
 import type { SimulatedCluster } from "./cluster.ts";
 import type { NemesisContext } from "./nemesis_context.ts";
 import type { Recovery } from "./recovery.ts";

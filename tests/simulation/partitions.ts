@@ -4,7 +4,7 @@
  * @module
  */
 import type { NodeId } from "../../raft/core/types.ts";
-import { electionTimeoutMs } from "../../raft/node/options.ts";
+import { electionTimeoutMs } from "../../raft/node/timing.ts";
 import { drawBlockMode, type NemesisContext } from "./nemesis_context.ts";
 import type { Recovery } from "./recovery.ts";
 

@@ -9,7 +9,7 @@
 import { Clerk } from "../../kv/client/clerk.ts";
 import { ClerkError } from "../../kv/client/errors.ts";
 import type { NodeId } from "../../raft/core/types.ts";
-import { electionTimeoutMs } from "../../raft/node/options.ts";
+import { electionTimeoutMs } from "../../raft/node/timing.ts";
 import { sleep } from "../../raft/ports/clock.ts";
 import type { SeededRandom, Simulation } from "../../raft/testing/mod.ts";
 import type { SimulatedCluster } from "./cluster.ts";

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { defaultTiming, type Timing } from "../../raft/node/options.ts";
+import { defaultTiming, type Timing } from "../../raft/node/timing.ts";
 import {
   courseLongReordering,
   courseUnreliable,

@@ -34,7 +34,7 @@ import {
 import type { CborValue } from "../../../raft/encoding/cbor.ts";
 import { ShapeError } from "../../../raft/encoding/fields.ts";
 import { NotDoneError, UnknownOutcomeError } from "../../../raft/node/errors.ts";
-import type { VersionObstacle } from "../../../raft/node/options.ts";
+import type { VersionObstacle } from "../../../raft/node/members_port.ts";
 import { type Clock, sleep } from "../../../raft/ports/clock.ts";
 import { defineThresholds } from "../../../raft/ports/thresholds.ts";
 

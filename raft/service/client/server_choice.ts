@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { slowestBytesPerMs } from "../../node/options.ts";
+import { slowestBytesPerMs } from "../../node/timing.ts";
 
 /**
  * Every how many rounds all servers are tried. With the pauses between rounds this is about a second after a leader is

@@ -7,7 +7,8 @@
 import type { NodeId } from "../../core/types.ts";
 import type { NotDoneReason } from "../../node/errors.ts";
 import type { RaftNode } from "../../node/node.ts";
-import type { MachineOptions, VersionObstacle } from "../../node/options.ts";
+import type { VersionObstacle } from "../../node/members_port.ts";
+import type { MachineOptions } from "../../node/options.ts";
 import { type ReadOptions, ReplicatedStateMachine } from "../../embed/replicated_state_machine.ts";
 import { sourceOf, type StateMachine } from "../../node/state_machine.ts";
 import { type NodeOptions, type OpenedRaft, openRaft, type OperatorRefusal, realPlatform } from "../../embed/open.ts";

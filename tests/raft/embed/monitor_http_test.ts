@@ -4,7 +4,8 @@ import { type HealthSample, warningsOf, whyNotAlive, whyNotReady } from "../../.
 import { cachedFor } from "../../../raft/monitoring/cached.ts";
 import { answer, serveHttp } from "../../../raft/monitoring/http.ts";
 import { NodeMetrics } from "../../../raft/monitoring/metrics.ts";
-import type { ManagedNode, NodeStatus } from "../../../raft/node/options.ts";
+import type { ManagedNode } from "../../../raft/node/members_port.ts";
+import type { NodeStatus } from "../../../raft/node/status.ts";
 import { ManualClock } from "../../manual_clock.ts";
 
 async function get(path: string, problem: string | null = null, method = "GET"): Promise<[number, string]> {

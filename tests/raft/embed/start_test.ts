@@ -5,7 +5,7 @@
  */
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { nameOf } from "../../../raft/core/types.ts";
-import type { NodeStatus } from "../../../raft/node/options.ts";
+import type { NodeStatus } from "../../../raft/node/status.ts";
 import { ReplicatedStateMachine } from "../../../raft/embed/replicated_state_machine.ts";
 import { type NodeOptions, NodeOptionsError, openRaft } from "../../../raft/embed/open.ts";
 import { Journal } from "../node/support/journal.ts";

@@ -5,7 +5,7 @@
  */
 import { assert, assertEquals } from "@std/assert";
 import { Clerk, KvServer, MembersClient } from "../../../mod.ts";
-import { defaultTiming, electionTimeoutMs } from "../../../raft/node/options.ts";
+import { defaultTiming, electionTimeoutMs } from "../../../raft/node/timing.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 
 const clerkCount = 16;

@@ -8,7 +8,7 @@ import type { Backup } from "../../../raft/admin/backup.ts";
 import { nameOf } from "../../../raft/core/types.ts";
 import { currentVersion } from "../../../raft/core/version.ts";
 import { MembersClient, MembersError } from "../../../raft/members/client.ts";
-import { electionTimeoutMs, type Timing } from "../../../raft/node/options.ts";
+import { electionTimeoutMs, type Timing } from "../../../raft/node/timing.ts";
 import { openSnapshot } from "../../../raft/node/state_machine.ts";
 import type { Platform } from "../../../raft/embed/platform.ts";
 import { fetchView } from "../../../raft/service/views.ts";

@@ -5,7 +5,8 @@
  */
 import { simpleConfiguration } from "../../../../raft/core/configuration.ts";
 import { Raft } from "../../../../raft/core/raft.ts";
-import { defaultTiming, type NodeContext } from "../../../../raft/node/options.ts";
+import type { NodeContext } from "../../../../raft/node/context.ts";
+import { defaultTiming } from "../../../../raft/node/timing.ts";
 import type { Storage } from "../../../../raft/storage/storage.ts";
 import { ManualClock } from "../../../manual_clock.ts";
 import { testConfig } from "../../core/cluster.ts";
