@@ -102,6 +102,8 @@ const mayImport: ImportRules = {
     "raft/encoding/",
     "raft/ports/",
     "raft/wire/rpc.ts",
+    "raft/wire/rpc_client.ts",
+    "raft/wire/rpc_server.ts",
     "raft/wire/limits.ts",
     "raft/monitoring/events.ts",
   ],
@@ -130,6 +132,8 @@ const mayImport: ImportRules = {
     "raft/collections/",
     "raft/encoding/",
     "raft/wire/rpc.ts",
+    "raft/wire/rpc_client.ts",
+    "raft/wire/rpc_server.ts",
     "raft/ports/",
   ],
   // The state and its operations are pure, except for the timeouts of watches.

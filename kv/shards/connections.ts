@@ -6,7 +6,7 @@
 import type { CborValue } from "../../raft/encoding/cbor.ts";
 import type { Clock, Timer } from "../../raft/ports/clock.ts";
 import type { Network } from "../../raft/ports/network.ts";
-import { RpcClient } from "../../raft/wire/rpc.ts";
+import { RpcClient } from "../../raft/wire/rpc_client.ts";
 
 interface ConnectionsOptions {
   readonly network: Network;

@@ -29,7 +29,8 @@ import type { FileStorage } from "../storage/file_storage.ts";
 import type { Caller } from "../wire/hello.ts";
 import { type WireLimits, wireLimits } from "../wire/limits.ts";
 import { WireListener } from "../wire/listener.ts";
-import { type BodyReader, type RequestFailure, type RpcHandler, RpcServer } from "../wire/rpc.ts";
+import type { BodyReader } from "../wire/rpc.ts";
+import { type RequestFailure, type RpcHandler, RpcServer } from "../wire/rpc_server.ts";
 import { TcpTransport } from "../wire/tcp_transport.ts";
 
 export { checkNode, type NodeFindings, type NodeOptions, NodeOptionsError, validateNodeOptions } from "./options.ts";

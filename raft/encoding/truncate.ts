@@ -12,3 +12,15 @@ export function truncate(text: string, maxLength: number): string {
   const splitsPair = (text.codePointAt(maxLength - 1) ?? 0) > 0xffff;
   return text.slice(0, Math.max(0, splitsPair ? maxLength - 1 : maxLength)).toWellFormed();
 }
+
+/**
+ * Returns the message of a thrown value, shortened by {@link truncate}, or undefined if the value cannot be converted to a
+ * string. Never throws, although user code can throw any value.
+ */
+export function truncatedMessageOf(error: unknown, maxLength: number): string | undefined {
+  try {
+    return truncate(String(error instanceof Error ? error.message : error), maxLength);
+  } catch {
+    return undefined;
+  }
+}

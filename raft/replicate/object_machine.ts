@@ -30,7 +30,7 @@ import type {
   Running,
   ServedMachine,
 } from "../service/protocol.ts";
-import { truncate } from "../encoding/truncate.ts";
+import { truncate, truncatedMessageOf } from "../encoding/truncate.ts";
 
 /** What a command gets besides the state and its argument. */
 export interface ReplicatedContext {
@@ -337,12 +337,7 @@ function write(to: CborWriter, kind: number, ...fields: readonly (string | numbe
 
 /** Returns an error's message. A command may throw any value, and reading its text must not stop the node. */
 function messageOf(error: unknown): string {
-  try {
-    const text = String(error instanceof Error ? error.message : error);
-    return truncate(text, maxMessageLength);
-  } catch {
-    return "The command threw a value that cannot be converted to text";
-  }
+  return truncatedMessageOf(error, maxMessageLength) ?? "The command threw a value that cannot be converted to text";
 }
 
 /** Returns an error's `code`, by which programs tell errors apart. */

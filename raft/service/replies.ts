@@ -10,7 +10,8 @@ import type { Shape } from "../encoding/shape.ts";
 import { ShapeError } from "../encoding/fields.ts";
 import type { NotDoneReason } from "../node/errors.ts";
 import { defineThresholds } from "../ports/thresholds.ts";
-import type { BodyReader, BodyWriter, RequestFailure } from "../wire/rpc.ts";
+import type { BodyReader, BodyWriter } from "../wire/rpc.ts";
+import type { RequestFailure } from "../wire/rpc_server.ts";
 
 /** A reply for a command or query that was not executed, or may not have been. */
 export type Refusal =

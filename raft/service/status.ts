@@ -11,7 +11,8 @@ import type { Clock } from "../ports/clock.ts";
 import type { Network } from "../ports/network.ts";
 import { readRequest, statusRequest } from "./protocol.ts";
 import { type Reply, replyReader } from "./replies.ts";
-import { type BodyReader, RpcClient, type RpcOutcome } from "../wire/rpc.ts";
+import type { BodyReader } from "../wire/rpc.ts";
+import { RpcClient, type RpcOutcome } from "../wire/rpc_client.ts";
 
 /** Whether a node is connected to a peer. */
 export interface PeerConnection {

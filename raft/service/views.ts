@@ -18,7 +18,8 @@ import { defineThresholds } from "../ports/thresholds.ts";
 import { excerptsSince, viewRequest } from "./protocol.ts";
 import { doneToCbor, type Refusal, type Reply, replyReader } from "./replies.ts";
 import { askStatus, type ServiceStatus } from "./status.ts";
-import { type BodyReader, type BodyWriter, RpcClient, type RpcOutcome } from "../wire/rpc.ts";
+import type { BodyReader, BodyWriter } from "../wire/rpc.ts";
+import { RpcClient, type RpcOutcome } from "../wire/rpc_client.ts";
 
 const thresholds = defineThresholds("views", {
   /** The approximate size of a chunk. Encoding it takes some milliseconds, during which the node does nothing else. */

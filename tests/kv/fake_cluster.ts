@@ -19,7 +19,8 @@ import { answerRequest, type Served } from "../../raft/service/server/requests.t
 import { Sessions } from "../../raft/service/server/sessions.ts";
 import { ManualClock } from "../manual_clock.ts";
 import { WireListener } from "../../raft/wire/listener.ts";
-import { type BodyWriter, RpcServer } from "../../raft/wire/rpc.ts";
+import type { BodyWriter } from "../../raft/wire/rpc.ts";
+import { RpcServer } from "../../raft/wire/rpc_server.ts";
 import { WatchedNetwork } from "./watched_network.ts";
 
 /** A server's reaction to a request. */

@@ -11,7 +11,9 @@ import { assert, assertEquals, assertGreater, assertLess } from "@std/assert";
 import type { CborValue } from "../../raft/encoding/cbor.ts";
 import { courseLongReordering, courseUnreliable, mergeFaults, Simulation } from "../../raft/testing/mod.ts";
 import { WireListener } from "../../raft/wire/listener.ts";
-import { readAnyBody, RpcClient, type RpcOutcome, RpcServer } from "../../raft/wire/rpc.ts";
+import { readAnyBody } from "../../raft/wire/rpc.ts";
+import { RpcClient, type RpcOutcome } from "../../raft/wire/rpc_client.ts";
+import { RpcServer } from "../../raft/wire/rpc_server.ts";
 
 /** What a handler gets: the request, and a way to answer later. */
 type Handler = (request: CborValue, respond: (reply: CborValue) => void) => void;

@@ -7,7 +7,7 @@ import { assert, assertEquals } from "@std/assert";
 import { Clerk, KvServer } from "../../kv/mod.ts";
 import { executeRequest } from "../../raft/service/protocol.ts";
 import { type BlockMode, Simulation } from "../../raft/testing/mod.ts";
-import { RpcClient, type RpcOutcome } from "../../raft/wire/rpc.ts";
+import { RpcClient, type RpcOutcome } from "../../raft/wire/rpc_client.ts";
 
 const peers: Readonly<Record<string, string>> = { n1: "127.0.0.1:7001", n2: "127.0.0.1:7002", n3: "127.0.0.1:7003" };
 

@@ -73,7 +73,7 @@ import { defineThresholds } from "../../../raft/ports/thresholds.ts";
 import { networkWith } from "../../../raft/ports/tls_network.ts";
 import { refusalToCbor } from "../../../raft/service/replies.ts";
 import { FetchError, fetchView } from "../../../raft/service/views.ts";
-import type { Caller } from "../../../raft/wire/rpc.ts";
+import type { Caller } from "../../../raft/wire/rpc_server.ts";
 
 /** How long to wait for shards that move, while none arrives, in milliseconds; and between two looks. */
 const patienceMs = 30_000;

@@ -18,7 +18,7 @@ import { realClock } from "../../../raft/ports/clock.ts";
 import type { Network } from "../../../raft/ports/network.ts";
 import { networkWith } from "../../../raft/ports/tls_network.ts";
 import type { Connect, ServerConnection } from "../../../raft/service/client/options.ts";
-import { RpcClient } from "../../../raft/wire/rpc.ts";
+import { RpcClient } from "../../../raft/wire/rpc_client.ts";
 
 /** A sharded store that was found at some of the given addresses. */
 export interface FoundStore {

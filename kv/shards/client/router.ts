@@ -21,7 +21,8 @@ import { ShapeError } from "../../../raft/encoding/fields.ts";
 import type { Clock, Random } from "../../../raft/ports/clock.ts";
 import { type Connect, noticeMs, type ServerConnection } from "../../../raft/service/client/options.ts";
 import type { Reply } from "../../../raft/service/replies.ts";
-import { type BodyReader, type BodyWriter, readAnyBody, type RpcOutcome } from "../../../raft/wire/rpc.ts";
+import { type BodyReader, type BodyWriter, readAnyBody } from "../../../raft/wire/rpc.ts";
+import type { RpcOutcome } from "../../../raft/wire/rpc_client.ts";
 
 interface ShardRouterOptions {
   /** Reads configurations from the controller. */

@@ -20,7 +20,7 @@ import {
 } from "../config.ts";
 import { type GroupStatus, groupStatusFromReply, groupStatusRequest } from "../protocol.ts";
 import { ShapeError } from "../../../raft/encoding/fields.ts";
-import { RpcConnectError } from "../../../raft/wire/rpc.ts";
+import { RpcConnectError } from "../../../raft/wire/rpc_client.ts";
 
 /** The identity of a server, or why it is unknown. */
 export interface Introduction {

@@ -34,7 +34,7 @@ import type { OpenedRaft } from "../../../raft/embed/open.ts";
 import type { Clock } from "../../../raft/ports/clock.ts";
 import type { Network } from "../../../raft/ports/network.ts";
 import type { Connect } from "../../../raft/service/client/options.ts";
-import { RpcClient } from "../../../raft/wire/rpc.ts";
+import { RpcClient } from "../../../raft/wire/rpc_client.ts";
 
 /** Settings of a {@link ConfigurationWriter}. */
 interface WriterOptions extends ClerkOptions {

@@ -33,7 +33,8 @@ import type { ServingNode } from "../../../raft/service/server/server.ts";
 import { type ServiceStatus, statusToCbor } from "../../../raft/service/status.ts";
 import { TokenTable } from "../../../raft/service/tokens.ts";
 import { Views } from "../../../raft/service/views.ts";
-import type { BodyWriter, Caller, RpcServerConnection } from "../../../raft/wire/rpc.ts";
+import type { BodyWriter } from "../../../raft/wire/rpc.ts";
+import type { Caller, RpcServerConnection } from "../../../raft/wire/rpc_server.ts";
 import { truncate } from "../../../raft/encoding/truncate.ts";
 
 /** The replicated state machine of a group. */

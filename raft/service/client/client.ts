@@ -51,7 +51,8 @@ import { LeaderLink, type Link } from "./leader_link.ts";
 import { executeRequest, openRequest, type Protocol, readRequest, waitRequest } from "../protocol.ts";
 import { itemReader, itemsReader, type Refusal, type Reply, type ReplyItem, replyReader } from "../replies.ts";
 import { maxOutstanding } from "../session_table.ts";
-import type { BodyReader, BodyWriter, RpcOutcome } from "../../wire/rpc.ts";
+import type { BodyReader, BodyWriter } from "../../wire/rpc.ts";
+import type { RpcOutcome } from "../../wire/rpc_client.ts";
 
 /** The pause after a server reports overload, in milliseconds; between half and all of it, at random. */
 const overloadPauseMs = 50;

@@ -33,7 +33,7 @@ import { findRival } from "./cluster_survey.ts";
 import { statusRequest } from "../protocol.ts";
 import { AdaptiveTimeout, ServerList } from "./server_choice.ts";
 import { askStatus, readStatus } from "../status.ts";
-import { RpcClient } from "../../wire/rpc.ts";
+import { RpcClient } from "../../wire/rpc_client.ts";
 
 /** The shortest and the longest pause after a round, in milliseconds. */
 const minPauseMs = 10;

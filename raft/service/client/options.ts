@@ -11,7 +11,7 @@ import { defineThresholds } from "../../ports/thresholds.ts";
 import type { TlsOptions } from "../../ports/tls_files.ts";
 import { type CallError, timeoutProblem } from "./calls.ts";
 import type { ClusterScope } from "./cluster_scope.ts";
-import type { RpcClient } from "../../wire/rpc.ts";
+import type { RpcClient } from "../../wire/rpc_client.ts";
 
 /** Maximum size of one call, in bytes. A request and a log entry may have 1.5 MiB. */
 export const maxCallBytes: number = 1.25 * 1024 * 1024;

@@ -20,7 +20,7 @@ import type { Refusal } from "../replies.ts";
 import type { Served } from "./requests.ts";
 import { type ShownToken, shownToken, type TokenRights, type TokenTable } from "../tokens.ts";
 import type { Views } from "../views.ts";
-import type { Caller } from "../../wire/rpc.ts";
+import type { Caller } from "../../wire/rpc_server.ts";
 
 type Right = Exclude<keyof TokenRights, "prefix">;
 

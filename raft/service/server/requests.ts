@@ -16,7 +16,8 @@ import { doneToCbor, itemReply, listReply, type Refusal, refusalToCbor } from ".
 import { type ServiceStatus, statusToCbor } from "../status.ts";
 import { tokensResult } from "../tokens.ts";
 import { chunkReply, type Piece, type Views } from "../views.ts";
-import { type BodyWriter, failWith, type RpcServerConnection } from "../../wire/rpc.ts";
+import type { BodyWriter } from "../../wire/rpc.ts";
+import { failWith, type RpcServerConnection } from "../../wire/rpc_server.ts";
 
 /** What requests are served from: a replicated machine or a part of one. */
 export interface Served<Command, Result, Query, Answer> {

@@ -24,7 +24,8 @@ import { answerRequest, type Served } from "./requests.ts";
 import { Sessions } from "./sessions.ts";
 import { askCluster, type ClusterStatus, type ServiceStatus, serviceStatusOf } from "../status.ts";
 import { type TakenView, Views } from "../views.ts";
-import type { BodyReader, Caller, RpcHandler } from "../../wire/rpc.ts";
+import type { BodyReader } from "../../wire/rpc.ts";
+import type { Caller, RpcHandler } from "../../wire/rpc_server.ts";
 
 /** Restrictions of a service, if clients may not use everything that its machine can do. */
 export interface ServiceRules<Command, Query>

@@ -5,7 +5,7 @@ import { Lock } from "../../../kv/client/lock.ts";
 import { KvServer, type KvServerOptions } from "../../../kv/kv_server.ts";
 import { type CborValue, realClock, realPlatform } from "../../../raft/mod.ts";
 import { replyReader } from "../../../raft/service/replies.ts";
-import { RpcClient } from "../../../raft/wire/rpc.ts";
+import { RpcClient } from "../../../raft/wire/rpc_client.ts";
 import { freeAddress } from "../../e2e/free_ports.ts";
 
 /** Resolves when the condition holds; rejects if it does not hold in time. */

@@ -5,7 +5,8 @@ import { realClock } from "../../../raft/ports/clock.ts";
 import { DenoNetwork } from "../../../raft/ports/real_network.ts";
 import { ManualClock } from "../../manual_clock.ts";
 import { anonymousHello, encodeHello } from "../../../raft/wire/hello.ts";
-import { encodeCall, RpcClient } from "../../../raft/wire/rpc.ts";
+import { encodeCall } from "../../../raft/wire/rpc.ts";
+import { RpcClient } from "../../../raft/wire/rpc_client.ts";
 import { EchoServer, readToEnd } from "./echo_server.ts";
 import { until } from "./until.ts";
 

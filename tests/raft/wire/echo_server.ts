@@ -10,7 +10,9 @@ import { DenoNetwork } from "../../../raft/ports/real_network.ts";
 import { anonymousHello } from "../../../raft/wire/hello.ts";
 import type { WireLimits } from "../../../raft/wire/limits.ts";
 import { WireListener } from "../../../raft/wire/listener.ts";
-import { readAnyBody, RpcClient, type RpcHandler, type RpcOutcome, RpcServer } from "../../../raft/wire/rpc.ts";
+import { readAnyBody } from "../../../raft/wire/rpc.ts";
+import { RpcClient, type RpcOutcome } from "../../../raft/wire/rpc_client.ts";
+import { type RpcHandler, RpcServer } from "../../../raft/wire/rpc_server.ts";
 import { TcpTransport } from "../../../raft/wire/tcp_transport.ts";
 import { until } from "./until.ts";
 

@@ -6,7 +6,8 @@ import { Connection } from "../../../raft/wire/connection.ts";
 import { anonymousHello } from "../../../raft/wire/hello.ts";
 import { wireLimits } from "../../../raft/wire/limits.ts";
 import { AcceptedConnection, ConnectionSlots } from "../../../raft/wire/listener.ts";
-import { decodeCall, encodeCall, failWith, readAnyBody, RpcServer } from "../../../raft/wire/rpc.ts";
+import { decodeCall, encodeCall, readAnyBody } from "../../../raft/wire/rpc.ts";
+import { failWith, RpcServer } from "../../../raft/wire/rpc_server.ts";
 import { microtasks, ScriptedSocket } from "./scripted_network.ts";
 
 const terms = {

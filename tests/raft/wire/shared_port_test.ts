@@ -8,7 +8,7 @@ import { clusterNameOf, controllerClusterName } from "../../../kv/shards/config.
 import { ShardServer } from "../../../kv/shards/server/server.ts";
 import type { Platform } from "../../../raft/embed/platform.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
-import { RpcClient } from "../../../raft/wire/rpc.ts";
+import { RpcClient } from "../../../raft/wire/rpc_client.ts";
 import { SharedPort } from "../../../raft/wire/shared_port.ts";
 
 const hosts = ["m1", "m2", "m3"];

@@ -199,18 +199,20 @@ export const replicateMutants: readonly Mutant[] = [
     name: "replicate-error-message-cut-anywhere",
     origin: "an error message is truncated on a code point, and made well-formed",
     file: machine,
-    find: "return truncate(text, maxMessageLength);",
-    replace: "return text.slice(0, maxMessageLength);",
+    find: "return truncatedMessageOf(error, maxMessageLength)",
+    replace:
+      "try { return String(error instanceof Error ? error.message : error).slice(0, maxMessageLength); } catch {}\n" +
+      "  return truncatedMessageOf(error, maxMessageLength)",
     focus: "replicate",
     whyItMatters: "an error with emoji cannot be encoded, and stops the leader",
   },
   {
     name: "replicate-unencodable-reply-stops-node",
     origin: "a reply that cannot be encoded fails only its request",
-    file: "raft/wire/rpc.ts",
+    file: "raft/wire/rpc_server.ts",
     find: "      const failure = this.#reportFailure(request, error);\n",
     replace:
-      "      if (error instanceof CborError) throw error;\n      const failure = this.#reportFailure(request, error);\n",
+      '      if ((error as Error).name === "CborError") throw error;\n      const failure = this.#reportFailure(request, error);\n',
     // Such a reply. By itself it violates the check "connect", and stops no node.
     also: [{
       file: "raft/replicate/feed_protocol.ts",

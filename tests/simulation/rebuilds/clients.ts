@@ -6,7 +6,7 @@
 import { Clerk, ClerkError, type HeldLease, type HeldLock, Lock } from "../../../kv/mod.ts";
 import type { Connect } from "../../../raft/service/client/options.ts";
 import type { Simulation } from "../../../raft/testing/mod.ts";
-import { RpcClient } from "../../../raft/wire/rpc.ts";
+import { RpcClient } from "../../../raft/wire/rpc_client.ts";
 import { Violation } from "../violation.ts";
 
 /** The length of leases, in milliseconds. They are renewed after a third of it, and outlast a replacement. */

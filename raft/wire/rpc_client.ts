@@ -1,0 +1,194 @@
+/**
+ * The client side of an RPC connection: sends requests and matches replies to them. `rpc.ts` describes the frames.
+ *
+ * @module
+ */
+import { NumberedSlots } from "../collections/numbered_slots.ts";
+import { CborError, type CborValue } from "../encoding/cbor.ts";
+import type { Clock } from "../ports/clock.ts";
+import type { Network } from "../ports/network.ts";
+import { type Connection, dial, diallerTerms } from "./connection.ts";
+import { frameHeaderBytes } from "./frame.ts";
+import { anonymousHello, type HelloReply } from "./hello.ts";
+import { type WireLimits, wireLimits } from "./limits.ts";
+import { type BodyReader, type BodyWriter, decodeCall, encodeCall, readAnyBody } from "./rpc.ts";
+
+/** The outcome of a call. */
+export type RpcOutcome<Body = CborValue> =
+  /** The server answered. */
+  | { readonly kind: "reply"; readonly body: Body }
+  /** The connection ended before the reply. The request may or may not have been executed. */
+  | { readonly kind: "lost"; readonly reason: string }
+  /** The request was not sent, and so not executed. */
+  | { readonly kind: "notSent"; readonly reason: string };
+
+/** How to connect to a server. */
+interface RpcClientOptions {
+  /** For timeouts and pings. */
+  readonly clock: Clock;
+  /** The name of the intended cluster; any by default. */
+  readonly clusterName?: string;
+  /** Grants the client's permissions; see `Hello.token`. */
+  readonly token?: string | undefined;
+  /** The member id of a node that calls another one; "" by default. */
+  readonly nodeId?: string | undefined;
+  /** For connecting and handshake together, in milliseconds. */
+  readonly timeoutMs: number;
+  /** Cancels connecting. */
+  readonly signal?: AbortSignal | undefined;
+  /** Limits that differ from {@link wireLimits}. */
+  readonly limits?: Partial<WireLimits>;
+  /** Called once when the connection has ended, after the callbacks of all calls. */
+  readonly onClosed?: (reason: string) => void;
+}
+
+/** Connecting to a server failed. No request was sent. */
+export class RpcConnectError extends Error {
+  override readonly name = "RpcConnectError";
+  /** "refused" if the server answered and refused the connection; retrying soon does not help. */
+  readonly kind: "unreachable" | "refused";
+
+  /** Made by {@link RpcClient.connect}. */
+  constructor(kind: "unreachable" | "refused", message: string) {
+    super(message);
+    this.kind = kind;
+  }
+}
+
+/** A request without an outcome yet. `readBody` decodes the reply's body for the callback. */
+interface PendingCall {
+  readonly readBody: BodyReader<unknown>;
+  readonly callback: (outcome: RpcOutcome<unknown>) => void;
+}
+
+/** The client side of a connection. Many calls can be in progress, each with a callback. */
+export class RpcClient {
+  /** The server's reply to the hello. */
+  readonly server: HelloReply;
+  readonly #connection: Connection;
+  readonly #limits: WireLimits;
+  readonly #calls = new NumberedSlots<PendingCall>();
+  /** The reply to a cancelled call must be well-formed, too. */
+  readonly #readerOf = (id: number): BodyReader<unknown> => this.#calls.get(id)?.readBody ?? readAnyBody;
+  readonly #onClosed: ((reason: string) => void) | undefined;
+  /** The id of the latest request; every key of #calls is at most this. */
+  #lastId = 0;
+
+  private constructor(
+    connection: Connection,
+    server: HelloReply,
+    limits: WireLimits,
+    onClosed: ((reason: string) => void) | undefined,
+  ) {
+    this.server = server;
+    this.#connection = connection;
+    this.#limits = limits;
+    this.#onClosed = onClosed;
+    connection.open(diallerTerms("client", limits), {
+      frame: (item, isOwn) => this.#receive(item, isOwn),
+      closed: (reason) => this.#closed(reason),
+    });
+    // An idle client must not keep a program alive.
+    connection.unref();
+  }
+
+  /** Connects. Rejects with {@link RpcConnectError}, or with the signal's reason when it is aborted. */
+  static async connect(network: Network, address: string, options: RpcClientOptions): Promise<RpcClient> {
+    const { clock, clusterName = "", token, nodeId = "", timeoutMs, signal, onClosed } = options;
+    const limits = { ...wireLimits, ...options.limits };
+    const hello = { ...anonymousHello, clusterName, token, nodeId };
+    const dialOptions = { hello, clock, limits, timeoutMs, signal };
+    const outcome = await dial(network, address, dialOptions);
+    if (outcome.kind !== "connected") throw new RpcConnectError(outcome.kind, outcome.reason);
+    return new RpcClient(outcome.connection, outcome.reply, limits, onClosed);
+  }
+
+  /** Whether calls can be made. */
+  get isOpen(): boolean {
+    return this.#connection.isOpen;
+  }
+
+  /** See {@link Connection.receivedBytes}. */
+  get receivedBytes(): number {
+    return this.#connection.receivedBytes;
+  }
+
+  /** Number of calls sent that have no outcome yet. */
+  get pendingCalls(): number {
+    return this.#calls.size;
+  }
+
+  /**
+   * Sends a request. `callback` is called once, never before this returns. The returned function cancels the callback; the
+   * request may still be executed. `readBody` decodes the reply's body, by default to any CBOR value. The caller needs a timer:
+   * the connection alone does not keep the process alive until the reply.
+   */
+  call(body: CborValue | BodyWriter, callback: (outcome: RpcOutcome) => void): () => void;
+  call<Body>(
+    body: CborValue | BodyWriter,
+    callback: (outcome: RpcOutcome<Body>) => void,
+    readBody: BodyReader<Body>,
+  ): () => void;
+  call(
+    body: CborValue | BodyWriter,
+    outcomeCallback: (outcome: never) => void,
+    readBody: BodyReader<unknown> = readAnyBody,
+  ): () => void {
+    const callback = outcomeCallback as PendingCall["callback"];
+    const id = ++this.#lastId;
+    const problem = this.#send(id, body);
+    if (problem === null) {
+      this.#calls.add(id, { readBody, callback });
+      return () => {
+        this.#calls.take(id);
+      };
+    }
+    // Not added to #calls: the end of the connection would report it as lost.
+    let isCancelled = false;
+    queueMicrotask(() => {
+      if (!isCancelled) callback({ kind: "notSent", reason: problem });
+    });
+    return () => {
+      isCancelled = true;
+    };
+  }
+
+  /** Closes the connection. Calls without an outcome are lost. */
+  close(reason = "closed by the client"): void {
+    this.#connection.close(reason);
+  }
+
+  /** Sends a request. Returns null, or the reason why it cannot be sent. */
+  #send(id: number, body: CborValue | BodyWriter): string | null {
+    if (!this.#connection.isOpen) {
+      return `the connection to ${this.server.nodeId} has ended: ${this.#connection.closeReason}`;
+    }
+    let frame: Uint8Array;
+    try {
+      frame = encodeCall(id, body);
+    } catch (error) {
+      if (error instanceof CborError) return error.message;
+      throw error;
+    }
+    const itemBytes = frame.length - frameHeaderBytes;
+    const { maxClientFrameBytes } = this.#limits;
+    if (itemBytes > maxClientFrameBytes) return `a request of ${itemBytes} bytes: ${maxClientFrameBytes} is the limit`;
+    this.#connection.send(frame);
+    return null;
+  }
+
+  #receive(item: Uint8Array, isOwn: boolean): void {
+    const { correlationId, body } = decodeCall(item, isOwn, this.#readerOf);
+    if (correlationId > this.#lastId) {
+      return this.#connection.close(`${this.server.nodeId} replied to request ${correlationId}, which was never sent`);
+    }
+    this.#calls.take(correlationId)?.callback({ kind: "reply", body });
+  }
+
+  #closed(reason: string): void {
+    for (let id = this.#calls.first; id !== null; id = this.#calls.first) {
+      this.#calls.take(id)?.callback({ kind: "lost", reason });
+    }
+    this.#onClosed?.(reason);
+  }
+}

@@ -1,0 +1,319 @@
+/**
+ * The server side of RPC connections: passes requests to a handler and sends its replies. `rpc.ts` describes the frames.
+ *
+ * A client consumes server memory for requests in flight and for replies that it has not read. The server bounds both with
+ * backpressure: it stops reading requests. Beyond a few megabytes, replies are queued as values instead of encoded bytes, because
+ * the state machine holds most of those values anyway; their requests still count as in flight. If the client reads nothing for
+ * too long, the server closes the connection: see `limits.ts`.
+ *
+ * @module
+ */
+import type { CborValue } from "../encoding/cbor.ts";
+import { truncatedMessageOf } from "../encoding/truncate.ts";
+import type { Clock, Timer } from "../ports/clock.ts";
+import type { Connection } from "./connection.ts";
+import { frameHeaderBytes } from "./frame.ts";
+import type { Caller } from "./hello.ts";
+import type { WireLimits } from "./limits.ts";
+import type { AcceptedConnection } from "./listener.ts";
+import { type BodyReader, type BodyWriter, decodeCall, encodeCall } from "./rpc.ts";
+
+export type { Caller } from "./hello.ts";
+
+/**
+ * Handles a request and calls `respond` once, now or later. Further calls, or calls after the connection has ended, do
+ * nothing. If the handler or the reply's writer throws, only this request fails; see {@link RpcServerOptions.onFailure}.
+ *
+ * Calling `hold` before `respond` tells that the request waits for an event. It then does not count among the requests in
+ * progress, at whose limit the server stops reading.
+ */
+export type RpcHandler<Request = CborValue> = (
+  request: Request,
+  respond: (reply: CborValue | BodyWriter) => void,
+  connection: RpcServerConnection,
+  hold: () => void,
+) => void;
+
+/** A client's connection, for a handler. */
+export interface RpcServerConnection {
+  /** The client's address, for messages and logs. */
+  readonly remoteAddress: string;
+  /** Identity and token of the client. */
+  readonly caller: Caller;
+  /** Whether replies can still be sent. */
+  readonly isOpen: boolean;
+  /** Closes the connection. */
+  close(reason: string): void;
+}
+
+/** A request whose handler has thrown, or whose reply cannot be sent. */
+export interface RequestFailure<Request> {
+  /** The request. */
+  readonly request: Request;
+  /** The reason. It is short, and can be encoded. */
+  readonly message: string;
+  /** The version that the client supports; see `core/version.ts`. */
+  readonly clientVersion: number;
+}
+
+/** Options of an {@link RpcServer}. */
+export interface RpcServerOptions<Request> {
+  /** For detecting clients that do not read. */
+  readonly clock: Clock;
+  /** Returns the reply to a request that has failed. Without one the connection is closed. */
+  readonly onFailure?: (failure: RequestFailure<Request>) => CborValue | undefined;
+}
+
+/** Maximum length of {@link RequestFailure.message}, in UTF-16 code units. */
+const maxFailureLength = 1000;
+
+/** Returns a reply that fails its request with `error`, as if the handler had thrown it. */
+export function failWith(error: unknown): BodyWriter {
+  return () => {
+    throw error;
+  };
+}
+
+function describeFailure(error: unknown): string {
+  return truncatedMessageOf(error, maxFailureLength) ?? "an exception that cannot be converted to a string";
+}
+
+/** Passes the requests of all connections to one handler. */
+export class RpcServer<Request = CborValue> {
+  readonly #handler: RpcHandler<Request>;
+  readonly #readRequest: BodyReader<Request>;
+  readonly #options: RpcServerOptions<Request>;
+  readonly #clients = new Set<ServedClient<Request>>();
+
+  /** Serves the connections given to {@link accept}. `readRequest` decodes request bodies for the handler. */
+  constructor(handler: RpcHandler<Request>, readRequest: BodyReader<Request>, options: RpcServerOptions<Request>) {
+    this.#handler = handler;
+    this.#readRequest = readRequest;
+    this.#options = options;
+  }
+
+  /** Number of connected clients. */
+  get connectionCount(): number {
+    return this.#clients.size;
+  }
+
+  /** Takes over a connection that a client has opened. */
+  accept(accepted: AcceptedConnection): void {
+    const client = new ServedClient(accepted, this.#handler, this.#readRequest, this.#options);
+    this.#clients.add(client);
+    accepted.start({
+      frame: (item, isOwn) => client.receive(item, isOwn),
+      closed: () => {
+        client.stop();
+        this.#clients.delete(client);
+      },
+    }, () => client.isBusy);
+  }
+
+  /** Closes all connections. */
+  close(reason = "the node stops"): void {
+    for (const client of this.#clients) client.close(reason);
+  }
+}
+
+/** A reply that waits as a value until the client has read earlier ones. */
+interface WaitingReply<Request> {
+  readonly correlationId: number;
+  readonly request: Request;
+  readonly requestBytes: number;
+  readonly reply: CborValue | BodyWriter;
+}
+
+/** Number of correlation ids remembered for each connection. */
+const rememberedIds = 256;
+
+/** The correlation ids of a connection's latest requests. */
+class RecentIds {
+  /** A ring; the next id goes to #added modulo {@link rememberedIds}. */
+  readonly #ids: number[] = [];
+  #added = 0;
+  /** At least each of #ids. Clients count upwards, so the ring is seldom searched. */
+  #highest = -1;
+
+  /** Adds an id. Returns false if it is known already. */
+  add(id: number): boolean {
+    if (id > this.#highest) this.#highest = id;
+    else if (this.#ids.includes(id)) return false;
+    this.#ids[this.#added++ % rememberedIds] = id;
+    return true;
+  }
+}
+
+class ServedClient<Request> implements RpcServerConnection {
+  readonly caller: Caller;
+  readonly #connection: Connection;
+  readonly #limits: WireLimits;
+  readonly #handler: RpcHandler<Request>;
+  readonly #readerOf: () => BodyReader<Request>;
+  readonly #clock: Clock;
+  readonly #onFailure: RpcServerOptions<Request>["onFailure"];
+  readonly #version: number;
+  /** Requests whose reply has not been sent yet: >= #waiting.length. */
+  #inflight = 0;
+  /** Bytes of those requests. */
+  #inflightBytes = 0;
+  /** Requests that wait for an event; not among those in progress. */
+  #held = 0;
+  #waiting: WaitingReply<Request>[] = [];
+  readonly #recentIds = new RecentIds();
+  #isPaused = false;
+  /** Set while replies wait. */
+  #drainTimer: Timer | null = null;
+  #queuedAtLastDrain = 0;
+  #lastProgressMs = 0;
+
+  constructor(
+    accepted: AcceptedConnection,
+    handler: RpcHandler<Request>,
+    readRequest: BodyReader<Request>,
+    { clock, onFailure }: RpcServerOptions<Request>,
+  ) {
+    this.caller = accepted.caller;
+    this.#version = accepted.version;
+    this.#onFailure = onFailure;
+    this.#connection = accepted.connection;
+    this.#limits = accepted.limits;
+    this.#handler = handler;
+    this.#readerOf = () => readRequest;
+    this.#clock = clock;
+  }
+
+  get remoteAddress(): string {
+    return this.#connection.remoteAddress;
+  }
+
+  get isOpen(): boolean {
+    return this.#connection.isOpen;
+  }
+
+  /** Whether a request has no reply yet. */
+  get isBusy(): boolean {
+    return this.#inflight > 0 || this.#held > 0;
+  }
+
+  close(reason: string): void {
+    this.#connection.close(reason);
+  }
+
+  /** Releases timer and replies after the connection has ended. */
+  stop(): void {
+    this.#drainTimer?.cancel();
+    this.#drainTimer = null;
+    this.#waiting = [];
+  }
+
+  receive(item: Uint8Array, isOwn: boolean): void {
+    const { correlationId, body } = decodeCall(item, isOwn, this.#readerOf);
+    // Do not answer a copy made in transit: refusing it would claim "not executed" while the first is in progress.
+    if (!this.#recentIds.add(correlationId)) return;
+    const requestBytes = item.length;
+    this.#count(1, requestBytes);
+    let isAnswered = false;
+    let isHeld = false;
+    const setHeld = (held: boolean): void => {
+      if (isAnswered || isHeld === held) return;
+      isHeld = held;
+      this.#held += held ? 1 : -1;
+      this.#count(held ? -1 : 1, held ? -requestBytes : requestBytes);
+    };
+    const respond = (reply: CborValue | BodyWriter): void => {
+      if (isAnswered || !this.#connection.isOpen) return;
+      setHeld(false);
+      isAnswered = true;
+      this.#respond({ correlationId, request: body, requestBytes, reply });
+    };
+    try {
+      this.#handler(body, respond, this, () => setHeld(true));
+    } catch (error) {
+      if (isAnswered) this.#reportFailure(body, error);
+      else respond(failWith(error));
+    }
+  }
+
+  /** Adds to the requests in progress, or subtracts. */
+  #count(requests: number, bytes: number): void {
+    this.#inflight += requests;
+    this.#inflightBytes += bytes;
+    this.#updatePaused();
+  }
+
+  #respond(waiting: WaitingReply<Request>): void {
+    if (this.#drainTimer === null && this.#connection.queuedBytes <= this.#limits.maxQueuedReplyBytes) {
+      this.#send(waiting);
+      return this.#updatePaused();
+    }
+    this.#waiting.push(waiting);
+    if (this.#drainTimer !== null) return;
+    this.#queuedAtLastDrain = this.#connection.queuedBytes;
+    this.#lastProgressMs = this.#clock.monotonicMs();
+    this.#scheduleDrain();
+    this.#updatePaused();
+  }
+
+  #send({ correlationId, request, requestBytes, reply }: WaitingReply<Request>): void {
+    this.#inflight--;
+    this.#inflightBytes -= requestBytes;
+    let frame: Uint8Array;
+    try {
+      frame = this.#encode(correlationId, reply);
+    } catch (error) {
+      const failure = this.#reportFailure(request, error);
+      if (failure === undefined) return this.#connection.close(describeFailure(error));
+      frame = encodeCall(correlationId, failure);
+    }
+    this.#connection.send(frame);
+  }
+
+  #encode(correlationId: number, reply: CborValue | BodyWriter): Uint8Array {
+    const frame = encodeCall(correlationId, reply);
+    const itemBytes = frame.length - frameHeaderBytes;
+    const { maxReplyFrameBytes } = this.#limits;
+    if (itemBytes <= maxReplyFrameBytes) return frame;
+    throw new RangeError(`a reply of ${itemBytes} bytes: ${maxReplyFrameBytes} is the limit`);
+  }
+
+  #reportFailure(request: Request, error: unknown): CborValue | undefined {
+    return this.#onFailure?.({ request, message: describeFailure(error), clientVersion: this.#version });
+  }
+
+  #scheduleDrain(): void {
+    this.#drainTimer = this.#clock.after(this.#limits.drainPollMs, () => this.#drain());
+  }
+
+  /** Checks how far the client has read, and sends waiting replies while there is room. */
+  #drain(): void {
+    this.#drainTimer = null;
+    if (!this.#connection.isOpen) return;
+    const { maxQueuedReplyBytes, stalledClientTimeoutMs } = this.#limits;
+    const nowMs = this.#clock.monotonicMs();
+    if (this.#connection.queuedBytes < this.#queuedAtLastDrain) this.#lastProgressMs = nowMs;
+    if (nowMs - this.#lastProgressMs >= stalledClientTimeoutMs) {
+      return this.#connection.close(`it has read no reply for ${stalledClientTimeoutMs} ms`);
+    }
+    let sent = 0;
+    for (; sent < this.#waiting.length && this.#connection.queuedBytes <= maxQueuedReplyBytes; sent++) {
+      const waiting = this.#waiting[sent];
+      if (waiting !== undefined) this.#send(waiting);
+    }
+    this.#waiting.splice(0, sent);
+    this.#queuedAtLastDrain = this.#connection.queuedBytes;
+    if (this.#waiting.length > 0) this.#scheduleDrain();
+    this.#updatePaused();
+  }
+
+  /** Stops reading at a limit and resumes at three quarters of it, to avoid switching at every request. */
+  #updatePaused(): void {
+    const { maxInflightRequests, maxInflightBytes } = this.#limits;
+    const share = this.#isPaused ? 0.75 : 1;
+    const isPaused = this.#waiting.length > 0 || this.#inflight >= share * maxInflightRequests ||
+      this.#inflightBytes >= share * maxInflightBytes;
+    if (isPaused === this.#isPaused) return;
+    this.#isPaused = isPaused;
+    this.#connection.setPaused(isPaused);
+  }
+}
