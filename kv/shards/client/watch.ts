@@ -1,5 +1,5 @@
 /**
- * What several shards answer together: a watch made from one of each, and a page of a range.
+ * A watch over several shards, composed of one watch per shard.
  *
  * Changes of one log entry come together; changes of different shards have no order. A snapshot merges the snapshots of all
  * shards, each from its own moment. If one shard has forgotten changes, the watch starts again for all shards, so that a
@@ -12,11 +12,10 @@
  *
  * @module
  */
-import { anyOf, type KeyAndVersion, type Page } from "../../client/options.ts";
+import { anyOf } from "../../client/options.ts";
 import { fromNow, type WatchedState, type WatchSource } from "../../client/watch.ts";
-import { clerkWatchWaitMs, maxPageKeys } from "../../limits.ts";
+import { clerkWatchWaitMs } from "../../limits.ts";
 import type { KeyChange, WatchPosition, WatchReading } from "../../state/watches.ts";
-import { defineThresholds } from "../../../raft/ports/thresholds.ts";
 
 /** The watch of one shard. */
 interface Place {
@@ -158,47 +157,4 @@ async function nextOf({ source, position }: Place, signal: AbortSignal): Promise
 
 function positionOf(reading: WatchReading): WatchPosition {
   return reading.kind === "changes" ? { index: reading.index, offset: reading.offset } : fromNow;
-}
-
-// Merges the pages of all shards into one.
-
-const thresholds = defineThresholds("shardPages", {
-  /** Entries that each shard is asked for beyond its expected share. */
-  extraEntries: { normal: 8, tiny: 0 },
-});
-
-/**
- * Returns how many entries to request from each shard. Any shard may have the first keys of the range, so all are asked. But
- * keys are distributed at random: a shard's part of a page rarely exceeds its share by more than four standard deviations
- * (of a Poisson distribution). If it does, the page ends sooner, which is allowed.
- */
-export function limitPerShard(limit: number, shardCount: number): number {
-  // The shards reject invalid limits.
-  if (!Number.isInteger(limit) || limit < 1 || limit > maxPageKeys) return limit;
-  const share = limit / shardCount;
-  return Math.min(limit, Math.ceil(share + 4 * Math.sqrt(share)) + thresholds.extraEntries);
-}
-
-/** Returns the first `limit` entries of all pages, up to the point where a shard may have keys that were not read. */
-export function mergedPage<Entry extends KeyAndVersion>(
-  pages: readonly Page<Entry>[],
-  limit: number,
-  reverse: boolean,
-): Page<Entry> {
-  const isBefore = (left: string, right: string): boolean => reverse ? left > right : left < right;
-  // After the end of a shard's page it may have more keys.
-  let end: string | null = null;
-  for (const { cursor } of pages) {
-    if (cursor !== null && (end === null || isBefore(cursor, end))) end = cursor;
-  }
-  const known = pages.flatMap(({ entries }) => entries)
-    .filter(({ key }) => end === null || key === end || isBefore(key, end))
-    .sort((left, right) => isBefore(left.key, right.key) ? -1 : 1);
-  const entries = known.slice(0, limit);
-  const isAll = end === null && entries.length === known.length;
-  return {
-    entries,
-    cursor: isAll ? null : entries.at(-1)?.key ?? null,
-    index: pages.reduce((sum, { index }) => sum + index, 0),
-  };
 }

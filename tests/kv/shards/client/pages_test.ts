@@ -2,7 +2,7 @@
 import { assertEquals } from "@std/assert";
 import type { KeyAndVersion, Page } from "../../../../kv/client/options.ts";
 import { shardOf } from "../../../../kv/shards/config.ts";
-import { limitPerShard, mergedPage } from "../../../../kv/shards/client/watch.ts";
+import { limitPerShard, mergedPage } from "../../../../kv/shards/client/pages.ts";
 
 Deno.test("pages of several shards: merged up to the first key that may be missing", () => {
   const page = (cursor: string | null, ...keys: string[]) => {
