@@ -4,7 +4,8 @@
  * @module
  */
 import { callFailure, ClerkError, type ClerkErrorCode } from "./errors.ts";
-import { done, expectAnswer, KeyCalls, numberOf, type ToResult } from "./key_calls.ts";
+import { KeyCalls } from "./key_calls.ts";
+import { done, expectAnswer, numberOf, type ToResult } from "./results.ts";
 import {
   anyOf,
   type CallOptions,

@@ -3,7 +3,9 @@
  *
  * @module
  */
-import { ClerkError, operationError } from "./errors.ts";
+import { ClerkError } from "./errors.ts";
+import { follow } from "./follow.ts";
+import { fromJson, toJson } from "./json.ts";
 import {
   type AcquireResult,
   type CallOptions,
@@ -19,15 +21,25 @@ import {
   type Transaction,
   transactionOf,
 } from "./options.ts";
-import { Watch, type WatchEvent, type WatchOptions, type WatchSource, type WatchTarget } from "./watch.ts";
+import {
+  acquireResult,
+  done,
+  expectAnswer,
+  isHeld,
+  isOne,
+  isThere,
+  numberOf,
+  putIfVersionResult,
+  readResult,
+  type ToResult,
+} from "./results.ts";
+import { Watch, type WatchOptions, type WatchSource, type WatchTarget } from "./watch.ts";
 import { defaultPageKeys, deletedKeysPerCommand } from "../limits.ts";
-import type { Outcome, ReadResult } from "../state/store.ts";
+import type { ReadResult } from "../state/store.ts";
 import type { WatchSelection } from "../state/watches.ts";
 import { type KvAnswer, type LockState, mergedSizes, type PrefixSize, type RangeEntry } from "../operations/answers.ts";
 import type { Operation } from "../operations/mod.ts";
 import type { KvQuery } from "../operations/queries.ts";
-import { valuesEqual } from "../values.ts";
-import { typeText } from "../../raft/encoding/fields.ts";
 
 /** Calls for keys and locks. */
 export abstract class KeyCalls {
@@ -404,144 +416,4 @@ export abstract class KeyCalls {
       return { entries, cursor, index };
     });
   }
-}
-
-// Follows one key: a watch that yields the key's present value first, then each change, as reads return them.
-
-const missing: ReadResult = { value: "", version: 0 };
-
-/** Yields the key's value and version, then again after each change. `begin` makes a watch that starts with a snapshot. */
-export async function* follow(begin: () => Watch): AsyncIterableIterator<ReadResult> {
-  await using watch = begin();
-  let last: ReadResult | null = null;
-  for await (const event of watch) {
-    const state = stateOf(event);
-    // A later snapshot replaces forgotten changes, which may not have been to this key.
-    const isKnown = event.kind === "snapshot" && state.version === last?.version &&
-      valuesEqual(state.value, last.value);
-    last = state;
-    if (!isKnown) yield state;
-  }
-}
-
-function stateOf(event: WatchEvent): ReadResult {
-  if (event.kind === "delete") return missing;
-  const { value, version } = event.kind === "put" ? event : event.entries[0] ?? missing;
-  return { value, version };
-}
-
-// Values of the store as JSON.
-
-/** Returns `value` as JSON, to be put under `key`. Throws a {@link ClerkError} if JSON cannot represent it. */
-function toJson(key: string, value: unknown): string {
-  const attempt = `Cannot put ${typeof key === "string" ? `${JSON.stringify(key)} ` : ""}as JSON`;
-  // `this` is the object or array that contains the part.
-  function checked(this: unknown, name: string, part: unknown): unknown {
-    const problem = problemOf(part, Array.isArray(this));
-    if (problem === null) return part;
-    const what = name === "" ? "the value" : JSON.stringify(name);
-    throw new ClerkError("invalid", `${attempt}: ${what} is ${problem}, which JSON cannot represent`);
-  }
-  let text: string | undefined;
-  try {
-    text = JSON.stringify(value, checked);
-  } catch (error) {
-    if (error instanceof ClerkError) throw error;
-    const [reason] = String(error).split("\n");
-    throw new ClerkError("invalid", `${attempt}: ${reason}`, { cause: error });
-  }
-  if (text !== undefined) return text;
-  throw new ClerkError("invalid", `${attempt}: the value is undefined; use delete to remove the key`);
-}
-
-/** Describes a part that JSON would omit, reject or replace; null for any other part. */
-function problemOf(part: unknown, isInArray: boolean): string | null {
-  switch (typeof part) {
-    case "bigint":
-    case "function":
-    case "symbol":
-      return typeText(part);
-    case "number":
-      return Number.isFinite(part) ? null : String(part);
-    case "undefined":
-      return isInArray ? "undefined" : null;
-    default:
-      return part instanceof Map || part instanceof Set ? `a ${part.constructor.name}` : null;
-  }
-}
-
-/** Parses the JSON in a key; null if the key is missing. Throws a {@link ClerkError} if the key holds anything else. */
-function fromJson<Type>(key: string, { value, version }: ReadResult): Type | null {
-  if (version === 0) return null;
-  const attempt = `Cannot get ${JSON.stringify(key)} as JSON`;
-  if (typeof value !== "string") throw new ClerkError("wrongType", `${attempt}: it holds bytes; use getBytes`);
-  try {
-    return JSON.parse(value);
-  } catch (error) {
-    throw new ClerkError("wrongType", `${attempt}: it holds text that is not JSON; use get`, { cause: error });
-  }
-}
-
-// Converts outcomes and answers of the store to the results of a Clerk's calls.
-
-/** Converts an operation's outcome to the caller's result, or throws. `isRepeated` if it was sent more than once. */
-export type ToResult<Result> = (outcome: Outcome, operation: Operation, isRepeated: boolean) => Result;
-
-/** For writes without a result. */
-export function done(outcome: Outcome, operation: Operation): void {
-  if (typeof outcome !== "number") throw operationError(outcome, operation);
-}
-
-/** For writes that return a number. */
-export function numberOf(outcome: Outcome, operation: Operation): number {
-  if (typeof outcome === "number") return outcome;
-  throw operationError(outcome, operation);
-}
-
-/** For writes that return 1 for true and 0 for false. */
-export function isOne(outcome: Outcome, operation: Operation): boolean {
-  return numberOf(outcome, operation) === 1;
-}
-
-/** For writes that need an existing key: whether it existed. */
-export function isThere(outcome: Outcome, operation: Operation): boolean {
-  return typeof outcome === "object" && outcome.kind === "noKey" ? false : numberOf(outcome, operation) > 0;
-}
-
-/** For writes by a lock's holder: whether it held the lock. */
-export function isHeld(outcome: Outcome, operation: Operation): boolean {
-  return typeof outcome === "object" && outcome.kind === "lockNotHeld" ? false : numberOf(outcome, operation) === 0;
-}
-
-/** For attempts to acquire a lock. */
-function acquireResult(outcome: Outcome, operation: Operation): AcquireResult {
-  return typeof outcome === "object" && outcome.kind === "lockHeld"
-    ? { kind: "held", remainingMs: outcome.remainingMs }
-    : { kind: "acquired", token: numberOf(outcome, operation) };
-}
-
-/** For `putIfVersion`. */
-function putIfVersionResult(outcome: Outcome, operation: Operation, isRepeated: boolean): PutIfVersionResult {
-  if (typeof outcome === "number") return { kind: "ok", version: outcome };
-  if (outcome.kind !== "versionMismatch" && outcome.kind !== "noKey") throw operationError(outcome, operation);
-  // The first request may have succeeded and this one have found the version that it made.
-  return isRepeated ? { kind: "maybe" } : outcome;
-}
-
-/** For reads of a key. */
-function readResult(answer: KvAnswer): ReadResult {
-  if (!("kind" in answer)) return answer;
-  throw new ClerkError("invalid", `Cannot get: the server answered with ${answer.kind}`);
-}
-
-/** All answers except that to a get, which has no kind. */
-type TaggedAnswer = Extract<KvAnswer, { readonly kind: string }>;
-
-/** Returns the answer if it is of this kind; throws a {@link ClerkError} otherwise. */
-export function expectAnswer<Kind extends TaggedAnswer["kind"]>(
-  kind: Kind,
-  answer: KvAnswer,
-): Extract<TaggedAnswer, { readonly kind: Kind }> {
-  if ("kind" in answer && answer.kind === kind) return answer as Extract<TaggedAnswer, { readonly kind: Kind }>;
-  throw new ClerkError("invalid", `Cannot read the answer: the server sent none of kind ${kind}`);
 }

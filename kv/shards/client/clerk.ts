@@ -8,7 +8,8 @@
  */
 import { Clerk, StoreCalls, type StoreCallsOptions } from "../../client/clerk.ts";
 import { ClerkError, operationError } from "../../client/errors.ts";
-import { KeyCalls, type ToResult } from "../../client/key_calls.ts";
+import { KeyCalls } from "../../client/key_calls.ts";
+import type { ToResult } from "../../client/results.ts";
 import {
   type CallOptions,
   type ClerkOptions,

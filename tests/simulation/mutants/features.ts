@@ -22,7 +22,7 @@ export const featureMutants: readonly Mutant[] = [
   {
     name: "sessionless-refusal-believed",
     origin: "MIT 6.5840 lab 2: a refusal of what was sent twice is ErrMaybe",
-    file: "kv/client/key_calls.ts",
+    file: "kv/client/results.ts",
     find: 'return isRepeated ? { kind: "maybe" } : outcome;',
     replace: "return outcome;",
     whyItMatters: "a client is told that its put was not done, which was done by the first sending",
@@ -82,7 +82,7 @@ export const featureMutants: readonly Mutant[] = [
   {
     name: "tokens-used-again",
     origin: "Kleppmann 2016: fencing tokens grow with every acquisition",
-    file: "kv/operations/mod.ts",
+    file: "kv/operations/locks.ts",
     find: "locks.acquire(it.name, it.leaseMs, sequence, clusterTimeMs)",
     replace: "locks.acquire(it.name, it.leaseMs, 1 + (sequence >>> 4), clusterTimeMs)",
     whyItMatters: "a resource cannot tell the holder from the one before it",

@@ -13,7 +13,7 @@ export const leaseMutants: readonly Mutant[] = [
   {
     name: "lease-ends-without-its-keys",
     origin: "Gray and Cheriton 1989: a lease's end takes away what was given under it",
-    file: "kv/operations/mod.ts",
+    file: "kv/operations/leases.ts",
     find: "    for (const key of keys) state.store.delete(key);\n    return keys.length + ",
     replace: "    return keys.length + ",
     whyItMatters: "a member that died is listed for ever",

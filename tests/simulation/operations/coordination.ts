@@ -6,7 +6,7 @@
  */
 import { Barrier } from "../../../kv/client/barrier.ts";
 import { Election } from "../../../kv/client/election.ts";
-import { expectAnswer } from "../../../kv/client/key_calls.ts";
+import { expectAnswer } from "../../../kv/client/results.ts";
 import { Lock } from "../../../kv/client/lock.ts";
 import { maxLeaseMs, maxPageLeases, maxTtlMs, minLeaseMs, minTtlMs } from "../../../kv/limits.ts";
 import type { LeaseState } from "../../../kv/operations/answers.ts";

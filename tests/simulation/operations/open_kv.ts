@@ -4,7 +4,7 @@
  * @module
  */
 import { Buffer } from "node:buffer";
-import { expectAnswer } from "../../../kv/client/key_calls.ts";
+import { expectAnswer } from "../../../kv/client/results.ts";
 import { answer, ConnectClient } from "../../../kv/connect/http.ts";
 import { mutationTypes, type ReadRange, snapshotRead, snapshotReadOutput } from "../../../kv/state/open_kv/messages.ts";
 import { type OpenKvEntry, settingOf } from "../../../kv/state/open_kv/table.ts";

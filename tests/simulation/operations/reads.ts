@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { expectAnswer } from "../../../kv/client/key_calls.ts";
+import { expectAnswer } from "../../../kv/client/results.ts";
 import type { Page } from "../../../kv/client/options.ts";
 import { maxPageKeys } from "../../../kv/limits.ts";
 import type { ReadResult } from "../../../kv/state/store.ts";

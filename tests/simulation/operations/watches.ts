@@ -4,7 +4,7 @@
  * @module
  */
 import { Buffer } from "node:buffer";
-import { expectAnswer } from "../../../kv/client/key_calls.ts";
+import { expectAnswer } from "../../../kv/client/results.ts";
 import type { Watch } from "../../../kv/client/watch.ts";
 import { maxPageBytes, maxTransactionOperations } from "../../../kv/limits.ts";
 import type { WatchPosition, WatchSelection } from "../../../kv/state/watches.ts";

@@ -1,0 +1,58 @@
+/**
+ * Converts values to and from JSON, for `putJson` and `getJson`.
+ *
+ * @module
+ */
+import { ClerkError } from "./errors.ts";
+import type { ReadResult } from "../state/store.ts";
+import { typeText } from "../../raft/encoding/fields.ts";
+
+/** Returns `value` as JSON, to be put under `key`. Throws a {@link ClerkError} if JSON cannot represent it. */
+export function toJson(key: string, value: unknown): string {
+  const attempt = `Cannot put ${typeof key === "string" ? `${JSON.stringify(key)} ` : ""}as JSON`;
+  // `this` is the object or array that contains the part.
+  function checked(this: unknown, name: string, part: unknown): unknown {
+    const problem = problemOf(part, Array.isArray(this));
+    if (problem === null) return part;
+    const what = name === "" ? "the value" : JSON.stringify(name);
+    throw new ClerkError("invalid", `${attempt}: ${what} is ${problem}, which JSON cannot represent`);
+  }
+  let text: string | undefined;
+  try {
+    text = JSON.stringify(value, checked);
+  } catch (error) {
+    if (error instanceof ClerkError) throw error;
+    const [reason] = String(error).split("\n");
+    throw new ClerkError("invalid", `${attempt}: ${reason}`, { cause: error });
+  }
+  if (text !== undefined) return text;
+  throw new ClerkError("invalid", `${attempt}: the value is undefined; use delete to remove the key`);
+}
+
+/** Describes a part that JSON would omit, reject or replace; null for any other part. */
+function problemOf(part: unknown, isInArray: boolean): string | null {
+  switch (typeof part) {
+    case "bigint":
+    case "function":
+    case "symbol":
+      return typeText(part);
+    case "number":
+      return Number.isFinite(part) ? null : String(part);
+    case "undefined":
+      return isInArray ? "undefined" : null;
+    default:
+      return part instanceof Map || part instanceof Set ? `a ${part.constructor.name}` : null;
+  }
+}
+
+/** Parses the JSON in a key; null if the key is missing. Throws a {@link ClerkError} if the key holds anything else. */
+export function fromJson<Type>(key: string, { value, version }: ReadResult): Type | null {
+  if (version === 0) return null;
+  const attempt = `Cannot get ${JSON.stringify(key)} as JSON`;
+  if (typeof value !== "string") throw new ClerkError("wrongType", `${attempt}: it holds bytes; use getBytes`);
+  try {
+    return JSON.parse(value);
+  } catch (error) {
+    throw new ClerkError("wrongType", `${attempt}: it holds text that is not JSON; use get`, { cause: error });
+  }
+}

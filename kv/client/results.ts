@@ -1,0 +1,72 @@
+/**
+ * Converts the outcomes and answers of the store to the results of a Clerk's calls.
+ *
+ * @module
+ */
+import { ClerkError, operationError } from "./errors.ts";
+import type { AcquireResult, PutIfVersionResult } from "./options.ts";
+import type { Outcome, ReadResult } from "../state/store.ts";
+import type { KvAnswer } from "../operations/answers.ts";
+import type { Operation } from "../operations/mod.ts";
+
+/** Converts an operation's outcome to the caller's result, or throws. `isRepeated` if it was sent more than once. */
+export type ToResult<Result> = (outcome: Outcome, operation: Operation, isRepeated: boolean) => Result;
+
+/** For writes without a result. */
+export function done(outcome: Outcome, operation: Operation): void {
+  if (typeof outcome !== "number") throw operationError(outcome, operation);
+}
+
+/** For writes that return a number. */
+export function numberOf(outcome: Outcome, operation: Operation): number {
+  if (typeof outcome === "number") return outcome;
+  throw operationError(outcome, operation);
+}
+
+/** For writes that return 1 for true and 0 for false. */
+export function isOne(outcome: Outcome, operation: Operation): boolean {
+  return numberOf(outcome, operation) === 1;
+}
+
+/** For writes that need an existing key: whether it existed. */
+export function isThere(outcome: Outcome, operation: Operation): boolean {
+  return typeof outcome === "object" && outcome.kind === "noKey" ? false : numberOf(outcome, operation) > 0;
+}
+
+/** For writes by a lock's holder: whether it held the lock. */
+export function isHeld(outcome: Outcome, operation: Operation): boolean {
+  return typeof outcome === "object" && outcome.kind === "lockNotHeld" ? false : numberOf(outcome, operation) === 0;
+}
+
+/** For attempts to acquire a lock. */
+export function acquireResult(outcome: Outcome, operation: Operation): AcquireResult {
+  return typeof outcome === "object" && outcome.kind === "lockHeld"
+    ? { kind: "held", remainingMs: outcome.remainingMs }
+    : { kind: "acquired", token: numberOf(outcome, operation) };
+}
+
+/** For `putIfVersion`. */
+export function putIfVersionResult(outcome: Outcome, operation: Operation, isRepeated: boolean): PutIfVersionResult {
+  if (typeof outcome === "number") return { kind: "ok", version: outcome };
+  if (outcome.kind !== "versionMismatch" && outcome.kind !== "noKey") throw operationError(outcome, operation);
+  // The first request may have succeeded and this one have found the version that it made.
+  return isRepeated ? { kind: "maybe" } : outcome;
+}
+
+/** For reads of a key. */
+export function readResult(answer: KvAnswer): ReadResult {
+  if (!("kind" in answer)) return answer;
+  throw new ClerkError("invalid", `Cannot get: the server answered with ${answer.kind}`);
+}
+
+/** All answers except that to a get, which has no kind. */
+type TaggedAnswer = Extract<KvAnswer, { readonly kind: string }>;
+
+/** Returns the answer if it is of this kind; throws a {@link ClerkError} otherwise. */
+export function expectAnswer<Kind extends TaggedAnswer["kind"]>(
+  kind: Kind,
+  answer: KvAnswer,
+): Extract<TaggedAnswer, { readonly kind: Kind }> {
+  if ("kind" in answer && answer.kind === kind) return answer as Extract<TaggedAnswer, { readonly kind: Kind }>;
+  throw new ClerkError("invalid", `Cannot read the answer: the server sent none of kind ${kind}`);
+}

@@ -1,0 +1,91 @@
+/**
+ * Operations on leases.
+ *
+ * @module
+ */
+import { maxTtlMs, minTtlMs } from "../limits.ts";
+import type { Outcome } from "../state/store.ts";
+import { type KvState, lease, type OperationDefinition } from "./operation.ts";
+import type { IntegerLimits } from "../../raft/encoding/fields.ts";
+
+const ttlMs: IntegerLimits = { name: "ttlMs", least: minTtlMs, most: maxTtlMs };
+
+const unknownLease: Outcome = { kind: "failed", reason: "unknownLease" };
+
+/** Grants a lease. Returns its id. */
+interface GrantLease {
+  readonly kind: "grantLease";
+  /** How long it lasts unless it is renewed, in milliseconds of cluster time. */
+  readonly ttlMs: number;
+}
+
+/** See {@link GrantLease}. */
+export const grantLease: OperationDefinition<GrantLease> = {
+  kind: "grantLease",
+  code: 12,
+  verb: "grant a lease",
+  fields: (io, it) => ({ kind: "grantLease", ttlMs: io.integer(it.ttlMs, ttlMs) }),
+  apply: ({ leases }, it, { sequence, clusterTimeMs }) =>
+    leases.grant(sequence, it.ttlMs, clusterTimeMs) ? sequence : { kind: "failed", reason: "storeFull" },
+};
+
+/** Renews a lease. Returns 0. */
+interface KeepLeaseAlive {
+  readonly kind: "keepLeaseAlive";
+  readonly lease: number;
+}
+
+/** See {@link KeepLeaseAlive}. */
+export const keepLeaseAlive: OperationDefinition<KeepLeaseAlive> = {
+  kind: "keepLeaseAlive",
+  code: 13,
+  verb: "keep alive lease",
+  names: "lease",
+  fields: (io, it) => ({ kind: "keepLeaseAlive", lease: io.integer(it.lease, lease) }),
+  apply: ({ leases }, it, { clusterTimeMs }) => leases.keepAlive(it.lease, clusterTimeMs) ? 0 : unknownLease,
+};
+
+/** Ends a lease and deletes its keys. Returns their number. */
+interface RevokeLease {
+  readonly kind: "revokeLease";
+  readonly lease: number;
+}
+
+/** See {@link RevokeLease}. */
+export const revokeLease: OperationDefinition<RevokeLease> = {
+  kind: "revokeLease",
+  code: 14,
+  verb: "revoke lease",
+  names: "lease",
+  fields: (io, it) => ({ kind: "revokeLease", lease: io.integer(it.lease, lease) }),
+  apply(state, it, { clusterTimeMs }) {
+    const keys = state.leases.revoke(it.lease, clusterTimeMs);
+    return keys === null ? unknownLease : deleteAll(state, keys);
+  },
+};
+
+/**
+ * Deletes the keys of expired leases, and expired keys of `Deno.openKv`. Returns their number. The leader proposes this when
+ * the first of them expires. Proposing it too early or twice is harmless, since cluster time decides what has expired.
+ */
+interface ExpireLeases {
+  readonly kind: "expireLeases";
+}
+
+/** See {@link ExpireLeases}. */
+export const expireLeases: OperationDefinition<ExpireLeases> = {
+  kind: "expireLeases",
+  code: 17,
+  verb: "end leases",
+  fields: () => ({ kind: "expireLeases" }),
+  apply(state, _it, { clusterTimeMs }) {
+    const keys = state.leases.expire(clusterTimeMs);
+    for (const key of keys) state.store.delete(key);
+    return keys.length + state.table.deleteExpired(clusterTimeMs);
+  },
+};
+
+function deleteAll({ store }: KvState, keys: readonly string[]): Outcome {
+  for (const key of keys) store.delete(key);
+  return keys.length;
+}

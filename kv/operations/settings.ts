@@ -1,0 +1,53 @@
+/**
+ * Operations with which the leader changes the replicated settings of the store: its quota, and monotonic key versions.
+ *
+ * @module
+ */
+import { keepVersionsSince, maxStoreBytes } from "../limits.ts";
+import type { OperationDefinition } from "./operation.ts";
+import { type IntegerLimits, maxCounter } from "../../raft/encoding/fields.ts";
+
+const bytes: IntegerLimits = { name: "bytes", least: 1, most: maxStoreBytes };
+
+/** Sets the store's quota. Returns 0. */
+interface SetQuota {
+  readonly kind: "setQuota";
+  /** Most bytes of all keys and values. */
+  readonly bytes: number;
+}
+
+/** See {@link SetQuota}. */
+export const setQuota: OperationDefinition<SetQuota> = {
+  kind: "setQuota",
+  code: 19,
+  leaderOnly: true,
+  verb: "set the quota",
+  fields: (io, it) => ({ kind: "setQuota", bytes: io.integer(it.bytes, bytes) }),
+  apply({ store }, it) {
+    store.quotaBytes = it.bytes;
+    return 0;
+  },
+};
+
+const above: IntegerLimits = { name: "above", least: 0, most: maxCounter };
+
+/** From now on no key has the same version twice; see `Store.keepVersions`. Returns 0. */
+interface KeepVersions {
+  readonly kind: "keepVersions";
+  /** New keys begin above this version. */
+  readonly above: number;
+}
+
+/** See {@link KeepVersions}. */
+export const keepVersions: OperationDefinition<KeepVersions> = {
+  kind: "keepVersions",
+  code: 20,
+  leaderOnly: true,
+  since: keepVersionsSince,
+  verb: "keep versions",
+  fields: (io, it) => ({ kind: "keepVersions", above: io.integer(it.above, above) }),
+  apply({ store }, it) {
+    store.keepVersions(it.above);
+    return 0;
+  },
+};
