@@ -79,7 +79,7 @@ import { type Outcome, outcomeShape } from "./state/store.ts";
 import { answerShape, type KvAnswer } from "./operations/answers.ts";
 import { type Operation, operations } from "./operations/mod.ts";
 import { isQuery, type KvQuery, queries } from "./operations/queries.ts";
-import type { Protocol } from "../raft/service/protocol.ts";
+import type { Protocol } from "../raft/service/served_machine.ts";
 import type { ServiceStatus } from "../raft/service/status.ts";
 
 /** The encoding of the store's commands, results, queries and answers. */

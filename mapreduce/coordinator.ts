@@ -26,7 +26,8 @@ import { CborWriter } from "../raft/encoding/cbor_writer.ts";
 import { ShapeError } from "../raft/encoding/fields.ts";
 import { valueShape } from "../raft/encoding/shape.ts";
 import { endFrame, frameOf, FrameReader } from "../raft/encoding/snapshot_frames.ts";
-import type { CommandContext, Protocol, Restoring, ServedMachine, ServiceRequest } from "../raft/service/protocol.ts";
+import type { CommandContext, Protocol, Restoring, ServedMachine } from "../raft/service/served_machine.ts";
+import type { ServiceRequest } from "../raft/service/protocol.ts";
 import { Service, type ServiceOptions } from "../raft/service/server/server.ts";
 
 /** Encodes a coordinator's commands, results, queries and answers. */

@@ -12,7 +12,7 @@ import type { Command, CommandResult, JobSettings } from "./protocol.ts";
 import type { CoordinatorQuery, MapReduceStatus } from "./status.ts";
 import { truncate } from "../raft/encoding/truncate.ts";
 import { realPlatform } from "../raft/embed/open.ts";
-import { CallError } from "../raft/service/client/calls.ts";
+import { CallError } from "../raft/service/client/call_error.ts";
 import { ServiceClient } from "../raft/service/client/client.ts";
 import type { ServiceCallOptions, ServiceClientOptions } from "../raft/service/client/options.ts";
 

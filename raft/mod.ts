@@ -107,8 +107,8 @@ export type {
   ServiceWaitOptions,
 } from "./service/client/options.ts";
 export type { ClientWaiting, WaitingReason } from "./service/client/options.ts";
-export type { CommandContext, Protocol, RepeatContext, Restoring, Running } from "./service/protocol.ts";
-export type { ServedMachine, Waiter, Waiting } from "./service/protocol.ts";
+export type { CommandContext, Protocol, RepeatContext, Restoring, Running } from "./service/served_machine.ts";
+export type { ServedMachine, Waiter, Waiting } from "./service/served_machine.ts";
 export type { PeerConnection, ServiceStatus } from "./service/status.ts";
 export type { Fields, ListLimits, Shape } from "./encoding/shape.ts";
 export type { IntegerLimits, TextLimits } from "./encoding/fields.ts";

@@ -99,6 +99,7 @@ const mayImport: ImportRules = {
     "raft/embed/replicated_state_machine.ts",
     "raft/core/types.ts",
     "raft/node/",
+    "raft/collections/",
     "raft/encoding/",
     "raft/ports/",
     "raft/wire/rpc.ts",
@@ -150,7 +151,7 @@ const mayImport: ImportRules = {
     "raft/collections/",
     "raft/encoding/",
     "raft/ports/",
-    "raft/service/protocol.ts",
+    "raft/service/served_machine.ts",
   ],
   "kv/operations/": [
     "raft/ports/thresholds.ts",
@@ -159,6 +160,7 @@ const mayImport: ImportRules = {
     "kv/values.ts",
     "raft/encoding/",
     "raft/service/protocol.ts",
+    "raft/service/served_machine.ts",
   ],
   "mapreduce/": ["raft/embed/open.ts", "raft/node/state_machine.ts", "raft/service/", "raft/encoding/", "raft/ports/"],
   "shell/": [

@@ -6,7 +6,7 @@
 import type { OperationFailure, WriteFailure } from "../state/store.ts";
 import { type Operation, operationText } from "../operations/mod.ts";
 import { isQuery, type KvQuery, queryText } from "../operations/queries.ts";
-import type { CallError } from "../../raft/service/client/calls.ts";
+import type { CallError } from "../../raft/service/client/call_error.ts";
 import { replacedMessage } from "../../raft/service/client/cluster_scope.ts";
 
 /** Why a call failed, for programs. */

@@ -18,7 +18,7 @@ import { entriesIn, excerptSlices, ForeignStateError, SnapshotReader, snapshotSl
 import { mixWord } from "../../raft/encoding/checksums.ts";
 import { type Clock, realClock } from "../../raft/ports/clock.ts";
 import { defineThresholds } from "../../raft/ports/thresholds.ts";
-import type { CommandContext, Restoring, ServedMachine, Waiter, Waiting } from "../../raft/service/protocol.ts";
+import type { CommandContext, Restoring, ServedMachine, Waiter, Waiting } from "../../raft/service/served_machine.ts";
 import { skippedNumbers } from "../../raft/service/sequence.ts";
 import { innerSlices } from "../../raft/service/session_snapshot.ts";
 import { Sessions } from "../../raft/service/server/sessions.ts";

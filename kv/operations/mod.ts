@@ -12,7 +12,8 @@ import { describe, type KvState, type OperationDefinition } from "./operation.ts
 import { keepVersions, setQuota } from "./settings.ts";
 import { transaction } from "./transaction.ts";
 import { type ItemOf, OneOf } from "../../raft/encoding/shape.ts";
-import type { CommandContext, ServiceRequest } from "../../raft/service/protocol.ts";
+import type { CommandContext } from "../../raft/service/served_machine.ts";
+import type { ServiceRequest } from "../../raft/service/protocol.ts";
 
 const all = {
   put,

@@ -12,7 +12,7 @@ import type { LockTable } from "../state/locks.ts";
 import type { Outcome, Store } from "../state/store.ts";
 import type { Definition } from "../../raft/encoding/shape.ts";
 import { type IntegerLimits, maxCounter, type TextLimits } from "../../raft/encoding/fields.ts";
-import type { CommandContext } from "../../raft/service/protocol.ts";
+import type { CommandContext } from "../../raft/service/served_machine.ts";
 
 /** The state that operations change. */
 export interface KvState {

@@ -21,7 +21,7 @@ import { key, type KvState, type OperationDefinition, value, version } from "./o
 import { type Value, valuesEqual } from "../values.ts";
 import { type Definition, type ListLimits, OneOf } from "../../raft/encoding/shape.ts";
 import { ShapeError } from "../../raft/encoding/fields.ts";
-import type { CommandContext } from "../../raft/service/protocol.ts";
+import type { CommandContext } from "../../raft/service/served_machine.ts";
 
 /** A write to one key without conditions; transactions consist of these. */
 export type KeyWrite = Put | Append | Delete | Increment | PutWithLease;

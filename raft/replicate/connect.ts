@@ -27,7 +27,8 @@
  */
 import { Follow } from "./follow.ts";
 import { objectProtocol } from "./object_machine.ts";
-import { callsOf, type Replicated } from "./replicate.ts";
+import { callsOf } from "./calls.ts";
+import type { Replicated } from "./replicate.ts";
 import { StateCopy } from "./state_copy.ts";
 import { realPlatform } from "../embed/open.ts";
 import { ServiceClient } from "../service/client/client.ts";

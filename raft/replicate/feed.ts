@@ -13,7 +13,7 @@
 import { Pool } from "../encoding/cbor_writer.ts";
 import type { Clock, Random, Timer } from "../ports/clock.ts";
 import { defineThresholds } from "../ports/thresholds.ts";
-import type { Waiter, Waiting } from "../service/protocol.ts";
+import type { Waiter, Waiting } from "../service/served_machine.ts";
 import { bytesOfChanges, type FeedAnswer, type FeedQuery, type KeptChanges } from "./feed_protocol.ts";
 import type { FrozenState } from "./state.ts";
 import { Transfers } from "./transfers.ts";

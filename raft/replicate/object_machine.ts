@@ -29,7 +29,7 @@ import type {
   Restoring,
   Running,
   ServedMachine,
-} from "../service/protocol.ts";
+} from "../service/served_machine.ts";
 import { truncate, truncatedMessageOf } from "../encoding/truncate.ts";
 
 /** What a command gets besides the state and its argument. */

@@ -5,7 +5,7 @@
  * @module
  */
 import { checksumOfText } from "../encoding/checksums.ts";
-import { CallError } from "../service/client/calls.ts";
+import { CallError } from "../service/client/call_error.ts";
 import type { ClusterStatus, MemberReport } from "../service/status.ts";
 import { StateError } from "./copy.ts";
 

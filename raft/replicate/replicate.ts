@@ -32,24 +32,38 @@
  *
  * @module
  */
-import { type LargeCollection, StateError, withPrototypes } from "./copy.ts";
+import { assignedVariable } from "./assigned_variable.ts";
+import { callsOf, type ReplicatedCalls } from "./calls.ts";
+import { StateError, withPrototypes } from "./copy.ts";
 import { Follow, LostContact } from "./follow.ts";
-import { initialProblem, ObjectMachine, type ObjectResult, type ReplicatedCommand } from "./object_machine.ts";
+import { claimProcess, closeWithServer } from "./host_process.ts";
+import { initialProblem, ObjectMachine, type ReplicatedCommand } from "./object_machine.ts";
 import { MemberPrograms } from "./old_commands.ts";
-import { decodePlain, encodePlain } from "./state.ts";
-import { defaultUpgradeAfterMs } from "../node/members_port.ts";
-import { type NodeOptions, realPlatform } from "../embed/open.ts";
-import { CallError } from "../service/client/calls.ts";
+import type { CommandState, CopiedAnswer, ReadFunction, StorableState } from "./state_types.ts";
+import { defaultUpgradeAfterMs } from "../node/options.ts";
+import { realPlatform } from "../embed/open.ts";
+import { CallError } from "../service/client/call_error.ts";
 import { changesVersion } from "../service/server/changes_entry.ts";
 import type { ServiceCallOptions, ServiceReadOptions } from "../service/client/options.ts";
 import { Service, type ServiceOptions } from "../service/server/server.ts";
 import type { ServiceStatus } from "../service/status.ts";
 
+export { CommandError, type ReplicatedArgument, type ReplicatedCall, type ReplicatedCalls } from "./calls.ts";
+export type {
+  CommandState,
+  CopiedAnswer,
+  IsUntyped,
+  ReadFunction,
+  ReadonlyState,
+  Scalar,
+  StorableState,
+  UntypedList,
+} from "./state_types.ts";
 export type { CommandResult, NotAPromise, ReplicatedCommand, ReplicatedContext } from "./object_machine.ts";
 export { ReplicatedMap, type ReplicatedRange } from "./replicated_map.ts";
 export { type LargeCollection, StateError } from "./copy.ts";
 export type { Follow } from "./follow.ts";
-export { CallError, type CallErrorReason } from "../service/client/calls.ts";
+export { CallError, type CallErrorReason } from "../service/client/call_error.ts";
 
 /** Options of {@link replicate}: the node, the state and its commands. */
 export interface ReplicateOptions<State extends object, Commands> extends ServiceOptions {
@@ -66,87 +80,6 @@ export interface ReplicateOptions<State extends object, Commands> extends Servic
    */
   readonly upgradeAfterMs?: number | undefined;
 }
-
-/** The error of a command that has thrown. It has changed nothing. */
-export class CommandError extends Error {
-  /** The class name, for logs. */
-  override readonly name = "CommandError";
-  /** The `code` of the error that the command has thrown, if that is a text or a number. */
-  readonly code: string | number | undefined;
-
-  /** Made by the caller's node. */
-  constructor(message?: string, options?: ErrorOptions & { readonly code?: string | number | undefined }) {
-    super(message, options);
-    this.code = options?.code;
-  }
-}
-
-/** A type that says more than the error that it causes. */
-export type Scalar = string | number | bigint | boolean | symbol | null | undefined;
-
-/** A state without what cannot be stored: instances of classes, and functions. */
-export type StorableState<State> = unknown extends State ? State
-  : State extends Scalar | Date | Uint8Array | LargeCollection ? State
-  : State extends (...values: never) => unknown ? "The state cannot have functions, nor instances of classes"
-  : State extends ReadonlyMap<infer Key, infer Value> ? Map<Key, StorableState<Value>>
-  : State extends ReadonlySet<unknown> ? State
-  : { [Key in keyof State]: StorableState<State[Key]> };
-
-/** An empty list whose type is not known, as in `{ todos: [] }`. TypeScript lets nothing in; this says what to do. */
-export type UntypedList = never[] & {
-  /** Refuses everything. */
-  push(item: "Give the empty list its type, as in `todos: [] as Todo[]`"): number;
-  /** Refuses everything. */
-  unshift(item: "Give the empty list its type, as in `todos: [] as Todo[]`"): number;
-};
-
-/** Whether something is an {@link UntypedList}. */
-export type IsUntyped<Value> = Value extends readonly (infer Item)[]
-  ? [Item, number] extends [never, Value["length"]] ? true : false
-  : false;
-
-/** The state as commands see it. */
-export type CommandState<State> = true extends { [Key in keyof State]-?: IsUntyped<State[Key]> }[keyof State]
-  ? { [Key in keyof State]: IsUntyped<State[Key]> extends true ? UntypedList : State[Key] }
-  : State;
-
-/** The state as reads see it: properties cannot be assigned. */
-export type ReadonlyState<State> = unknown extends State ? State
-  : State extends Scalar | Date | Uint8Array | LargeCollection | ((...values: never) => unknown) ? State
-  : State extends Map<infer Key, infer Value> ? Map<Key, ReadonlyState<Value>>
-  : State extends ReadonlySet<unknown> ? State
-  : State extends readonly unknown[] ? { [Key in keyof State]: ReadonlyState<State[Key]> }
-  : { readonly [Key in keyof State]: ReadonlyState<State[Key]> };
-
-/** An answer of a read. It is a copy, which the caller may change. */
-export type CopiedAnswer<Answer> = unknown extends Answer ? Answer
-  : Answer extends Scalar | Date | Uint8Array | LargeCollection | ((...values: never) => unknown) ? Answer
-  : Answer extends Map<infer Key, infer Value> ? Map<Key, CopiedAnswer<Value>>
-  : Answer extends ReadonlySet<unknown> ? Answer
-  : Answer extends readonly unknown[] ? { [Key in keyof Answer]: CopiedAnswer<Answer[Key]> }
-  : { -readonly [Key in keyof Answer]: CopiedAnswer<Answer[Key]> };
-
-/** A function that reads the state. (A method type, so that it may declare the type of the state.) */
-export type ReadFunction<State, Answer> = { look(state: ReadonlyState<State>): Answer }["look"];
-
-/** A command as callers see it; with options for a single call after the argument. */
-export interface ReplicatedCall<Argument extends readonly unknown[], Result> {
-  (argument: Argument[0], options: ServiceCallOptions): Promise<Result>;
-  (...argument: Argument): Promise<Result>;
-}
-
-/** The commands as callers see them. */
-export type ReplicatedCalls<Commands> = {
-  readonly [Name in keyof Commands]: Commands[Name] extends (...values: infer Values) => infer Result
-    ? ReplicatedCall<ReplicatedArgument<Values>, Result>
-    : never;
-};
-
-/** A command's parameters without the state. */
-export type ReplicatedArgument<Values extends readonly unknown[]> = Values extends
-  readonly [unknown, infer Argument, ...unknown[]] ? [argument: Argument]
-  : Values extends readonly [] | readonly [unknown] ? []
-  : [argument?: Values[1]];
 
 /** One node of a replicated state. */
 export interface Replicated<State, Commands> extends AsyncDisposable {
@@ -287,102 +220,6 @@ export async function serveObject<State extends object, Commands>(
   };
 }
 
-/** Returns the commands as callers see them; `execute` gets the encoded argument. */
-export function callsOf<Commands>(
-  execute: (name: string, argument: Uint8Array, options: ServiceCallOptions) => Promise<ObjectResult>,
-): ReplicatedCalls<Commands> {
-  const call = async (name: string, argument: unknown, options: unknown): Promise<unknown> => {
-    const encoded = encodePlain(argument, "argument") as Uint8Array;
-    // `numbers.map(app.call.add)` passes an index.
-    const result = await execute(name, encoded, typeof options === "object" && options !== null ? options : {});
-    if (result.kind === "done") return withPrototypes(decodePlain(result.value));
-    const { message, code } = result;
-    throw result.kind === "threw" ? new CommandError(message, { code }) : new StateError(message);
-  };
-  return new Proxy({}, {
-    // An object with the property "then" is treated as a promise.
-    get: (_, name) =>
-      typeof name === "string" && name !== "then"
-        ? (argument: unknown, options: unknown) => call(name, argument, options)
-        : undefined,
-  }) as ReplicatedCalls<Commands>;
-}
-
-/**
- * Returns the variable that a command takes out of the state and assigns, as in `({ visits }, by) => visits += by`; null
- * if there is none. That changes nothing, while `({ list }) => list.push(1)` does.
- */
-export function assignedVariable(source: string): string | null {
-  const [, names = ""] = /^[^(]*\(\s*\{([^{}]*)\}/.exec(source) ?? [];
-  for (const part of names.split(",")) {
-    const [, key = "", variable = key] = /^\s*([\w$]+)\s*(?::\s*([\w$]+))?/.exec(part) ?? [];
-    if (key === "") continue;
-    const name = variable.replaceAll("$", "\\$");
-    const assigned = `(?<![.\\w$])${name}\\s*(?:\\+\\+|--|(?:[-+*/%&|^]|\\*\\*|\\?\\?|&&|\\|\\|)?=(?![=>]))`;
-    if (new RegExp(`${assigned}|(?:\\+\\+|--)${name}(?![\\w$])`).test(source.slice(source.indexOf("}") + 1))) {
-      return key;
-    }
-  }
-  return null;
-}
-
 function logStop(id: string, error: unknown): void {
   if (error !== null && error !== undefined) console.error(`Node ${id} has stopped:`, error);
-}
-
-// A node and the process that it runs in.
-
-/** The nodes of this process, also after a hot reload that has loaded this module again. */
-const nodes: Map<string, string> = Reflect.get(globalThis, Symbol.for("balsa.nodes")) ?? new Map();
-Reflect.set(globalThis, Symbol.for("balsa.nodes"), nodes);
-
-/** Notes that this process runs a node. Throws a {@link StateError} if it runs the same one already. */
-function claimProcess({ id, dataDir }: Pick<NodeOptions, "id" | "dataDir">): Disposable {
-  if (nodes.has(dataDir)) {
-    throw new StateError(
-      `Cannot start node ${id}: this process runs ${
-        nodes.get(dataDir)
-      } on ${dataDir} already, perhaps since before a hot ` +
-        "reload. Keep the node, `globalThis.app ??= await replicate(…)`, or close it first, `await app[Symbol.asyncDispose]()`",
-    );
-  }
-  nodes.set(dataDir, id);
-  return {
-    [Symbol.dispose]() {
-      nodes.delete(dataDir);
-    },
-  };
-}
-
-/** How long after the signal the server's last requests may still call the node, in milliseconds. */
-const lastRequestsMs = 500;
-
-/** How often to look whether the main module has been evaluated, in milliseconds. */
-const pollMs = 100;
-
-/**
- * Closes a node at SIGTERM if `deno serve` runs the program. That closes the server, and then waits until nothing else
- * is open. A program that `deno run` runs is ended by the system, or closes its nodes itself.
- */
-function closeWithServer(node: AsyncDisposable): void {
-  if (typeof Deno === "undefined") return;
-  const close = (): void => {
-    Deno.removeSignalListener("SIGTERM", close);
-    setTimeout(() => void node[Symbol.asyncDispose](), lastRequestsMs);
-  };
-  isServed().then((isServed) => isServed && Deno.addSignalListener("SIGTERM", close), () => {});
-}
-
-/** Whether the main module exports the handler of a server. */
-async function isServed(): Promise<boolean> {
-  const main = await import(Deno.mainModule);
-  for (;;) {
-    try {
-      return typeof main.default?.fetch === "function";
-    } catch (error) {
-      // The module still waits for this node, or for something else.
-      if (!(error instanceof ReferenceError)) throw error;
-    }
-    await new Promise<void>((resolve) => Deno.unrefTimer(setTimeout(resolve, pollMs)));
-  }
 }

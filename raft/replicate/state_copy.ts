@@ -16,9 +16,9 @@
 import { crc32 } from "../encoding/checksums.ts";
 import { Backoff, sleep, type Timer } from "../ports/clock.ts";
 import { defineThresholds } from "../ports/thresholds.ts";
-import { CallError, timeoutProblem } from "../service/client/calls.ts";
+import { CallError } from "../service/client/call_error.ts";
 import type { ServiceClient } from "../service/client/client.ts";
-import type { ClientSettings, ServiceCallOptions } from "../service/client/options.ts";
+import { type ClientSettings, type ServiceCallOptions, timeoutProblem } from "../service/client/options.ts";
 import { withPrototypes } from "./copy.ts";
 import type { FeedAnswer, FeedQuery, StateChunk } from "./feed_protocol.ts";
 import { LostContact } from "./follow.ts";

@@ -30,8 +30,8 @@ import { type ObjectCommand, ObjectMachine, type ReplicatedCommand } from "../re
 import { type ReplicatedArgument, serveObject } from "../replicate/replicate.ts";
 import { decodePlain } from "../replicate/state.ts";
 import { StateError } from "../replicate/copy.ts";
-import { CallError } from "../service/client/calls.ts";
-import type { RepeatContext, ServedMachine } from "../service/protocol.ts";
+import { CallError } from "../service/client/call_error.ts";
+import type { RepeatContext, ServedMachine } from "../service/served_machine.ts";
 import { realPlatform } from "../embed/open.ts";
 import type { Platform } from "../embed/platform.ts";
 import { Service, type ServiceOptions } from "../service/server/server.ts";

@@ -8,7 +8,7 @@ import type { CborValue } from "../../raft/encoding/cbor.ts";
 import { valueShape } from "../../raft/encoding/shape.ts";
 import { type Clock, realClock } from "../../raft/mod.ts";
 import { realPlatform } from "../../raft/embed/open.ts";
-import { CallError } from "../../raft/service/client/calls.ts";
+import { CallError } from "../../raft/service/client/call_error.ts";
 import { ServiceClient } from "../../raft/service/client/client.ts";
 import { freePorts } from "../e2e/free_ports.ts";
 import { countingJob, counts, Site } from "./site.ts";

@@ -11,7 +11,7 @@ import type { Message } from "../../raft/core/message.ts";
 import type { Raft } from "../../raft/core/raft.ts";
 import { nameOf, type NodeId } from "../../raft/core/types.ts";
 import type { ApplyContext } from "../../raft/node/state_machine.ts";
-import type { CommandContext } from "../../raft/service/protocol.ts";
+import type { CommandContext } from "../../raft/service/served_machine.ts";
 import type { FileStorage } from "../../raft/storage/file_storage.ts";
 import type { WriteBatch } from "../../raft/storage/storage.ts";
 import type { Simulation } from "../../raft/testing/mod.ts";

@@ -13,7 +13,7 @@ import { setQuota } from "../../kv/operations/settings.ts";
 import type { KvQuery } from "../../kv/operations/queries.ts";
 import { kvProtocol } from "../../kv/protocol.ts";
 import { currentVersion } from "../../raft/core/version.ts";
-import { CallError } from "../../raft/service/client/calls.ts";
+import { CallError } from "../../raft/service/client/call_error.ts";
 import { ServiceClient } from "../../raft/service/client/client.ts";
 import type { Simulation } from "../../raft/testing/mod.ts";
 import type { Counters } from "./counters.ts";

@@ -36,7 +36,7 @@ import { crc32, finishMix, mixWord } from "../../../raft/encoding/checksums.ts";
 import { integerFrom, ShapeError } from "../../../raft/encoding/fields.ts";
 import { endFrame, frameOf, FrameReader } from "../../../raft/encoding/snapshot_frames.ts";
 import { defineThresholds } from "../../../raft/ports/thresholds.ts";
-import type { CommandContext } from "../../../raft/service/protocol.ts";
+import type { CommandContext } from "../../../raft/service/served_machine.ts";
 
 /** A key's value. Immutable, so that views may share it. */
 export interface TableEntry extends KvValue {

@@ -4,7 +4,8 @@
  * @module
  */
 import type { CborWriter } from "../../encoding/cbor_writer.ts";
-import { Batch, type BatchKind, LinkedList } from "./calls.ts";
+import { Batch, type BatchKind } from "./calls.ts";
+import { LinkedList } from "../../collections/linked_list.ts";
 import { clientLimits } from "./options.ts";
 
 /** How many buffers are kept for later batches. */

@@ -26,16 +26,10 @@ import { ShapeError } from "../../encoding/fields.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { expectAddresses } from "../../ports/network.ts";
 import { BatchQueue } from "./batch_queue.ts";
-import {
-  Batch,
-  type BatchKind,
-  Call,
-  CallError,
-  ClientSession,
-  timeoutProblem,
-  timeoutScanMs,
-  TimeoutScanner,
-} from "./calls.ts";
+import { Batch, type BatchKind, Call } from "./calls.ts";
+import { CallError } from "./call_error.ts";
+import { ClientSession } from "./client_session.ts";
+import { timeoutScanMs, TimeoutScanner } from "./timeout_scanner.ts";
 import {
   clientLimits,
   type ClientSettings,
@@ -45,10 +39,12 @@ import {
   type ServiceReadOptions,
   type ServiceWaitOptions,
   settingsOf,
+  timeoutProblem,
 } from "./options.ts";
 import { ClusterScope, replacedMessage } from "./cluster_scope.ts";
 import { LeaderLink, type Link } from "./leader_link.ts";
-import { executeRequest, openRequest, type Protocol, readRequest, waitRequest } from "../protocol.ts";
+import { executeRequest, openRequest, readRequest, waitRequest } from "../protocol.ts";
+import type { Protocol } from "../served_machine.ts";
 import { itemReader, itemsReader, type Refusal, type Reply, type ReplyItem, replyReader } from "../replies.ts";
 import { maxOutstanding } from "../session_table.ts";
 import type { BodyReader, BodyWriter } from "../../wire/rpc.ts";

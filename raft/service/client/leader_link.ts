@@ -19,7 +19,8 @@ import { Backoff, type Timer } from "../../ports/clock.ts";
 import { messageOf } from "../../ports/file_system.ts";
 import type { Network } from "../../ports/network.ts";
 import { networkWith } from "../../ports/tls_network.ts";
-import { type Batch, LinkedList } from "./calls.ts";
+import type { Batch } from "./calls.ts";
+import { LinkedList } from "../../collections/linked_list.ts";
 import {
   type ClientSettings,
   type ClientWaiting,

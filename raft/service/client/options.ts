@@ -4,12 +4,13 @@
  * @module
  */
 import { callListener } from "../../monitoring/events.ts";
+import { numberText } from "../../encoding/fields.ts";
 import type { Consistency } from "../../embed/replicated_state_machine.ts";
 import { type Clock, type Random, realClock, realRandom } from "../../ports/clock.ts";
 import type { Network } from "../../ports/network.ts";
 import { defineThresholds } from "../../ports/thresholds.ts";
 import type { TlsOptions } from "../../ports/tls_files.ts";
-import { type CallError, timeoutProblem } from "./calls.ts";
+import type { CallError } from "./call_error.ts";
 import type { ClusterScope } from "./cluster_scope.ts";
 import type { RpcClient } from "../../wire/rpc_client.ts";
 
@@ -185,4 +186,10 @@ export function settingsOf(options: ServiceClientOptions): ClientSettings {
   const problem = timeoutProblem(timeoutMs) ?? timeoutProblem(attemptTimeoutMs);
   if (problem !== null) throw new RangeError(`Cannot make a client: ${problem}`);
   return { chosen: { clusterId: "" }, ...options, clusterName, timeoutMs, attemptTimeoutMs, sessions, clock, random };
+}
+
+/** Returns why a timeout is invalid, or null. */
+export function timeoutProblem(timeoutMs: unknown): string | null {
+  if (typeof timeoutMs === "number" && timeoutMs > 0) return null;
+  return `timeoutMs is ${numberText(timeoutMs)}; give a positive number of milliseconds, or Infinity`;
 }

@@ -6,10 +6,10 @@
 import type { Shape } from "../../encoding/shape.ts";
 import { ShapeError } from "../../encoding/fields.ts";
 import type { TlsOptions } from "../../ports/tls_files.ts";
-import { CallError } from "./calls.ts";
+import { CallError } from "./call_error.ts";
 import { ServiceClient } from "./client.ts";
 import type { ServiceCallOptions, ServiceClientOptions } from "./options.ts";
-import type { Protocol } from "../protocol.ts";
+import type { Protocol } from "../served_machine.ts";
 import { newToken, type Token, type TokenCommand, tokenCommands, type TokensResult, tokensResult } from "../tokens.ts";
 
 const nothing: Shape<never> = {

@@ -22,7 +22,8 @@ import {
   LogCodec,
   type LogCommand,
 } from "./changes_entry.ts";
-import { type Restoring, type ServedMachine, ServiceProtocol, type SessionResult } from "../protocol.ts";
+import type { Restoring, ServedMachine } from "../served_machine.ts";
+import { ServiceProtocol, type SessionResult } from "../protocol.ts";
 import { replyThresholds } from "../replies.ts";
 import { firstSequence, sequenceAfterLoss, skippedNumbers } from "../sequence.ts";
 import { repairSessions } from "./session_repair.ts";

@@ -25,7 +25,8 @@ import {
   type LogCommand,
   type RanBatch,
 } from "./changes_entry.ts";
-import type { Running, SessionCommand, SessionResult } from "../protocol.ts";
+import type { Running } from "../served_machine.ts";
+import type { SessionCommand, SessionResult } from "../protocol.ts";
 import type { Sessions } from "./sessions.ts";
 
 const thresholds = defineThresholds("leaderRuns", {

@@ -6,7 +6,7 @@ import type { FeedAnswer, FeedQuery } from "../../../raft/replicate/feed_protoco
 import { ObjectMachine } from "../../../raft/replicate/object_machine.ts";
 import { encodePlain } from "../../../raft/replicate/state.ts";
 import { StateCopy } from "../../../raft/replicate/state_copy.ts";
-import { CallError } from "../../../raft/service/client/calls.ts";
+import { CallError } from "../../../raft/service/client/call_error.ts";
 import type { ServiceCallOptions } from "../../../raft/service/client/options.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { setThresholds } from "../../simulation/thresholds.ts";

@@ -1,5 +1,5 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
-import { CallError } from "../../../raft/service/client/calls.ts";
+import { CallError } from "../../../raft/service/client/call_error.ts";
 import { Simulation } from "../../../raft/testing/simulation.ts";
 import { LineCluster, names } from "./line_cluster.ts";
 

@@ -9,7 +9,7 @@ import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
 import type { Shape } from "../../../raft/encoding/shape.ts";
 import { ShapeError } from "../../../raft/encoding/fields.ts";
 import { ServiceClient } from "../../../raft/service/client/client.ts";
-import type { Protocol, Restoring, ServedMachine } from "../../../raft/service/protocol.ts";
+import type { Protocol, Restoring, ServedMachine } from "../../../raft/service/served_machine.ts";
 import { Service } from "../../../raft/service/server/server.ts";
 import type { Simulation } from "../../../raft/testing/simulation.ts";
 

@@ -85,7 +85,7 @@ export const keyValueMutants: readonly Mutant[] = [
   {
     name: "lowest-serial-of-the-next-batch",
     origin: "thesis 6.3: the lowest sequence number without a response",
-    file: calls,
+    file: "raft/service/client/client_session.ts",
     find: "return this.#batches[this.#first]?.firstSerial ?? this.#nextSerial;",
     replace: "return this.#batches[this.#first + 1]?.firstSerial ?? this.#nextSerial;",
     whyItMatters: "the cluster forgets what the client still asks for",

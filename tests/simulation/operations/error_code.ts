@@ -4,7 +4,7 @@
  * @module
  */
 import { ClerkError } from "../../../kv/client/errors.ts";
-import { CallError } from "../../../raft/service/client/calls.ts";
+import { CallError } from "../../../raft/service/client/call_error.ts";
 import { FetchError } from "../../../raft/service/views.ts";
 
 /** Returns the code of a client's error; rethrows any other error. */

@@ -1,5 +1,6 @@
 import { assertEquals } from "@std/assert";
-import { Batch, Call, ClientSession } from "../../../../raft/service/client/calls.ts";
+import { Batch, Call } from "../../../../raft/service/client/calls.ts";
+import { ClientSession } from "../../../../raft/service/client/client_session.ts";
 
 /** Makes a batch of commands with these bytes. */
 function batchOf(...bytes: number[]): Batch {

@@ -4,7 +4,7 @@ import { ShapeError } from "../../../../raft/encoding/fields.ts";
 import { MembersClient } from "../../../../raft/members/client.ts";
 import { MemoryPlatform } from "../../../../raft/embed/platform.ts";
 import type { Network } from "../../../../raft/ports/network.ts";
-import { CallError } from "../../../../raft/service/client/calls.ts";
+import { CallError } from "../../../../raft/service/client/call_error.ts";
 import { ServiceClient } from "../../../../raft/service/client/client.ts";
 import { Service } from "../../../../raft/service/server/server.ts";
 import { Simulation } from "../../../../raft/testing/simulation.ts";

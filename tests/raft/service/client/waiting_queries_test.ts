@@ -5,9 +5,9 @@
  */
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import type { Clock } from "../../../../raft/ports/clock.ts";
-import { CallError } from "../../../../raft/service/client/calls.ts";
+import { CallError } from "../../../../raft/service/client/call_error.ts";
 import { ServiceClient } from "../../../../raft/service/client/client.ts";
-import type { Waiter, Waiting } from "../../../../raft/service/protocol.ts";
+import type { Waiter, Waiting } from "../../../../raft/service/served_machine.ts";
 import { Service } from "../../../../raft/service/server/server.ts";
 import { Simulation } from "../../../../raft/testing/simulation.ts";
 import { Line, names, peers, protocol } from "../line_cluster.ts";

@@ -1,9 +1,10 @@
 /** Whatever throws while a request is answered fails that request, on one node, and nothing else. */
 import { assertEquals, assertMatch, assertRejects } from "@std/assert";
 import type { CborValue } from "../../../../raft/encoding/cbor.ts";
-import { CallError } from "../../../../raft/service/client/calls.ts";
+import { CallError } from "../../../../raft/service/client/call_error.ts";
 import { ServiceClient } from "../../../../raft/service/client/client.ts";
-import { excerptRequest, type Waiting } from "../../../../raft/service/protocol.ts";
+import { excerptRequest } from "../../../../raft/service/protocol.ts";
+import type { Waiting } from "../../../../raft/service/served_machine.ts";
 import { failureReply } from "../../../../raft/service/replies.ts";
 import { Service } from "../../../../raft/service/server/server.ts";
 import { fetchView } from "../../../../raft/service/views.ts";

@@ -1,6 +1,6 @@
 import { assertEquals } from "@std/assert";
-import { type Linked, LinkedList } from "../../../../raft/service/client/calls.ts";
-import { SeededRandom } from "../../../../raft/testing/seeded_random.ts";
+import { type Linked, LinkedList } from "../../../raft/collections/linked_list.ts";
+import { SeededRandom } from "../../../raft/testing/seeded_random.ts";
 
 class Item implements Linked<Item> {
   earlier: Item | null = null;

@@ -1,0 +1,23 @@
+/**
+ * Detects a common bug in commands: assigning to a variable that was destructured from the state.
+ *
+ * @module
+ */
+
+/**
+ * Returns the variable that a command takes out of the state and assigns, as in `({ visits }, by) => visits += by`; null
+ * if there is none. That changes nothing, while `({ list }) => list.push(1)` does.
+ */
+export function assignedVariable(source: string): string | null {
+  const [, names = ""] = /^[^(]*\(\s*\{([^{}]*)\}/.exec(source) ?? [];
+  for (const part of names.split(",")) {
+    const [, key = "", variable = key] = /^\s*([\w$]+)\s*(?::\s*([\w$]+))?/.exec(part) ?? [];
+    if (key === "") continue;
+    const name = variable.replaceAll("$", "\\$");
+    const assigned = `(?<![.\\w$])${name}\\s*(?:\\+\\+|--|(?:[-+*/%&|^]|\\*\\*|\\?\\?|&&|\\|\\|)?=(?![=>]))`;
+    if (new RegExp(`${assigned}|(?:\\+\\+|--)${name}(?![\\w$])`).test(source.slice(source.indexOf("}") + 1))) {
+      return key;
+    }
+  }
+  return null;
+}

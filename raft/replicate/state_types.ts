@@ -1,0 +1,54 @@
+/**
+ * The types of the state as commands and reads see it. They exist only to give useful compile errors.
+ *
+ * @module
+ */
+import type { LargeCollection } from "./copy.ts";
+
+/** A type that says more than the error that it causes. */
+export type Scalar = string | number | bigint | boolean | symbol | null | undefined;
+
+/** A state without what cannot be stored: instances of classes, and functions. */
+export type StorableState<State> = unknown extends State ? State
+  : State extends Scalar | Date | Uint8Array | LargeCollection ? State
+  : State extends (...values: never) => unknown ? "The state cannot have functions, nor instances of classes"
+  : State extends ReadonlyMap<infer Key, infer Value> ? Map<Key, StorableState<Value>>
+  : State extends ReadonlySet<unknown> ? State
+  : { [Key in keyof State]: StorableState<State[Key]> };
+
+/** An empty list whose type is not known, as in `{ todos: [] }`. TypeScript lets nothing in; this says what to do. */
+export type UntypedList = never[] & {
+  /** Refuses everything. */
+  push(item: "Give the empty list its type, as in `todos: [] as Todo[]`"): number;
+  /** Refuses everything. */
+  unshift(item: "Give the empty list its type, as in `todos: [] as Todo[]`"): number;
+};
+
+/** Whether something is an {@link UntypedList}. */
+export type IsUntyped<Value> = Value extends readonly (infer Item)[]
+  ? [Item, number] extends [never, Value["length"]] ? true : false
+  : false;
+
+/** The state as commands see it. */
+export type CommandState<State> = true extends { [Key in keyof State]-?: IsUntyped<State[Key]> }[keyof State]
+  ? { [Key in keyof State]: IsUntyped<State[Key]> extends true ? UntypedList : State[Key] }
+  : State;
+
+/** The state as reads see it: properties cannot be assigned. */
+export type ReadonlyState<State> = unknown extends State ? State
+  : State extends Scalar | Date | Uint8Array | LargeCollection | ((...values: never) => unknown) ? State
+  : State extends Map<infer Key, infer Value> ? Map<Key, ReadonlyState<Value>>
+  : State extends ReadonlySet<unknown> ? State
+  : State extends readonly unknown[] ? { [Key in keyof State]: ReadonlyState<State[Key]> }
+  : { readonly [Key in keyof State]: ReadonlyState<State[Key]> };
+
+/** An answer of a read. It is a copy, which the caller may change. */
+export type CopiedAnswer<Answer> = unknown extends Answer ? Answer
+  : Answer extends Scalar | Date | Uint8Array | LargeCollection | ((...values: never) => unknown) ? Answer
+  : Answer extends Map<infer Key, infer Value> ? Map<Key, CopiedAnswer<Value>>
+  : Answer extends ReadonlySet<unknown> ? Answer
+  : Answer extends readonly unknown[] ? { [Key in keyof Answer]: CopiedAnswer<Answer[Key]> }
+  : { -readonly [Key in keyof Answer]: CopiedAnswer<Answer[Key]> };
+
+/** A function that reads the state. (A method type, so that it may declare the type of the state.) */
+export type ReadFunction<State, Answer> = { look(state: ReadonlyState<State>): Answer }["look"];

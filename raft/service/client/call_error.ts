@@ -1,0 +1,43 @@
+/**
+ * The error of a failed call, and the reasons for it.
+ *
+ * @module
+ */
+
+/** Why a call has failed. */
+export type CallErrorReason =
+  /** No answer arrived in time. */
+  | "timeout"
+  /** The caller's signal was aborted. */
+  | "aborted"
+  /** The client was closed. */
+  | "closed"
+  /** The leader's disk stayed full until the call's time was up. */
+  | "diskFull"
+  /** The command, the query or the answer is invalid; the message says what to correct. */
+  | "invalid"
+  /** The client's token does not allow the call, or the client has none. */
+  | "forbidden"
+  /** The client's session has ended: it was idle for too long, or the cluster was replaced by another one. */
+  | "expired"
+  /** All nodes have as many waiting queries as they allow. */
+  | "tooManyWaiting";
+
+/** The error of a failed call. */
+export class CallError extends Error {
+  /** The class name, for logs. */
+  override readonly name = "CallError";
+  /**
+   * "notDone": the command was not executed and never will be. "unknown": it may have been executed, or may be later.
+   */
+  readonly outcome: "notDone" | "unknown";
+  /** Why the call failed. */
+  readonly reason: CallErrorReason;
+
+  /** Called by clients. */
+  constructor(outcome: CallError["outcome"], reason: CallErrorReason, message: string, options?: ErrorOptions) {
+    super(message, options);
+    this.outcome = outcome;
+    this.reason = reason;
+  }
+}
