@@ -49,7 +49,7 @@ spec:
       containers:
         - name: balsa
           # Where you have pushed it. A name without a registry would be taken from Docker Hub, whatever is there.
-          image: registry.example.com/balsa:0.1.0
+          image: registry.example.com/balsa:0.2.0
           env:
             - name: BALSA_ID
               valueFrom:

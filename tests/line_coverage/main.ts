@@ -7,6 +7,7 @@
 import { readdir } from "node:fs/promises";
 import { fileURLToPath } from "node:url";
 import { type FileCoverage, neverLoaded, parseLcov, report } from "./report.ts";
+import { configFlags } from "../support/deno_config.ts";
 
 const folders = ["raft/service/", "raft/replicate/", "kv/"];
 const minPercent = 95;
@@ -50,7 +51,7 @@ async function withAllFiles(measured: readonly FileCoverage[]): Promise<FileCove
 }
 
 async function main(): Promise<number> {
-  const config = (await outputOf("run", "-qA", "without_jsr/config.ts")).split("\n").filter((flag) => flag !== "");
+  const config = await configFlags();
   const profiles = await Deno.makeTempDir({ prefix: "balsa-coverage-" });
   try {
     const flags = ["-A", "--no-check", "--parallel", "--reporter=dot", "--coverage-raw-data-only"];

@@ -1,0 +1,27 @@
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.workflow }}-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+jobs:
+  ok:
+    runs-on: ubuntu-24.04
+    # Debian, because Ubuntu has Chromium only as a snap. `--init` reaps the processes that tests kill.
+    container:
+      image: node:22-bookworm
+      options: --init --shm-size=1g
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v4
+      # The checkout belongs to the runner's user, and some tests call git.
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: .ci/run

@@ -1,0 +1,19 @@
+/**
+ * `deno task check:types`: type checks the source, the tools, the examples and the programs behind the tasks. Tests are not
+ * type checked; a test about types checks its own file.
+ *
+ * @module
+ */
+import manifest from "../deno.json" with { type: "json" };
+import { configFlags } from "./support/deno_config.ts";
+
+const source = ["mod.ts", "raft", "kv", "mapreduce", "shell", "tools", "examples", "without_jsr"];
+const programs = Object.values(manifest.tasks).flatMap((command) => command.match(/\btests\/[\w/]+\.ts\b/g) ?? []);
+const config = await configFlags();
+
+// The web pages are checked separately, because the DOM's types conflict with Deno's.
+for (const paths of [[...source, ...programs], ["web"]]) {
+  const args = ["check", "--quiet", ...config, ...paths];
+  const { code } = await new Deno.Command(Deno.execPath(), { args }).spawn().status;
+  if (code !== 0) Deno.exit(code);
+}

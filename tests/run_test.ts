@@ -1,0 +1,26 @@
+/** `deno task test` runs what it is given, and nothing else. */
+import { assertEquals, assertMatch } from "@std/assert";
+
+async function task(...args: string[]) {
+  const options = {
+    args: ["task", "-q", "test", ...args],
+    cwd: new URL("../", import.meta.url),
+    env: { NO_COLOR: "1" },
+  };
+  const { code, stdout } = await new Deno.Command(Deno.execPath(), options).output();
+  return { code, text: new TextDecoder().decode(stdout) };
+}
+
+Deno.test("deno task test FILE: runs only that file, even a long one, and exits with its result", async () => {
+  const directory = await Deno.makeTempDir({ prefix: "balsa-run-" });
+  try {
+    const file = `${directory}/sample_long_test.ts`;
+    await Deno.writeTextFile(file, 'Deno.test("good", () => {}); Deno.test("bad", () => { throw new Error(); });');
+    const [all, filtered] = await Promise.all([task(file), task(file, "--filter", "good")]);
+    assertMatch(all.text, /FAILED \| 1 passed \| 1 failed/);
+    assertMatch(filtered.text, /ok \| 1 passed \| 0 failed \| 1 filtered out/);
+    assertEquals([all.code, filtered.code], [1, 0]);
+  } finally {
+    await Deno.remove(directory, { recursive: true });
+  }
+});
