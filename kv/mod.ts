@@ -1,8 +1,9 @@
 /**
- * A replicated, linearizable key/value store: {@link KvServer} is a member of a cluster, {@link Clerk} its client.
+ * Low-level entry point: everything that the key/value store exports. Most programs need only the stable API, `@balsa/balsa`.
  *
- * Keys are texts of 1 to 4096 bytes in UTF-8; values are texts or bytes of up to 1 MiB. A missing key reads as "". Each
- * write of a Clerk is executed exactly once, also when messages are lost or servers fail.
+ * {@link KvServer} is a member of a cluster, and {@link Clerk} is its client. Keys are strings of 1 to 4096 bytes in UTF-8;
+ * values are strings or bytes of up to 1 MiB. A missing key reads as "". Each write of a Clerk takes effect exactly once, even
+ * when messages are lost or servers fail.
  *
  * @example A cluster of one, and a Clerk
  * ```ts

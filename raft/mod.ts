@@ -1,9 +1,8 @@
 /**
- * Replicates your own state machine.
+ * Low-level entry point: the Raft layer. Most programs need only the stable API, `@balsa/balsa`.
  *
- * Write a {@link StateMachine}: a class that executes commands and can save its state. Start a {@link ReplicatedStateMachine}
- * with it on each node of a cluster. Submit commands to the leader: all nodes execute them in the same order, once a majority has
- * them on disk.
+ * To replicate a custom state machine, implement {@link StateMachine} and start a {@link ReplicatedStateMachine} with it on each
+ * node. Submit commands to the leader. Once a majority has a command on disk, all nodes apply it in log order.
  *
  * @example Replicate a counter. This cluster has one node; a cluster that survives failures needs more peers.
  * ```ts
@@ -38,8 +37,8 @@
  * console.log(await counter.read("total")); // 7
  * ```
  *
- * There are two kinds of errors: {@link NotDoneError} (the command was not executed; try again, at `error.leader`) and
- * {@link UnknownOutcomeError} (it may have been executed; a command that must not run twice needs an identifier of its own).
+ * A call fails in one of two ways. After a {@link NotDoneError} the command was not executed: retry at `error.leader`. After an
+ * {@link UnknownOutcomeError} it may have been executed, so retry only commands that are idempotent or deduplicated.
  *
  * @module
  */

@@ -42,6 +42,16 @@ Deno.test("names since the last release: all are there", async () => {
   );
 });
 
+Deno.test("names: nothing is published by accident", async () => {
+  const lists = await Promise.all([...releases.map(({ name }) => name), "next"].map(listedNames));
+  const listed = new Set(lists.flat());
+  assertEquals(
+    current.filter((name) => !listed.has(name)),
+    [],
+    "A published name can never be removed. If these are intended, run: deno run -A tests/releases/names.ts --write",
+  );
+});
+
 Deno.test("names: parameters may be added if they are optional", () => {
   const changes: [listed: string, current: string, isMissing: boolean][] = [
     ["Clerk.get(key)", "Clerk.get(key)", false],

@@ -1,0 +1,68 @@
+/** The stable API, `mod.ts`, is complete: a program can name every type in its signatures without a low-level import. */
+import { assert, assertEquals } from "@std/assert";
+
+const root = new URL("../", import.meta.url);
+
+/** Types that stay in the low-level entry points. The types that they mention are not followed. */
+const lowLevel = new Set([
+  // Ports, which only tests and custom platforms implement.
+  "Clock",
+  "FileSystem",
+  "Network",
+  "Random",
+  "WalLimits",
+  // The layers under a server, and their diagnostics.
+  "CommandCodec",
+  "Configuration",
+  "Entry",
+  "EntryId",
+  "GroupStatus",
+  "RaftConfig",
+  "StateFigures",
+  "StateMachine",
+  "RaftNode",
+  "ReplicatedStatus",
+  "NodeStatus",
+  "nodeEvents",
+  // Helpers that only shape the inferred types and the compile errors of `replicate()`.
+  "CommandResult",
+  "CommandState",
+  "CopiedAnswer",
+  "LargeCollection",
+  "NotAPromise",
+  "ReplicatedCall",
+  "Scalar",
+  "StorableState",
+]);
+
+/** The names of the types that a node of `deno doc --json` mentions outside its internal and non-public members. */
+function* mentioned(node: unknown): Generator<string> {
+  if (typeof node !== "object" || node === null) return;
+  const { typeName, extends: base, accessibility = "public", jsDoc } = node as {
+    typeName?: string;
+    extends?: unknown;
+    accessibility?: string;
+    jsDoc?: { tags?: { kind: string }[] };
+  };
+  if (accessibility !== "public" || jsDoc?.tags?.some(({ kind }) => kind === "internal")) return;
+  if (typeName !== undefined) yield typeName;
+  if (typeof base === "string") yield base;
+  for (const child of Object.values(node)) yield* mentioned(child);
+}
+
+Deno.test("mod.ts exports the types that its signatures use", async () => {
+  const args = ["doc", "--json", "mod.ts", "raft/mod.ts", "kv/mod.ts"];
+  const { stdout } = await new Deno.Command(Deno.execPath(), { args, cwd: root, stderr: "inherit" }).output();
+  const nodes: Record<string, { symbols: { name: string }[] }> = JSON.parse(new TextDecoder().decode(stdout)).nodes;
+  const declarations = Map.groupBy(Object.values(nodes).flatMap(({ symbols }) => symbols), ({ name }) => name);
+  const exported = new Set(nodes[new URL("mod.ts", root).href]?.symbols.map(({ name }) => name));
+  assert(exported.has("Clerk"));
+
+  const used = new Set(exported);
+  for (const name of used) {
+    for (const type of mentioned(declarations.get(name))) {
+      if (declarations.has(type) && !lowLevel.has(type)) used.add(type);
+    }
+  }
+  assertEquals([...used.difference(exported)].sort(), []);
+});
