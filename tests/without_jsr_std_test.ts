@@ -24,7 +24,6 @@ import {
   fail,
   unreachable,
 } from "@std/assert";
-import { parseArgs } from "@std/cli/parse-args";
 import { decodeBase64, encodeBase64 } from "@std/encoding/base64";
 import { decodeHex, encodeHex } from "@std/encoding/hex";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, it } from "@std/testing/bdd";
@@ -137,22 +136,6 @@ Deno.test("@std/encoding: hex and base64, there and back", () => {
   assertThrows(() => decodeHex("0g"));
   assertThrows(() => decodeHex("012"));
   assertThrows(() => decodeBase64("*"));
-});
-
-Deno.test("@std/cli: parseArgs", () => {
-  const parsed = parseArgs(["--name", "n1", "--seed=7", "-q", "--tag", "a", "--tag", "b", "file", "3", "--", "-x"], {
-    boolean: ["quiet", "json"],
-    string: ["name", "tag", "out"],
-    collect: ["tag"],
-    default: { seed: 1, name: "none" },
-    alias: { quiet: "q" },
-  });
-  const typed: { quiet: boolean; name: string; tag: string[]; out?: string | undefined } = parsed;
-  assertEquals([typed.quiet, parsed.json, typed.name, typed.tag, parsed.seed], [true, false, "n1", ["a", "b"], 7]);
-  assertEquals([typed.out, parsed._], [undefined, ["file", 3, "-x"]]);
-  assertEquals(parseArgs(["--n", "1", "--n", "2"]).n, 2);
-  assertEquals(parseArgs(["a", "--json"], { boolean: ["json"], stopEarly: true })._, ["a", "--json"]);
-  assertEquals<unknown>(parseArgs(["a", "--", "b"], { "--": true })["--"], ["b"]);
 });
 
 const order: string[] = [];

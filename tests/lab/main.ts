@@ -11,6 +11,7 @@ import { shardsVariable } from "./scenarios/shard_checks.ts";
 import { caseName, labCases } from "./suites.ts";
 import { heading, line } from "./table.ts";
 import type { WorkerAnswer, WorkerTask } from "./worker.ts";
+import { CommandLine, runProgram, UsageError } from "../support/command_line.ts";
 
 const usage = `Usage: deno task lab [--filter TEXT] [--seeds N] [--jobs N] [--shards N] [--real | --processes]
        deno task lab --filter SUITE/NAME --seed S [--trace FILE]
@@ -37,43 +38,22 @@ interface Settings {
   readonly usesProcesses: boolean;
 }
 
-/** The command line is wrong. */
-class UsageError extends Error {}
-
 function parse(args: readonly string[]): Settings {
-  const filters: string[] = [];
-  let seeds: number | null = null;
-  let jobs = navigator.hardwareConcurrency;
-  let [isReal, usesProcesses] = [false, false];
-  let seed: number | null = null;
-  let traceFile: string | null = null;
-  const rest = [...args];
-  for (let flag = rest.shift(); flag !== undefined; flag = rest.shift()) {
-    if (flag === "--real" || flag === "--processes") {
-      isReal = true;
-      usesProcesses ||= flag === "--processes";
-      continue;
-    }
-    const value = rest.shift();
-    if (value === undefined) throw new UsageError(`Cannot read ${flag}: it is unknown, or its value is missing`);
-    if (flag === "--filter") filters.push(value);
-    else if (flag === "--seeds") seeds = positive(flag, value);
-    else if (flag === "--jobs") jobs = positive(flag, value);
-    else if (flag === "--seed") seed = positive(flag, value);
-    else if (flag === "--trace") traceFile = value;
-    // Threads see it, too.
-    else if (flag === "--shards") Deno.env.set(shardsVariable, String(positive(flag, value)));
-    else throw new UsageError(`Cannot read ${flag}: there is no such option`);
-  }
+  const flags = new CommandLine(args, {
+    options: ["filter", "seeds", "jobs", "seed", "trace", "shards"],
+    switches: ["real", "processes"],
+  });
+  const [filters, seeds] = [flags.strings("filter"), flags.integer("seeds", 1)];
+  const jobs = flags.integer("jobs", 1) ?? navigator.hardwareConcurrency;
+  const [seed, traceFile] = [flags.integer("seed", 1) ?? null, flags.string("trace") ?? null];
+  const usesProcesses = flags.has("processes");
+  const isReal = usesProcesses || flags.has("real");
+  const shards = flags.integer("shards", 1);
+  // Worker threads read it from the environment.
+  if (shards !== undefined) Deno.env.set(shardsVariable, String(shards));
   if (traceFile !== null && seed === null) throw new UsageError("Cannot write a trace: name the run with --seed");
   if (traceFile !== null && isReal) throw new UsageError("Cannot write a trace of real time");
   return { filters, seeds: seeds ?? (isReal ? 1 : 100), jobs, seed, traceFile, isReal, usesProcesses };
-}
-
-function positive(flag: string, text: string): number {
-  const value = Number(text);
-  if (Number.isSafeInteger(value) && value > 0) return value;
-  throw new UsageError(`Cannot read ${flag} ${text}: it must be a whole number above 0`);
 }
 
 /** A filter with a slash in it must be how SUITE/NAME begins; another one may stand anywhere in it. */
@@ -188,10 +168,4 @@ async function main(args: readonly string[]): Promise<number> {
   return failed === 0 ? 0 : 1;
 }
 
-try {
-  Deno.exit(await main(Deno.args));
-} catch (error) {
-  if (!(error instanceof UsageError)) throw error;
-  console.error(`${error.message}\n\n${usage}`);
-  Deno.exit(2);
-}
+await runProgram(usage, () => main(Deno.args));

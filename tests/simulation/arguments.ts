@@ -1,36 +1,18 @@
 /**
- * What `deno task sim` can be told.
+ * The command line of `deno task sim`.
  *
  * @module
  */
-import { type FocusName, focusNames } from "./focused_plans.ts";
+import { CommandLine, UsageError } from "../support/command_line.ts";
+import { focusNames } from "./focused_plans.ts";
+import type { SwarmSettings } from "./swarm_runner.ts";
 
-/** Settings of a swarm. */
-export interface SimulationArguments {
-  /** The first seed, or the only one. */
-  readonly seed: number;
-  /** How many seeds. */
-  readonly seeds: number;
-  /** Whether the trace is printed as text; for one seed. */
+/** The parsed command line. */
+export interface SimulationArguments extends SwarmSettings {
+  /** Whether to print the trace of one seed. */
   readonly trace: boolean;
-  /** The page that is to show the run of one seed; null for none. */
-  readonly film: string | null;
-  /** Number of worker processes; 0 for none: everything in this process. */
-  readonly workers: number;
-  /** Whether failing seeds are printed as JSON lines, and nothing else on standard output. */
-  readonly json: boolean;
-  /** Whether the first failing seed ends the swarm. */
-  readonly stopOnFirst: boolean;
-  /** Checks whose violations count; null for all. */
-  readonly only: ReadonlySet<string> | null;
-  /** How long faults go on in a run, averaged over seeds, in milliseconds of virtual time. */
-  readonly chaosMs: number | null;
-  /** What all runs are focused on; null for what is drawn. */
-  readonly focus: FocusName | null;
-  /** Whether the runs are those of the sharded store. */
-  readonly shards: boolean;
-  /** Whether this is a worker process. */
-  readonly worker: boolean;
+  /** The HTML file for the trace replay of one seed; null for none. */
+  readonly replayFile: string | null;
 }
 
 /** How to call it. */
@@ -51,52 +33,34 @@ export const usage = `deno task sim [--seeds N] [--seed S] [--trace] [--workers 
   --focus NAME      only runs in which one family of faults comes often: ${focusNames.join(", ")}
 `;
 
-/** Reads the command line; throws a RangeError that says what is wrong with it. */
-export function parseArguments(given: readonly string[]): SimulationArguments {
-  const flags = new Set<string>();
-  const values = new Map<string, string>();
-  const takesValue = new Set(["--seeds", "--seed", "--workers", "--only", "--chaos", "--focus", "--film"]);
-  const isFlag = new Set(["--trace", "--json", "--stop-on-first", "--shards", "--worker"]);
-  for (let at = 0; at < given.length; at++) {
-    const [name = "", inline] = (given[at] ?? "").split("=", 2);
-    if (isFlag.has(name)) flags.add(name);
-    else if (!takesValue.has(name)) throw new RangeError(`Cannot understand ${name}`);
-    else {
-      const value = inline ?? given[++at];
-      if (value === undefined) throw new RangeError(`Cannot use ${name} without a value`);
-      values.set(name, value);
-    }
+/** Parses the command line; throws a `UsageError` if it is invalid. */
+export function parseArguments(args: readonly string[]): SimulationArguments {
+  const line = new CommandLine(args, {
+    options: ["seeds", "seed", "workers", "only", "chaos", "focus", "film"],
+    switches: ["trace", "json", "stop-on-first", "shards"],
+  });
+  const focusName = line.string("focus");
+  const focus = focusNames.find((name) => name === focusName) ?? null;
+  if (focusName !== undefined && focus === null) {
+    throw new UsageError(`Cannot use --focus ${focusName}: there are ${focusNames.join(", ")}`);
   }
-  const integer = (name: string, least: number): number | null => {
-    const text = values.get(name);
-    if (text === undefined) return null;
-    const number = Number(text);
-    if (Number.isSafeInteger(number) && number >= least) return number;
-    throw new RangeError(`Cannot use ${name} ${text}: give a whole number of at least ${least}`);
-  };
-  const focusGiven = values.get("--focus");
-  const focus = focusNames.find((name) => name === focusGiven) ?? null;
-  if (focusGiven !== undefined && focus === null) {
-    throw new RangeError(`Cannot use --focus ${focusGiven}: there are ${focusNames.join(", ")}`);
-  }
-  const seed = integer("--seed", 0);
-  const only = values.get("--only");
-  const film = values.get("--film") ?? null;
-  if (film !== null && (seed === null || values.has("--seeds") || flags.has("--shards"))) {
-    throw new RangeError("Cannot use --film so: it shows one seed, --seed S, without --seeds and --shards");
+  const seed = line.integer("seed", 0);
+  const seeds = line.integer("seeds", 1);
+  const replayFile = line.string("film") ?? null;
+  if (replayFile !== null && (seed === undefined || seeds !== undefined || line.has("shards"))) {
+    throw new UsageError("Cannot use --film here: it replays one seed. Give --seed S, without --seeds and --shards");
   }
   return {
     seed: seed ?? 1,
-    seeds: integer("--seeds", 1) ?? (seed === null ? 100 : 1),
-    trace: flags.has("--trace"),
-    film,
-    workers: integer("--workers", 0) ?? 2,
-    json: flags.has("--json"),
-    stopOnFirst: flags.has("--stop-on-first"),
-    only: only === undefined ? null : new Set(only.split(",")),
-    chaosMs: integer("--chaos", 1),
+    seeds: seeds ?? (seed === undefined ? 100 : 1),
+    trace: line.has("trace"),
+    replayFile,
+    workers: line.integer("workers", 0) ?? 2,
+    json: line.has("json"),
+    stopOnFirst: line.has("stop-on-first"),
+    only: line.string("only")?.split(",") ?? null,
+    chaosMs: line.integer("chaos", 1) ?? null,
     focus,
-    shards: flags.has("--shards"),
-    worker: flags.has("--worker"),
+    shards: line.has("shards"),
   };
 }

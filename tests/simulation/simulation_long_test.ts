@@ -14,6 +14,7 @@ import { runSeed } from "./run_seed.ts";
 import { StormGuard } from "./storm_guard.ts";
 import { SwarmSummary } from "./summary.ts";
 import type { SeedAnswer } from "./swarm.ts";
+import { configFlags } from "../support/deno_config.ts";
 
 /** Faults go on for so long in each of the runs here, in milliseconds of virtual time. */
 const chaosMs = 60_000;
@@ -170,22 +171,21 @@ Deno.test("the command line is read, and refused with a reason", () => {
     ...parseArguments([]),
     seeds: 5,
     seed: 12,
-    only: new Set(["liveness", "log-matching"]),
+    only: ["liveness", "log-matching"],
   });
   assertEquals(parseArguments(["--focus", "disks"]).focus, "disks");
   assertThrows(() => parseArguments(["--focus", "discs"]), RangeError, "Cannot use --focus discs: there are coups,");
   assertThrows(() => parseArguments(["--seeds", "0"]), RangeError, "Cannot use --seeds 0");
   assertThrows(() => parseArguments(["--seeds"]), RangeError, "Cannot use --seeds without a value");
-  assertThrows(() => parseArguments(["--sneed"]), RangeError, "Cannot understand --sneed");
+  assertThrows(() => parseArguments(["--sneed"]), RangeError, "Unknown argument: --sneed");
 });
 
 Deno.test("a seed stands for the same run on machines with little and with much memory", async () => {
+  const run = ["run", "--quiet", "-A", ...await configFlags()];
+  const flags = ["--seed", "1", "--chaos", "5000", "--workers", "0", "--trace"];
   const traces = await Promise.all([1024, 8192].map(async (mebibytes) => {
     const { success, stdout } = await new Deno.Command(Deno.execPath(), {
-      args: [
-        ...["run", "--quiet", "-A", `--v8-flags=--max-old-space-size=${mebibytes}`],
-        ...["tests/simulation/main.ts", "--seed", "1", "--chaos", "5000", "--workers", "0", "--trace"],
-      ],
+      args: [...run, `--v8-flags=--max-old-space-size=${mebibytes}`, "tests/simulation/main.ts", ...flags],
       cwd: new URL("../..", import.meta.url),
     }).output();
     assert(success);

@@ -25,7 +25,7 @@ export interface SwarmOptions {
   readonly tasks: readonly SeedTask[];
   /** Number of worker processes. */
   readonly workers: number;
-  /** Arguments for each worker process, behind those that make it one. */
+  /** The script of a worker process, and its arguments. */
   readonly workerArguments: readonly string[];
   /** Told of each seed that is done; false ends the swarm. */
   readonly onAnswer: (answer: SeedAnswer) => boolean;
@@ -89,7 +89,7 @@ export async function runSwarm({ tasks, workers, workerArguments, onAnswer }: Sw
 
 function spawn(workerArguments: readonly string[]): Deno.ChildProcess {
   return new Deno.Command(Deno.execPath(), {
-    args: ["run", "-A", new URL("./main.ts", import.meta.url).href, "--worker", ...workerArguments],
+    args: ["run", "-A", "--no-config", "--no-lock", ...workerArguments],
     stdin: "piped",
     stdout: "piped",
     stderr: "inherit",

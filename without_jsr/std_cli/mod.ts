@@ -1,5 +1,5 @@
 /**
- * Stands in for `@std/cli` where JSR cannot be reached: `parseArgs`, over `npm:minimist`.
+ * Stands in for `@std/cli` where JSR cannot be reached: `parseArgs`.
  *
  * @module
  */

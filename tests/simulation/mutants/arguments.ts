@@ -1,8 +1,9 @@
 /**
- * What `deno task mutants` can be told.
+ * The command line of `deno task mutants`.
  *
  * @module
  */
+import { CommandLine } from "../../support/command_line.ts";
 
 /** Settings of a run. */
 export interface MutantsArguments {
@@ -44,40 +45,22 @@ export const usage = `deno task mutants [--filter NAME,…] [--seeds N] [--seed 
   --remember        write down which runs have caught mutants
 `;
 
-const flagNames = ["--list", "--no-checks", "--shards", "--afresh", "--remember"];
-
-/** Reads the command line; throws a RangeError that says what is wrong with it. */
-export function parseArguments(given: readonly string[]): MutantsArguments {
-  const values = new Map<string, string>();
-  const flags = new Set<string>();
-  for (let at = 0; at < given.length; at++) {
-    const [name = "", inline] = (given[at] ?? "").split("=", 2);
-    if (flagNames.includes(name)) flags.add(name);
-    else if (!["--filter", "--seeds", "--seed", "--seconds", "--workers"].includes(name)) {
-      throw new RangeError(`Cannot understand ${name}`);
-    } else {
-      const value = inline ?? given[++at];
-      if (value === undefined) throw new RangeError(`Cannot use ${name} without a value`);
-      values.set(name, value);
-    }
-  }
-  const integer = (name: string, least: number, otherwise: number): number => {
-    const text = values.get(name);
-    if (text === undefined) return otherwise;
-    const number = Number(text);
-    if (Number.isSafeInteger(number) && number >= least) return number;
-    throw new RangeError(`Cannot use ${name} ${text}: give a whole number of at least ${least}`);
-  };
+/** Parses the command line; throws a `UsageError` if it is invalid. */
+export function parseArguments(args: readonly string[]): MutantsArguments {
+  const line = new CommandLine(args, {
+    options: ["filter", "seeds", "seed", "seconds", "workers"],
+    switches: ["list", "no-checks", "shards", "afresh", "remember"],
+  });
   return {
-    filter: (values.get("--filter") ?? "").split(",").filter((part) => part !== ""),
-    seed: integer("--seed", 0, 1),
-    seeds: integer("--seeds", 1, 1000),
-    seconds: integer("--seconds", 1, 900),
-    workers: integer("--workers", 1, 2),
-    list: flags.has("--list"),
-    shards: flags.has("--shards"),
-    checks: !flags.has("--no-checks"),
-    afresh: flags.has("--afresh"),
-    remember: flags.has("--remember"),
+    filter: (line.string("filter") ?? "").split(",").filter((part) => part !== ""),
+    seed: line.integer("seed", 0) ?? 1,
+    seeds: line.integer("seeds", 1) ?? 1000,
+    seconds: line.integer("seconds", 1) ?? 900,
+    workers: line.integer("workers", 1) ?? 2,
+    list: line.has("list"),
+    shards: line.has("shards"),
+    checks: !line.has("no-checks"),
+    afresh: line.has("afresh"),
+    remember: line.has("remember"),
   };
 }

@@ -11,6 +11,7 @@ import { type Mutant, trialName } from "./mutant.ts";
 import { catchesOf, idleChecks, lineOf, matrix, survivors, type Tried } from "./report.ts";
 import { tryMutant } from "./trial.ts";
 import { Workshop } from "./scratch_copy.ts";
+import { runProgram } from "../../support/command_line.ts";
 
 /** Seeds that the sources as they are must pass before anything is planted in them. */
 const controlSeeds = 25;
@@ -79,13 +80,7 @@ async function tryAll(
 }
 
 async function main(): Promise<number> {
-  let given: MutantsArguments;
-  try {
-    given = parseArguments(Deno.args);
-  } catch (error) {
-    console.error(`${error instanceof Error ? error.message : error}\n\n${usage}`);
-    return 2;
-  }
+  const given = parseArguments(Deno.args);
   const tasks = tasksOf(given);
   if (given.list) {
     for (const { mutant: { name, origin, whyItMatters } } of tasks.filter(({ only }) => only === null)) {
@@ -116,4 +111,4 @@ async function main(): Promise<number> {
   return left.length > 0 || idle.length > 0 || interrupted.signal.aborted ? 1 : 0;
 }
 
-if (import.meta.main) Deno.exit(await main());
+if (import.meta.main) await runProgram(usage, main);

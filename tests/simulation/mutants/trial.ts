@@ -7,6 +7,7 @@ import type { FocusName } from "../focused_plans.ts";
 import type { Catch } from "./last_catches.ts";
 import { editsOf, type Mutant } from "./mutant.ts";
 import type { Workshop } from "./scratch_copy.ts";
+import type { SwarmSettings } from "../swarm_runner.ts";
 
 /** Seeds of the first swarm on a mutant, and of the largest. */
 const firstSwarmSeeds = 10;
@@ -152,14 +153,20 @@ async function runSwarms(
 }
 
 async function runSwarm(workshop: Workshop, budget: Budget, { only, shards }: SwarmOptions): Promise<Verdict> {
+  const settings: SwarmSettings = {
+    seed: budget.firstSeed,
+    seeds: budget.seeds,
+    workers: 0,
+    json: true,
+    stopOnFirst: true,
+    only: only?.split(",") ?? null,
+    chaosMs: null,
+    focus: budget.focus ?? null,
+    shards,
+  };
+  const runner = "tests/simulation/swarm_runner.ts";
   const child = new Deno.Command(Deno.execPath(), {
-    args: [
-      ...["run", "-A", "--no-config", "--no-lock", "--quiet", "tests/simulation/main.ts", "--workers", "0"],
-      ...["--json", "--stop-on-first", "--seed", String(budget.firstSeed), "--seeds", String(budget.seeds)],
-      ...(only === null ? [] : ["--only", only]),
-      ...(budget.focus === undefined ? [] : ["--focus", budget.focus]),
-      ...(shards ? ["--shards"] : []),
-    ],
+    args: ["run", "-A", "--no-config", "--no-lock", "--quiet", runner, JSON.stringify(settings)],
     cwd: workshop.directory,
     // Compiled copies are kept with the copy, and go with it.
     env: { DENO_DIR: `${workshop.directory}/.deno` },

@@ -1,0 +1,142 @@
+/**
+ * Runs a swarm and reports its result.
+ *
+ * This module is also a program, `swarm_runner.ts SETTINGS_AS_JSON [worker]`, for worker processes and for the scratch copies
+ * with mutants. Those run without a configuration file, so it must not import a package.
+ *
+ * @module
+ */
+import type { FocusName } from "./focused_plans.ts";
+import { runSeed } from "./run_seed.ts";
+import type { RunOptions } from "./seed_report.ts";
+import { runShardSeed } from "./shards/run_shard_seed.ts";
+import { shardCounted } from "./shards/shard_nemesis.ts";
+import { type FailedSeed, SwarmSummary } from "./summary.ts";
+import { linesOf, runSwarm, type SeedAnswer, type SeedTask } from "./swarm.ts";
+
+/** Settings of a swarm. */
+export interface SwarmSettings {
+  /** The first seed. */
+  readonly seed: number;
+  /** Number of seeds. */
+  readonly seeds: number;
+  /** Number of worker processes; 0 runs everything in this process. */
+  readonly workers: number;
+  /** Whether standard output has only one JSON line for each failing seed. */
+  readonly json: boolean;
+  /** Whether the first failing seed stops the swarm. */
+  readonly stopOnFirst: boolean;
+  /** The checks whose violations count; null for all. */
+  readonly only: readonly string[] | null;
+  /** Mean duration of the fault phase, in virtual milliseconds; null for the default. */
+  readonly chaosMs: number | null;
+  /** The focus of all runs; null lets each seed draw one. */
+  readonly focus: FocusName | null;
+  /** Whether to simulate the sharded store. */
+  readonly shards: boolean;
+}
+
+/** One in so many seeds is run twice. */
+const twiceEvery = 100;
+
+/** It is this one of them: early, so that a small swarm has one, too. */
+const twiceAt = 5;
+
+/** Pause between two lines of progress, in milliseconds. */
+const progressMs = 10_000;
+
+/** Returns the options for each seed of a swarm. */
+export function runOptions({ only, chaosMs, focus }: SwarmSettings): RunOptions {
+  return {
+    record: false,
+    ...(only === null ? {} : { only: new Set(only) }),
+    ...(chaosMs === null ? {} : { chaosMs }),
+    ...(focus === null ? {} : { focus }),
+  };
+}
+
+type Run = typeof runSeed;
+
+/** Returns the function that runs one seed of a swarm. */
+export function runOf({ shards }: SwarmSettings): Run {
+  return shards ? runShardSeed : runSeed;
+}
+
+async function answer(task: SeedTask, options: RunOptions, run: Run): Promise<SeedAnswer> {
+  const { trace: _trace, ...report } = await run(task.seed, options);
+  const second = task.twice ? await run(task.seed, options) : null;
+  return { ...report, secondHash: second?.traceHash ?? null };
+}
+
+/** A worker process: a task a line on standard input, an answer a line on standard output. */
+async function work(options: RunOptions, run: Run): Promise<void> {
+  for await (const line of linesOf(Deno.stdin.readable)) {
+    const task: SeedTask = JSON.parse(line);
+    console.log(JSON.stringify(await answer(task, options, run)));
+  }
+}
+
+/** Many seeds; returns the exit code. */
+export async function swarm(given: SwarmSettings): Promise<number> {
+  const startedMs = performance.now();
+  const summary = given.shards ? new SwarmSummary(shardCounted) : new SwarmSummary();
+  const tasks = Array.from({ length: given.seeds }, (_, position): SeedTask => {
+    const seed = given.seed + position;
+    return { seed, twice: seed % twiceEvery === twiceAt };
+  });
+  let toldMs = startedMs;
+  const onAnswer = (seedAnswer: SeedAnswer): boolean => {
+    const failure = summary.add(seedAnswer);
+    if (failure !== null) tellFailure(failure, seedAnswer.traceHash, given);
+    if (!given.json && performance.now() - toldMs > progressMs) {
+      toldMs = performance.now();
+      console.log(summary.progress(tasks.length));
+    }
+    return failure === null || !given.stopOnFirst;
+  };
+  if (given.workers === 0) {
+    for (const task of tasks) if (!onAnswer(await answer(task, runOptions(given), runOf(given)))) break;
+  } else {
+    const workerArguments = [import.meta.url, JSON.stringify(given), "worker"];
+    await runSwarm({ tasks, workers: Math.min(given.workers, tasks.length), workerArguments, onAnswer });
+  }
+  if (given.json) return summary.failed.length > 0 ? 1 : 0;
+  console.log(summary.report(performance.now() - startedMs));
+  return verdict(summary, given);
+}
+
+function tellFailure(failure: FailedSeed, traceHash: string, given: SwarmSettings): void {
+  if (given.json) return console.log(JSON.stringify(failure));
+  const chaos = given.chaosMs === null ? "" : ` --chaos ${given.chaosMs}`;
+  const focus = given.focus === null ? "" : ` --focus ${given.focus}`;
+  console.log(`seed ${failure.seed}: VIOLATION of ${failure.check}: ${failure.message}`);
+  console.log(`  trace hash ${traceHash}`);
+  const shards = given.shards ? " --shards" : "";
+  console.log(`  replay: deno task sim --seed ${failure.seed} --trace${chaos}${focus}${shards}`);
+  if (!given.shards) {
+    console.log(`  film: deno task sim --seed ${failure.seed} --film ${failure.seed}.html${chaos}${focus}`);
+  }
+}
+
+function verdict(summary: SwarmSummary, given: SwarmSettings): number {
+  if (summary.failed.length > 0) {
+    console.log(`${summary.failed.length} of ${summary.seeds} seeds have failed`);
+    return 1;
+  }
+  // A few seeds cannot show everything, and with one of these the swarm is not the whole one.
+  const isWhole = given.only === null && given.focus === null && !given.shards;
+  const tooSeldom = given.seeds >= 100 && isWhole ? summary.tooSeldom() : [];
+  if (tooSeldom.length > 0) {
+    console.log(`No violation, but these happened too seldom to prove anything: ${tooSeldom.join(", ")}`);
+    return 1;
+  }
+  console.log("No violation");
+  return 0;
+}
+
+if (import.meta.main) {
+  const settings: SwarmSettings = JSON.parse(Deno.args[0] ?? "");
+  if (Deno.args[1] === "worker") await work(runOptions(settings), runOf(settings));
+  else Deno.exitCode = await swarm(settings);
+  Deno.exit();
+}
