@@ -40,7 +40,7 @@ import { claimProcess, closeWithServer } from "./host_process.ts";
 import { initialProblem, ObjectMachine, type ReplicatedCommand } from "./object_machine.ts";
 import { MemberPrograms } from "./old_commands.ts";
 import type { CommandState, CopiedAnswer, ReadFunction, StorableState } from "./state_types.ts";
-import { defaultUpgradeAfterMs } from "../node/options.ts";
+import { defaultUpgradeAfterMs } from "../node/members_port.ts";
 import { realPlatform } from "../embed/open.ts";
 import { CallError } from "../service/client/call_error.ts";
 import { changesVersion } from "../service/server/changes_entry.ts";
