@@ -22,7 +22,6 @@ import { type ClientSettings, type ServiceCallOptions, timeoutProblem } from "..
 import { withPrototypes } from "./copy.ts";
 import type { FeedAnswer, FeedQuery, StateChunk } from "./feed_protocol.ts";
 import { LostContact } from "./follow.ts";
-import type { ReadFunction } from "./replicate.ts";
 import { PlainState, StateReader } from "./state.ts";
 
 const thresholds = defineThresholds("stateCopy", {
@@ -111,7 +110,7 @@ export class StateCopy {
   }
 
   /** Runs a read on the copy as it is. */
-  read<Answer>(look: ReadFunction<never, Answer>): Answer {
+  read<Answer>(look: (state: never) => Answer): Answer {
     return withPrototypes(this.#state.read(look as (state: object) => Answer));
   }
 

@@ -166,6 +166,14 @@ export function headFrom(fields: readonly CborValue[]): SnapshotHead {
   };
 }
 
+/** Builds a session table from the session frames of a snapshot. Both methods throw on invalid data. */
+export interface SessionsReader<Result> {
+  /** Consumes the fields of one frame. */
+  push(fields: readonly CborValue[]): void;
+  /** Returns the table, after the last frame. */
+  finish(): SessionTable<Result | null>;
+}
+
 /** Names and ranges of a session's first four fields. */
 const sessionFields = [
   ["a session's id", 1, maxCounter],

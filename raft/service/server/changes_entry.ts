@@ -83,8 +83,11 @@ export interface BeginEntry {
   readonly id: number;
 }
 
+/** An entry that the leader creates for speculative execution. */
+export type SpeculativeEntry<Result> = ChangesEntry<Result> | BeginEntry;
+
 /** A command of the log. */
-export type LogCommand<Command, Result> = SessionCommand<Command> | ChangesEntry<Result> | BeginEntry;
+export type LogCommand<Command, Result> = SessionCommand<Command> | SpeculativeEntry<Result>;
 
 /** Used by one synchronous call at a time. */
 const writer = new CborWriter(4096);

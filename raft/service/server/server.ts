@@ -15,13 +15,14 @@ import { type NodeOptions, type OpenedRaft, openRaft, type OperatorRefusal, real
 import type { Clock } from "../../ports/clock.ts";
 import { Access, type AccessOptions } from "./access.ts";
 import { ServiceClient } from "../client/client.ts";
-import type { LogCommand } from "./changes_entry.ts";
+import type { LogCommand, SpeculativeEntry } from "./changes_entry.ts";
 import type { ServiceClientOptions } from "../client/options.ts";
 import type { ServedMachine } from "../served_machine.ts";
 import type { ServiceRequest, SessionResult } from "../protocol.ts";
 import { SpeculativeExecutor } from "./speculation.ts";
 import { failureReply, type Refusal, refusalOf, refusalToCbor } from "../replies.ts";
 import { answerRequest, type Served } from "./requests.ts";
+import { SpeculativeSessions } from "./speculative_sessions.ts";
 import { Sessions } from "./sessions.ts";
 import { askCluster, type ClusterStatus, type ServiceStatus, serviceStatusOf } from "../status.ts";
 import { type TakenView, Views } from "../views.ts";
@@ -47,6 +48,10 @@ type Node<Command, Result, Query, Answer> = ServingNode<
   readonly Answer[]
 >;
 
+type AnySessions<Command, Result, Query, Answer> =
+  | Sessions<Command, Result, Query, Answer, SpeculativeEntry<Result>>
+  | SpeculativeSessions<Command, Result, Query, Answer>;
+
 /** A running node of a service. */
 export class Service<Command, Result, Query, Answer> implements AsyncDisposable {
   /** The node's name. */
@@ -55,7 +60,7 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
   readonly address: string;
   readonly #options: ServiceOptions;
   readonly #node: Node<Command, Result, Query, Answer>;
-  readonly #sessions: Sessions<Command, Result, Query, Answer>;
+  readonly #sessions: AnySessions<Command, Result, Query, Answer>;
   readonly #served: Served<Command, Result, Query, Answer>;
   /** The access of each connected caller. */
   readonly #access = new WeakMap<Caller, Access<Command, Result, Query, Answer>>();
@@ -67,7 +72,7 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
   private constructor(
     options: ServiceOptions,
     rules: ServiceRules<Command, Query>,
-    sessions: Sessions<Command, Result, Query, Answer>,
+    sessions: AnySessions<Command, Result, Query, Answer>,
     node: Node<Command, Result, Query, Answer>,
   ) {
     const { opened, replica } = node;
@@ -83,10 +88,16 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
       random,
       take: (query) => query === undefined ? replica.view() : excerptOf(sessions.inner, query),
     });
-    this.#runs = sessions.inner.running === undefined ? null : new SpeculativeExecutor({
-      ...{ sessions, replica, clock: opened.clock, random, tell: opened.tell },
-      upgradeAfterMs: rules.upgradeAfterMs ?? 0,
-    });
+    this.#runs = sessions instanceof SpeculativeSessions && sessions.inner.running !== undefined
+      ? new SpeculativeExecutor({
+        sessions,
+        replica,
+        clock: opened.clock,
+        random,
+        tell: opened.tell,
+        upgradeAfterMs: rules.upgradeAfterMs ?? 0,
+      })
+      : null;
     this.#served = {
       machine: sessions.inner,
       submit: (command, entry, callback) => (this.#runs ?? replica).submitDecoded(command, entry, callback),
@@ -108,7 +119,11 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
     options: ServiceOptions,
     rules: ServiceRules<Command, Query> = {},
   ): Promise<Service<Command, Result, Query, Answer>> {
-    const sessions = new Sessions(machine);
+    // A machine with only `repeat` can still replay a log that has speculative entries.
+    const isSpeculative = machine.running !== undefined || machine.repeat !== undefined;
+    const sessions: AnySessions<Command, Result, Query, Answer> = isSpeculative
+      ? new SpeculativeSessions(machine)
+      : new Sessions(machine);
     const { service } = await ServingNode.start({
       ...options,
       onStopped: (reason) => {
@@ -118,7 +133,10 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
     }, {
       readRequest: (item, offset, isOwn) => sessions.protocol.readRequest(item, offset, isOwn),
       isCommand: ({ kind }) => kind === "execute",
-      machine: (_clock, emit) => Object.assign(sessions, { emit }),
+      machine: (_clock, emit) => {
+        if (sessions instanceof SpeculativeSessions) sessions.emit = emit;
+        return sessions;
+      },
       front: (node) => new Service(options, rules, sessions, node).#front,
     });
     return service;

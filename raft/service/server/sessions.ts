@@ -6,28 +6,30 @@
  *
  * @module
  */
-import type { CborValue } from "../../encoding/cbor_value.ts";
 import { mixWord } from "../../encoding/checksums.ts";
 import { ShapeError } from "../../encoding/fields.ts";
 import { endFrame, FrameReader } from "../../encoding/snapshot_frames.ts";
-import type { Tell } from "../../monitoring/events.ts";
 import type { StateFigures } from "../../monitoring/state_metrics.ts";
-import { type ApplyContext, type SnapshotSource, sourceOf, type StateMachine } from "../../node/state_machine.ts";
-import { digestOf } from "../../node/value_digest.ts";
 import {
-  type ChangesEntry,
-  findDuplicate,
-  isAsRun,
-  type KnownSessions,
-  LogCodec,
-  type LogCommand,
-} from "./changes_entry.ts";
+  type ApplyContext,
+  type CommandCodec,
+  type SnapshotSource,
+  sourceOf,
+  type StateMachine,
+} from "../../node/state_machine.ts";
+import { digestOf } from "../../node/value_digest.ts";
 import type { Restoring, ServedMachine } from "../served_machine.ts";
-import { ServiceProtocol, type SessionResult } from "../protocol.ts";
+import { ServiceProtocol, type SessionCommand, type SessionResult } from "../protocol.ts";
 import { replyThresholds } from "../replies.ts";
 import { firstSequence, sequenceAfterLoss, skippedNumbers } from "../sequence.ts";
-import { repairSessions } from "./session_repair.ts";
-import { headFrame, headFrom, SessionAssembler, sessionFrames, type SnapshotHead } from "../session_snapshot.ts";
+import {
+  headFrame,
+  headFrom,
+  SessionAssembler,
+  sessionFrames,
+  type SessionsReader,
+  type SnapshotHead,
+} from "../session_snapshot.ts";
 import {
   type FrozenSessions,
   maxOutstanding,
@@ -39,13 +41,13 @@ import { TokenTable } from "../tokens.ts";
 
 const expired = { kind: "expired" } as const;
 
-/** A machine with the sessions and tokens of its clients. */
-export class Sessions<Command, Result, Query, Answer>
-  implements StateMachine<LogCommand<Command, Result>, SessionResult<Result>, readonly Query[], readonly Answer[]> {
+/** A machine with the sessions and access tokens of its clients. `Entry` is the type of log entries that a subclass adds. */
+export class Sessions<Command, Result, Query, Answer, Entry = never>
+  implements StateMachine<SessionCommand<Command> | Entry, SessionResult<Result>, readonly Query[], readonly Answer[]> {
   /** Encodes requests and replies for clients. */
   readonly protocol: ServiceProtocol<Command, Result, Query, Answer>;
   /** Encodes commands for the log. */
-  readonly commandCodec: LogCodec<Command, Result>;
+  readonly commandCodec: CommandCodec<SessionCommand<Command> | Entry>;
   /** The inner machine's digest, if it has one. */
   readonly digest?: () => number;
   /** The wrapped machine. */
@@ -61,26 +63,13 @@ export class Sessions<Command, Result, Query, Answer>
    * behind.
    */
   #clusterTimeMs = 0;
-  /** The id of the last entry of a leader that runs commands; 0 if all replicas ran a command since. */
-  #lastId = 0;
-  /** Index of the last command that this replica ran since it restored a snapshot. */
-  #ranIndex = 0;
-  /** See `StateMachine.snapshotDue`. */
-  snapshotDue = 0;
-  /** See `StateMachine.compareAt`. */
-  compareAt = 0;
-  /** Whether all replicas had run commands before the last leader copied the state. */
-  hasOldState = false;
-  /** Reports commands that an earlier release executed twice. */
-  emit: Tell | undefined;
 
   /** Wraps a machine in its initial state. Only tests change `options`. */
   constructor(inner: ServedMachine<Command, Result, Query, Answer>, options: SessionOptions = {}) {
     this.inner = inner;
     this.#options = options;
-    this.#sessions = this.#emptyTable();
-    this.protocol = new ServiceProtocol(inner.protocol);
-    this.commandCodec = new LogCodec(this.protocol, inner.protocol.result);
+    this.#sessions = this.emptyTable();
+    this.protocol = this.commandCodec = new ServiceProtocol(inner.protocol);
     if (inner.digest !== undefined) this.digest = () => inner.digest?.() ?? 0;
   }
 
@@ -94,13 +83,8 @@ export class Sessions<Command, Result, Query, Answer>
     return this.#clusterTimeMs;
   }
 
-  /** Whether this replica ran commands that all replicas run, since it restored a snapshot: perhaps with another program. */
-  get hasRunOldCommands(): boolean {
-    return this.#ranIndex > 0;
-  }
-
-  /** The clients' sessions. */
-  get known(): KnownSessions {
+  /** The clients' sessions. {@link restore} replaces the object. */
+  protected get table(): SessionTable<Result | null> {
     return this.#sessions;
   }
 
@@ -141,13 +125,10 @@ export class Sessions<Command, Result, Query, Answer>
 
   /** Executes the commands that were not executed before. */
   apply(
-    command: LogCommand<Command, Result>,
-    { clusterTimeMs, index = 0 }: Pick<ApplyContext, "clusterTimeMs"> & Partial<Pick<ApplyContext, "index">>,
+    command: SessionCommand<Command>,
+    { clusterTimeMs }: Pick<ApplyContext, "clusterTimeMs">,
   ): SessionResult<Result> {
-    if (clusterTimeMs > this.#clusterTimeMs) this.#clusterTimeMs = clusterTimeMs;
-    const nowMs = this.#clusterTimeMs;
-    this.#sessions.expire(nowMs);
-    if (command.kind === "batch" || command.kind === "plain") this.#ranIndex = index;
+    const nowMs = this.advanceTime(clusterTimeMs);
     switch (command.kind) {
       case "open":
         this.#sessions.open(++this.#sequence, nowMs);
@@ -164,15 +145,14 @@ export class Sessions<Command, Result, Query, Answer>
         if (firstSerial + commands.length - session.lowestSerial > maxOutstanding) return expired;
         return { kind: "results", results: this.#executeAll(session, firstSerial, commands) };
       }
-      case "changes":
-        return { kind: "changes", results: this.#repeat(command, nowMs) };
-      case "begin":
-        this.hasOldState = this.#lastId === 0 && this.inner.isInitialized === true;
-        // Replicas that ran old commands with different programs find out before anything depends on the state.
-        if (this.inner.isInitialized === true) this.compareAt = index;
-        this.#lastId = command.id;
-        return { kind: "changes", results: [] };
     }
+  }
+
+  /** Advances cluster time to that of an entry, expires idle sessions, and returns the current cluster time. */
+  protected advanceTime(clusterTimeMs: number): number {
+    if (clusterTimeMs > this.#clusterTimeMs) this.#clusterTimeMs = clusterTimeMs;
+    this.#sessions.expire(this.#clusterTimeMs);
+    return this.#clusterTimeMs;
   }
 
   /** Answers at least one query, and more as long as the answers fit into one reply. */
@@ -194,11 +174,15 @@ export class Sessions<Command, Result, Query, Answer>
     return this.inner.newerDigest?.() ?? 0;
   }
 
-  /** Most results are numbers, which are mixed in directly. */
+  /** See `StateMachine.digestOfResult`. */
   digestOfResult(result: SessionResult<Result>): number {
-    if (result.kind !== "results" && result.kind !== "changes") return digestOf(result);
+    return result.kind === "results" ? this.digestOfResults(result.results) : digestOf(result);
+  }
+
+  /** Most results are numbers, which are mixed in directly. */
+  protected digestOfResults(results: readonly (Result | null)[]): number {
     let digest = 0;
-    for (const one of result.kind === "results" ? result.results : result.results?.flat() ?? []) {
+    for (const one of results) {
       digest = mixWord(digest, typeof one === "number" ? one : this.#digestOfSingle(one));
     }
     return digest;
@@ -222,72 +206,69 @@ export class Sessions<Command, Result, Query, Answer>
 
   /** Returns the current state in slices, which are encoded during the iteration. Can be iterated once. */
   slices(): Iterable<Uint8Array> {
-    const head = headFrame({
-      sequence: this.#sequence,
-      clusterTimeMs: this.#clusterTimeMs,
-      count: this.#sessions.size,
-      tokens: this.#tokens,
-      lastId: this.#lastId,
-    });
+    const head = headFrame(this.snapshotHead());
     const sessions = this.#sessions.freeze();
     const inner = this.inner.snapshot();
     return this.#slicesOf(head, sessions, inner);
   }
 
+  /** Returns the contents of a snapshot's first frame. */
+  protected snapshotHead(): SnapshotHead {
+    return {
+      sequence: this.#sequence,
+      clusterTimeMs: this.#clusterTimeMs,
+      count: this.#sessions.size,
+      tokens: this.#tokens,
+      lastId: 0,
+    };
+  }
+
   /** Starts to restore the bytes of {@link slices}. */
   restoring(): Restoring {
     const inner = this.inner.restoring();
-    const sessions = this.#emptyTable();
-    const reader = new SessionAssembler(sessions, this.inner.protocol.result);
     let head: SnapshotHead | null = null;
-    // Only a state with a leader's own entries can need repair, so only then are frames kept and errors deferred.
-    const kept: CborValue[][] = [];
-    let damage: unknown = null;
+    let reader: SessionsReader<Result> | null = null;
     const frames = new FrameReader((item) => {
       const fields = Array.isArray(item) ? item : [];
-      if (head === null) return void (head = headFrom(fields));
-      if (head.lastId > 0) kept.push(fields.map((field) => field instanceof Uint8Array ? field.slice() : field));
-      try {
-        if (damage === null) { for (const field of fields) reader.take(field); }
-      } catch (error) {
-        if (head.lastId === 0) throw error;
-        damage = error;
-      }
+      if (reader !== null) return reader.push(fields);
+      head = headFrom(fields);
+      reader = this.sessionsReader(head);
     }, (bytes) => inner.push(bytes));
     return {
       push: (bytes) => frames.push(bytes),
       end: () => {
-        if (head === null || !frames.hasEnded) throw new ShapeError("the snapshot lacks sessions");
-        if (!reader.isWhole || sessions.size !== head.count) damage ??= new ShapeError("the snapshot lacks sessions");
-        const table = damage === null ? sessions : this.#repaired(kept.flat(), head);
-        if (table === null) throw damage;
-        inner.end(head.sequence, head.lastId);
+        if (head === null || reader === null || !frames.hasEnded) throw new ShapeError("the snapshot lacks sessions");
+        const table = reader.finish();
+        this.finishRestore(inner, head);
         this.#sessions = table;
         this.#tokens = head.tokens;
         this.#sequence = head.sequence;
         this.#clusterTimeMs = head.clusterTimeMs;
-        this.#lastId = head.lastId;
-        this.#ranIndex = this.snapshotDue = 0;
       },
     };
   }
 
-  /** Returns the sessions of a snapshot in which a command has two results; null if it is damaged in another way. */
-  #repaired(fields: readonly CborValue[], head: SnapshotHead): SessionTable<Result | null> | null {
-    const sessions = this.#emptyTable();
-    const affected = head.lastId > 0 ? repairSessions(fields, head, sessions, this.inner.protocol.result) : [];
-    for (const session of affected) this.#reportDuplicate(`The snapshot shows that a call of session ${session}`);
-    return affected.length > 0 ? sessions : null;
+  /** Returns a reader for the session frames that follow `head`. */
+  protected sessionsReader(head: SnapshotHead): SessionsReader<Result> {
+    const table = this.emptyTable();
+    const assembler = new SessionAssembler(table, this.inner.protocol.result);
+    return {
+      push(fields) {
+        for (const field of fields) assembler.take(field);
+      },
+      finish() {
+        if (!assembler.isWhole || table.size !== head.count) throw new ShapeError("the snapshot lacks sessions");
+        return table;
+      },
+    };
   }
 
-  #reportDuplicate(subject: string): void {
-    this.emit?.(
-      "callRanTwice",
-      `${subject} was executed twice by an earlier release. The state keeps the effects of both executions; check your data`,
-    );
+  /** Replaces the inner machine's state. This is the last step of a restore that can throw. */
+  protected finishRestore(inner: Restoring, head: SnapshotHead): void {
+    inner.end(head.sequence, 0);
   }
 
-  #emptyTable(): SessionTable<Result | null> {
+  protected emptyTable(): SessionTable<Result | null> {
     const { result, keptBytesOf = result.bytesOf?.bind(result) } = this.inner.protocol;
     return new SessionTable(keptBytesOf && ((one) => one === null ? 0 : keptBytesOf(one)), this.#options);
   }
@@ -314,37 +295,7 @@ export class Sessions<Command, Result, Query, Answer>
     return results;
   }
 
-  /** Applies a changes entry. Returns the results of its batches, or null if it does not count. */
-  #repeat(entry: ChangesEntry<Result>, nowMs: number): (Result | null)[][] | null {
-    const { id, after, changes, batches } = entry;
-    if (after !== this.#lastId || after === 0 || !isAsRun(this.#sessions, batches)) return null;
-    const duplicate = findDuplicate(batches);
-    if (duplicate !== null && entry.rejectsDuplicates) return null;
-    const count = batches.reduce((sum, { results }) => sum + results.filter((result) => result !== null).length, 0);
-    const context = { sequence: this.#sequence + count, id };
-    if (changes.length > 0 && this.inner.repeat?.(changes, context) === false) return null;
-    if (duplicate !== null) {
-      this.#reportDuplicate(`The log shows that call ${duplicate.serial} of session ${duplicate.session}`);
-    }
-    this.#lastId = id;
-    // Otherwise a restart would run the commands before it again, perhaps with another version of the program.
-    this.snapshotDue = this.#ranIndex;
-    return batches.map(({ session: number, firstSerial, lowestSerial, results }) => {
-      const session = number === 0 || results.length === 0 ? null : this.#sessions.find(number, lowestSerial, nowMs);
-      return results.map((result, at) => {
-        if (result !== null) this.#sequence++;
-        if (session === null) return result;
-        const serial = firstSerial + at;
-        if (serial < session.lowestSerial) return null;
-        if (result === null) return session.find(serial) ?? null;
-        this.#sessions.keep(session, serial, result);
-        return result;
-      });
-    });
-  }
-
   #execute(command: Command): Result {
-    this.#lastId = 0;
     return this.inner.apply(command, { sequence: ++this.#sequence, clusterTimeMs: this.#clusterTimeMs });
   }
 

@@ -27,7 +27,7 @@ import {
 } from "./changes_entry.ts";
 import type { Running } from "../served_machine.ts";
 import type { SessionCommand, SessionResult } from "../protocol.ts";
-import type { Sessions } from "./sessions.ts";
+import type { SpeculativeSessions } from "./speculative_sessions.ts";
 
 const thresholds = defineThresholds("leaderRuns", {
   /** An entry takes no more commands after this many commands, or this many bytes of changes and results. */
@@ -82,7 +82,7 @@ interface SpeculativeState<Command, Result> {
 /** What {@link SpeculativeExecutor} works with. */
 export interface SpeculativeExecutorOptions<Command, Result, Query, Answer> {
   /** The replicated sessions, with the machine in them. */
-  readonly sessions: Sessions<Command, Result, Query, Answer>;
+  readonly sessions: SpeculativeSessions<Command, Result, Query, Answer>;
   /** This replica. */
   readonly replica: ReplicatedStateMachine<
     LogCommand<Command, Result>,

@@ -95,7 +95,7 @@ export const keyValueMutants: readonly Mutant[] = [
     origin: "thesis 6.3: sessions are part of the replicated state",
     file: sessions,
     find: "    const sessions = this.#sessions.freeze();\n",
-    replace: "    const sessions = this.#emptyTable().freeze();\n",
+    replace: "    const sessions = this.emptyTable().freeze();\n",
     also: [{
       file: sessions,
       find: "count: this.#sessions.size,",
@@ -109,7 +109,7 @@ export const keyValueMutants: readonly Mutant[] = [
     origin: "thesis 6.3: sessions are part of the replicated state",
     file: sessions,
     find: "        this.#sessions = table;\n",
-    replace: "        this.#sessions = this.#emptyTable();\n",
+    replace: "        this.#sessions = this.emptyTable();\n",
     whyItMatters: "a replica that starts from a snapshot knows no client",
   },
   {

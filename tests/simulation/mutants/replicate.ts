@@ -7,7 +7,7 @@ import type { Mutant } from "./mutant.ts";
 
 const runs = "raft/service/server/speculation.ts";
 const entry = "raft/service/server/changes_entry.ts";
-const sessions = "raft/service/server/sessions.ts";
+const sessions = "raft/service/server/speculative_sessions.ts";
 const machine = "raft/replicate/object_machine.ts";
 
 /** Each breaks another rule. */
@@ -25,7 +25,7 @@ export const replicateMutants: readonly Mutant[] = [
     name: "replicate-results-not-kept",
     origin: "an entry has the result of each call, and all replicas keep it",
     file: sessions,
-    find: "        this.#sessions.keep(session, serial, result);\n        return result;",
+    find: "        table.keep(session, serial, result);\n        return result;",
     replace: "        return result;",
     focus: "replicate",
     whyItMatters: "a call that is sent again counts twice",
@@ -80,7 +80,7 @@ export const replicateMutants: readonly Mutant[] = [
     replace: "command === null;",
     also: [
       { file: runs, find: "isFull || this.#isUnderWay(place)", replace: "isFull" },
-      { file: sessions, find: " || !isAsRun(this.#sessions, batches)", replace: "" },
+      { file: sessions, find: " || !isAsRun(table, batches)", replace: "" },
     ],
     focus: "replicate",
     whyItMatters: "clients send unanswered calls again, also to the same leader",

@@ -134,7 +134,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     origin: "thesis 6.3: the sessions are a part of the state",
     file: sessions,
     find: "        this.#sessions = table;\n",
-    replace: "        this.#sessions = this.#emptyTable();\n",
+    replace: "        this.#sessions = this.emptyTable();\n",
     whyItMatters: "a call that is repeated after its shard has moved is not known there",
   },
   {

@@ -4,7 +4,7 @@ import { ShapeError } from "../../../../raft/encoding/fields.ts";
 import { endFrame } from "../../../../raft/encoding/snapshot_frames.ts";
 import { findDuplicate, type RanBatch } from "../../../../raft/service/server/changes_entry.ts";
 import { headFrame, sessionFrames } from "../../../../raft/service/session_snapshot.ts";
-import { Sessions } from "../../../../raft/service/server/sessions.ts";
+import { SpeculativeSessions } from "../../../../raft/service/server/speculative_sessions.ts";
 import { TokenTable } from "../../../../raft/service/tokens.ts";
 import { SeededRandom } from "../../../../raft/testing/mod.ts";
 import { Line, protocol } from "../line_cluster.ts";
@@ -17,7 +17,7 @@ function ran(session: number, firstSerial: number, ...results: (string | null)[]
 
 function newSessions() {
   const events: string[] = [];
-  const sessions = new Sessions(new Line());
+  const sessions = new SpeculativeSessions(new Line());
   sessions.emit = (_event, message) => events.push(message);
   return { sessions, events };
 }

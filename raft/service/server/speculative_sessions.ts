@@ -1,0 +1,165 @@
+/**
+ * The replica's side of speculative execution (`speculation.ts`): applies the entries of `changes_entry.ts`, and tracks the
+ * upgrade from a cluster in which every replica executed the commands.
+ *
+ * @module
+ */
+import type { CborValue } from "../../encoding/cbor_value.ts";
+import type { Tell } from "../../monitoring/events.ts";
+import type { ApplyContext } from "../../node/state_machine.ts";
+import {
+  type ChangesEntry,
+  findDuplicate,
+  isAsRun,
+  type KnownSessions,
+  LogCodec,
+  type LogCommand,
+  type SpeculativeEntry,
+} from "./changes_entry.ts";
+import type { SessionResult } from "../protocol.ts";
+import type { Restoring } from "../served_machine.ts";
+import { repairSessions } from "./session_repair.ts";
+import type { SessionsReader, SnapshotHead } from "../session_snapshot.ts";
+import { Sessions } from "./sessions.ts";
+
+/** {@link Sessions} for a machine whose commands run only on the leader. */
+export class SpeculativeSessions<Command, Result, Query, Answer>
+  extends Sessions<Command, Result, Query, Answer, SpeculativeEntry<Result>> {
+  /** Also encodes the leader's entries. */
+  override readonly commandCodec: LogCodec<Command, Result> = new LogCodec(this.protocol, this.inner.protocol.result);
+  /** The id of the last speculative entry; 0 if every replica has executed a command since then. */
+  #lastId = 0;
+  /** Index of the last entry whose commands this replica executed itself, since it restored a snapshot. */
+  #ranIndex = 0;
+  /** See `StateMachine.snapshotDue`. */
+  snapshotDue = 0;
+  /** See `StateMachine.compareAt`. */
+  compareAt = 0;
+  /** Whether the state that the last leader copied resulted from commands that every replica executed. */
+  hasOldState = false;
+  /** Reports commands that an earlier release executed twice. */
+  emit: Tell | undefined;
+
+  /** Whether this replica has executed commands itself since it restored a snapshot, possibly with a different program. */
+  get hasRunOldCommands(): boolean {
+    return this.#ranIndex > 0;
+  }
+
+  /** The clients' sessions. */
+  get known(): KnownSessions {
+    return this.table;
+  }
+
+  /** Applies an entry of the leader, or executes the commands of a client. */
+  override apply(
+    command: LogCommand<Command, Result>,
+    context: Pick<ApplyContext, "clusterTimeMs"> & Partial<Pick<ApplyContext, "index">>,
+  ): SessionResult<Result> {
+    const { clusterTimeMs, index = 0 } = context;
+    switch (command.kind) {
+      case "changes":
+        return { kind: "changes", results: this.#applyChanges(command, this.advanceTime(clusterTimeMs)) };
+      case "begin":
+        this.advanceTime(clusterTimeMs);
+        this.hasOldState = this.#lastId === 0 && this.inner.isInitialized === true;
+        // If replicas executed old commands with different programs, detect it before anything depends on the state.
+        if (this.inner.isInitialized === true) this.compareAt = index;
+        this.#lastId = command.id;
+        return { kind: "changes", results: [] };
+      case "batch":
+      case "plain": {
+        this.#ranIndex = index;
+        const { sequence } = this;
+        const result = super.apply(command, context);
+        // An executed command invalidates the leader's speculative state; a deduplicated one does not.
+        if (this.sequence !== sequence) this.#lastId = 0;
+        return result;
+      }
+      default:
+        return super.apply(command, context);
+    }
+  }
+
+  /** See `StateMachine.digestOfResult`. */
+  override digestOfResult(result: SessionResult<Result>): number {
+    if (result.kind !== "changes") return super.digestOfResult(result);
+    return this.digestOfResults(result.results?.flat() ?? []);
+  }
+
+  /** Returns the results of the entry's batches, or null if the entry is void. */
+  #applyChanges(entry: ChangesEntry<Result>, nowMs: number): (Result | null)[][] | null {
+    const { id, after, changes, batches } = entry;
+    const { table } = this;
+    if (after !== this.#lastId || after === 0 || !isAsRun(table, batches)) return null;
+    const duplicate = findDuplicate(batches);
+    if (duplicate !== null && entry.rejectsDuplicates) return null;
+    const count = batches.reduce((sum, { results }) => sum + results.filter((result) => result !== null).length, 0);
+    const context = { sequence: this.sequence + count, id };
+    if (changes.length > 0 && this.inner.repeat?.(changes, context) === false) return null;
+    if (duplicate !== null) {
+      this.#reportDuplicate(`The log shows that call ${duplicate.serial} of session ${duplicate.session}`);
+    }
+    this.#lastId = id;
+    this.skipTo(context.sequence);
+    // Without a snapshot, a restart would execute the old commands again, possibly with another version of the program.
+    this.snapshotDue = this.#ranIndex;
+    return batches.map(({ session: number, firstSerial, lowestSerial, results }) => {
+      const session = number === 0 || results.length === 0 ? null : table.find(number, lowestSerial, nowMs);
+      return results.map((result, at) => {
+        if (session === null) return result;
+        const serial = firstSerial + at;
+        if (serial < session.lowestSerial) return null;
+        if (result === null) return session.find(serial) ?? null;
+        table.keep(session, serial, result);
+        return result;
+      });
+    });
+  }
+
+  protected override snapshotHead(): SnapshotHead {
+    return { ...super.snapshotHead(), lastId: this.#lastId };
+  }
+
+  /** Falls back to `session_repair.ts`. Only a snapshot that follows a speculative entry can need it. */
+  protected override sessionsReader(head: SnapshotHead): SessionsReader<Result> {
+    const reader = super.sessionsReader(head);
+    if (head.lastId === 0) return reader;
+    const kept: CborValue[][] = [];
+    let damage: unknown = null;
+    return {
+      push(fields) {
+        kept.push(fields.map((field) => field instanceof Uint8Array ? field.slice() : field));
+        try {
+          if (damage === null) reader.push(fields);
+        } catch (error) {
+          damage = error;
+        }
+      },
+      finish: () => {
+        try {
+          if (damage === null) return reader.finish();
+        } catch (error) {
+          damage = error;
+        }
+        const table = this.emptyTable();
+        const affected = repairSessions(kept.flat(), head, table, this.inner.protocol.result);
+        if (affected.length === 0) throw damage;
+        for (const session of affected) this.#reportDuplicate(`The snapshot shows that a call of session ${session}`);
+        return table;
+      },
+    };
+  }
+
+  protected override finishRestore(inner: Restoring, head: SnapshotHead): void {
+    inner.end(head.sequence, head.lastId);
+    this.#lastId = head.lastId;
+    this.#ranIndex = this.snapshotDue = 0;
+  }
+
+  #reportDuplicate(subject: string): void {
+    this.emit?.(
+      "callRanTwice",
+      `${subject} was executed twice by an earlier release. The state keeps the effects of both executions; check your data`,
+    );
+  }
+}
