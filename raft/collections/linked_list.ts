@@ -15,10 +15,10 @@ export interface Linked<Item> {
 /**
  * A list in order of insertion that can remove any item in constant time.
  *
- * It replaces a Set for the sake of the garbage collector. A Set that is filled at one end and emptied at the other
- * allocates a new table again and again, and each old table refers to the next one and to its former items. Once an old
- * table is in the old generation, it keeps all that follow alive until a full collection, and with them everything that
- * was ever in the Set. With a thousand calls under way, this took half of a client's time.
+ * It is used instead of a Set to reduce garbage collection. A Set that is used as a queue repeatedly allocates a new
+ * hash table, and each old table references the next one and its former items. Once an old table is promoted to the old
+ * generation, it keeps all later tables alive until a full collection, and with them every item that was ever in the
+ * Set. With a thousand calls in flight, this took half of a client's time.
  */
 export class LinkedList<Item extends Linked<Item>> {
   #oldest: Item | null = null;
@@ -37,7 +37,7 @@ export class LinkedList<Item extends Linked<Item>> {
     this.#newest = item;
   }
 
-  /** Removes an item; without effect if it is in no list. */
+  /** Removes an item; does nothing if it is not in a list. */
   remove(item: Item): void {
     const { earlier, later } = item;
     if (earlier !== null) earlier.later = later;

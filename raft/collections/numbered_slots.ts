@@ -1,8 +1,8 @@
 /**
- * A map with ascending numbers as keys, whose items are removed roughly in the order in which they were added.
+ * A ring buffer that maps ascending numbers to items, which are removed roughly in insertion order.
  *
- * Unlike a Map it makes no garbage. And a Map that is filled at one end and emptied at the other is a burden for the garbage
- * collector: the tables that it has replaced keep each other, and their old items, alive.
+ * Unlike a Map it creates no garbage. A Map that is used as a queue also burdens the garbage collector, because its
+ * discarded hash tables keep each other, and their old items, alive.
  *
  * @module
  */
@@ -10,11 +10,11 @@
 /** Initial number of slots; a power of two. */
 const minSlots = 16;
 
-/** Items by number. `Item` must not include undefined. Takes memory for all numbers between the first and the last. */
+/** Items by number. `Item` must not include undefined. Uses memory for all numbers between the first and the last. */
 export class NumberedSlots<Item> {
   /** The item of number n is at n modulo the length, a power of two; undefined for none. */
   #slots: (Item | undefined)[] = new Array(minSlots).fill(undefined);
-  /** All items have numbers in [#first, #end). Unless it is empty, #first has an item. */
+  /** All items have numbers in [#first, #end). Unless the buffer is empty, #first has an item. */
   #first = 0;
   #end = 0;
   #size = 0;
@@ -29,7 +29,7 @@ export class NumberedSlots<Item> {
     return this.#size === 0 ? null : this.#first;
   }
 
-  /** Adds an item. Its number must be higher than all before. */
+  /** Adds an item. Its number must be higher than all previous numbers. */
   add(number: number, item: Item): void {
     if (this.#size === 0) this.#first = number;
     while (number - this.#first >= this.#slots.length) this.#grow();
@@ -44,7 +44,7 @@ export class NumberedSlots<Item> {
     return this.#slots[number % this.#slots.length];
   }
 
-  /** Iterates over all items by ascending number. The caller may remove the item that it has just got. */
+  /** Iterates over all items by ascending number. The caller may remove the current item. */
   *[Symbol.iterator](): IterableIterator<readonly [number: number, item: Item]> {
     if (this.#size === 0) return;
     for (let number = this.#first; number < this.#end; number++) {

@@ -1,13 +1,13 @@
 /**
  * An ordered map with string keys. A consistent view can be taken at any time in O(1).
  *
- * It is a B-tree with copy-on-write. Each node carries the owner token of the map that made it. Taking a view hands the
- * current root to the view and gives the map a new token. From then on the map owns no node: a later write copies each
- * node on its path once, and shares all others with the view. A view never changes, and the garbage collector frees the
- * nodes that only it had.
+ * It is a copy-on-write B-tree. Each node carries the owner token of the map that created it. Taking a view hands the
+ * current root to the view and gives the map a new token. The map then owns no node, so a later write copies each node
+ * on its path once, and shares all other nodes with the view. A view never changes; once it is dropped, the garbage
+ * collector frees the nodes that only the view referenced.
  *
- * Deletion goes down from the root and never enters a thin node: it first joins that node with a neighbour, or evens
- * out both. So no node below the root becomes empty, and the deletion need not go back up.
+ * Deletion is top-down and never descends into an underfull node: it first merges that node with a sibling, or
+ * rebalances the two. So no node below the root becomes empty, and deletion needs no second pass.
  *
  * Keys are ordered by UTF-16 code units, as `<` compares strings: the same on every machine, whatever its locale. For
  * keys outside the Basic Multilingual Plane this differs from the order of their UTF-8 bytes.
@@ -22,24 +22,24 @@ export interface OrderedMapView<Item> {
   /** Returns the value of a key, or undefined. */
   get(key: string): Item | undefined;
   /**
-   * Yields the entries with `from <= key < until` in order; without `until`, all from `from` on. Do not write
-   * meanwhile.
+   * Yields the entries with `from <= key < until` in order; without `until` there is no upper bound. Do not modify the
+   * map during iteration.
    */
   range(from?: string, until?: string): IterableIterator<readonly [key: string, value: Item]>;
   /** Yields the same entries in descending order. */
   rangeBack(from?: string, until?: string): IterableIterator<readonly [key: string, value: Item]>;
-  /** Returns the number of entries in {@link range}. Takes some microseconds per thousand. */
+  /** Returns the number of entries in {@link range}. Takes a few microseconds per thousand entries. */
   count(from?: string, until?: string): number;
 }
 
-/** Most keys in a leaf and children in a branch. A split in the middle leaves half of it. */
+/** Maximum number of keys in a leaf and of children in a branch. */
 const maxWidth = 64;
 
-/** A node with fewer children or keys than this is joined with a neighbour before a deletion enters it. */
+/** A node with fewer children or keys than this is merged or rebalanced before a deletion descends into it. */
 const minWidth = 16;
 
-/** Two neighbours with at most this many together become one node; otherwise they are evened out. */
-const joinedWidth = 48;
+/** Two siblings whose combined width is at most this are merged; wider ones are rebalanced. */
+const maxMergedWidth = 48;
 
 /** Identifies the map that may change a node in place. */
 type Owner = Record<never, never>;
@@ -69,7 +69,7 @@ export class OrderedMap<Item> implements OrderedMapView<Item> {
   #owner: Owner = {};
   #root: Node<Item> = { isLeaf: true, owner: this.#owner, keys: [], values: [] };
   #size = 0;
-  /** The separator to the left of the node that the last split made. */
+  /** The separator to the left of the node that the last split created. */
   #splitKey = "";
   /** The value that {@link set} replaced. */
   #previous: Item | undefined = undefined;
@@ -105,7 +105,9 @@ export class OrderedMap<Item> implements OrderedMapView<Item> {
     return node.values[at];
   }
 
-  /** Yields the entries with `from <= key < until` in order. Do not write meanwhile; take a view for that. */
+  /**
+   * Yields the entries with `from <= key < until` in order. To modify the map during iteration, iterate over a view.
+   */
   range(from = "", until?: string): IterableIterator<readonly [string, Item]> {
     return walk(this.#root, from, until);
   }
@@ -170,8 +172,8 @@ export class OrderedMap<Item> implements OrderedMapView<Item> {
     this.#root = this.#own(trimmedRoot(this.#root));
     let node: Node<Item> = this.#root;
     while (!node.isLeaf) {
-      const child: Node<Item> | null = this.#childToTakeFrom(node, key);
-      if (child === null) return undefined; // Impossible: there is one child more than separators.
+      const child: Node<Item> | null = this.#childForDeletion(node, key);
+      if (child === null) return undefined; // Impossible: a branch has one more child than separators.
       node = child;
     }
     const position = lowerBound(node.keys, key);
@@ -181,11 +183,14 @@ export class OrderedMap<Item> implements OrderedMapView<Item> {
     return previous;
   }
 
-  /** Returns the owned child for `key`, with at least two keys or children, below an owned branch of at least two. */
-  #childToTakeFrom(branch: Branch<Item>, key: string): Node<Item> | null {
+  /**
+   * Returns an owned child for `key` with at least two keys or children. `branch` must be owned and have at least two
+   * children.
+   */
+  #childForDeletion(branch: Branch<Item>, key: string): Node<Item> | null {
     const { separators, children } = branch;
-    const thin = children[upperBound(separators, key)];
-    if (thin !== undefined && widthOf(thin) < minWidth) this.#joinOrEvenOut(branch, upperBound(separators, key));
+    const target = children[upperBound(separators, key)];
+    if (target !== undefined && widthOf(target) < minWidth) this.#mergeOrRebalance(branch, upperBound(separators, key));
     const position = upperBound(separators, key);
     const shared = children[position];
     if (shared === undefined) return null;
@@ -194,27 +199,27 @@ export class OrderedMap<Item> implements OrderedMapView<Item> {
     return child;
   }
 
-  /** Joins the child at `position` with a neighbour, or evens out both. */
-  #joinOrEvenOut(branch: Branch<Item>, position: number): void {
+  /** Merges the child at `position` with a sibling, or rebalances the two. */
+  #mergeOrRebalance(branch: Branch<Item>, position: number): void {
     const { separators, children } = branch;
     const at = Math.max(0, position - 1);
     const [left, right] = [children[at], children[at + 1]];
     const separator = separators[at];
     if (left === undefined || right === undefined || separator === undefined) return;
-    const isOne = widthOf(left) + widthOf(right) <= joinedWidth;
+    const isMerge = widthOf(left) + widthOf(right) <= maxMergedWidth;
     const owner = this.#owner;
     if (left.isLeaf && right.isLeaf) {
       const keys = left.keys.concat(right.keys);
       const values = left.values.concat(right.values);
-      const cut = isOne ? keys.length : keys.length >>> 1;
+      const cut = isMerge ? keys.length : keys.length >>> 1;
       const nodes: Leaf<Item>[] = [{ isLeaf: true, owner, keys: keys.slice(0, cut), values: values.slice(0, cut) }];
-      if (!isOne) nodes.push({ isLeaf: true, owner, keys: keys.slice(cut), values: values.slice(cut) });
+      if (!isMerge) nodes.push({ isLeaf: true, owner, keys: keys.slice(cut), values: values.slice(cut) });
       children.splice(at, 2, ...nodes);
       separators.splice(at, 1, ...keys.slice(cut, cut + 1));
     } else if (!left.isLeaf && !right.isLeaf) {
       const below = left.children.concat(right.children);
       const between = left.separators.concat(separator, right.separators);
-      const cut = isOne ? below.length : below.length >>> 1;
+      const cut = isMerge ? below.length : below.length >>> 1;
       const first = {
         isLeaf: false as const,
         owner,
@@ -222,7 +227,7 @@ export class OrderedMap<Item> implements OrderedMapView<Item> {
         children: below.slice(0, cut),
       };
       const second = { isLeaf: false as const, owner, separators: between.slice(cut), children: below.slice(cut) };
-      children.splice(at, 2, ...(isOne ? [first] : [first, second]));
+      children.splice(at, 2, ...(isMerge ? [first] : [first, second]));
       separators.splice(at, 1, ...between.slice(cut - 1, cut));
     }
   }
@@ -235,7 +240,7 @@ export class OrderedMap<Item> implements OrderedMapView<Item> {
       : { isLeaf: false, owner: this.#owner, separators: node.separators.slice(), children: node.children.slice() };
   }
 
-  /** Sets a key in an owned leaf. Returns the new right neighbour if the leaf was split. */
+  /** Sets a key in an owned leaf. Returns the new right sibling if the leaf was split. */
   #setInLeaf(leaf: Leaf<Item>, key: string, value: Item): Leaf<Item> | null {
     const { keys, values } = leaf;
     const position = lowerBound(keys, key);
@@ -247,19 +252,20 @@ export class OrderedMap<Item> implements OrderedMapView<Item> {
     insertAt(keys, position, key);
     insertAt(values, position, value);
     if (keys.length <= maxWidth) return null;
-    // Keys are often inserted in ascending order, as from a snapshot. This leaves full leaves behind instead of halves.
+    // Keys are often inserted in ascending order, as during a restore. Splitting at the end then yields full leaves
+    // instead of half-full ones.
     const at = position === keys.length - 1 ? position : keys.length >>> 1;
     const rightKeys = keys.splice(at);
     this.#splitKey = rightKeys[0] ?? "";
     return { isLeaf: true, owner: this.#owner, keys: rightKeys, values: values.splice(at) };
   }
 
-  /** Sets a key below an owned branch. Returns the new right neighbour if the branch was split. */
+  /** Sets a key below an owned branch. Returns the new right sibling if the branch was split. */
   #setInBranch(branch: Branch<Item>, key: string, value: Item): Branch<Item> | null {
     const { separators, children } = branch;
     const position = upperBound(separators, key);
     const shared = children[position];
-    if (shared === undefined) return null; // Impossible: there is one child more than separators.
+    if (shared === undefined) return null; // Impossible: a branch has one more child than separators.
     const child = this.#own(shared);
     children[position] = child;
     const right = child.isLeaf ? this.#setInLeaf(child, key, value) : this.#setInBranch(child, key, value);

@@ -23,23 +23,26 @@ function otherVoters(state: RaftState): NodeId[] {
 
 /** Starts a PreVote after the election timeout. */
 export function campaign(state: RaftState): void {
-  // A node that may not campaign only drops its silent leader. It may be a voter by now without knowing, and a candidate may
-  // need its vote.
+  // A node that may not campaign only forgets its unresponsive leader. It may have been promoted to voter without
+  // knowing it, and a candidate may need its vote.
   if (!state.isPromotable) return state.becomeFollower(state.currentTerm, null);
   state.becomePreCandidate();
   state.votes.set(state.config.id, true);
   if (tally(state) === "won") return startElection(state, false);
-  askForVotes(state);
+  requestVotes(state);
 }
 
-/** Raises the term, votes for this node and asks all other voters (Figure 2, "On conversion to candidate"). */
+/**
+ * Increments the term, votes for this node and requests votes from all other voters (Figure 2, "On conversion to
+ * candidate").
+ */
 export function startElection(state: RaftState, leadershipTransfer: boolean): void {
   state.becomeCandidate(leadershipTransfer);
-  askForVotes(state);
+  requestVotes(state);
 }
 
 /** Sends PreVote or RequestVote to the voters that have not answered. */
-function askForVotes(state: RaftState): void {
+function requestVotes(state: RaftState): void {
   const { log, effects, currentTerm, isSuccessor: leadershipTransfer } = state;
   const lastLog = { index: log.last.index, term: log.last.term };
   for (const to of otherVoters(state)) {
@@ -51,16 +54,16 @@ function askForVotes(state: RaftState): void {
 }
 
 /**
- * One tick of a campaign. Requests and replies may be lost, and a voter that is silent now may answer later: sends the requests
- * again 1, 2, 4, 8, … ticks after the start.
+ * Advances a campaign by one tick. Resends the requests 1, 2, 4, 8, … ticks after the start, because requests and
+ * replies may be lost, and an unresponsive voter may come back.
  */
 export function tickCampaign(state: RaftState): void {
-  if (Number.isInteger(Math.log2(state.electionElapsedTicks))) askForVotes(state);
+  if (Number.isInteger(Math.log2(state.electionElapsedTicks))) requestVotes(state);
 }
 
 /**
- * Counts a candidate's own vote after the write that made it durable. A leader whose term is not durable could lead the same
- * term twice.
+ * Counts a candidate's own vote once the write that stores it is durable. Otherwise the node could lead the same term
+ * twice.
  */
 export function countDurableOwnVote(state: RaftState): void {
   const { currentTerm, votedFor } = state.effects.durableHardState;
@@ -69,7 +72,7 @@ export function countDurableOwnVote(state: RaftState): void {
   if (tally(state) === "won") state.becomeLeader();
 }
 
-/** Counts an answer to a PreVote. A refusal with a later term has made this node a follower before. */
+/** Counts a PreVote reply. If it is a rejection with a higher term, this node has already become a follower. */
 export function handlePreVoteReply(state: RaftState, reply: PreVoteReply): void {
   if (state.role !== "preCandidate") return;
   if (reply.voteGranted && reply.term !== state.currentTerm + 1) return;
@@ -79,7 +82,7 @@ export function handlePreVoteReply(state: RaftState, reply: PreVoteReply): void 
   else if (result === "lost") state.becomeFollower(state.currentTerm, null);
 }
 
-/** Counts an answer to a RequestVote of the current term. */
+/** Counts a RequestVote reply of the current term. */
 export function handleRequestVoteReply(state: RaftState, reply: RequestVoteReply): void {
   if (state.role !== "candidate") return;
   state.votes.set(reply.from, reply.voteGranted);

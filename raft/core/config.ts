@@ -1,19 +1,21 @@
 /**
  * Settings of the core. Time is counted in ticks of the driver's clock.
  *
- * **The election timeout measures silence, not distance.** Heartbeats follow each other at the same pace however long each one
- * travels, so the same timeout does for nodes in one room and on three continents. Only what takes a round trip must wait longer
- * when nodes are far apart, and each node measures that where it needs it:
+ * **The election timeout does not depend on latency.** Heartbeats arrive at the same interval however long each one is in
+ * transit, so the same timeout works within one rack and across three continents. Only steps that take a round trip need
+ * more time between distant nodes, and each node measures the round trip when it needs it:
  *
- * - A PreVote shows how long a quorum takes to answer. The candidate gives the RequestVote twice that time on top of its election
- *   timeout, and draws from a range that is as much wider: otherwise candidates would overtake each other for ever. It counts no
- *   more for the answer than the votes of an earlier election took: voters may have been out of reach for part of the time. It
- *   forgets that limit when an election times out: the near voters that elected it then may be gone.
- * - The votes show how long the first answers to the new leader will take. It does not step down for lack of them before.
+ * - The PreVote phase measures how long a quorum takes to reply. For the RequestVote phase the candidate adds twice that
+ *   time to its election timeout, and widens the random range by the same amount; otherwise candidates would preempt each
+ *   other forever. The measurement is capped at the duration of the fastest election that this node has won, because
+ *   voters may have been unreachable for part of the PreVote. The cap is reset when an election times out, because the
+ *   nearby voters of that earlier election may be gone.
+ * - The duration of the election predicts how long the first replies to the new leader will take. CheckQuorum allows the
+ *   leader that much extra time.
  *
- * So electionTimeoutTicks is the same number on all nodes, always. Leader leases rely on the shortest silence that any voter keeps,
- * and nothing that is measured, agreed on or changed while the cluster runs can shorten it. On the other hand a lease is over before
- * a distant quorum has confirmed it; reads then take a round trip.
+ * So electionTimeoutTicks is always the same on all nodes. Leader leases rely on the minimum time for which a voter withholds
+ * its vote, and nothing that is measured, negotiated or changed at runtime can shorten it. The drawback is that a lease
+ * expires before a distant quorum has confirmed it; reads then take a round trip.
  *
  * @module
  */
@@ -29,32 +31,32 @@ export interface RaftConfig {
    * [electionTimeoutTicks, 2 * electionTimeoutTicks) (paper section 5.2). > 2 * heartbeatTicks.
    */
   readonly electionTimeoutTicks: number;
-  /** Milliseconds of a tick; only leader leases depend on it. > 0. */
+  /** Duration of a tick in milliseconds; > 0. Only leader leases depend on it. */
   readonly tickMs: number;
   /**
-   * How many times as fast as one member's clock another member's may run; >= 1, without a unit. Reads by lease are
-   * linearizable as long as all clocks keep to this bound, and
+   * The maximum ratio between the rates of two members' clocks; >= 1. Lease reads are linearizable as long as all
+   * clocks stay within this bound, and
    *
    *     leaseDurationMs <= (electionTimeoutTicks - tickSlack) * tickMs / clockDriftBound
    *
-   * On the left: how long the leader relies on a lease. On the right: how long a follower waits at least, by the leader's
-   * clock, before it votes for another node. All members must have the same electionTimeoutTicks and tickMs. Nothing else
-   * depends on the bound; see `lease.ts`.
+   * The left side is how long the leader relies on a lease. The right side is the minimum time, by the leader's clock,
+   * that a follower waits before it votes for another node. All members must have the same electionTimeoutTicks and
+   * tickMs. Nothing else depends on the bound; see `lease.ts`.
    */
   readonly clockDriftBound: number;
   /** Ticks between heartbeats of a leader; >= 1. */
   readonly heartbeatTicks: number;
-  /** Bytes of commands in one AppendEntries, exceeded only by a single larger command; >= 1. */
+  /** Maximum bytes of commands in one AppendEntries, exceeded only by a single larger command; >= 1. */
   readonly maxAppendBytes: number;
-  /** Entries in one AppendEntries; >= 1. */
+  /** Maximum number of entries in one AppendEntries; >= 1. */
   readonly maxAppendEntries: number;
-  /** AppendEntries with entries that may be in flight to one follower; >= 1. */
+  /** Maximum number of non-empty AppendEntries in flight to one follower; >= 1. */
   readonly maxInflightAppends: number;
   /** Bytes of uncommitted commands at which a leader refuses proposals as overloaded; >= maxAppendBytes. */
   readonly maxUncommittedBytes: number;
-  /** Bytes of commands in one Ready's committedEntries, exceeded only by a single larger command; >= 1. */
+  /** Maximum bytes of commands in one Ready's committedEntries, exceeded only by a single larger command; >= 1. */
   readonly maxApplyBytes: number;
-  /** Bytes of entries that stay in memory although a snapshot covers them, for followers that are a little behind; >= 0. */
+  /** Maximum bytes of entries kept in memory after compaction, for followers that lag slightly; >= 0. */
   readonly maxRetainedBytes: number;
   /** Returns a random number for election timeouts: uniform in [0, 1). */
   readonly random: () => number;

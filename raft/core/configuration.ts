@@ -1,8 +1,8 @@
 /**
  * Cluster membership: which configuration is active at which index, and the steps of joint consensus (thesis section 4.3).
  *
- * A configuration is active while its entry is in the log, committed or not (thesis section 4.1). Systems that waited until it
- * was *applied* got stuck.
+ * A configuration is active as soon as its entry is in the log, committed or not (thesis section 4.1). Implementations
+ * that wait until the entry is *applied* have been known to get stuck.
  *
  * @module
  */
@@ -14,7 +14,7 @@ function sortedUnique(members: readonly NodeId[]): NodeId[] {
   return [...new Set(members)].sort();
 }
 
-/** What a change asks for: the members afterwards, and perhaps a later version. */
+/** The target of a membership change: the new members, and optionally a higher cluster version. */
 export type Membership = Omit<Configuration, "outgoing" | "version"> & Partial<Pick<Configuration, "version">>;
 
 /** The configuration of a log that has none yet. It has no quorum. */
@@ -27,7 +27,7 @@ export const emptyConfiguration: Configuration = {
   version: firstVersion,
 };
 
-/** Returns a configuration that is not joint. Learners that are voters too are voters. */
+/** Returns a non-joint configuration. A member listed as both voter and learner is a voter. */
 export function simpleConfiguration(
   voters: readonly NodeId[],
   learners: readonly NodeId[] = [],
@@ -44,7 +44,7 @@ export function simpleConfiguration(
   };
 }
 
-/** Returns C_old,new: decisions need a majority of the voters of `current` and one of those of `next`. */
+/** Returns C_old,new, in which decisions need separate majorities of the voters of `current` and of `next`. */
 export function jointConfiguration(current: Configuration, next: Membership): Configuration {
   invariant(!isJoint(current), "a joint configuration must be left before the next change");
   const addresses = new Map([...current.addresses, ...next.addresses]);
@@ -123,13 +123,13 @@ export class ConfigurationHistory {
     return step.configuration;
   }
 
-  /** Makes `configuration` active from `index` on. */
+  /** Activates `configuration`, starting at `index`. */
   append(index: LogIndex, configuration: Configuration): void {
     invariant(index > this.activeIndex, `configuration at ${index} after one at ${this.activeIndex}`);
     this.#steps.push({ index, configuration });
   }
 
-  /** Drops the configurations of entries from `index` on. */
+  /** Drops the configurations of entries at or after `index`. */
   truncateFrom(index: LogIndex): void {
     this.#steps = this.#steps.filter((step, position) => position === 0 || step.index < index);
   }
@@ -144,8 +144,8 @@ export class ConfigurationHistory {
 // Quorums, for commitIndex, ReadIndex rounds, CheckQuorum and elections alike.
 
 /**
- * Returns the largest value that a majority of `members` has reached: each of at least floor(n / 2) + 1 members has
- * `valueOf` at or above it. `members` is not empty.
+ * Returns the largest value that a majority of `members` has reached: `valueOf` is at least that value for floor(n / 2)
+ * + 1 members. `members` must not be empty.
  */
 function majorityMin(members: readonly NodeId[], valueOf: (member: NodeId) => number): number {
   const count = members.length;
@@ -163,8 +163,8 @@ function majorityMin(members: readonly NodeId[], valueOf: (member: NodeId) => nu
 
 /**
  * Returns the largest value that a quorum has reached: a majority of the voters and, while the configuration is joint, of
- * the outgoing voters too (thesis section 4.3). Returns -Infinity for a configuration without voters, as a new directory has:
- * it never has a quorum.
+ * the outgoing voters too (thesis section 4.3). Returns -Infinity for a configuration without voters, such as that of a
+ * new data directory, which never has a quorum.
  */
 export function quorumMin(configuration: Configuration, valueOf: (member: NodeId) => number): number {
   const { voters, outgoing } = configuration;

@@ -1,5 +1,5 @@
 /**
- * Figure 2, "Followers": answers candidates and leaders, and campaigns when it hears from neither.
+ * Figure 2, "Followers": responds to candidates and leaders, and campaigns when it hears from neither.
  *
  * @module
  */
@@ -17,34 +17,34 @@ export function tickFollower(state: RaftState): void {
   else if (state.role !== "follower") tickCampaign(state);
 }
 
-/** Ticks between the campaigns of two voters when the leader's process has ended. */
+/** Ticks between the campaigns of two voters after the leader's process has exited. */
 const campaignSpacingTicks = 2;
 
 /**
- * Drops a leader whose process has ended, as its closed connections tell, without waiting for missed heartbeats; except while
- * the leader may still rely on a lease. The voters campaign one after another, in the order of their ids, so as not to split
- * the votes.
+ * Forgets a leader whose connections have closed, which suggests that its process has exited, without waiting for the
+ * election timeout. Does nothing while the leader may still rely on a lease. The voters campaign one after another, in
+ * the order of their ids, to avoid a split vote.
  *
- * A node that has not seen the connections close goes on waiting and does not vote. So one mistaken node changes nothing, and a
- * mistaken majority only replaces one good leader by another.
+ * A node that has not seen the connections close keeps waiting and does not vote. So a false positive on one node
+ * changes nothing, and one on a majority only replaces a healthy leader with another.
  */
 export function peerGone(state: RaftState, peer: NodeId): void {
   const { config, log: { configuration }, ticksSincePromise, unansweredPreVote } = state;
   if (state.leader !== peer || ticksSincePromise < config.electionTimeoutTicks) return;
   state.becomeFollower(state.currentTerm, null);
-  // As if the leader had sent nothing since. Its next message undoes this.
+  // Act as if the leader had sent nothing since that promise. Its next message undoes this.
   state.ticksSinceLeader = ticksSincePromise;
   const turn = configuration.voters.filter((voter) => voter !== peer).indexOf(config.id);
   if (turn >= 0) state.electionDeadlineTicks = turn * campaignSpacingTicks;
-  // Another voter has noticed first and campaigns already.
+  // Another voter noticed first and is already campaigning.
   if (unansweredPreVote !== null) handlePreVote(state, unansweredPreVote);
   if (state.electionDeadlineTicks === 0) campaign(state);
 }
 
 /**
  * Leader stickiness (thesis section 4.2.3): whether this node must assume that a leader is alive. It then ignores candidates,
- * so that a node that was cut off or removed cannot disrupt the cluster, and so that a leader can rely on a lease (6.4.1). A
- * node that has just started must assume it too: it has forgotten which leader it heard from.
+ * so that a partitioned or removed node cannot disrupt the cluster, and so that a leader can rely on a lease (6.4.1). A
+ * node that has just started must assume a live leader too, because it does not remember when it last heard from one.
  */
 export function hasLiveLeader(state: RaftState): boolean {
   return state.role === "leader" || state.ticksSinceLeader < state.config.electionTimeoutTicks;
@@ -58,9 +58,10 @@ function canVoteFor(state: RaftState, request: PreVote | RequestVote): boolean {
 }
 
 /**
- * Whether a pre-candidate that grants a rival's PreVote abandons its own. Otherwise two whose timeouts are less than a one-way
- * delay apart grant each other, and split the vote. The shorter log yields; between equal logs, the greater id. A node yields
- * once a term, so a rival that cannot reach a quorum delays the election by one timeout at most.
+ * Whether a pre-candidate that grants a rival's PreVote should abandon its own campaign. Otherwise two nodes whose
+ * timeouts are less than a one-way delay apart would grant each other's PreVote and split the vote. The node with the
+ * shorter log yields; if the logs are equal, the one with the greater id does. A node yields once per term, so a rival
+ * that cannot reach a quorum delays the election by at most one timeout.
  */
 function mustYield(state: RaftState, request: PreVote): boolean {
   if (state.role !== "preCandidate" || state.yieldedInTerm === request.term) return false;
@@ -73,12 +74,12 @@ function mustYield(state: RaftState, request: PreVote): boolean {
 export function handlePreVote(state: RaftState, request: PreVote): void {
   const isSilent = hasLiveLeader(state);
   if (isSilent && request.term > state.currentTerm) {
-    // A refusal would tell the candidate nothing, and this node may notice in a moment that the leader is gone.
+    // A rejection would not help the candidate, and this node may be about to notice that the leader is gone.
     state.unansweredPreVote = request;
     return;
   }
   const voteGranted = !isSilent && canVoteFor(state, request);
-  // The candidate goes first: this node campaigns after an election timeout at the earliest.
+  // Let the candidate go first: wait at least a full election timeout before campaigning.
   if (voteGranted && state.electionDeadlineTicks < state.config.electionTimeoutTicks) state.resetElectionTimer();
   if (voteGranted && mustYield(state, request)) {
     state.yieldedInTerm = request.term;
@@ -87,13 +88,14 @@ export function handlePreVote(state: RaftState, request: PreVote): void {
   state.effects.send({
     ...state.headerTo(request.from),
     type: "PreVoteReply",
-    // A refusal carries this node's term, so that a candidate that is terms behind catches up instead of asking forever.
+    // A rejection carries this node's term, so that a candidate with a stale term catches up instead of retrying
+    // forever.
     term: voteGranted ? request.term : state.currentTerm,
     voteGranted,
   });
 }
 
-/** RequestVote RPC, receiver (Figure 2). The term is the current one. */
+/** RequestVote RPC, receiver (Figure 2). The request has the current term. */
 export function handleRequestVote(state: RaftState, request: RequestVote): void {
   const voteGranted = (request.leadershipTransfer || !hasLiveLeader(state)) && canVoteFor(state, request);
   if (voteGranted) {
@@ -112,7 +114,7 @@ function follow(state: RaftState, leader: NodeId): void {
   state.electionElapsedTicks = 0;
 }
 
-/** AppendEntries RPC, receiver (Figure 2). The term is the current one. */
+/** AppendEntries RPC, receiver (Figure 2). The request has the current term. */
 export function handleAppendEntries(state: RaftState, request: AppendEntries): void {
   follow(state, request.from);
   if (request.usesLease) state.ticksSincePromise = 0;
@@ -136,25 +138,29 @@ export function handleAppendEntries(state: RaftState, request: AppendEntries): v
 }
 
 /**
- * Tells the leader that the logs agree up to `index`. The answer to new entries waits until they are durable. The answer to a
- * heartbeat leaves at once and acknowledges only what is durable now, so that a slow fsync does not delay it.
+ * Reports to the leader that the logs match up to `index`. The reply to new entries waits until they are durable. The
+ * reply to a heartbeat is sent immediately and acknowledges only entries that are already durable, so that a slow fsync
+ * does not delay it.
  */
-function acknowledge(state: RaftState, to: NodeId, index: number, waits: boolean, readRound: number): void {
+function acknowledge(state: RaftState, to: NodeId, index: number, mustPersist: boolean, readRound: number): void {
   const { log, effects } = state;
   const isDurable = index <= log.persistedIndex;
   const reply = {
     ...state.headerTo(to),
     type: "AppendEntriesReply",
     success: true,
-    matchIndex: waits ? index : Math.min(index, log.persistedIndex),
+    matchIndex: mustPersist ? index : Math.min(index, log.persistedIndex),
     hint: zeroEntryId,
     readRound,
   } as const;
-  if (waits && !isDurable) effects.sendAfterPersist(reply);
+  if (mustPersist && !isDurable) effects.sendAfterPersist(reply);
   else effects.send(reply);
 }
 
-/** Reports lost entries if the log ends before what this node has acknowledged in this term. If not, the refusal was delayed. */
+/**
+ * Reports lost entries if the log ends before the index that this node has acknowledged in this term. Otherwise the
+ * leader has merely received a delayed rejection.
+ */
 export function handleAcknowledgedIndex({ log, effects }: RaftState, { from, matchIndex }: AcknowledgedIndex): void {
   const last = log.last.index;
   if (last < matchIndex) effects.reportLost({ leader: from, matchIndex, last });
@@ -181,10 +187,10 @@ export function snapshotReceived(state: RaftState, snapshot: SnapshotMeta): void
   const { index } = snapshot.last;
   if (index > log.commitIndex) {
     // "If existing log entry has same index and term as snapshot's last included entry, retain log entries following it":
-    // the log has what the snapshot covers, and now knows that it is committed.
+    // the log already has the entries that the snapshot covers, and the snapshot proves that they are committed.
     if (log.last.index >= index && log.contains(snapshot.last)) log.commitTo(index);
     else {
-      invariant(state.role !== "leader", "a leader's log lacks what a snapshot proves to be committed");
+      invariant(state.role !== "leader", "a leader's log lacks committed entries that a snapshot covers");
       log.restore(snapshot);
       effects.restore(snapshot);
     }
@@ -192,7 +198,10 @@ export function snapshotReceived(state: RaftState, snapshot: SnapshotMeta): void
   if (state.role === "follower" && state.leader !== null) acknowledge(state, state.leader, index, true, 0);
 }
 
-/** Campaigns at once, without a PreVote, because the leader hands over to this node (thesis section 3.10). */
+/**
+ * Campaigns immediately, without a PreVote, because the leader is transferring leadership to this node (thesis section
+ * 3.10).
+ */
 export function handleTimeoutNow(state: RaftState, request: TimeoutNow): void {
   if (state.role !== "follower" || state.leader !== request.from || !state.isPromotable) return;
   startElection(state, true);

@@ -11,14 +11,14 @@ export class InvariantError extends Error {
 }
 
 /**
- * Throws {@link InvariantError} unless `condition` holds. Give `message` as a function where each entry is checked: formatting
+ * Throws {@link InvariantError} unless `condition` holds. In per-entry checks, pass `message` as a function: formatting
  * it costs more than the check.
  */
 export function invariant(condition: boolean, message: string | (() => string)): asserts condition {
   if (!condition) throw new InvariantError(`Invariant broken: ${typeof message === "string" ? message : message()}`);
 }
 
-/** Throws. For the default of an exhaustive switch, which the compiler proves unreachable. */
+/** Always throws. Use it in the default case of an exhaustive switch, which the compiler proves unreachable. */
 export function unreachable(value: never): never {
   throw new InvariantError(`Invariant broken: unexpected value ${JSON.stringify(value)}`);
 }

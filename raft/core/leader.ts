@@ -1,7 +1,7 @@
 /**
- * Figure 2, "Leaders": takes proposals, replicates its log to the followers, advances the commit index, and steps down when it
- * no longer hears from a quorum (CheckQuorum, thesis section 6.2). It also changes the members (thesis section 4.3), and hands
- * leadership over (3.10).
+ * Figure 2, "Leaders": accepts proposals, replicates its log to the followers, advances the commit index, and steps
+ * down when it no longer hears from a quorum (CheckQuorum, thesis section 6.2). It also handles membership changes
+ * (thesis section 4.3) and leadership transfer (3.10).
  *
  * @module
  */
@@ -21,7 +21,7 @@ import { Progress } from "./progress.ts";
 import type { LeaderState, RaftState } from "./state.ts";
 import { type Configuration, type Entry, type EntryId, type NodeId, zeroEntryId } from "./types.ts";
 
-/** Returns the leadership of a node that must be the leader. */
+/** Returns the leader state. The node must be the leader. */
 function leadershipOf(state: RaftState): LeaderState {
   invariant(state.leadership !== null, `a ${state.role} was asked to act as leader`);
   return state.leadership;
@@ -39,7 +39,10 @@ export function propose(state: RaftState, command: Uint8Array, clusterTimeMs: nu
   return { index, term };
 }
 
-/** Sends entries as far as the windows allow. Called once per Ready, so that all proposals of a turn leave in one message. */
+/**
+ * Sends as many entries as the in-flight windows allow. Called once per Ready, so that the proposals of one turn are
+ * batched into one message.
+ */
 export function replicate(state: RaftState): void {
   const leadership = leadershipOf(state);
   startReadRound(state, leadership);
@@ -54,7 +57,7 @@ export function replicate(state: RaftState): void {
   }
 }
 
-/** Returns the entries to send next; empty when they are compacted away. */
+/** Returns the entries to send next; empty if they have been compacted. */
 function nextEntries({ log, config }: RaftState, { nextIndex }: Progress): readonly Entry[] {
   return nextIndex < log.firstIndex ? [] : log.slice(nextIndex, config.maxAppendEntries, config.maxAppendBytes);
 }
@@ -93,8 +96,8 @@ function sendAppend(
 }
 
 /**
- * Sends a heartbeat to all followers, for the round that has just begun. Its prevLog is the last entry *sent*, so that a
- * refusal shows that entries were lost on the way. For a follower that is receiving a snapshot it is zero.
+ * Sends a heartbeat to all followers, for the round that has just started. Its prevLog is the last entry *sent*, so
+ * that a rejection reveals entries lost in transit. For a follower that is receiving a snapshot, prevLog is zero.
  */
 function broadcastHeartbeat(state: RaftState): void {
   const leadership = leadershipOf(state);
@@ -102,7 +105,7 @@ function broadcastHeartbeat(state: RaftState): void {
   leadership.roundTimes.note(leadership.reads.lastRound, state.tickedAtMs);
   for (const progress of leadership.progress.values()) {
     const index = progress.nextIndex - 1;
-    // What was sent last may be lost *and* compacted away meanwhile; then the follower needs a snapshot.
+    // The last entries sent may have been lost *and* compacted since; then the follower needs a snapshot.
     if (progress.state !== "snapshot" && state.log.termAt(index) === undefined) startSnapshot(state, progress);
     const term = progress.state === "snapshot" ? undefined : state.log.termAt(index);
     state.effects.send({
@@ -117,7 +120,7 @@ function broadcastHeartbeat(state: RaftState): void {
   }
 }
 
-/** One tick of a leader. */
+/** Advances a leader by one tick. */
 export function tickLeader(state: RaftState): void {
   const leadership = leadershipOf(state);
   const { config } = state;
@@ -126,7 +129,7 @@ export function tickLeader(state: RaftState): void {
     tickSnapshot(state, progress);
   }
   if (leadership.graceTicks > 0) leadership.graceTicks -= 1;
-  if (leadership.graceTicks === 0 && !hearsQuorum(state, leadership)) {
+  if (leadership.graceTicks === 0 && !isQuorumActive(state, leadership)) {
     return state.becomeFollower(state.currentTerm, null);
   }
   tickLease(state, leadership);
@@ -139,7 +142,7 @@ export function tickLeader(state: RaftState): void {
 }
 
 /** Whether this leader has heard from a quorum within an election timeout. */
-function hearsQuorum({ config, log }: RaftState, { progress }: LeaderState): boolean {
+function isQuorumActive({ config, log }: RaftState, { progress }: LeaderState): boolean {
   const silentTicks = (member: NodeId): number => progress.get(member)?.silentTicks ?? Infinity;
   return hasQuorum(
     log.configuration,
@@ -162,16 +165,17 @@ export function handleAppendEntriesReply(state: RaftState, reply: AppendEntriesR
   if (!reply.success) return handleRejection(state, progress, reply);
   // A reply beyond the end of this log cannot be genuine.
   if (reply.matchIndex > log.last.index) return;
-  const isNews = progress.matched(reply.matchIndex);
+  const hasAdvanced = progress.matched(reply.matchIndex);
   if (progress.state === "probe") {
-    // A heartbeat that went ahead of a probe names no entry, so its answer does not tell where the logs agree.
+    // A heartbeat sent before the probe may refer to no entry, so its reply does not show where the logs match.
     if (reply.matchIndex > 0 || progress.nextIndex === 1) progress.becomeReplicate();
   } else if (progress.pendingSnapshot !== null) {
-    // The snapshot is installed, even if the log begins later by now; or the follower no longer needs it.
+    // Either the snapshot is installed (even if the log has been compacted further), or the follower no longer needs
+    // it.
     const isInstalled = progress.matchIndex >= progress.pendingSnapshot.meta.last.index;
     if (isInstalled || progress.matchIndex + 1 >= log.firstIndex) progress.becomeProbe(progress.matchIndex + 1);
   }
-  if (isNews) advanceCommitIndex(state);
+  if (hasAdvanced) advanceCommitIndex(state);
   sendTimeoutNow(state);
 }
 
@@ -180,12 +184,15 @@ function handleRejection(state: RaftState, progress: Progress, reply: AppendEntr
   const rejectedIndex = reply.matchIndex;
   if (progress.state === "snapshot") return;
   if (rejectedIndex <= progress.matchIndex) return sendAcknowledgedIndex(state, progress);
-  // While probing, only the refusal of the probe itself counts; older ones are handled already.
+  // While probing, only the rejection of the probe itself counts; older rejections have already been handled.
   if (progress.state === "probe" && rejectedIndex !== progress.nextIndex - 1) return;
   progress.becomeProbe(state.log.conflictHint(reply.hint).index + 1);
 }
 
-/** Answers a follower that refuses what it has acknowledged. Its refusal was delayed, or it has lost entries: it can tell. */
+/**
+ * Replies to a follower that rejects an index that it has acknowledged. Either the rejection was delayed or the
+ * follower has lost entries; only the follower can determine which.
+ */
 function sendAcknowledgedIndex(state: RaftState, { id, matchIndex }: Progress): void {
   if (matchIndex > 0) state.effects.send({ ...state.headerTo(id), type: "AcknowledgedIndex", matchIndex });
 }
@@ -226,11 +233,12 @@ function sendChunk(state: RaftState, progress: Progress): void {
 }
 
 /**
- * Sends a chunk again when it has not been acknowledged for an election timeout, or for twice as long as the last one took; then
- * after twice that time, and so on. A line that needs seconds for a chunk would otherwise carry hardly anything but copies.
+ * Resends a chunk that has not been acknowledged within an election timeout, or within twice the time that the previous
+ * chunk took, with exponential backoff. Otherwise a link that needs seconds per chunk would carry almost nothing but
+ * duplicates.
  *
- * A silent follower that has no chunk yet gets the latest snapshot instead: the log after an older one may be gone when the
- * follower is back.
+ * An unresponsive follower that has not stored any chunk gets the latest snapshot instead, because the entries after an
+ * older snapshot may be compacted by the time the follower is back.
  */
 function tickSnapshot(state: RaftState, progress: Progress): void {
   const { pendingSnapshot } = progress;
@@ -244,7 +252,7 @@ function tickSnapshot(state: RaftState, progress: Progress): void {
   else sendChunk(state, progress);
 }
 
-/** Sends the next chunk. A repeated reply has no effect. */
+/** Sends the next chunk. A duplicate reply has no effect. */
 export function handleInstallSnapshotReply(state: RaftState, reply: InstallSnapshotReply): void {
   const progress = state.leadership?.progress.get(reply.from);
   if (progress === undefined) return;
@@ -287,11 +295,12 @@ function confirmReads(state: RaftState, leadership: LeaderState): void {
 }
 
 /**
- * Begins to change the members through joint consensus: C_old -> C_old,new -> C_new. One change can replace any set of voters by
- * any other; two disjoint majorities can never decide at the same time.
+ * Starts a membership change through joint consensus: C_old -> C_old,new -> C_new. One change can replace any set of
+ * voters with any other; two disjoint majorities can never decide at the same time.
  *
- * Refused during another change, and until an entry of the leader's own term is committed (Ongaro, "bug in single-server
- * membership changes", raft-dev 2015: the change of an earlier leader may still be undecided).
+ * The change is refused while another one is in progress, and until an entry of the leader's own term is committed,
+ * because the change of an earlier leader may still be undecided (Ongaro, "bug in single-server membership changes",
+ * raft-dev 2015).
  */
 export function changeConfiguration(state: RaftState, membership: Membership, clusterTimeMs: number): ProposalOutcome {
   const { log, leadership } = state;
@@ -303,8 +312,8 @@ export function changeConfiguration(state: RaftState, membership: Membership, cl
 }
 
 /**
- * Continues a change when commitIndex has moved: appends C_new once C_old,new is committed, and steps down once C_new is committed
- * if this node is no voter in it (thesis sections 4.3 and 4.2.2).
+ * Continues a change after commitIndex has advanced: appends C_new once C_old,new is committed, and steps down once
+ * C_new is committed if this node is not a voter in it (thesis sections 4.3 and 4.2.2).
  */
 function completeConfigurationChange(state: RaftState, leadership: LeaderState): void {
   const { log } = state;
@@ -313,7 +322,7 @@ function completeConfigurationChange(state: RaftState, leadership: LeaderState):
   else if (!isVoter(log.configuration, state.config.id)) state.becomeFollower(state.currentTerm, null);
 }
 
-/** Appends a configuration, and keeps a {@link Progress} for each of its members, and for no other node. */
+/** Appends a configuration, and adds or removes {@link Progress} records to match its members. */
 function appendConfiguration(
   state: RaftState,
   { progress }: LeaderState,
@@ -329,7 +338,10 @@ function appendConfiguration(
   return { index, term };
 }
 
-/** Starts a leadership transfer (thesis section 3.10): refuses proposals until the successor leads or time is up. */
+/**
+ * Starts a leadership transfer (thesis section 3.10). Proposals are refused until the target is elected or the transfer
+ * times out.
+ */
 export function transferLeader(state: RaftState, to: NodeId): void {
   const { leadership } = state;
   if (leadership === null || !leadership.progress.has(to) || !state.log.configuration.voters.includes(to)) return;
@@ -337,7 +349,7 @@ export function transferLeader(state: RaftState, to: NodeId): void {
   sendTimeoutNow(state);
 }
 
-/** Tells the successor to campaign, as soon as it has the whole log. */
+/** Sends TimeoutNow to the transfer target once it has the whole log. */
 function sendTimeoutNow(state: RaftState): void {
   const { leadership } = state;
   const transfer = leadership?.transfer;

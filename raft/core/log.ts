@@ -4,10 +4,12 @@
  *     base.index <= snapshot.last.index <= lastApplied <= handedOut <= min(commitIndex, persistedIndex)
  *     commitIndex <= last.index,  persistedIndex < nextToPersist <= last.index + 1
  *
- * Some entries that the snapshot covers stay in memory, so that a follower that is a little behind does not need the snapshot.
+ * Some entries that the snapshot covers stay in memory, so that a follower that lags slightly does not need the
+ * snapshot.
  *
- * `lastApplied` may be behind the snapshot only while a received snapshot is being restored. An entry is handed out to be
- * applied only once it is durable on *this* node: the state machine never knows more than a restart would find.
+ * `lastApplied` may be behind the snapshot only while a received snapshot is being restored. An entry is handed out to
+ * be applied only once it is durable on *this* node, so the state machine is never ahead of the state that a restart
+ * would recover.
  *
  * @module
  */
@@ -15,27 +17,27 @@ import { ConfigurationHistory } from "./configuration.ts";
 import { invariant } from "./invariant.ts";
 import type { Configuration, Entry, EntryId, LogIndex, SnapshotMeta, Term } from "./types.ts";
 
-/** Returns the bytes of an entry's command; 0 for the other kinds. Limits count these. */
+/** Returns the size of an entry's command in bytes; 0 for other kinds of entry. The byte limits count this size. */
 export function entryBytes(entry: Entry): number {
   return entry.kind === "command" ? entry.data.length : 0;
 }
 
-/** Bytes that an entry takes in memory besides its command; more than its encoding on disk adds. */
+/** Memory overhead of an entry in bytes, excluding its command. Also an upper bound on its overhead on disk. */
 export const entryOverheadBytes = 64;
 
-/** What a driver may read of the log. */
+/** The read-only view of the log that a driver gets. */
 export type ReadableLog = Pick<
   RaftLog,
   "firstIndex" | "last" | "configuration" | "unpersistedBytes" | "configurationAt" | "termAt" | "slice"
 >;
 
-/** Log of one node. Knows nothing of roles or messages. */
+/** The log of one node. Independent of roles and messages. */
 export class RaftLog {
   /** The newest snapshot. */
   #snapshot: SnapshotMeta;
   /** The entry right before the first one in memory. */
   #base: EntryId;
-  /** `#entries[i].index === #base.index + 1 + i`; terms never descend. */
+  /** `#entries[i].index === #base.index + 1 + i`; terms never decrease. */
   #entries: Entry[];
   readonly #configurations: ConfigurationHistory;
   /** Only grows. */
@@ -44,7 +46,7 @@ export class RaftLog {
   #handedOut: LogIndex;
   /** Last index that the state machine has applied; only grows. */
   #lastApplied: LogIndex;
-  /** Last index known to be on stable storage; falls when a suffix is truncated. */
+  /** Last index known to be on stable storage; decreases when a suffix is truncated. */
   #persistedIndex: LogIndex;
   /** First index not yet given to a write. */
   #nextToPersist: LogIndex;
@@ -66,7 +68,7 @@ export class RaftLog {
     this.#nextToPersist = this.last.index + 1;
   }
 
-  /** The newest snapshot. A follower gets it when the entries that it needs are compacted away. */
+  /** The newest snapshot. It is sent to a follower that needs compacted entries. */
   get snapshot(): SnapshotMeta {
     return this.#snapshot;
   }
@@ -101,23 +103,26 @@ export class RaftLog {
     return this.#configurations.active;
   }
 
-  /** Index of the entry that brought the active configuration. */
+  /** Index of the active configuration's entry. */
   get configurationIndex(): LogIndex {
     return this.#configurations.activeIndex;
   }
 
-  /** The configuration that held at `index`, for a snapshot taken there. */
+  /** Returns the configuration that was active at `index`, for a snapshot taken there. */
   configurationAt(index: LogIndex): Configuration {
     return this.#configurations.at(index);
   }
 
-  /** Returns the term of the entry at `index`; undefined when it is compacted away or does not exist yet. */
+  /** Returns the term of the entry at `index`; undefined if the entry has been compacted or does not exist yet. */
   termAt(index: LogIndex): Term | undefined {
     const base = this.#base.index;
     return index === base ? this.#base.term : this.#entries[index - base - 1]?.term;
   }
 
-  /** Whether the log contains this entry. Entries that are compacted away were committed, so they are equal on all nodes. */
+  /**
+   * Whether the log contains this entry. Compacted entries always match: they were committed, so they are equal on all
+   * nodes.
+   */
   contains(id: EntryId): boolean {
     return id.index < this.#base.index || this.termAt(id.index) === id.term;
   }
@@ -144,7 +149,7 @@ export class RaftLog {
     return { index: Math.max(0, index - 1), term: 0 };
   }
 
-  /** Returns entries from `from` on, within the limits but at least one; empty at the end of the log. */
+  /** Returns entries starting at `from`, within the limits but at least one; empty at the end of the log. */
   slice(from: LogIndex, maxEntries: number, maxBytes: number, to: LogIndex = this.last.index): readonly Entry[] {
     const start = from - this.firstIndex;
     invariant(start >= 0, `entries from ${from} were requested: the log begins at ${this.firstIndex}`);
@@ -179,8 +184,8 @@ export class RaftLog {
   }
 
   /**
-   * Appends a leader's entries on a follower (Figure 2, AppendEntries, receiver 3 and 4). Only a conflict of terms truncates:
-   * a delayed message must not delete entries that a later one brought.
+   * Appends a leader's entries on a follower (Figure 2, AppendEntries, receiver 3 and 4). Truncates only on a term
+   * conflict, because a delayed message must not delete entries that a later message appended.
    */
   reconcile(entries: readonly Entry[]): void {
     for (const entry of entries) {
@@ -221,7 +226,7 @@ export class RaftLog {
     return entries;
   }
 
-  /** Notes that the state machine has applied all entries up to `index`. */
+  /** Records that the state machine has applied all entries up to `index`. */
   applied(index: LogIndex): void {
     invariant(index <= this.#handedOut, `applied ${index}: only ${this.#handedOut} was handed out`);
     this.#lastApplied = Math.max(this.#lastApplied, index);
@@ -232,13 +237,13 @@ export class RaftLog {
     return this.#nextToPersist <= this.last.index;
   }
 
-  /** Bytes of the entries that no write has taken yet; at least what they will take on disk. */
+  /** Size of the entries not yet passed to a write; an upper bound on their size on disk. */
   get unpersistedBytes(): number {
     const last = this.last.index;
     return this.bytesBetween(this.#nextToPersist - 1, last) + entryOverheadBytes * (last + 1 - this.#nextToPersist);
   }
 
-  /** Returns all entries that no write has taken yet. */
+  /** Returns all entries not yet passed to a write, and marks them as passed. */
   takeUnpersisted(): readonly Entry[] {
     const entries = this.#entries.slice(this.#nextToPersist - this.firstIndex);
     this.#nextToPersist = this.last.index + 1;
@@ -246,8 +251,8 @@ export class RaftLog {
   }
 
   /**
-   * Notes that all entries up to `last` are durable. Ignored if the entry at that index has another term by now: a newer
-   * leader has replaced what was written, and the new entries are not durable yet.
+   * Records that all entries up to `last` are durable. Ignored if the entry at that index now has a different term: a
+   * newer leader has replaced the written entries, and the replacements are not durable yet.
    */
   persisted(last: EntryId): void {
     if (this.termAt(last.index) === last.term) this.#persistedIndex = Math.max(this.#persistedIndex, last.index);
@@ -274,7 +279,7 @@ export class RaftLog {
     this.#configurations.compactTo(last.index);
   }
 
-  /** Replaces the whole log by a received snapshot that is durable already. */
+  /** Replaces the whole log with a received snapshot that is already durable. */
   restore(snapshot: SnapshotMeta): void {
     const index = snapshot.last.index;
     invariant(index > this.#commitIndex, `snapshot at ${index} is behind commitIndex ${this.#commitIndex}`);

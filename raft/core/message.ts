@@ -1,8 +1,8 @@
 /**
- * All messages between nodes, after Figures 2 and 13 of the paper and the thesis; and all events of the core.
+ * All messages between nodes, following Figures 2 and 13 of the paper and the thesis, and all events of the core.
  *
- * Messages are one-way and independent: any of them may be lost, delayed, repeated or overtaken without harm. So a reply carries
- * all that is needed to use it, and no message depends on an earlier one of the same connection.
+ * Messages are one-way and independent: any of them may be lost, delayed, duplicated or reordered without harm. So
+ * every reply is self-contained, and no message depends on an earlier one on the same connection.
  *
  * @module
  */
@@ -35,7 +35,7 @@ export interface PreVote extends MessageHeader {
   readonly lastLog: EntryId;
 }
 
-/** Answer to a {@link PreVote}. Its term is that of the request when granted, otherwise the voter's currentTerm. */
+/** Reply to a {@link PreVote}. Its term is that of the request when granted, otherwise the voter's currentTerm. */
 export interface PreVoteReply extends MessageHeader {
   /** Discriminates the union. */
   readonly type: "PreVoteReply";
@@ -53,11 +53,11 @@ export interface RequestVote extends MessageHeader {
   readonly leadershipTransfer: boolean;
 }
 
-/** Answer to a {@link RequestVote}. */
+/** Reply to a {@link RequestVote}. */
 export interface RequestVoteReply extends MessageHeader {
   /** Discriminates the union. */
   readonly type: "RequestVoteReply";
-  /** Whether the candidate got the vote, which is durable then. */
+  /** Whether the vote was granted. A granted vote is durable. */
   readonly voteGranted: boolean;
 }
 
@@ -73,11 +73,14 @@ export interface AppendEntries extends MessageHeader {
   readonly leaderCommit: LogIndex;
   /** The leader's latest ReadIndex round (thesis section 6.4), echoed in the reply; unique within its term. */
   readonly readRound: number;
-  /** Whether the leader uses a lease, for which the receiver must stay silent for an election timeout (`lease.ts`). */
+  /**
+   * Whether the leader uses a lease. If so, the receiver must not vote or campaign for an election timeout
+   * (`lease.ts`).
+   */
   readonly usesLease: boolean;
 }
 
-/** Answer to {@link AppendEntries}. */
+/** Reply to {@link AppendEntries}. */
 export interface AppendEntriesReply extends MessageHeader {
   /** Discriminates the union. */
   readonly type: "AppendEntriesReply";
@@ -98,9 +101,9 @@ export interface AppendEntriesReply extends MessageHeader {
 export interface InstallSnapshot extends MessageHeader {
   /** Discriminates the union. */
   readonly type: "InstallSnapshot";
-  /** What the snapshot covers. */
+  /** The snapshot's metadata. */
   readonly snapshot: SnapshotMeta;
-  /** Where in the snapshot the chunk begins, in bytes. */
+  /** Byte offset of the chunk in the snapshot. */
   readonly offset: number;
   /** The bytes. The core does not read them. */
   readonly data: Uint8Array;
@@ -116,15 +119,15 @@ export interface InstallSnapshotReply extends MessageHeader {
   readonly type: "InstallSnapshotReply";
   /** The snapshot the reply is about. */
   readonly snapshot: EntryId;
-  /** Bytes that the follower has, without a gap; the leader continues there. */
+  /** Number of contiguous bytes that the follower has stored; the leader continues from this offset. */
   readonly nextOffset: number;
 }
 
 /**
- * Tells a follower which entries it has acknowledged, after it has refused an AppendEntries. Not in the paper, which trusts
- * disks: a follower that has lost an fsynced write does not know it, and the leader, which counts the entry as replicated,
- * never sends it again. A follower acknowledges only durable entries, and does not truncate them within the leader's term. So
- * if its log is shorter, the disk has lost entries.
+ * Reports to a follower the highest index that it has acknowledged, after it has rejected an AppendEntries. This
+ * message is not in the paper, which trusts disks. A follower that has lost an fsynced write cannot detect the loss
+ * alone, and the leader, which counts the entry as replicated, never resends it. A follower acknowledges only durable
+ * entries and does not truncate them within the leader's term, so a shorter log means that its disk has lost entries.
  */
 export interface AcknowledgedIndex extends MessageHeader {
   /** Discriminates the union. */
@@ -133,7 +136,7 @@ export interface AcknowledgedIndex extends MessageHeader {
   readonly matchIndex: LogIndex;
 }
 
-/** Tells the successor of a leader to campaign at once (thesis section 3.10). */
+/** Instructs the target of a leadership transfer to campaign immediately (thesis section 3.10). */
 export interface TimeoutNow extends MessageHeader {
   /** Discriminates the union. */
   readonly type: "TimeoutNow";
@@ -143,11 +146,11 @@ export interface TimeoutNow extends MessageHeader {
 export interface ReadIndex extends MessageHeader {
   /** Discriminates the union. */
   readonly type: "ReadIndex";
-  /** A number that the sender's process never uses again. */
+  /** Identifies the request; unique within the sender's process. */
   readonly context: number;
 }
 
-/** Answer to {@link ReadIndex}. */
+/** Reply to {@link ReadIndex}. */
 export interface ReadIndexReply extends MessageHeader {
   /** Discriminates the union. */
   readonly type: "ReadIndexReply";
@@ -179,20 +182,20 @@ export type Message =
 export interface StateDigest extends MessageHeader {
   /** Discriminates the union. */
   readonly type: "StateDigest";
-  /** Version of the way digests are computed; digests of different versions are not compared. */
+  /** Version of the digest algorithm; digests of different versions are not compared. */
   readonly version: number;
   /** The last entry applied. */
   readonly index: LogIndex;
   /** Digest of the state at `index`; an integer in [0, 2^32). */
   readonly digest: number;
-  /** Whether the receiver should answer with its own digest at this index. */
+  /** Whether the receiver should reply with its own digest at this index. */
   readonly isQuestion: boolean;
 }
 
-/** Any message between peers: those of the core, and those of the drivers. */
+/** Any message between peers, whether it is for the core or for the driver. */
 export type PeerMessage = Message | StateDigest;
 
-/** An event of a node. Beside what callers propose, events are the only input of the core. */
+/** An input event. Apart from proposals, events are the core's only input. */
 export type RaftEvent =
   /** One tick of the driver's clock has passed; `nowMs` is its monotonic time, read at the tick or before. */
   | { readonly type: "tick"; readonly nowMs: number }
@@ -206,7 +209,7 @@ export type RaftEvent =
   | { readonly type: "applied"; readonly index: LogIndex }
   /** A snapshot of this node's state machine is on stable storage: the log may drop the entries that it covers. */
   | { readonly type: "snapshotSaved"; readonly snapshot: SnapshotMeta }
-  /** A chunk from the leader is stored; storage has `nextOffset` bytes without a gap. */
+  /** A chunk from the leader has been stored; storage has `nextOffset` contiguous bytes. */
   | {
     readonly type: "snapshotChunkStored";
     readonly from: NodeId;
@@ -217,14 +220,22 @@ export type RaftEvent =
   | { readonly type: "snapshotReceived"; readonly from: NodeId; readonly snapshot: SnapshotMeta }
   /** The snapshot of a SnapshotSend has been deleted: start over with the latest one. */
   | { readonly type: "snapshotUnavailable"; readonly to: NodeId; readonly snapshot: EntryId }
-  /** The process of `peer` seems to have ended, as its connections were closed. May be wrong: safety does not depend on it. */
+  /**
+   * The connections of `peer` were closed, so its process has probably exited. May be wrong: safety does not depend on
+   * it.
+   */
   | { readonly type: "peerGone"; readonly peer: NodeId }
   /** Transfer leadership to `to`. */
   | { readonly type: "transferLeader"; readonly to: NodeId }
-  /** The first entry of the cluster, which the log may have already. Always a node's first event, if it is given at all. */
+  /**
+   * Bootstraps the log with the cluster's first entry, unless the log already has it. If used, this is the node's first
+   * event.
+   */
   | { readonly type: "begin"; readonly entry: ConfigurationEntry };
 
-/** The core's answer to a proposal: its entry, which is only in the leader's log so far, or why nothing was appended. */
+/**
+ * The result of a proposal: the id of its entry, which is not replicated yet, or the reason why nothing was appended.
+ */
 export type ProposalOutcome = EntryId | RefusalReason;
 
 /** Why a proposal was refused; in each case nothing was appended. */

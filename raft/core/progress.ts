@@ -1,28 +1,28 @@
 /**
- * What a leader knows of one follower (Figure 2, "Volatile state on leaders") and how fast it may send to it.
+ * A leader's replication state for one follower (Figure 2, "Volatile state on leaders"), including flow control.
  *
  * - **probe**: the leader does not know where the logs agree. It sends one AppendEntries at a time until one succeeds.
  * - **replicate**: the logs agree up to matchIndex. The leader sends entries without waiting for replies, within a window.
- * - **snapshot**: the entries that the follower needs are compacted away. The leader sends a snapshot, one chunk at a time.
+ * - **snapshot**: the entries that the follower needs have been compacted. The leader sends a snapshot, one chunk at a time.
  *
  * @module
  */
 import { type EntryId, isSameEntry, type LogIndex, type NodeId, type SnapshotMeta } from "./types.ts";
 
-/** What a leader sends to one follower. */
+/** How a leader replicates to one follower. */
 export type ProgressState = "probe" | "replicate" | "snapshot";
 
 /** A snapshot that a follower is receiving. */
 export interface PendingSnapshot {
-  /** What the snapshot covers. */
+  /** The snapshot's metadata. */
   readonly meta: SnapshotMeta;
-  /** Bytes that the follower has, without a gap. */
+  /** Number of contiguous bytes that the follower has stored. */
   nextOffset: number;
   /** Ticks since a chunk was last sent. */
   idleTicks: number;
-  /** Ticks since the chunk at nextOffset was first sent, while the follower is heard; >= idleTicks then. */
+  /** Ticks since the chunk at nextOffset was first sent, so >= idleTicks; 0 while the follower is unresponsive. */
   chunkTicks: number;
-  /** Ticks that the chunk before it took. */
+  /** Ticks that the previous chunk took. */
   lastChunkTicks: number;
 }
 
@@ -30,23 +30,23 @@ export interface PendingSnapshot {
 export class Progress {
   /** The follower. */
   readonly id: NodeId;
-  /** What the leader sends to it. */
+  /** The replication state. */
   state: ProgressState = "probe";
   /** Highest index known to be durable on the follower; only grows. matchIndex < nextIndex. */
   matchIndex: LogIndex = 0;
-  /** Next index to send; falls back when a consistency check fails. */
+  /** Next index to send; decreases when a consistency check fails. */
   nextIndex: LogIndex;
-  /** Ticks since the leader last heard from it, or since it became a member. */
+  /** Ticks since the leader last heard from the follower, or since it became a member. */
   silentTicks = 0;
-  /** Highest ReadIndex round it has confirmed; only grows. */
+  /** Highest ReadIndex round that the follower has confirmed; only grows. */
   ackedReadRound = 0;
-  /** When that round began, in monotonic milliseconds of the leader; -Infinity before the first (thesis section 6.4.1). */
+  /** When that round started, in monotonic milliseconds of the leader; -Infinity before the first (thesis section 6.4.1). */
   ackedRoundStartMs = -Infinity;
   /** In probe: an AppendEntries is in flight, and the next one waits for a reply to it or to a heartbeat. */
   probeSent = false;
-  /** Present exactly in state snapshot. */
+  /** Non-null exactly in the snapshot state. */
   pendingSnapshot: PendingSnapshot | null = null;
-  /** Last index of each unacknowledged AppendEntries with entries, ascending; replicate only. */
+  /** Last index of each unacknowledged non-empty AppendEntries, ascending; used only in the replicate state. */
   readonly #inflight: LogIndex[] = [];
 
   /** Starts in probe at `nextIndex`. */
@@ -55,7 +55,7 @@ export class Progress {
     this.nextIndex = nextIndex;
   }
 
-  /** Number of AppendEntries with entries in flight. */
+  /** Number of non-empty AppendEntries in flight. */
   get inflightCount(): number {
     return this.#inflight.length;
   }
@@ -72,7 +72,7 @@ export class Progress {
     }
   }
 
-  /** Notes an AppendEntries whose last entry is `last`. */
+  /** Records that an AppendEntries whose last entry is `last` was sent. */
   sent(last: LogIndex): void {
     if (this.state === "probe") this.probeSent = true;
     else {
@@ -81,7 +81,7 @@ export class Progress {
     }
   }
 
-  /** Notes that the logs agree up to `index`. Returns whether matchIndex has grown. */
+  /** Records that the logs match up to `index`. Returns whether matchIndex has advanced. */
   matched(index: LogIndex): boolean {
     let acknowledged = 0;
     while (acknowledged < this.#inflight.length && (this.#inflight[acknowledged] ?? 0) <= index) acknowledged++;

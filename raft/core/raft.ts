@@ -1,7 +1,7 @@
 /**
  * Raft as a pure state machine: {@link Raft.step} takes an event, {@link Raft.propose} a command, and {@link Raft.takeReady}
- * returns the effects. This file holds the rules for all servers (Figure 2, "All Servers") and calls the files of the roles for
- * the rest.
+ * returns the effects. This file holds the rules for all servers (Figure 2, "All Servers") and delegates the rest to
+ * one file per role.
  *
  * @module
  */
@@ -39,7 +39,7 @@ export class Raft {
     this.#state = new RaftState(config, initial);
   }
 
-  /** The whole state, for invariant checks in tests only. Drivers use the readings below. */
+  /** The whole state, for invariant checks in tests only. Drivers use the getters below. */
   get state(): RaftState {
     return this.#state;
   }
@@ -77,7 +77,7 @@ export class Raft {
       case "transferLeader":
         return leader.transferLeader(state, event.to);
       case "begin":
-        return this.#begin(event.entry);
+        return this.#bootstrap(event.entry);
       default:
         return unreachable(event);
     }
@@ -88,7 +88,7 @@ export class Raft {
     return leader.propose(this.#state, command, clusterTimeMs);
   }
 
-  /** Begins to change the members, through joint consensus. */
+  /** Starts a membership change through joint consensus. */
   changeConfiguration(membership: Membership, clusterTimeMs: number): ProposalOutcome {
     return leader.changeConfiguration(this.#state, membership, clusterTimeMs);
   }
@@ -99,20 +99,24 @@ export class Raft {
     return state.effects.hasAny(state.hardState, state.log) || leader.hasToReplicate(state);
   }
 
-  /** Returns the effects since the last call; `ready.ts` says in which order the driver must carry them out. */
+  /**
+   * Returns the effects since the last call; `ready.ts` specifies the order in which the driver must carry them out.
+   */
   takeReady(): Ready {
     const state = this.#state;
     if (state.role === "leader") leader.replicate(state);
     return state.effects.take(state.hardState, state.log, state.config.maxApplyBytes);
   }
 
-  /** See {@link leaseIndex}. The first call makes the leader ask for a lease, which it has from the next round on. */
+  /**
+   * See {@link leaseIndex}. The first call makes the leader request a lease, which takes effect with the next round.
+   */
   leaseIndex(nowMs: number): LogIndex | null {
     wantLease(this.#state);
     return leaseIndex(this.#state, nowMs);
   }
 
-  /** The role. The readings from here on cost nothing, unlike {@link status}. */
+  /** The role. This getter and the following ones are cheap, unlike {@link status}. */
   get role(): Role {
     return this.#state.role;
   }
@@ -143,17 +147,17 @@ export class Raft {
     return leadership === null ? null : config.heartbeatTicks - leadership.heartbeatElapsedTicks;
   }
 
-  /** Index of the no-op with which this leader began its term; null unless leader. */
+  /** Index of the no-op that this leader appended at the start of its term; null unless leader. */
   get firstIndexOfTerm(): LogIndex | null {
     return this.#state.leadership?.firstIndex ?? null;
   }
 
-  /** The log, to be read only. */
+  /** A read-only view of the log. */
   get log(): ReadableLog {
     return this.#state.log;
   }
 
-  /** Returns a copy of the state, as far as operators and drivers need it. */
+  /** Returns a copy of the parts of the state that operators and drivers need. */
   status(): RaftStatus {
     return statusOf(this.#state);
   }
@@ -172,7 +176,7 @@ export class Raft {
     this.#dispatch(message);
   }
 
-  /** While a leader is alive, a candidate gets no answer, and its term is not adopted (thesis 4.2.3). */
+  /** While a leader is alive, a candidate gets no reply, and its term is not adopted (thesis 4.2.3). */
   #isIgnored(message: Message): boolean {
     return message.type === "RequestVote" && !message.leadershipTransfer && follower.hasLiveLeader(this.#state);
   }
@@ -210,8 +214,8 @@ export class Raft {
   }
 
   /**
-   * Answers a message of an earlier term with the current term. Without the answer a deposed leader, or a candidate that is
-   * terms behind, would never learn it (etcd issues 8243 and 9586).
+   * Replies to a message from an earlier term with the current term. Otherwise a deposed leader, or a candidate with a
+   * stale term, would never learn the current term (etcd issues 8243 and 9586).
    */
   #refuseStale(message: Message): void {
     const state = this.#state;
@@ -237,11 +241,11 @@ export class Raft {
   }
 
   /**
-   * Appends the first entry of this node's cluster, unless the log has it already. All first members begin with the same entry 1
-   * of term 1, so no leader has to send it. A node that was made a cluster of one after a disaster begins with an entry after its
-   * old log.
+   * Appends the first entry of this node's cluster, unless the log already has it. All initial members bootstrap with
+   * the same entry at index 1, term 1, so no leader has to send it. After disaster recovery into a single-node cluster,
+   * the entry follows the node's old log.
    */
-  #begin(entry: ConfigurationEntry): void {
+  #bootstrap(entry: ConfigurationEntry): void {
     const state = this.#state;
     if (state.log.last.index >= entry.index) return;
     state.log.append(entry);
@@ -255,30 +259,33 @@ export class Raft {
     else effects.answerRead({ kind: "refused", context });
   }
 
-  /** Handles a follower's ReadIndex. Only a leader answers; the follower asks the next leader again. */
+  /** Handles a follower's ReadIndex. Only a leader replies; otherwise the follower retries with the next leader. */
   #readFor(message: ReadIndex): void {
     this.#state.leadership?.reads.add({ from: message.from, context: message.context });
   }
 }
 
-/** A PreVote carries the term of a campaign that may never come. Neither it nor the grant that echoes it is adopted. */
+/**
+ * A PreVote carries the term of an election that may never happen, so that term is adopted neither from the request nor
+ * from a grant.
+ */
 function adoptsTerm(message: Message): boolean {
   return message.type !== "PreVote" && !(message.type === "PreVoteReply" && message.voteGranted);
 }
 
-// What operators and drivers see of a node's state.
+// The status that operators and drivers see.
 
 /** A leader's view of one follower. */
 export interface ProgressStatus {
   /** The follower. */
   readonly id: NodeId;
-  /** What the leader sends to it. */
+  /** The replication state. */
   readonly state: ProgressState;
   /** Highest index known to be durable on the follower. */
   readonly matchIndex: LogIndex;
   /** Next index to send. */
   readonly nextIndex: LogIndex;
-  /** Ticks since the leader last heard from it, or since it became a member. */
+  /** Ticks since the leader last heard from the follower, or since it became a member. */
   readonly silentTicks: number;
 }
 

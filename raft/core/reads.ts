@@ -1,10 +1,11 @@
 /**
  * Linearizable reads without a log entry (thesis section 6.4).
  *
- * The leader notes its commitIndex, then starts a round to make sure that it is *still* the leader: a quorum must answer a
- * message that was sent after the read arrived. Any node that has applied the noted index can then answer the read.
- * AppendEntries carry the number of the latest round, and replies echo it; a reply confirms all rounds up to its own. A number
- * is used once in a term, so a late reply cannot confirm a read that arrived after it was sent.
+ * The leader records its commitIndex, then starts a heartbeat round to confirm that it is *still* the leader: a quorum
+ * must reply to a message that was sent after the read arrived. Any node that has applied the recorded index can then
+ * serve the read. AppendEntries carry the number of the latest round, and replies echo it; a reply confirms all rounds
+ * up to its own. Round numbers are unique within a term, so a late reply cannot confirm a read that arrived after the
+ * reply was sent.
  *
  * @module
  */
@@ -13,9 +14,9 @@ import type { LogIndex, NodeId } from "./types.ts";
 
 /** A read that is not confirmed yet. */
 export interface WaitingRead {
-  /** The node that asked; null for this one. */
+  /** The requesting node; null for this node. */
   readonly from: NodeId | null;
-  /** The number by which that node knows the read. */
+  /** The id that the requesting node gave the read. */
   readonly context: number;
 }
 
@@ -82,7 +83,7 @@ export class ReadIndexQueue {
     return confirmed;
   }
 
-  /** Refuses this node's own reads when it no longer leads; other nodes ask again by themselves. */
+  /** Refuses this node's own reads when it loses leadership. Other nodes retry theirs automatically. */
   refuseAll(effects: Effects): void {
     for (const read of [...this.#rounds.flatMap((round) => round.reads), ...this.#waiting]) {
       if (read.from === null) effects.answerRead({ kind: "refused", context: read.context });
@@ -111,7 +112,7 @@ export class RoundTimes {
     if (this.#times.length > this.#capacity) this.#times.shift();
   }
 
-  /** Returns when a round began; -Infinity when it is too long ago. */
+  /** Returns when a round started; -Infinity if the round is too old to be remembered. */
   of(round: number): number {
     return this.#times.findLast((time) => time.round <= round)?.startMs ?? -Infinity;
   }

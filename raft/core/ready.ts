@@ -2,8 +2,8 @@
  * The core's output: effects as data. `takeReady` returns one Ready; the driver must carry it out in this order.
  *
  * 0. With `lostEntries`, stop: this member must not send another message, not even those of this Ready.
- * 1. Send `messages` at once. A leader's AppendEntries leave in parallel with its own disk write (thesis 10.2.1).
- * 2. Start `persist`, if any: one write, one fsync. At most one is in flight; the core collects what arrives meanwhile.
+ * 1. Send `messages` immediately. A leader sends AppendEntries in parallel with its own disk write (thesis 10.2.1).
+ * 2. Start `persist`, if any: one write, one fsync. At most one is in flight; the core batches new entries meanwhile.
  *    When it is durable: send its `messagesAfterPersist`, then step `{ type: "persisted", last }`.
  * 3. Apply `restoreSnapshot`, then `committedEntries`; then step `{ type: "applied", index }`.
  * 4. Serve `readStates` whose index has been applied.
@@ -30,9 +30,9 @@ export interface PersistBatch {
   readonly hardState: HardState | null;
   /** When set, the stored log is dropped and starts over after this snapshot, which is durable already. */
   readonly logStart: SnapshotMeta | null;
-  /** Entries to append; if the first index is within the stored log, they replace its suffix from there on. */
+  /** Entries to append; if the first index is within the stored log, they replace its suffix from that index. */
   readonly entries: readonly Entry[];
-  /** Messages that are true only once the batch is durable: votes, acknowledgements, RequestVotes. */
+  /** Messages that may be sent only once the batch is durable: votes, acknowledgements, RequestVotes. */
   readonly messagesAfterPersist: readonly Message[];
   /** The last entry of the log once the batch is written; `persisted` must report it. */
   readonly last: EntryId;
@@ -42,7 +42,9 @@ export interface PersistBatch {
 export type ReadState =
   /** The read is linearizable once `index` has been applied. */
   | { readonly kind: "ready"; readonly context: number; readonly index: number }
-  /** The node cannot confirm the read: it knows no leader, or it has lost leadership. Ask again, or another node. */
+  /**
+   * The node cannot confirm the read: it has no known leader, or it has lost leadership. Retry here or on another node.
+   */
   | { readonly kind: "refused"; readonly context: number };
 
 /** A chunk for a follower: the driver reads `snapshot` at `offset` and sends an InstallSnapshot. */
@@ -51,7 +53,7 @@ export interface SnapshotSend {
   readonly to: NodeId;
   /** The snapshot; it may be the older of the two that storage keeps. */
   readonly snapshot: SnapshotMeta;
-  /** Where the chunk begins, in bytes. */
+  /** Byte offset of the chunk. */
   readonly offset: number;
   /** The leader's term, for the message. */
   readonly term: number;
@@ -71,7 +73,7 @@ export interface LostEntries {
 export interface Ready {
   /** The disk has lost durable entries: neither votes nor acknowledgements of this member can be trusted. */
   readonly lostEntries: LostEntries | null;
-  /** Messages to send at once. */
+  /** Messages to send immediately. */
   readonly messages: readonly Message[];
   /** The next write; null when there is nothing to write, or a write is in flight. */
   readonly persist: PersistBatch | null;
@@ -87,7 +89,7 @@ export interface Ready {
   readonly snapshotSends: readonly SnapshotSend[];
 }
 
-/** What the write in flight makes durable. */
+/** The state that the write in flight makes durable. */
 interface WriteInFlight {
   readonly hardState: HardState;
   readonly last: EntryId;
@@ -97,7 +99,7 @@ function isSameHardState(left: HardState, right: HardState): boolean {
   return left.currentTerm === right.currentTerm && left.votedFor === right.votedFor;
 }
 
-/** Collects the effects of the steps between two Readies: messages that may leave at once, and those that wait for a write. */
+/** Collects the effects of the steps between two Readies, including the messages that must wait for a write. */
 export class Effects {
   #messages: Message[] = [];
   #messagesAfterPersist: Message[] = [];
@@ -129,7 +131,7 @@ export class Effects {
     this.#messages.push(message);
   }
 
-  /** Sends a message once the present state is durable. */
+  /** Sends a message once the current state is durable. */
   sendAfterPersist(message: Message): void {
     this.#messagesAfterPersist.push(message);
   }
@@ -139,17 +141,19 @@ export class Effects {
     this.#readStates.push(state);
   }
 
-  /** Has the driver store a chunk. */
+  /** Asks the driver to store a chunk. */
   storeChunk(chunk: InstallSnapshot): void {
     this.#snapshotChunks.push(chunk);
   }
 
-  /** Has the driver send a chunk. */
+  /** Asks the driver to send a chunk. */
   sendSnapshot(send: SnapshotSend): void {
     this.#snapshotSends.push(send);
   }
 
-  /** Replaces stored log and state machine by a received snapshot, as the core's log was replaced. */
+  /**
+   * Asks the driver to replace the stored log and the state machine with a received snapshot, to match the core's log.
+   */
   restore(snapshot: SnapshotMeta): void {
     this.#restoreSnapshot = snapshot;
     this.#logStart = snapshot;
@@ -160,7 +164,7 @@ export class Effects {
     this.#lostEntries = entries;
   }
 
-  /** Notes that the write in flight is durable. */
+  /** Records that the write in flight is durable. */
   persisted(last: EntryId): void {
     const done = this.#inFlight;
     invariant(done !== null, "a write was reported durable: none is in flight");
@@ -184,7 +188,7 @@ export class Effects {
     return log.hasUnpersisted || this.#logStart !== null || !isSameHardState(hardState, this.#written);
   }
 
-  /** Returns all effects and starts over. */
+  /** Returns all effects and clears them. */
   take(hardState: HardState, log: RaftLog, maxApplyBytes: number): Ready {
     const persist = this.#inFlight === null ? this.#takeWrite(hardState, log) : null;
     const ready: Ready = {

@@ -34,17 +34,23 @@ export interface InitialState {
 
 /** A leader's lease for reads; see `lease.ts`. */
 export interface LeaderLease {
-  /** Latest round before the lease. Only later rounds count, since their messages have asked for silence. */
+  /**
+   * The last round before the lease was requested. Only later rounds count, because only their messages set
+   * `usesLease`.
+   */
   readonly afterRound: number;
-  /** Ticks since the last read by lease. */
+  /** Ticks since the last lease read. */
   idleTicks: number;
 }
 
 /** State that only a leader has (Figure 2, "Volatile state on leaders"). */
 export interface LeaderState {
-  /** Index of the no-op with which this leader began its term; reads wait until it is committed (thesis section 6.4). */
+  /**
+   * Index of the no-op that this leader appended at the start of its term; reads wait until it is committed (thesis
+   * section 6.4).
+   */
   readonly firstIndex: LogIndex;
-  /** One per member other than itself. */
+  /** One record for each other member. */
   readonly progress: Map<NodeId, Progress>;
   /** Linearizable reads that are not confirmed yet. */
   readonly reads: ReadIndexQueue;
@@ -52,15 +58,17 @@ export interface LeaderState {
   readonly roundTimes: RoundTimes;
   /** Ticks since the last heartbeat. */
   heartbeatElapsedTicks: number;
-  /** Ticks until this leader must hear a quorum: the first answers take as long as those of the voters did. */
+  /** Ticks until CheckQuorum applies. The first replies take as long to arrive as the votes did. */
   graceTicks: number;
-  /** Bytes of uncommitted commands; from RaftConfig.maxUncommittedBytes on, proposals are refused. */
+  /** Bytes of uncommitted commands; proposals are refused once this reaches RaftConfig.maxUncommittedBytes. */
   uncommittedBytes: number;
-  /** The leadership transfer under way, if any (thesis section 3.10). */
+  /** The leadership transfer in progress, if any (thesis section 3.10). */
   transfer: { readonly to: NodeId; elapsedTicks: number; timeoutNowSent: boolean } | null;
-  /** Present while followers are asked for the silence on which a lease relies. */
+  /** Non-null while the leader requests a lease from its followers. */
   lease: LeaderLease | null;
-  /** Whether this leader has sent a TimeoutNow: from then on it has no lease in its term (thesis section 6.4.1). */
+  /**
+   * Whether this leader has sent a TimeoutNow. If so, it has no lease for the rest of its term (thesis section 6.4.1).
+   */
   hasSentTimeoutNow: boolean;
 }
 
@@ -74,46 +82,48 @@ export class RaftState {
   readonly effects: Effects;
   /** Latest term seen; only grows. */
   currentTerm: Term;
-  /** Vote of this node in currentTerm; changes from null at most once a term. */
+  /** Vote of this node in currentTerm; changes from null at most once per term. */
   votedFor: NodeId | null;
   /** See {@link Role}. */
   role: Role = "follower";
   /** The leader of currentTerm; null if it is not known. */
   leader: NodeId | null = null;
-  /** Ticks since this node last heard from the leader, or since its campaign began; does not grow on a leader. */
+  /** Ticks since this node last heard from the leader, or since its campaign started; does not grow on a leader. */
   electionElapsedTicks = 0;
   /**
-   * Ticks since this node last heard from a leader of any term, or since its start, as earlier messages are forgotten. Neither a
-   * campaign nor a new term resets it: that leader may still rely on a lease. >= electionElapsedTicks.
+   * Ticks since this node last heard from a leader of any term, or since it started; >= electionElapsedTicks. Neither a
+   * campaign nor a new term resets it, because that leader may still rely on a lease.
    */
   ticksSinceLeader = 0;
   /**
-   * Ticks since this node last became bound to stay silent for an election timeout, even if its leader dies: at its start, at
-   * the first message of a new leader, and at each message of a leader that uses a lease. >= ticksSinceLeader.
+   * Ticks since this node last promised not to vote or campaign for an election timeout, even if its leader dies; >=
+   * ticksSinceLeader. It makes that promise at startup, at the first message of a new leader, and at each message with
+   * `usesLease`.
    */
   ticksSincePromise = 0;
-  /** The last PreVote that got no answer because a leader was alive; null once that leader has sent another message. */
+  /** The last PreVote that got no reply because a leader was alive; null once that leader has sent another message. */
   unansweredPreVote: PreVote | null = null;
   /** The driver's monotonic time at the latest tick, in milliseconds; -Infinity before the first. */
   tickedAtMs = -Infinity;
   /**
-   * The node campaigns when electionElapsedTicks reaches this: uniform in [electionTimeoutTicks, 2 * electionTimeoutTicks), or
-   * sooner when the leader's process has ended; later while it is a candidate far from the others, see `config.ts`.
+   * The node campaigns when electionElapsedTicks reaches this deadline, normally uniform in [electionTimeoutTicks, 2 *
+   * electionTimeoutTicks). It is earlier after the leader's process has exited, and later for a candidate with high
+   * latency to the voters; see `config.ts`.
    */
   electionDeadlineTicks = 0;
   /** The latest term for which this node abandoned its PreVote in favour of a rival; 0 for none. */
   yieldedInTerm: Term = 0;
-  /** Whether the current campaign was requested by a leader that hands over. */
+  /** Whether the current campaign was started by a leadership transfer. */
   isSuccessor = false;
   /**
-   * The fewest ticks in which other voters have elected this process. A PreVote that took longer says less about the distance than about
-   * voters that could not be reached, or had just heard from a leader. Infinity before the first victory, and after an election
-   * that timed out.
+   * Duration in ticks of the fastest election that this process has won with the votes of other nodes. If a PreVote
+   * takes longer, the cause is probably not latency but voters that were unreachable or had just heard from a leader.
+   * Infinity before the first win, and after an election that timed out.
    */
-  #leastVoteTicks = Infinity;
+  #minVoteTicks = Infinity;
   /** Votes in the current campaign, this node's own included. */
   readonly votes: Map<NodeId, boolean> = new Map();
-  /** Present exactly while role is leader. */
+  /** Non-null exactly while the role is leader. */
   leadership: LeaderState | null = null;
 
   /** Starts as a follower. */
@@ -121,8 +131,8 @@ export class RaftState {
     this.config = config;
     this.log = new RaftLog(initial.snapshot, initial.entries);
     this.effects = new Effects(initial.hardState);
-    // A received snapshot may be durable although the term in which it came is not. This node has not voted in that term, or
-    // the term would be durable too.
+    // A received snapshot may be durable although the term in which it arrived is not. This node has not voted in that
+    // term, or the term would be durable too.
     const isBehind = initial.hardState.currentTerm < this.log.last.term;
     this.currentTerm = isBehind ? this.log.last.term : initial.hardState.currentTerm;
     this.votedFor = isBehind ? null : initial.hardState.votedFor;
@@ -135,8 +145,9 @@ export class RaftState {
   }
 
   /**
-   * Whether this node may campaign. A node that the active configuration removes may still campaign until that configuration is
-   * known to be committed: no other log may be up to date (thesis section 4.2.2). Its own vote does not count.
+   * Whether this node may campaign. A node that the active configuration removes may still campaign until that
+   * configuration is known to be committed, because it may have the only up-to-date log (thesis section 4.2.2). Its own
+   * vote does not count.
    */
   get isPromotable(): boolean {
     const { log, config } = this;
@@ -155,7 +166,10 @@ export class RaftState {
     return membersOf(this.log.configuration).filter((member) => member !== this.config.id);
   }
 
-  /** Draws a new election timeout (paper section 5.2), from a range that begins `extraTicks` later and is as much wider. */
+  /**
+   * Draws a new election timeout (paper section 5.2). `extraTicks` is added to both the start and the width of the
+   * range.
+   */
   resetElectionTimer(extraTicks = 0): void {
     const { electionTimeoutTicks, random } = this.config;
     const minTicks = electionTimeoutTicks + extraTicks;
@@ -184,7 +198,7 @@ export class RaftState {
   becomePreCandidate(): void {
     invariant(this.role !== "leader", "a leader does not campaign");
     // The election timed out. Even if some voters answered, the rest of a quorum may be farther away than in earlier elections.
-    if (this.role === "candidate") this.#leastVoteTicks = Infinity;
+    if (this.role === "candidate") this.#minVoteTicks = Infinity;
     this.role = "preCandidate";
     this.leader = null;
     this.votes.clear();
@@ -196,17 +210,17 @@ export class RaftState {
     invariant(this.role !== "leader", "a leader does not campaign");
     invariant(this.isPromotable, "only a voter campaigns");
     invariant(this.currentTerm < maxTerm, `currentTerm ${this.currentTerm} is the largest one possible`);
-    const answerTicks = this.role === "preCandidate" ? Math.min(this.electionElapsedTicks, this.#leastVoteTicks) : 0;
+    const roundTripTicks = this.role === "preCandidate" ? Math.min(this.electionElapsedTicks, this.#minVoteTicks) : 0;
     this.currentTerm += 1;
     this.votedFor = this.config.id;
     this.role = "candidate";
     this.isSuccessor = isSuccessor;
     this.leader = null;
     this.votes.clear();
-    this.resetElectionTimer(2 * answerTicks);
+    this.resetElectionTimer(2 * roundTripTicks);
   }
 
-  /** Figure 2, "Leaders": begins the term with a no-op, and probes all followers. */
+  /** Figure 2, "Leaders": starts the term with a no-op, and probes all followers. */
   becomeLeader(): void {
     invariant(this.role === "candidate", `a ${this.role} cannot become leader`);
     invariant(this.effects.durableHardState.currentTerm === this.currentTerm, "this node's own vote is not durable");
@@ -216,7 +230,7 @@ export class RaftState {
     log.append({ kind: "noop", index: firstIndex, term: this.currentTerm, clusterTimeMs: 0 });
     this.role = "leader";
     this.leader = this.config.id;
-    if (this.votes.size > 1) this.#leastVoteTicks = Math.min(this.#leastVoteTicks, this.electionElapsedTicks);
+    if (this.votes.size > 1) this.#minVoteTicks = Math.min(this.#minVoteTicks, this.electionElapsedTicks);
     this.votes.clear();
     this.leadership = {
       firstIndex,

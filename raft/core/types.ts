@@ -6,9 +6,9 @@
  */
 
 /**
- * A member id: 1 to 64 characters, made together with a data directory and never changed. `n3#x7k20dm4q9ab` is a directory of
- * the node called `n3`. Votes and acknowledgements are stored in one directory and count for that directory alone, so a node
- * that has lost its disk comes back with another id.
+ * A member id: 1 to 64 characters, generated when a data directory is created and never changed. `n3#x7k20dm4q9ab`
+ * identifies a data directory of the node named `n3`. Votes and acknowledgements are valid only for the directory that
+ * stores them, so a node that has lost its disk rejoins with a new id.
  */
 export type NodeId = string;
 
@@ -41,7 +41,7 @@ export interface EntryId {
   readonly term: Term;
 }
 
-/** Whether two ids are those of the same entry. */
+/** Whether two ids identify the same entry. */
 export function isSameEntry(one: EntryId, other: EntryId): boolean {
   return one.index === other.index && one.term === other.term;
 }
@@ -62,16 +62,18 @@ export interface Configuration {
   readonly learners: readonly NodeId[];
   /** Address of each member, `HOST:PORT`. The core does not use it. */
   readonly addresses: ReadonlyMap<NodeId, string>;
-  /** Addresses that members no longer use, newest first. A node that was given one of them knows that it is outdated. */
+  /**
+   * Addresses that members no longer use, newest first. Lets a node detect that an address it was given is outdated.
+   */
   readonly formerAddresses: readonly string[];
-  /** All members understand the log up to this version; see `version.ts`. */
+  /** The cluster version: all members support log entries up to this version; see `version.ts`. */
   readonly version: number;
 }
 
 /** An entry of the log. */
 export type Entry = CommandEntry | NoOpEntry | ConfigurationEntry;
 
-/** What every kind of {@link Entry} has. */
+/** The fields common to every kind of {@link Entry}. */
 export interface EntryHeader extends EntryId {
   /**
    * The leader's clock when it created the entry, in milliseconds since the Unix epoch. A hint: the state machine takes
@@ -100,9 +102,12 @@ export interface ConfigurationEntry extends EntryHeader {
   readonly kind: "configuration";
   /** The configuration that is active from this entry on. */
   readonly configuration: Configuration;
-  /** Set if the cluster was recovered here: entries that were committed behind the one before may be lost. */
+  /**
+   * Set if disaster recovery wrote this entry. Entries that were committed after the preceding entry may have been
+   * lost.
+   */
   readonly isRecovery?: true;
-  /** When it was recovered, in milliseconds since the Unix epoch by the operator's clock; since cluster version 7. */
+  /** Time of the recovery, in milliseconds since the Unix epoch by the operator's clock; since cluster version 7. */
   readonly recoveredAtMs?: number;
 }
 
@@ -114,7 +119,7 @@ export interface HardState {
   readonly votedFor: NodeId | null;
 }
 
-/** What a snapshot covers: all entries up to and including `last`. */
+/** Metadata of a snapshot, which covers all entries up to and including `last`. */
 export interface SnapshotMeta {
   /** The last entry the snapshot replaces (the paper's lastIncludedIndex and lastIncludedTerm). */
   readonly last: EntryId;

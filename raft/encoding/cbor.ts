@@ -1,16 +1,16 @@
 /**
- * CBOR (RFC 8949) as Balsa uses it on disk and on the wire: a strict, deterministic subset. Each value has exactly one encoding,
- * and bytes that can be decoded are the encoding of the decoded value.
+ * CBOR (RFC 8949) as Balsa uses it on disk and on the wire: a strict, deterministic subset. Each value has exactly one
+ * encoding, and the decoder accepts no other.
  *
- * What is in the subset, by major type (RFC 8949 section 3.1):
+ * The subset, by major type (RFC 8949 section 3.1):
  *
- * | type | what | rule |
+ * | type | values | rule |
  * |---|---|---|
  * | 0, 1 | integers | from -(2^53 - 1) to 2^53 - 1 |
  * | 2 | byte strings | a `Uint8Array` |
- * | 3 | text strings | valid UTF-8 without exception; lone surrogates cannot be encoded |
+ * | 3 | text strings | always valid UTF-8; lone surrogates cannot be encoded |
  * | 4 | arrays | |
- * | 5 | maps | text keys only, ascending bytewise by their encodings (so shorter keys first), none twice |
+ * | 5 | maps | text keys only, ascending bytewise by their encodings (so shorter keys first), no duplicates |
  * | 7 | `false` `true` `null` | F4, F5, F6 |
  * | 7 | float64 | FB, only for finite numbers that are not integers of the range above; -0 is written as 0 |
  *

@@ -10,9 +10,12 @@ import { CborError, type CborValue, maxDepth, maxItems } from "./cbor_value.ts";
 /** Throws for invalid UTF-8 instead of decoding it as U+FFFD, and keeps a byte order mark. */
 const utf8Decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
-/** Decodes ASCII, which is Latin-1 too. For 100 bytes, with the check, it takes less than half of the decoder's time. */
+/**
+ * Decodes ASCII, a subset of Latin-1. For 100 bytes it is more than twice as fast as TextDecoder, including the ASCII
+ * check.
+ */
 const { latin1Slice } = Buffer.prototype;
-/** Longer texts go to the decoder without that check: its fixed cost matters less for them. */
+/** Longer strings skip the ASCII check and use TextDecoder, whose fixed cost matters less for them. */
 const maxAsciiBytes = 1024;
 
 /** Major types (RFC 8949 section 3.1). */
@@ -41,16 +44,16 @@ export interface CborReaderOptions {
   readonly copyBytes?: boolean;
 }
 
-/** A position in CBOR bytes. Each method throws a {@link CborError} when the next item is of another kind. */
+/** A cursor over CBOR bytes. Each method throws a {@link CborError} if the next item has a different type. */
 export class CborReader {
   readonly #bytes: Uint8Array;
   readonly #copyBytes: boolean;
-  /** Where the next item begins: 0 <= #offset <= #bytes.length. */
+  /** Offset of the next item: 0 <= #offset <= #bytes.length. */
   #offset: number;
   /** Items so far in the {@link value} being read. */
   #items = 0;
 
-  /** Reads from `offset` on. */
+  /** Starts reading at `offset`. */
   constructor(bytes: Uint8Array, offset = 0, options: CborReaderOptions = {}) {
     this.#bytes = bytes;
     this.#offset = offset;
@@ -75,7 +78,7 @@ export class CborReader {
   /** Reads the head of an array that must have exactly `count` items. */
   expectArray(count: number): void {
     const found = this.array();
-    if (found !== count) throw this.#cannot(`an array of ${count} items expected, found ${found}`);
+    if (found !== count) throw this.#error(`an array of ${count} items expected, found ${found}`);
   }
 
   /** Reads an integer from -(2^53 - 1) to 2^53 - 1. */
@@ -137,12 +140,12 @@ export class CborReader {
   /** Reads `true` or `false`. */
   boolean(): boolean {
     const initial = this.#bytes[this.#offset];
-    if (initial !== 0xf4 && initial !== 0xf5) throw this.#cannot("a boolean expected");
+    if (initial !== 0xf4 && initial !== 0xf5) throw this.#error("a boolean expected");
     this.#offset++;
     return initial === 0xf5;
   }
 
-  /** Reads any number: an integer, or a float64 that is none. */
+  /** Reads any number: an integer, or a float64 that is not a safe integer. */
   float(): number {
     return this.#bytes[this.#offset] === 0xfb ? this.#double() : this.integer();
   }
@@ -173,7 +176,7 @@ export class CborReader {
   /** Throws unless all bytes have been read. */
   end(): void {
     const rest = this.#bytes.length - this.#offset;
-    if (rest !== 0) throw this.#cannot(`${rest} bytes after the item`);
+    if (rest !== 0) throw this.#error(`${rest} bytes after the item`);
   }
 
   #value(depth: number): CborValue {
@@ -191,7 +194,7 @@ export class CborReader {
       case mapType:
         return this.#members(depth);
       case tagType:
-        throw this.#cannot("tags are not in the subset");
+        throw this.#error("tags are not in the subset");
       default:
         return this.#simple();
     }
@@ -217,7 +220,7 @@ export class CborReader {
       const keyStart = this.#offset;
       const key = this.text();
       if (at > 0 && !this.#ascends(previousStart, previousEnd, keyStart, this.#offset)) {
-        throw this.#cannot("map keys must ascend, without duplicates");
+        throw this.#error("map keys must ascend, without duplicates");
       }
       previousStart = keyStart;
       previousEnd = this.#offset;
@@ -247,37 +250,37 @@ export class CborReader {
       case 0xfb:
         return this.#double();
       default:
-        throw this.#cannot("only false, true, null and float64 are in the subset");
+        throw this.#error("only false, true, null and float64 are in the subset");
     }
   }
 
   #double(): number {
     const start = this.#offset + 1;
-    if (this.#bytes.length - start < 8) throw this.#cannot("a float64 is truncated");
+    if (this.#bytes.length - start < 8) throw this.#error("a float64 is truncated");
     const value = new DataView(this.#bytes.buffer, this.#bytes.byteOffset + start, 8).getFloat64(0);
-    if (!Number.isFinite(value)) throw this.#cannot("numbers must be finite");
-    if (Number.isSafeInteger(value)) throw this.#cannot("a whole number must be encoded as an integer");
+    if (!Number.isFinite(value)) throw this.#error("numbers must be finite");
+    if (Number.isSafeInteger(value)) throw this.#error("a whole number must be encoded as an integer");
     this.#offset = start + 8;
     return value;
   }
 
   #negative(): number {
     const argument = this.#head(negativeType);
-    if (argument === Number.MAX_SAFE_INTEGER) throw this.#cannot("an integer below -(2^53 - 1)");
+    if (argument === Number.MAX_SAFE_INTEGER) throw this.#error("an integer below -(2^53 - 1)");
     return -1 - argument;
   }
 
-  /** Reads a string of this type. Returns where it is. */
+  /** Reads a string of this major type. Returns its byte range. */
   #string(type: number): { readonly start: number; readonly end: number } {
     const length = this.#head(type);
     const start = this.#offset;
-    if (length > this.#bytes.length - start) throw this.#cannot(`a string of ${length} bytes is truncated`);
+    if (length > this.#bytes.length - start) throw this.#error(`a string of ${length} bytes is truncated`);
     this.#offset = start + length;
     return { start, end: this.#offset };
   }
 
   #decodeText(start: number, end: number): string {
-    // For short ASCII, the common case, this loop is faster than a call of the decoder.
+    // For short ASCII, the common case, this loop is faster than calling the decoder.
     if (end - start < 16) {
       let text = "";
       let at = start;
@@ -293,7 +296,7 @@ export class CborReader {
     try {
       return utf8Decoder.decode(this.#bytes.subarray(start, end));
     } catch {
-      throw this.#cannot("a text is not valid UTF-8");
+      throw this.#error("a string is not valid UTF-8");
     }
   }
 
@@ -310,16 +313,16 @@ export class CborReader {
 
   #peekType(): number {
     const initial = this.#bytes[this.#offset];
-    if (initial === undefined) throw this.#cannot("the bytes end before the next item");
+    if (initial === undefined) throw this.#error("the bytes end before the next item");
     return initial >>> 5;
   }
 
   /** Reads the head of an item that must have this major type. Returns its argument. */
   #head(type: number): number {
     const initial = this.#bytes[this.#offset];
-    if (initial === undefined) throw this.#cannot("the bytes end before the next item");
+    if (initial === undefined) throw this.#error("the bytes end before the next item");
     if (initial >>> 5 !== type) {
-      throw this.#cannot(`${typeNames[type]} expected, found ${typeNames[initial >>> 5]}`);
+      throw this.#error(`${typeNames[type]} expected, found ${typeNames[initial >>> 5]}`);
     }
     const additional = initial & 0x1f;
     this.#offset++;
@@ -336,21 +339,21 @@ export class CborReader {
         return this.#shortest(this.#uint(4), 0x1_0000);
       case 27: {
         const high = this.#uint(4);
-        if (high >= 0x20_0000) throw this.#cannot("an integer beyond 2^53 - 1");
+        if (high >= 0x20_0000) throw this.#error("an integer beyond 2^53 - 1");
         return this.#shortest(high * 0x1_0000_0000 + this.#uint(4), 0x1_0000_0000);
       }
       default:
-        throw this.#cannot(additional === 31 ? "indefinite lengths are not in the subset" : "a reserved initial byte");
+        throw this.#error(additional === 31 ? "indefinite lengths are not in the subset" : "a reserved initial byte");
     }
   }
 
-  #shortest(argument: number, leastOfThisSize: number): number {
-    if (argument < leastOfThisSize) throw this.#cannot("an argument is not in its shortest form");
+  #shortest(argument: number, minForSize: number): number {
+    if (argument < minForSize) throw this.#error("an argument is not in its shortest form");
     return argument;
   }
 
   #uint(size: 1 | 2 | 4): number {
-    if (this.#bytes.length - this.#offset < size) throw this.#cannot("the head of an item is truncated");
+    if (this.#bytes.length - this.#offset < size) throw this.#error("the head of an item is truncated");
     let value = 0;
     for (let read = 0; read < size; read++) value = value * 0x100 + (this.#bytes[this.#offset++] ?? 0);
     return value;
@@ -359,22 +362,22 @@ export class CborReader {
   #countOf(count: number, itemsEach: 1 | 2): number {
     const items = count * itemsEach;
     if (items > this.#bytes.length - this.#offset) {
-      throw this.#cannot(`${items} items do not fit into the remaining bytes`);
+      throw this.#error(`${items} items do not fit into the remaining bytes`);
     }
-    if (items > maxItems) throw this.#cannot(`${items} items declared: ${maxItems} is the limit`);
+    if (items > maxItems) throw this.#error(`${items} items declared: ${maxItems} is the limit`);
     return count;
   }
 
   #count(items: number): void {
     this.#items += items;
-    if (this.#items > maxItems) throw this.#cannot(`more than ${maxItems} items in one value`);
+    if (this.#items > maxItems) throw this.#error(`more than ${maxItems} items in one value`);
   }
 
   #enter(depth: number): void {
-    if (depth > maxDepth) throw this.#cannot(`nested more than ${maxDepth} deep`);
+    if (depth > maxDepth) throw this.#error(`nested more than ${maxDepth} deep`);
   }
 
-  #cannot(problem: string): CborError {
+  #error(problem: string): CborError {
     return new CborError(`Cannot decode CBOR at byte ${this.#offset}: ${problem}`);
   }
 }

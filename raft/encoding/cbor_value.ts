@@ -18,8 +18,8 @@ export type CborValue =
 export const maxDepth = 16;
 
 /**
- * Most items in an array, and in a whole value: elements of arrays, and keys and values of maps. An item of one byte takes some
- * forty bytes on the heap, so this limits the memory that a hostile frame can take.
+ * Maximum number of items in an array, and in a whole value, counting array elements and map keys and values. A
+ * one-byte item takes about forty bytes on the heap, so this limits the memory that a hostile frame can consume.
  */
 export const maxItems = 65_536;
 

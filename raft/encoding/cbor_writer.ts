@@ -42,20 +42,20 @@ export class CborWriter {
     this.#length = length;
   }
 
-  /** Begins an array. The caller then writes its `count` items. */
+  /** Starts an array. The caller then writes its `count` items. */
   array(count: number): void {
     if (!(count >= 0 && count <= maxItems)) throw cannotEncode(`an array of ${count} items: ${maxItems} is the limit`);
     this.#head(arrayType, count);
   }
 
-  /** Begins an array of `tag / 24` items, fewer than 24, with the number `tag % 24` as its first item. */
+  /** Starts an array of `tag / 24` items, fewer than 24, with the number `tag % 24` as its first item. */
   tag(tag: number): void {
     this.#reserve(2);
     this.#buffer[this.#length++] = arrayType | Math.floor(tag / 24);
     this.#buffer[this.#length++] = tag % 24;
   }
 
-  /** Begins a map. The caller then writes `count` keys, each with its value, in ascending order of the encoded keys. */
+  /** Starts a map. The caller then writes `count` keys, each with its value, in ascending order of the encoded keys. */
   map(count: number): void {
     if (!(count >= 0 && 2 * count <= maxItems)) {
       throw cannotEncode(`a map of ${count} keys: ${maxItems / 2} is the limit`);
@@ -80,14 +80,14 @@ export class CborWriter {
   text(value: string): void {
     const count = value.length;
     this.#reserve(maxHeadBytes + 3 * count);
-    // For short ASCII, the common case, this loop is faster than a call of the encoder.
+    // For short ASCII, the common case, this loop is faster than calling the encoder.
     if (count < 24 && this.#shortAscii(value)) return;
     if (!value.isWellFormed()) throw cannotEncode("text with a lone surrogate, which UTF-8 cannot express");
     const start = this.#length;
     const headBytes = argumentBytes(count);
     const { written } = utf8Encoder.encodeInto(value, this.#buffer.subarray(start + headBytes));
     const shift = argumentBytes(written) - headBytes;
-    // The length of the head was estimated by the UTF-16 length. The right one is the same or longer.
+    // The size of the head was estimated from the UTF-16 length. The actual size is the same or larger.
     if (shift > 0) this.#buffer.copyWithin(start + headBytes + shift, start + headBytes, start + headBytes + written);
     this.#head(textType, written);
     this.#length += written;
@@ -119,7 +119,7 @@ export class CborWriter {
     this.#value(value, 1);
   }
 
-  /** Writes bytes as they are: an encoded item, or a part of a format around CBOR. */
+  /** Writes raw bytes: an already encoded item, or framing around CBOR. */
   raw(encoded: Uint8Array): void {
     this.#reserve(encoded.length);
     this.#buffer.set(encoded, this.#length);
@@ -132,7 +132,7 @@ export class CborWriter {
   }
 
   /**
-   * Returns a copy in memory of a pool, which is much cheaper. {@link Pool} describes the consequences.
+   * Like {@link finish}, but allocates the copy from a pool, which is much cheaper. See {@link Pool} for the trade-off.
    *
    * @internal
    */
@@ -190,7 +190,7 @@ export class CborWriter {
     if (this.#items > maxItems) throw cannotEncode(`a value of more than ${maxItems} items`);
   }
 
-  /** Writes a text of fewer than 24 characters if it is ASCII, into reserved space. Returns whether it did. */
+  /** Writes a string of fewer than 24 characters if it is ASCII, into reserved space. Returns whether it did. */
   #shortAscii(value: string): boolean {
     const buffer = this.#buffer;
     const start = this.#length + 1;
@@ -273,18 +273,19 @@ function cannotEncode(what: string): CborError {
   return new CborError(`Cannot encode ${what}`);
 }
 
-/** Bytes of memory that are allocated at once. */
+/** Size of each allocation of a pool. */
 const chunkBytes = 64 * 1024;
-/** Larger arrays get memory of their own. */
+/** Larger arrays are allocated separately. */
 const maxPooledBytes = 4 * 1024;
 
 /**
- * Memory for the many small byte arrays of the hot path: commands and frames. Allocating a `Uint8Array` with its own memory takes
- * most of a microsecond, and collecting it more; a view of a larger one takes a tenth of that.
+ * A bump allocator for the many small byte arrays of the hot path: commands and frames. Allocating a `Uint8Array` with
+ * its own buffer takes almost a microsecond, and collecting it takes longer; a view into a larger buffer costs a tenth
+ * of that.
  *
- * Arrays of a pool share memory, and each keeps all of it alive. So use one pool for arrays that live equally long: frames,
- * which are soon gone, have one, and commands, which stay in the log together, have another. Otherwise a command of 100 bytes,
- * allocated among a thousand frames, would keep 64 KiB.
+ * Arrays from a pool share a chunk, and each of them keeps the whole chunk alive. So use one pool per lifetime: one for
+ * frames, which are short-lived, and another for commands, which stay in the log together. Otherwise a 100-byte command
+ * allocated among a thousand frames would retain 64 KiB.
  */
 export class Pool {
   #chunk: Uint8Array<ArrayBuffer> = new Uint8Array(0);

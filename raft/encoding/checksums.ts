@@ -1,11 +1,11 @@
 /**
- * Two checksums. Neither is one against an attacker, who can make collisions.
+ * Two non-cryptographic checksums. An attacker can construct collisions for both.
  *
- * All that is stored or sent has a CRC-32, the one of zlib, Ethernet and PNG (polynomial 0x04C11DB7), because Deno has a native
- * implementation. 9 KiB take 0.2 µs, against 10 µs for a table-driven CRC-32C in TypeScript.
+ * Data that is stored or sent has a CRC-32, the variant of zlib, Ethernet and PNG (polynomial 0x04C11DB7), because Deno
+ * has a native implementation. 9 KiB take 0.2 µs, compared with 10 µs for a table-driven CRC-32C in TypeScript.
  *
- * The digest of a replica's state, which is compared with that of others, mixes one 32-bit word after another into 32 bits, with
- * the rounds and the finish of MurmurHash3 (Austin Appleby, public domain).
+ * The digest that replicas use to compare their states mixes 32-bit words into a 32-bit state, using the rounds and the
+ * finalizer of MurmurHash3 (Austin Appleby, public domain).
  *
  * @module
  */
@@ -20,7 +20,7 @@ export function crc32(bytes: Uint8Array, previous = 0): number {
   return zlib.crc32(bytes, previous);
 }
 
-/** Returns the CRC-32 of a text's UTF-8 bytes. */
+/** Returns the CRC-32 of a string's UTF-8 bytes. */
 export function checksumOfText(text: string): number {
   return crc32(new TextEncoder().encode(text));
 }
@@ -33,7 +33,7 @@ export function mixWord(state: number, word: number): number {
   return (Math.imul((joined << 13) | (joined >>> 19), 5) + 0xe6546b64) | 0;
 }
 
-/** Spreads each bit of a state over all others, so that sums of finished states do not cancel out. */
+/** Finalizes a digest: spreads each bit over all others, so that sums of finalized digests do not cancel out. */
 export function finishMix(state: number): number {
   let mixed = Math.imul(state ^ (state >>> 16), 0x85ebca6b);
   mixed = Math.imul(mixed ^ (mixed >>> 13), 0xc2b2ae35);

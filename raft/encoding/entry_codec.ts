@@ -1,12 +1,12 @@
 /**
- * Encodes log entries, configurations and snapshot metadata as CBOR, alike on disk and on the wire. All are arrays:
+ * Encodes log entries, configurations and snapshot metadata as CBOR, identically on disk and on the wire. All are arrays:
  *
  * ```text
  * EntryId       = [index, term]
- * Configuration = [[[member id, address, votes], …], [former address, …], version]     members ascending by id, none twice
+ * Configuration = [[[member id, address, votes], …], [former address, …], version]     members sorted by id, no duplicates
  *                 votes: 0 for a learner; 1 for a voter; 2 for a voter of C_old only, 3 of C_old and C_new, 4 of C_old
  *                 that is a learner in C_new, while joint
- *                 version: left out while it is 3; see `core/version.ts`
+ *                 version: omitted if it is 3; see `core/version.ts`
  * SnapshotMeta  = [EntryId, Configuration]
  * Entry         = [index, term, kind, clusterTimeMs, payload]
  *                 kind 0, a command:         payload is the command's byte string
@@ -17,7 +17,7 @@
  * ```
  *
  * Index, term and clusterTimeMs are unsigned; index and term are at most 2^52, and at least 1 in an entry. Member ids have 1
- * to 64 characters (UTF-16 units) and ascend by them; addresses have at most 261.
+ * to 64 characters (UTF-16 units) and are sorted by code unit; addresses have at most 261 characters.
  *
  * @module
  */
@@ -39,7 +39,7 @@ const configurationKind = 2;
 const recoveryKind = 3;
 const datedRecoveryKind = 4;
 
-/** Most characters of a {@link NodeId}. */
+/** Maximum length of a {@link NodeId}. */
 const maxNodeIdLength = 64;
 
 /** Whether `text` can be a member id. */
@@ -103,16 +103,16 @@ export function readEntry(reader: CborReader): Entry {
   }
 }
 
-/** Most characters of a member's address: a host name of 253, a colon and a port, with room for brackets. */
+/** Maximum length of a member's address: a host name of 253 characters, brackets, a colon and a port. */
 const maxAddressLength = 261;
 
-/** The version of a configuration that names none. */
+/** The version of a configuration whose encoding omits the version. */
 const impliedVersion = 3;
 
-/** Bits of a member's votes: it is a voter (in C_new while joint), and it is a voter in C_old. */
+/** Bits of a member's `votes` field: voter (in C_new while joint), and voter in C_old. */
 const votesNow = 1;
 const votedBefore = 2;
-/** Instead of these bits: a voter in C_old that is a learner in C_new. */
+/** Used instead of these bits for a voter in C_old that is a learner in C_new. */
 const demoted = 4;
 
 /** Writes a configuration. */
@@ -148,7 +148,7 @@ export function readConfiguration(reader: CborReader): Configuration {
   for (let at = 0; at < count; at++) {
     reader.expectArray(3);
     const member = readNodeId(reader);
-    // An id is never empty, so the first one is always after "".
+    // An id is never empty, so the first id always sorts after "".
     if (member <= previous) {
       throw new CborError("Cannot decode a configuration: members must ascend, without duplicates");
     }

@@ -1,39 +1,40 @@
 /**
- * Checks single fields: what a program gives, with messages that tell it what to correct, and what was received, since received
- * bytes are never trusted. Types are checked at run time, too: TypeScript cannot check what comes from `JSON.parse`.
+ * Validates individual fields, both of a caller's arguments, with messages that say what to correct, and of received
+ * data, which is never trusted. Types are also checked at run time, because TypeScript cannot check the output of
+ * `JSON.parse`.
  *
  * @module
  */
 import type { CborValue } from "./cbor_value.ts";
 import { truncate } from "./truncate.ts";
 
-/** Limits of a text, or of bytes. */
+/** Limits of a string or byte array. */
 export interface TextLimits {
   /** The field's name in messages: "the key". */
   readonly name: string;
-  /** Fewest characters: 0 or 1. */
+  /** Minimum length: 0 or 1. */
   readonly least: 0 | 1;
-  /** Most bytes, in UTF-8. */
+  /** Maximum size in UTF-8 bytes. */
   readonly most: number;
-  /** Whether the text is a key, which decides to which shard the item belongs. */
+  /** Whether the string is a key, which determines the item's shard. */
   readonly isKey?: boolean;
   /** Further advice for a value of the wrong type, after "give a string or a Uint8Array". */
   readonly advice?: string;
 }
 
-/** Limits of a whole number. */
+/** Limits of an integer. */
 export interface IntegerLimits {
   /** The field's name in messages: "limit". */
   readonly name: string;
-  /** Smallest value. */
+  /** Minimum value. */
   readonly least: number;
-  /** Largest value; at most 2^53 - 1. */
+  /** Maximum value; at most 2^53 - 1. */
   readonly most: number;
-  /** Advice for a wrong value; "use a whole number from … to …" unless given. */
+  /** Advice for an invalid value; by default "use a whole number from … to …". */
   readonly advice?: string;
 }
 
-/** Returns the bytes of a well-formed string in UTF-8, without encoding it. */
+/** Returns the UTF-8 size of a well-formed string, without encoding it. */
 export function utf8Bytes(text: string): number {
   const length = text.length;
   let bytes = length;
@@ -46,26 +47,26 @@ export function utf8Bytes(text: string): number {
   return bytes;
 }
 
-/** Returns the type of a wrong value, for a message. */
+/** Describes the type of an invalid value, for an error message. */
 export function typeText(value: unknown): string {
   if (value === null || value === undefined) return String(value);
   if (Array.isArray(value)) return "an array";
   return typeof value === "object" ? "an object" : `a ${typeof value}`;
 }
 
-/** Returns a wrong number, or the type of a value that is no number, for a message. */
+/** Formats an invalid number, or the type of a non-number, for an error message. */
 export function numberText(number: unknown): string {
   return typeof number === "number" ? String(number) : typeText(number);
 }
 
-/** Returns why a text cannot be used, to complete a sentence that begins "Cannot …: "; null when it can. */
+/** Validates a string. Returns null if it is valid, otherwise a reason that completes the sentence "Cannot …: ". */
 export function textProblem(text: unknown, limits: TextLimits): string | null {
   if (typeof text !== "string") return `${limits.name} is ${typeText(text)}; give a string`;
   if (text.length < limits.least) return `${limits.name} is empty; use at least one character`;
   return sizeProblem(textSize(text, limits.most), limits) ?? surrogateProblem(text, limits, "");
 }
 
-/** Returns why a text, or bytes, cannot be used; null when they can. */
+/** Validates a string or byte array. Returns null if it is valid, otherwise the reason. */
 export function valueProblem(value: unknown, limits: TextLimits): string | null {
   if (value instanceof Uint8Array) return sizeProblem(value.length, limits);
   if (typeof value !== "string") {
@@ -74,7 +75,7 @@ export function valueProblem(value: unknown, limits: TextLimits): string | null 
   return sizeProblem(textSize(value, limits.most), limits) ?? surrogateProblem(value, limits, ", or bytes");
 }
 
-/** Returns why a number cannot be used; null when it can. */
+/** Validates an integer. Returns null if it is valid, otherwise the reason. */
 export function integerProblem(number: unknown, limits: IntegerLimits): string | null {
   const { name, least, most, advice = `use a whole number from ${least} to ${most}` } = limits;
   if (typeof number === "number" && Number.isSafeInteger(number) && number >= least && number <= most) return null;
@@ -90,12 +91,12 @@ function surrogateProblem(text: string, { name }: TextLimits, otherwise: string)
 }
 
 /**
- * Returns a number that is above `most` exactly if {@link utf8Bytes} is. Mostly the length is enough for that: each unit has one
- * to three bytes.
+ * Returns a number that exceeds `maxBytes` if and only if {@link utf8Bytes} does. The length is usually enough to decide,
+ * because each code unit takes one to three bytes.
  */
-function textSize(text: string, most: number): number {
+function textSize(text: string, maxBytes: number): number {
   const { length } = text;
-  return length > most || 3 * length <= most ? length : utf8Bytes(text);
+  return length > maxBytes || 3 * length <= maxBytes ? length : utf8Bytes(text);
 }
 
 /** Valid CBOR that does not match the protocol or format. The message names the field. */
@@ -103,10 +104,10 @@ export class ShapeError extends Error {
   override readonly name = "ShapeError";
 }
 
-/** Returns `value` if it is an integer from `least` to `most`; throws a {@link ShapeError} otherwise. */
-export function integerFrom(value: CborValue | undefined, least: number, most: number, what: string): number {
-  if (typeof value !== "number" || !Number.isSafeInteger(value) || value < least || value > most) {
-    throw new ShapeError(`${what} must be an integer from ${least} to ${most}`);
+/** Returns `value` if it is an integer from `min` to `max`; throws a {@link ShapeError} otherwise. */
+export function integerFrom(value: CborValue | undefined, min: number, max: number, what: string): number {
+  if (typeof value !== "number" || !Number.isSafeInteger(value) || value < min || value > max) {
+    throw new ShapeError(`${what} must be an integer from ${min} to ${max}`);
   }
   return value;
 }
@@ -114,9 +115,9 @@ export function integerFrom(value: CborValue | undefined, least: number, most: n
 /** Largest counter, version or id, so that arithmetic on them stays exact. */
 export const maxCounter = 2 ** 48;
 
-/** Returns `value` if it is an integer from `least` to {@link maxCounter}; throws otherwise. */
-export function counterFrom(value: CborValue | undefined, least: number, what: string): number {
-  return integerFrom(value, least, maxCounter, what);
+/** Returns `value` if it is an integer from `min` to {@link maxCounter}; throws otherwise. */
+export function counterFrom(value: CborValue | undefined, min: number, what: string): number {
+  return integerFrom(value, min, maxCounter, what);
 }
 
 /** Returns `value` if it is an array; throws otherwise. */
@@ -138,13 +139,13 @@ export function booleanFrom(value: CborValue | undefined, what: string): boolean
   return value;
 }
 
-/** Returns `value` if it is a text; throws otherwise. */
+/** Returns `value` if it is a string; throws otherwise. */
 export function textFrom(value: CborValue | undefined, what: string): string {
-  if (typeof value !== "string") throw new ShapeError(`${what} must be a text`);
+  if (typeof value !== "string") throw new ShapeError(`${what} must be a string`);
   return value;
 }
 
-/** Returns a received value as a short text, for a message. */
+/** Formats a received value as a short string, for an error message. */
 export function shown(value: unknown): string {
   if (typeof value === "number" || typeof value === "boolean" || value === null) return String(value);
   if (typeof value === "string") return JSON.stringify(truncate(value, 40));

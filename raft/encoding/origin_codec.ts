@@ -1,8 +1,9 @@
 /**
- * Where a cluster comes from that was not founded: it was recovered from a directory of another one, or restored from its backup.
+ * Encodes the lineage of a cluster that was not bootstrapped empty, but recovered from another cluster's data directory
+ * or restored from its backup.
  *
  * ```text
- * origin   = [is begun, [cluster id, …]]        the former clusters, oldest first
+ * origin   = [isBegun, [cluster id, …]]        the predecessor clusters, oldest first
  * ```
  *
  * @module
@@ -11,15 +12,15 @@ import { CborError } from "./cbor_value.ts";
 import type { CborReader } from "./cbor_reader.ts";
 import type { CborWriter } from "./cbor_writer.ts";
 
-/** The clusters that a cluster continues. */
+/** The predecessors of a recovered or restored cluster. */
 export interface ClusterOrigin {
-  /** Whether it has begun to serve. Before, the node asks whether a former cluster still lives. */
+  /** Whether the cluster has started serving. Until then, the node checks whether a predecessor is still running. */
   readonly isBegun: boolean;
-  /** Ids of the former clusters, oldest first; at least one. */
+  /** Ids of the predecessor clusters, oldest first; at least one. */
   readonly formerIds: readonly string[];
 }
 
-/** Most former clusters that are remembered, so that they fit into a hello. */
+/** Maximum number of predecessors that are remembered, so that their ids fit into a hello. */
 export const maxFormerIds = 32;
 
 /** Writes an origin. */

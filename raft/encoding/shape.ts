@@ -1,6 +1,6 @@
 /**
- * Defines the format of commands and replies once. One function visits all fields of an item; reading, writing and all checks
- * use it.
+ * Defines the format of each command and reply in one place. One function visits all fields of an item; reading,
+ * writing and validation all use that function.
  *
  * An item is a CBOR array: its code, below 24, then its fields in order ({@link OneOf}), or the fields alone ({@link record}).
  *
@@ -21,15 +21,15 @@ import {
   valueProblem,
 } from "./fields.ts";
 
-/** The format of a type of items. */
+/** The encoding of one type of item. */
 export interface Shape<Item> {
-  /** Writes one CBOR item. Throws a {@link ShapeError} that tells the caller what to correct. */
+  /** Writes one CBOR item. Throws a {@link ShapeError} that says what to correct. */
   write(to: CborWriter, item: Item): void;
-  /** Reads one. Throws a {@link ShapeError} or a `CborError` for anything that {@link write} never writes. */
+  /** Reads one item. Throws a {@link ShapeError} or a `CborError` for anything that {@link write} cannot produce. */
   read(from: CborReader): Item;
-  /** Has `io` visit the item's fields. */
+  /** Visits the item's fields with `io`. */
   walk?(io: Fields, item: Item): void;
-  /** Returns roughly the bytes of an item, for items that can be larger than a kilobyte. */
+  /** Returns the approximate size of an item in bytes; for items that can exceed a kilobyte. */
   bytesOf?(item: Item): number;
 }
 
@@ -39,45 +39,48 @@ export interface ListLimits {
   readonly name: string;
   /** The name of one item in messages: "operation". */
   readonly item: string;
-  /** Most items. */
+  /** Maximum number of items. */
   readonly most: number;
 }
 
-/** Visits the fields of an item. Each method gets a field of the old item and returns that of the new one. */
+/**
+ * A visitor for the fields of an item. Each method receives the field's current value, and returns its value in the
+ * resulting item.
+ */
 export interface Fields {
-  /** A text. */
+  /** A string. */
   text(text: string, limits: TextLimits): string;
-  /** A text or null. */
+  /** A string or null. */
   textOrNull(text: string | null, limits: TextLimits): string | null;
-  /** Text or bytes; the type is kept. */
+  /** A string or bytes; the type is preserved. */
   value(value: string | Uint8Array, limits: TextLimits): string | Uint8Array;
   /** Bytes. */
   bytes(bytes: Uint8Array, limits: TextLimits): Uint8Array;
-  /** Bytes that the item has as a string, with one character per byte. */
+  /** Bytes that the item holds as a binary string, with one character per byte. */
   binary(text: string, limits: TextLimits): string;
-  /** A whole number. */
+  /** An integer. */
   integer(number: number, limits: IntegerLimits): number;
   /** `true` or `false`. */
   boolean(flag: boolean, name: string): boolean;
-  /** One of several texts, encoded as its position. */
+  /** One of several strings, encoded as its index in `choices`. */
   choice<Choice extends string>(choice: Choice, choices: readonly Choice[], name: string): Choice;
   /** Items of one shape. */
   list<Item>(items: readonly Item[], of: Shape<Item>, limits: ListLimits): readonly Item[];
 }
 
-/** The definition of one kind of items. */
+/** The definition of one kind of item. */
 export interface Definition<Item extends { readonly kind: string }> {
   /** The kind. */
   readonly kind: Item["kind"];
   /** Its number in the encoding: 0 to 23. Never reuse the code of a removed kind. */
   readonly code: number;
-  /** The first version that knows it; one that all know unless given. See `core/version.ts`. */
+  /** The first cluster version that supports this kind; by default all versions do. See `core/version.ts`. */
   readonly since?: number;
-  /** Visits all fields, always in the same order, and returns the item that they make. */
+  /** Visits all fields, always in the same order, and returns an item built from the visitor's results. */
   fields(io: Fields, item: Item): Item;
 }
 
-/** What the definitions of a table define: one of its items. */
+/** The union of the item types that a table of definitions defines. */
 export type ItemOf<Table> = {
   [Kind in keyof Table]: Table[Kind] extends Definition<infer Item> ? Item : never;
 }[keyof Table];
@@ -86,18 +89,18 @@ interface Tagged<Item extends { readonly kind: string }> {
   /** Code and number of fields; see `CborReader.tag`. */
   readonly tag: number;
   readonly definition: Definition<Item>;
-  /** Whether there may be other things in it. */
+  /** Whether the item has lists, and so may contain nested items. */
   readonly hasLists: boolean;
 }
 
-/** The format of items of several kinds, each with its own definition of fields. */
+/** The encoding of a tagged union: several kinds of item, each with its own fields. */
 export class OneOf<Item extends { readonly kind: string }> implements Shape<Item> {
   /** The definitions of all kinds. */
   readonly definitions: readonly Definition<Item>[];
   readonly #name: string;
   readonly #byTag: (Tagged<Item> | undefined)[] = new Array(24 * 24).fill(undefined);
   readonly #byKind = new Map<string, Tagged<Item>>();
-  /** The kind of the last item, since most items are of the same kind as the one before. */
+  /** Caches the kind of the last item, since consecutive items usually have the same kind. */
   #latest: Tagged<Item> | undefined;
 
   /** `name` is the name of an item in messages. */
@@ -105,9 +108,9 @@ export class OneOf<Item extends { readonly kind: string }> implements Shape<Item
     this.#name = name;
     this.definitions = definitions;
     for (const definition of definitions) {
-      const looking = new Looking();
-      definition.fields(looking, unknown as Item);
-      const tagged = { tag: (looking.count + 1) * 24 + definition.code, definition, hasLists: looking.hasLists };
+      const inspector = new Looking();
+      definition.fields(inspector, unknown as Item);
+      const tagged = { tag: (inspector.count + 1) * 24 + definition.code, definition, hasLists: inspector.hasLists };
       if (this.#byTag.some((other) => other?.definition.code === definition.code)) {
         throw new Error(`two ${name}s have code ${definition.code}`);
       }
@@ -125,7 +128,7 @@ export class OneOf<Item extends { readonly kind: string }> implements Shape<Item
 
   read(from: CborReader): Item {
     const tagged = this.#byTag[from.tag()];
-    if (tagged === undefined) throw new ShapeError(`this ${this.#name} is unknown, or has another number of fields`);
+    if (tagged === undefined) throw new ShapeError(`this ${this.#name} is unknown, or has the wrong number of fields`);
     reading.from = from;
     return tagged.definition.fields(reading, unknown as Item);
   }
@@ -138,19 +141,19 @@ export class OneOf<Item extends { readonly kind: string }> implements Shape<Item
 
   /** Returns all keys in an item, including those in lists. */
   keysOf(item: Item): readonly string[] {
-    return this.#look(item).keys;
+    return this.#inspect(item).keys;
   }
 
-  /** Returns the version that knows an item, and those in its lists; 0 if all do. */
+  /** Returns the first cluster version that supports an item, including its nested items; 0 if all versions do. */
   sinceOf(item: Item): number {
     const { definition: { since = 0 }, hasLists } = this.#of(item);
-    return hasLists ? this.#look(item).since : since;
+    return hasLists ? this.#inspect(item).since : since;
   }
 
-  #look(item: Item): Looking {
-    const looking = new Looking();
-    this.walk(looking, item);
-    return looking;
+  #inspect(item: Item): Looking {
+    const inspector = new Looking();
+    this.walk(inspector, item);
+    return inspector;
   }
 
   #of(item: Item): Tagged<Item> {
@@ -166,9 +169,9 @@ export class OneOf<Item extends { readonly kind: string }> implements Shape<Item
 
 /** Returns the shape of items of a single kind: an array of their fields. */
 export function record<Item>(fields: (io: Fields, item: Item) => Item): Shape<Item> {
-  const looking = new Looking();
-  fields(looking, unknown as Item);
-  const { count } = looking;
+  const inspector = new Looking();
+  fields(inspector, unknown as Item);
+  const { count } = inspector;
   return {
     write(to, item) {
       to.array(count);
@@ -184,7 +187,7 @@ export function record<Item>(fields: (io: Fields, item: Item) => Item): Shape<It
   };
 }
 
-/** Returns a shape that converts items to CBOR values and back: for types that are not worth a definition of their own. */
+/** Returns a shape that converts items to CBOR values and back, for types that do not warrant their own definition. */
 export function valueShape<Item>(toCbor: (item: Item) => CborValue, fromCbor: (value: CborValue) => Item): Shape<Item> {
   return {
     write: (to, item) => to.value(toCbor(item)),
@@ -197,13 +200,13 @@ const unknown: unknown = Object.freeze({});
 const noBytes = new Uint8Array(0);
 
 /** Reads fields. */
-class Reading implements Fields {
+class FieldReader implements Fields {
   /** The source of the fields. */
   from: CborReader | null = null;
 
   text(_text: string, limits: TextLimits): string {
     const text = this.#reader.text();
-    // A decoded text is well-formed, so only its length needs a check.
+    // A decoded string is well-formed, so only its length needs a check.
     if (text.length < limits.least || 3 * text.length > limits.most) check(textProblem(text, limits));
     return text;
   }
@@ -262,7 +265,7 @@ class Reading implements Fields {
 }
 
 /** Checks fields and writes them. */
-class Writing implements Fields {
+class FieldWriter implements Fields {
   /** The target of the fields. */
   to: CborWriter | null = null;
 
@@ -348,7 +351,7 @@ export class Looking implements Fields {
   count = 0;
   /** All keys, including those in lists. */
   readonly keys: string[] = [];
-  /** The version of the newest thing so far, those in lists too; 0 if none says one. */
+  /** The highest `since` of the items visited so far, including nested items; 0 if none has one. */
   since = 0;
   /** Whether there are lists. */
   hasLists = false;
@@ -402,9 +405,9 @@ export class Looking implements Fields {
 }
 
 /** Shared by all shapes, since items are read one at a time. */
-const reading: Reading = new Reading();
+const reading: FieldReader = new FieldReader();
 /** Shared by all shapes, since items are written one at a time. */
-const writing: Writing = new Writing();
+const writing: FieldWriter = new FieldWriter();
 
 function check(problem: string | null): void {
   if (problem !== null) throw new ShapeError(problem);

@@ -1,7 +1,7 @@
 /**
- * A sequence of frames, in which state machines write their snapshots piece by piece. (Frames on a connection are another
- * format: `wire/frame.ts`.) Each frame has a length (4 bytes,
- * big-endian) and one CBOR item of that length. An empty frame ends the sequence; bytes after it belong to another format.
+ * The framing in which state machines write their snapshots incrementally. (Frames on a connection have a different
+ * format: see `wire/frame.ts`.) Each frame has a length (4 bytes, big-endian) and one CBOR item of that length. An
+ * empty frame terminates the sequence; any bytes after it belong to another format.
  *
  * @module
  */
@@ -11,7 +11,10 @@ import { ShapeError } from "./fields.ts";
 
 const headBytes = 4;
 
-/** Most bytes of a frame; a larger length means damage. Writers use frames of 64 KiB, or larger ones for one large item. */
+/**
+ * Maximum size of a frame; a larger length indicates corruption. Writers use 64 KiB frames, or a larger frame for one
+ * large item.
+ */
 const maxFrameBytes = 16 * 1024 * 1024;
 
 /** The end of a sequence. */
@@ -20,7 +23,7 @@ export const endFrame: Uint8Array = new Uint8Array(headBytes);
 /** Returns a frame with the item that `write` writes. */
 export function frameOf(writer: CborWriter, write: () => void): Uint8Array {
   writer.reset();
-  writer.raw(endFrame); // Room for the length.
+  writer.raw(endFrame); // Placeholder for the length.
   write();
   const bytes = writer.finish();
   new DataView(bytes.buffer).setUint32(0, bytes.length - headBytes);
@@ -34,7 +37,7 @@ export class FrameReader {
   /** Received bytes of an incomplete frame, its length included. */
   #rest = new Uint8Array(0);
   #hasEnded = false;
-  /** Bytes from the beginning of the sequence to the end of the frame that `onFrame` gets. */
+  /** Offset in the sequence of the end of the frame that is being passed to `onFrame`. */
   end = 0;
 
   /**
@@ -58,7 +61,7 @@ export class FrameReader {
 
   /** Adds bytes. Throws a {@link ShapeError} or a `CborError` for an invalid frame, and any error of the callbacks. */
   push(chunk: Uint8Array): void {
-    // The last chunk of a view may be empty; it does not begin another format.
+    // The last chunk of a view may be empty; that does not count as trailing bytes.
     if (chunk.length === 0) return;
     if (this.#hasEnded) return this.#onRest(chunk);
     let bytes = chunk;

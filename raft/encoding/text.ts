@@ -1,26 +1,30 @@
 /**
- * Text that people bring: files and streams as editors, spreadsheets and other systems write them.
+ * Decodes user-supplied text: files and streams as editors, spreadsheets and other systems write them.
  *
- * - UTF-8, with or without a byte-order mark. Bytes that are not UTF-8 are an error that says where they are: a file in a code page of
- *   Windows would lose its letters, and two keys could become one.
- * - UTF-16, recognised by its mark, or by the zeros of its first characters (RFC 4627, section 3).
- * - Lines end in LF or CRLF, the last one also without; in CR only if the text has no LF, as spreadsheets for old Macs write it.
+ * - UTF-8, with or without a byte order mark (BOM). Invalid bytes are an error that reports their position. Otherwise a
+ *   file in a Windows code page would lose characters, and two keys could become equal.
+ * - UTF-16, detected by its BOM or by the zero bytes in its first characters (RFC 4627, section 3).
+ * - Lines end in LF or CRLF, which is optional for the last line. A bare CR ends a line only if the input has no LF, as
+ *   in exports of old Mac spreadsheets.
  *
  * @module
  */
 
-/** Most bytes of a line, or of a whole text, if there is no lower limit: V8 has no longer texts. */
+/** Default maximum size of a line or a whole input, in bytes: the maximum length of a string in V8. */
 export const maxTextBytes: number = 512 * 1024 * 1024 - 24;
 
-/** How a text is read. */
+/** Options for reading text. */
 export interface TextOptions {
-  /** Most bytes of a line; {@link maxTextBytes} by default. */
+  /** Maximum size of a line in bytes; {@link maxTextBytes} by default. */
   readonly maxLineBytes?: number;
-  /** Called for each piece with invalid bytes, which are then read as U+FFFD. Without it, they are an error. */
+  /**
+   * Called for each chunk with invalid bytes, which are then decoded as U+FFFD. Without this callback, invalid bytes
+   * are an error.
+   */
   readonly onInvalid?: (() => void) | undefined;
 }
 
-/** A text that cannot be read; the message says where, and what to do. */
+/** The input cannot be decoded. The message says where, and what to do. */
 export class TextError extends Error {
   /** Shown by `String(error)`. */
   override readonly name = "TextError";
@@ -28,7 +32,7 @@ export class TextError extends Error {
 
 const lineFeed = 10;
 
-/** Yields the lines of a text, some at a time. Each block may be reused when the next one is requested. */
+/** Yields the lines of the input in batches. The source may reuse each block once the next one is requested. */
 export async function* readLines(
   blocks: AsyncIterable<Uint8Array>,
   { maxLineBytes = maxTextBytes, onInvalid }: TextOptions = {},
@@ -42,9 +46,9 @@ export async function* readLines(
   const take = (length: number, isEnd = false): string[] => {
     const text = decodeUtf8(pending.take(length), onInvalid, count);
     const lines = !text.includes("\r") ? text.split("\n") : text.split(isEnd && count === 0 ? /\r/ : /\r?\n/);
-    // What follows the last line end; without one, it is a line.
+    // Drop the remainder after the last line ending, unless it is an unterminated last line.
     if (!isEnd || lines.at(-1) === "") lines.pop();
-    // Only a small limit is exceeded within a block.
+    // A line within one block can exceed the limit only if the limit is smaller than the block.
     if (maxLineBytes < length) { for (const [at, line] of lines.entries()) checkLength(line.length, count + at); }
     count += lines.length;
     return lines;
@@ -59,12 +63,12 @@ export async function* readLines(
   if (pending.length > 0) yield take(pending.length, true).map((line) => line.replace(/\r$/, ""));
 }
 
-/** Yields the lines of a text one by one. */
+/** Yields the lines of the input one by one. */
 export async function* eachLine(blocks: AsyncIterable<Uint8Array>, options: TextOptions = {}): AsyncGenerator<string> {
   for await (const lines of readLines(blocks, options)) yield* lines;
 }
 
-/** Returns a whole text, without its mark; line ends stay as they are. */
+/** Returns the whole input as a string, without its BOM. Line endings are preserved. */
 export async function readText(
   blocks: AsyncIterable<Uint8Array>,
   { onInvalid }: Pick<TextOptions, "onInvalid"> = {},
@@ -77,43 +81,46 @@ export async function readText(
   return decodeUtf8(pending.take(pending.length), onInvalid, 0);
 }
 
-/** Returns the text of these bytes, as {@link readText} does. */
+/** Decodes bytes as {@link readText} does. */
 export function decodeText(bytes: Uint8Array): string {
-  const { encoding, markLength } = encodingOf(bytes);
-  const rest = bytes.subarray(markLength);
+  const { encoding, bomLength } = encodingOf(bytes);
+  const rest = bytes.subarray(bomLength);
   return encoding === "utf-8"
     ? decodeUtf8(rest, undefined, 0)
     : decodeUtf16(new TextDecoder(encoding, utf16Options), rest);
 }
 
-/** What the first bytes of a text say about it. */
+/** The encoding detected from the first bytes of the input. */
 interface Encoding {
   readonly encoding: "utf-8" | "utf-16le" | "utf-16be";
-  readonly markLength: number;
+  readonly bomLength: number;
 }
 
 function encodingOf([a, b, c, d]: Uint8Array): Encoding {
-  if (a === 0xef && b === 0xbb && c === 0xbf) return { encoding: "utf-8", markLength: 3 };
+  if (a === 0xef && b === 0xbb && c === 0xbf) return { encoding: "utf-8", bomLength: 3 };
   if ((a === 0xff && b === 0xfe && c === 0 && d === 0) || (a === 0 && b === 0 && c === 0xfe && d === 0xff)) {
     throw new TextError("it is UTF-32; save it as UTF-8");
   }
-  if (a === 0xff && b === 0xfe) return { encoding: "utf-16le", markLength: 2 };
-  if (a === 0xfe && b === 0xff) return { encoding: "utf-16be", markLength: 2 };
-  // Two characters below U+0100 without a mark.
-  if (a && b === 0 && c && d === 0) return { encoding: "utf-16le", markLength: 0 };
-  if (a === 0 && b && c === 0 && d) return { encoding: "utf-16be", markLength: 0 };
-  return { encoding: "utf-8", markLength: 0 };
+  if (a === 0xff && b === 0xfe) return { encoding: "utf-16le", bomLength: 2 };
+  if (a === 0xfe && b === 0xff) return { encoding: "utf-16be", bomLength: 2 };
+  // Two characters below U+0100 without a BOM.
+  if (a && b === 0 && c && d === 0) return { encoding: "utf-16le", bomLength: 0 };
+  if (a === 0 && b && c === 0 && d) return { encoding: "utf-16be", bomLength: 0 };
+  return { encoding: "utf-8", bomLength: 0 };
 }
 
-/** Bytes that decide about the encoding. */
+/** Number of bytes needed to detect the encoding. */
 const headBytes = 4;
 
-/** Whether to wait for more bytes. A whole line is not held back: it may be a command whose answer is waited for. */
+/**
+ * Whether to wait for more bytes. A complete line is never held back, because it may be a command whose sender waits
+ * for the reply.
+ */
 function isTooShort(head: Uint8Array): boolean {
   return head.length < headBytes && (!head.includes(lineFeed) || (head[0] ?? 0) >= 0xef || head.includes(0));
 }
 
-/** Yields the blocks of a text as UTF-8, without its mark. */
+/** Yields the blocks of the input as UTF-8, without the BOM. */
 async function* utf8Blocks(
   blocks: AsyncIterable<Uint8Array>,
   onInvalid: TextOptions["onInvalid"],
@@ -124,10 +131,10 @@ async function* utf8Blocks(
   const convert = (bytes: Uint8Array): Uint8Array =>
     decoder === null ? bytes : encoder.encode(decodeUtf16(decoder, bytes, true));
   const begin = (bytes: Uint8Array): Uint8Array => {
-    const { encoding, markLength } = encodingOf(bytes);
+    const { encoding, bomLength } = encodingOf(bytes);
     head = null;
     if (encoding !== "utf-8") decoder = new TextDecoder(encoding, { ...utf16Options, fatal: onInvalid === undefined });
-    return convert(bytes.subarray(markLength));
+    return convert(bytes.subarray(bomLength));
   };
   for await (const block of blocks) {
     if (head === null) {
@@ -153,7 +160,7 @@ function decodeUtf16(decoder: TextDecoder, bytes: Uint8Array, stream = false): s
   }
 }
 
-/** `linesBefore` is for the message. */
+/** `linesBefore` is used only for the error message. */
 function decodeUtf8(bytes: Uint8Array, onInvalid: TextOptions["onInvalid"], linesBefore: number): string {
   try {
     return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
@@ -165,7 +172,7 @@ function decodeUtf8(bytes: Uint8Array, onInvalid: TextOptions["onInvalid"], line
   }
 }
 
-/** Says where the first invalid byte is. */
+/** Returns an error that reports the position of the first invalid byte. */
 function invalidUtf8(bytes: Uint8Array, linesBefore: number): TextError {
   let start = 0;
   for (let line = linesBefore + 1;; line++) {
@@ -183,17 +190,20 @@ function invalidUtf8(bytes: Uint8Array, linesBefore: number): TextError {
     return new TextError(
       `line ${line} is not UTF-8: the byte 0x${byte.toString(16).padStart(2, "0")} follows ${
         JSON.stringify(before.slice(-20))
-      }; save it as UTF-8, or convert it, as "iconv -f WINDOWS-1252 -t UTF-8" does from the usual code page of Windows`,
+      }; save it as UTF-8, or convert it, for example with "iconv -f WINDOWS-1252 -t UTF-8" for the usual Windows code page`,
     );
   }
 }
 
-/** Bytes that are not decoded yet. Reuses its memory, which doubles when it is full: time grows with the length of a line. */
+/**
+ * Bytes that are not decoded yet. The buffer is reused and doubles when full, so reading a line takes time linear in
+ * its length.
+ */
 class PendingBytes {
   /** Number of bytes. */
   length = 0;
   #bytes = new Uint8Array(128 * 1024);
-  /** Bytes at the start that were taken already. */
+  /** Number of bytes at the start of the buffer that have been consumed. */
   #taken = 0;
 
   add(block: Uint8Array): void {

@@ -15,9 +15,9 @@ import {
 } from "../core/types.ts";
 import type { NodeContext } from "./context.ts";
 
-/** Most entries applied between two looks at the clock; fewer when the state machine is slow. */
+/** Maximum number of entries applied between two clock reads; fewer when the state machine is slow. */
 const maxSliceEntries = 256;
-/** After a slice that took longer, the next one has half as many entries; otherwise twice as many. In milliseconds. */
+/** A slice that takes longer than this, in milliseconds, halves the size of the next slice; a faster one doubles it. */
 const slowSliceMs = 1;
 
 /** Committed entries and snapshots that are not applied yet. */
@@ -28,7 +28,7 @@ export class ApplyQueue {
   #offset = 0;
   /** Entries in the next slice; 1 <= #sliceEntries <= maxSliceEntries. */
   #sliceEntries = 16;
-  /** To restore before any batch. */
+  /** The snapshot to restore before any batch is applied. */
   #snapshot: SnapshotMeta | null = null;
   #restoring: Promise<void> | null = null;
   /** The last entry of the snapshot that is being restored. */
@@ -36,12 +36,12 @@ export class ApplyQueue {
   #last: EntryId;
   #configuration: Configuration;
   /**
-   * Whether the queue has stopped before a version that this node does not understand. A newer program finds those
-   * entries in the log.
+   * Whether the queue has stopped at a version that this node does not support. The remaining entries stay in the log
+   * for a newer release.
    */
   #isStopped: boolean;
 
-  /** Makes an empty queue. The applier has the newest stored snapshot. */
+  /** Creates an empty queue. The applier must hold the state of the newest stored snapshot. */
   constructor(node: NodeContext) {
     this.#node = node;
     const { last, configuration } = node.storage.initial.snapshot;
@@ -103,12 +103,12 @@ export class ApplyQueue {
     if (known.length > 0) this.#batches.push(known);
   }
 
-  /** Applies at least one slice, then more until the queue is empty, a restore begins or `deadlineMs` has passed. */
+  /** Applies at least one slice, then more until the queue is empty, a restore starts or `deadlineMs` has passed. */
   run(deadlineMs: number): void {
     const { clock } = this.#node;
     let startedMs = clock.monotonicMs();
     while (this.#restoring === null) {
-      if (this.#snapshot !== null) return this.#beginRestore(this.#snapshot);
+      if (this.#snapshot !== null) return this.#startRestore(this.#snapshot);
       const batch = this.#batches[0];
       if (batch === undefined) return;
       const end = Math.min(this.#offset + this.#sliceEntries, batch.length);
@@ -153,7 +153,7 @@ export class ApplyQueue {
     this.#node.applier.apply(entries);
   }
 
-  #beginRestore(snapshot: SnapshotMeta): void {
+  #startRestore(snapshot: SnapshotMeta): void {
     this.#snapshot = null;
     this.#target = snapshot.last;
     const { applier, storage, wake, fail } = this.#node;

@@ -1,18 +1,18 @@
 /**
- * Commands under way, from their caller to their outcome. Until then each of them is in one of two places:
+ * Tracks commands in flight, from submission to outcome. Until then a command is in one of two places:
  *
- * | a command | if its node stops now, it |
+ * | the command is | outcome if its node stops now |
  * |---|---|
- * | waits for the next turn, for the end of an election or for room in the log | was certainly not done |
- * | stands in the log, in a slot known by index *and* term | may be done: another node may have it, and lead |
+ * | queued: waiting for the next turn, the end of an election or log quota | certainly not done |
+ * | in the log, in a slot identified by index *and* term | unknown: another node may have it and become leader |
  *
- * An applied entry decides about a slot. With the command's term, the command was executed; with another one, it never will
- * be. An applied entry of a later term before the slot decides as well: the slot is lost, and may stay empty for ever.
+ * The entry applied at a slot's index decides the outcome. If it has the command's term, the command was executed; otherwise it
+ * never will be. An applied entry of a later term before the slot also decides: the slot is lost, and may stay empty forever.
  *
- * Nothing else decides. A later leader may still commit an entry of a leader that was deposed, or whose log was cut off here.
- * So callers wait until their timeout, and are not told what happens after it. When this node loses its quorum, callers that
- * can ask another node get an unknown outcome at once. So do those whose slot is within a snapshot that the node
- * has received: it has the state, but not the results.
+ * Nothing else decides the outcome. A later leader may still commit an entry of a deposed leader, even one that was truncated on
+ * this node. So callers wait until their timeout, and are not notified afterwards. When this node loses its quorum, callers that
+ * can retry on another node immediately get an unknown outcome. So do callers whose slot is covered by a received snapshot, which
+ * contains the state but not the results.
  *
  * @module
  */
@@ -28,7 +28,7 @@ import type { Clock, Timer } from "../ports/clock.ts";
 /** Called exactly once with the outcome of a command. Must not throw: that stops the node. */
 export type SubmitCallback<Result> = (outcome: SubmitOutcome<Result>) => void;
 
-/** What became of a proposal, for a program that applies the entries of the log itself. */
+/** The outcome of a proposal, for a program that applies log entries itself. */
 export type ProposeOutcome =
   /**
    * Appended to the leader's log as this entry. The command is lost if an entry of another term is committed at its
@@ -50,35 +50,35 @@ export type ProposeCallback = (outcome: ProposeOutcome) => void;
 /** Why a command is not appended. */
 type Refusal = (ProposeOutcome & { readonly kind: "refused" })["reason"];
 
-/** A command, and who waits for its result. */
+/** A command and the callback for its result. */
 interface Submitted<Result, Command> {
-  /** The command as the log has it. */
+  /** The command as stored in the log. */
   readonly encoded: Uint8Array;
-  /** The command, if the caller has decoded it. Such a caller serves a client, which can ask another node. */
+  /** The decoded command, if the caller has it. Such a caller serves a client, which can retry on another node. */
   readonly command: Command | undefined;
-  /** When it was submitted, and when its caller gives up, in monotonic milliseconds. */
+  /** When it was submitted, and when it times out, in monotonic milliseconds. */
   readonly startedMs: number;
   readonly deadlineMs: number;
   readonly callback: SubmitCallback<Result>;
 }
 
-/** A command whose caller only wants to know its entry. */
+/** A command whose caller needs only the id of its entry, not its result. */
 interface Proposed {
   readonly encoded: Uint8Array;
   readonly onProposed: ProposeCallback;
 }
 
-/** The node whose log the commands go to. */
-export interface CommandTaker {
-  /** Why it takes no command now; null if it does. */
+/** The node that appends the commands to its log. */
+export interface CommandHost {
+  /** Why the node currently refuses commands; null if it accepts them. */
   readonly refusal: { readonly reason: "stopped" | "diskFull" | "notLeader"; readonly leader: NodeId | null } | null;
   /** The leader that callers should ask; null if there is none. */
   readonly activeLeader: NodeId | null;
-  /** Called when a command waits. The node calls {@link Commands.append} soon. */
+  /** Called when a command is queued. The node then calls {@link Commands.append} soon. */
   wake(): void;
 }
 
-/** What a node needs of the commands. It does not know what they are, or what comes of them. */
+/** The node's view of the commands, independent of their type and their results. */
 export interface NodeCommands
   extends Pick<Commands<never>, "attach" | "hasWaiting" | "append" | "refuseOverdue" | "abandon"> {
   /** See {@link Commands.add}. */
@@ -90,16 +90,16 @@ type Slots<Result, Command> = NumberedSlots<Submitted<Result, Command>>;
 /** Accuracy of deadlines, in milliseconds. */
 const timeoutScanMs = 50;
 
-/** The commands that callers of one node wait for. */
+/** The commands in flight on one node. */
 export class Commands<Result, Command = never> {
   readonly #clock: Clock;
   readonly #durations: Histogram | undefined;
-  #node: CommandTaker | null = null;
+  #node: CommandHost | null = null;
   /** Commands that are not in the log. */
   #waiting: (Submitted<Result, Command> | Proposed)[] = [];
-  /** How many of #waiting, from the start, were there at the last {@link refuseOverdue}. */
+  /** How many commands at the front of #waiting were already queued at the last {@link refuseOverdue}. */
   #overdue = 0;
-  /** Commands in the log, by the term in which this node led; usually one term. None is empty. */
+  /** Commands in the log, grouped by the term in which this node proposed them; usually one term. No group is empty. */
   readonly #terms = new Map<Term, Slots<Result, Command>>();
   #sweep: Timer | null = null;
   /** When the current entries arrived, in monotonic milliseconds. */
@@ -111,8 +111,8 @@ export class Commands<Result, Command = never> {
     this.#durations = durations;
   }
 
-  /** Called once with the node, before any command comes. */
-  attach(node: CommandTaker): void {
+  /** Called once with the node, before any command is added. */
+  attach(node: CommandHost): void {
     this.#node = node;
   }
 
@@ -123,7 +123,7 @@ export class Commands<Result, Command = never> {
     return size;
   }
 
-  /** Takes a command. The caller must not change it afterwards. */
+  /** Queues a command. The caller must not modify it afterwards. */
   add(command: Submitted<Result, Command> | Proposed): void {
     const refusal = this.#node?.refusal ?? null;
     if (refusal !== null) return refuse(command, refusal.reason, refusal.leader);
@@ -131,7 +131,7 @@ export class Commands<Result, Command = never> {
     this.#node?.wake();
   }
 
-  // On the way into the log.
+  // Queued commands.
 
   /** Whether commands wait for {@link append}. */
   get hasWaiting(): boolean {
@@ -139,18 +139,19 @@ export class Commands<Result, Command = never> {
   }
 
   /**
-   * Proposes waiting commands in order, until `roomBytes` of the log are used up; the last one may exceed them. Returns how many
-   * bytes of the log they take at most.
+   * Proposes queued commands in order until `quotaBytes` are used up; the last command may exceed the quota. Returns an
+   * upper bound on the bytes that they occupy in the log.
    */
-  append(core: Pick<Raft, "propose">, clusterTimeMs: number, roomBytes: number): number {
+  append(core: Pick<Raft, "propose">, clusterTimeMs: number, quotaBytes: number): number {
     const proposed: { readonly command: Submitted<Result, Command> | Proposed; readonly outcome: ProposalOutcome }[] =
       [];
-    let takenBytes = 0;
+    let usedBytes = 0;
     for (const command of this.#waiting) {
-      if (takenBytes >= roomBytes) break;
-      // If this throws, the node stops before any of these entries leaves it: the commands are still waiting, and not done.
+      if (usedBytes >= quotaBytes) break;
+      // If this throws, the node stops before it sends any of these entries, so the commands count as queued and not
+      // done.
       proposed.push({ command, outcome: core.propose(command.encoded, clusterTimeMs) });
-      takenBytes += command.encoded.length + entryOverheadBytes;
+      usedBytes += command.encoded.length + entryOverheadBytes;
     }
     this.#waiting.splice(0, proposed.length);
     this.#overdue = Math.max(0, this.#overdue - proposed.length);
@@ -161,12 +162,12 @@ export class Commands<Result, Command = never> {
       slots.add(outcome.index, command);
     }
     if (this.#terms.size > 0) this.#sweep ??= this.#clock.after(timeoutScanMs, () => this.#expire());
-    // Callers are told when all slots are known, since they may stop the node.
+    // Run the callbacks only after all slots are recorded, because a callback may stop the node.
     for (const { command, outcome } of proposed) {
       if (typeof outcome === "string") refuse(command, outcome, this.#leader);
       else if ("onProposed" in command) command.onProposed({ kind: "accepted", entry: outcome });
     }
-    return takenBytes;
+    return usedBytes;
   }
 
   /** Refuses commands that have waited since the previous call. A leader calls it at regular intervals. */
@@ -176,7 +177,7 @@ export class Commands<Result, Command = never> {
     for (const command of overdue) refuse(command, "overloaded", this.#leader);
   }
 
-  // In the log.
+  // Commands in the log.
 
   /** Returns the command that this node proposed in `term` at `index`, if its caller has decoded it. */
   commandIn(index: LogIndex, term: Term): Command | undefined {
@@ -188,80 +189,87 @@ export class Commands<Result, Command = never> {
     if (this.#durations !== undefined && this.#terms.size > 0) this.#executedMs = this.#clock.monotonicMs();
   }
 
-  /** Notes that the command at `index`, proposed in `term`, was executed. */
+  /** Records that the command at `index`, proposed in `term`, was executed. */
   executed(index: LogIndex, term: Term, result: Result): void {
     const startedMs = this.#terms.get(term)?.get(index)?.startedMs;
     if (startedMs !== undefined) this.#durations?.record(this.#executedMs - startedMs);
     for (const [proposedIn, slots] of this.#terms) {
       if (proposedIn < term) {
-        this.#overtaken(proposedIn, slots);
+        this.#failSuperseded(proposedIn, slots);
         continue;
       }
-      const command = this.#leave(proposedIn, slots, index);
+      const command = this.#remove(proposedIn, slots, index);
       command?.callback(proposedIn === term ? { kind: "done", result } : this.#slotLost);
     }
   }
 
-  /** Notes that the entry at `index` is of `term` and not a command. */
+  /** Records that the entry applied at `index` has `term` and is not a command. */
   taken(index: LogIndex, term: Term): void {
     for (const [proposedIn, slots] of this.#terms) {
-      if (proposedIn < term) this.#overtaken(proposedIn, slots);
-      else this.#leave(proposedIn, slots, index)?.callback(this.#slotLost);
+      if (proposedIn < term) this.#failSuperseded(proposedIn, slots);
+      else this.#remove(proposedIn, slots, index)?.callback(this.#slotLost);
     }
   }
 
   /**
-   * Gives up the slots of `term`: an entry of a later term is committed, and none of these slots is before it. Terms never
-   * decrease along a log, so no log has both. A log without the committed entry never becomes a leader's (paper section 5.4.3).
+   * Fails all slots of `term`, because an entry of a later term is committed and none of these slots precedes it. Terms
+   * never decrease along a log, so no log contains both. A node whose log lacks the committed entry never becomes
+   * leader (paper section 5.4.3).
    */
-  #overtaken(term: Term, slots: Slots<Result, Command>): void {
+  #failSuperseded(term: Term, slots: Slots<Result, Command>): void {
     this.#terms.delete(term);
     for (const [, command] of slots) command.callback(this.#slotLost);
   }
 
-  #leave(term: Term, slots: Slots<Result, Command>, index: LogIndex): Submitted<Result, Command> | undefined {
+  #remove(term: Term, slots: Slots<Result, Command>, index: LogIndex): Submitted<Result, Command> | undefined {
     const command = slots.take(index);
     if (command !== undefined && slots.size === 0) this.#terms.delete(term);
     return command;
   }
 
-  // The end of waiting.
+  // Unknown outcomes.
 
-  /** Notes that a snapshot has replaced all entries up to `index`. */
+  /** Records that a snapshot has replaced all entries up to `index`. */
   skipped(index: LogIndex): void {
-    this.#giveUp("compacted", (slot) => slot <= index);
+    this.#failAsUnknown("compacted", (slot) => slot <= index);
   }
 
-  /** Gives up the callers that serve clients, because this node has lost its quorum. Another node answers them sooner. */
+  /**
+   * Reports an unknown outcome to callers that serve clients, because this node has lost its quorum. Another node can
+   * answer those clients sooner.
+   */
   cutOff(): void {
-    this.#giveUp("noQuorum", (_index, { command }) => command !== undefined);
+    this.#failAsUnknown("noQuorum", (_index, { command }) => command !== undefined);
   }
 
-  /** Answers all callers, because the node has stopped. */
+  /** Completes all commands, because the node has stopped. */
   abandon(): void {
     this.#sweep?.cancel();
     this.#sweep = null;
     for (const command of this.#waiting.splice(0)) refuse(command, "stopped", null);
-    this.#giveUp("stopped", () => true);
+    this.#failAsUnknown("stopped", () => true);
   }
 
   #expire(): void {
     this.#sweep = null;
     const nowMs = this.#clock.monotonicMs();
-    this.#giveUp("timeout", (_index, { deadlineMs }) => deadlineMs <= nowMs);
+    this.#failAsUnknown("timeout", (_index, { deadlineMs }) => deadlineMs <= nowMs);
     if (this.#terms.size > 0) this.#sweep ??= this.#clock.after(timeoutScanMs, () => this.#expire());
   }
 
-  #giveUp(reason: UnknownReason, isHopeless: (index: LogIndex, command: Submitted<Result, Command>) => boolean): void {
-    const hopeless: Submitted<Result, Command>[] = [];
+  #failAsUnknown(
+    reason: UnknownReason,
+    matches: (index: LogIndex, command: Submitted<Result, Command>) => boolean,
+  ): void {
+    const failed: Submitted<Result, Command>[] = [];
     for (const [term, slots] of this.#terms) {
       for (const [index, command] of slots) {
-        if (!isHopeless(index, command)) continue;
-        hopeless.push(command);
-        this.#leave(term, slots, index);
+        if (!matches(index, command)) continue;
+        failed.push(command);
+        this.#remove(term, slots, index);
       }
     }
-    for (const { callback } of hopeless) callback({ kind: "unknown", reason });
+    for (const { callback } of failed) callback({ kind: "unknown", reason });
   }
 
   get #leader(): NodeId | null {
@@ -273,7 +281,7 @@ export class Commands<Result, Command = never> {
   }
 }
 
-/** Tells a command's caller that it is not in the log, and will not be. */
+/** Notifies a command's caller that the command was not appended and will not be. */
 function refuse<Result, Command>(
   command: Submitted<Result, Command> | Proposed,
   reason: Refusal,

@@ -1,5 +1,5 @@
 /**
- * The context that the components of a node, and of a replicated state machine, share.
+ * The contexts shared by the components of a node and by those of a replicated state machine.
  *
  * @module
  */
@@ -11,29 +11,29 @@ import type { StorageStatus } from "../storage/storage.ts";
 import type { RaftNodeOptions } from "./options.ts";
 import type { Timing } from "./timing.ts";
 
-/** What the parts of a {@link RaftNode} share. */
+/** The context shared by the components of a {@link RaftNode}. */
 export interface NodeContext extends Pick<RaftNodeOptions, "id" | "storage" | "clock" | "applier" | "tell"> {
-  /** The latest version that the node understands. */
+  /** The highest cluster version that the node supports. */
   readonly version: number;
-  /** How fast it reacts. */
+  /** The node's timing. */
   readonly timing: Timing;
-  /** Its core, to be read. */
+  /** The core, for reading only. */
   readonly raft: Raft;
-  /** Sends to another node. */
+  /** Sends a message to a peer. */
   readonly send: (message: PeerMessage) => void;
   /** Passes an event to the core, in the next turn. */
   readonly enqueue: (event: RaftEvent) => void;
-  /** Asks for a turn. */
+  /** Schedules a turn of the driver loop. */
   readonly wake: () => void;
-  /** Stops the node for good, because a part of it is broken. */
+  /** Stops the node permanently after a fatal error. */
   readonly fail: (error: unknown) => void;
 }
 
-/** What the parts of a replicated machine share. */
+/** The context shared by the components of a replicated state machine. */
 export interface MachineContext {
   /** See {@link MachineOptions.maxRaftState}. */
   readonly maxRaftStateBytes: number;
-  /** Time. */
+  /** The clock. */
   readonly clock: Clock;
   /** Returns the node whose entries are applied. */
   readonly node: () => {

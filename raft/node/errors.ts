@@ -2,7 +2,8 @@
  * A command can fail in two ways. One that was *not done* can safely be retried on any node. One with an *unknown* outcome may
  * have been executed, or may still be.
  *
- * A node that has lost what it acknowledged, or that differs from the others (`replica_check.ts`), stops with an error.
+ * A node stops with an error if it has lost acknowledged data, or has diverged from the other replicas
+ * (`replica_check.ts`).
  *
  * @module
  */
@@ -13,7 +14,7 @@ import type { RefusalReason } from "../core/message.ts";
 export type NotDoneReason =
   /** "notLeader", "overloaded", "transferringLeadership": the leader did not append the command. */
   | RefusalReason
-  /** Not all members understand it yet: the cluster is being upgraded. */
+  /** Not all members support the command yet: the cluster is being upgraded. */
   | "notUnderstood"
   /** Another leader's entry was committed in the command's place. */
   | "slotLost"
@@ -61,12 +62,12 @@ export type ReadOutcome<Answer> =
   /** Not served. Retrying is safe, here or at `leader`. */
   | { readonly kind: "notDone"; readonly reason: NotDoneReason; readonly leader: NodeId | null };
 
-const notDoneTexts: Readonly<Record<NotDoneReason, string>> = {
+const notDoneMessages: Readonly<Record<NotDoneReason, string>> = {
   notLeader: "this node is not the leader",
-  overloaded: "too many commands wait to be committed; try again later",
+  overloaded: "too many commands are waiting to be committed; try again later",
   transferringLeadership: "leadership is being transferred; try again soon",
   configurationChangeInProgress: "another configuration change is in progress; try again later",
-  notUnderstood: "not all members understand it; start them all with the newest version",
+  notUnderstood: "not all members support it; upgrade all of them to the newest version",
   slotLost: "this node lost leadership, and another entry took the command's place; submit it again",
   tooLarge: "the command is larger than maxCommandBytes",
   diskFull: "the leader's disk is full; free some space, or try again when another node leads",
@@ -76,7 +77,7 @@ const notDoneTexts: Readonly<Record<NotDoneReason, string>> = {
   timeout: "no leader confirmed it in time; try again or ask another node",
 };
 
-const unknownTexts: Readonly<Record<UnknownReason, string>> = {
+const unknownMessages: Readonly<Record<UnknownReason, string>> = {
   timeout: "it was proposed but not decided in time",
   noQuorum: "the leader that proposed it lost its quorum",
   stopped: "this node stopped before it was decided",
@@ -88,15 +89,15 @@ const unknownTexts: Readonly<Record<UnknownReason, string>> = {
 export class NotDoneError extends Error {
   /** The class name, for logs. */
   override readonly name = "NotDoneError";
-  /** Why. */
+  /** Why the command was not executed. */
   readonly reason: NotDoneReason;
   /** The leader, if known: it may accept the command. */
   readonly leader: NodeId | null;
 
-  /** Made by the replicated state machine. */
+  /** Created by the replicated state machine. */
   constructor(reason: NotDoneReason, leader: NodeId | null, options?: ErrorOptions) {
     const hint = leader === null ? "" : `; the leader is ${leader}`;
-    super(`Not done: ${notDoneTexts[reason]}${hint}`, options);
+    super(`Not done: ${notDoneMessages[reason]}${hint}`, options);
     this.reason = reason;
     this.leader = leader;
   }
@@ -106,12 +107,12 @@ export class NotDoneError extends Error {
 export class UnknownOutcomeError extends Error {
   /** The class name, for logs. */
   override readonly name = "UnknownOutcomeError";
-  /** Why. */
+  /** Why the outcome is unknown. */
   readonly reason: UnknownReason;
 
-  /** Made by the replicated state machine. */
+  /** Created by the replicated state machine. */
   constructor(reason: UnknownReason, options?: ErrorOptions) {
-    super(`Cannot tell whether the command was executed: ${unknownTexts[reason]}`, options);
+    super(`Cannot tell whether the command was executed: ${unknownMessages[reason]}`, options);
     this.reason = reason;
   }
 }
@@ -125,13 +126,12 @@ export class LostDataError extends Error {
   /** The class name, for logs. */
   override readonly name = "LostDataError";
 
-  /** Makes the error of member `id`; `reason` says how the loss was found. */
+  /** Creates the error for member `id`; `reason` describes how the loss was detected. */
   constructor(id: NodeId, reason: string) {
+    const name = nameOf(id);
     super(
-      `Cannot go on as ${
-        nameOf(id)
-      }: its data directory lacks data that it has acknowledged (${reason}). Move the directory ` +
-        `away and start ${nameOf(id)} with an empty one: it catches up from the others.`,
+      `Cannot continue as ${name}: its data directory lacks data that it has acknowledged (${reason}). Move the directory ` +
+        `away and start ${name} with an empty one: it catches up from the others.`,
     );
   }
 }

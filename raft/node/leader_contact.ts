@@ -1,5 +1,5 @@
 /**
- * What a node may tell its callers about the leader.
+ * Tracks contact with the leader, so that a node can decide whether to redirect callers or let them wait.
  *
  * @module
  */
@@ -7,7 +7,7 @@ import type { RaftStatus } from "../core/raft.ts";
 import type { EntryId, LogIndex, NodeId, Term } from "../core/types.ts";
 import type { NodeContext } from "./context.ts";
 
-/** After this many heartbeats without a message, the leader may be gone: callers are no longer sent to it. */
+/** After this many missed heartbeats the leader may be gone, and callers are no longer redirected to it. */
 const missedHeartbeats = 3;
 
 /** How long callers wait for a new leader, in milliseconds. Few elections take longer. */
@@ -19,7 +19,7 @@ export class LeaderContact {
   /** Ticks since {@link leader} was last known, or since the start. */
   #ticksWithout = 0;
   #lastLeader: NodeId | null = null;
-  /** The commit index and term of the first leader since the start, as first heard; null before. */
+  /** The commit index and term at the first contact with a leader since startup; null until then. */
   #firstHeard: EntryId | null = null;
 
   /** Starts without a leader. */
@@ -38,7 +38,7 @@ export class LeaderContact {
     return missedHeartbeats * this.#node.timing.heartbeatTicks;
   }
 
-  /** Whether callers should wait, because this node will soon lead or know the leader. */
+  /** Whether callers should wait, because an election is likely to complete soon. */
   get isElecting(): boolean {
     const { id, raft, timing } = this.#node;
     if (this.leader !== null || this.#ticksWithout * timing.tickMs > electionMs) return false;
@@ -46,23 +46,24 @@ export class LeaderContact {
     return this.#lastLeader !== id || !isCutOff({ id, role, leader, votedFor });
   }
 
-  /** Notes what a leader of `term`, possibly this node, has committed. */
+  /** Records the commit index of a leader of `term`, which may be this node. */
   heard(commitIndex: LogIndex, term: Term): void {
     this.#firstHeard ??= { index: commitIndex, term };
   }
 
   /**
-   * Whether a state up to `applied` has all that was committed when this node first heard from a leader after its start.
+   * Whether the state at `applied` includes everything that was committed when this node first heard from a leader
+   * after startup.
    *
-   * A new leader knows what is committed only once an entry of its own term is (thesis section 6.4), so such an entry
-   * must be applied, too.
+   * A new leader knows its commit index only once an entry of its own term is committed (thesis section 6.4), so such
+   * an entry must be applied too.
    */
   hasCaughtUp(applied: EntryId): boolean {
     const first = this.#firstHeard;
     return first !== null && applied.index >= first.index && applied.term >= first.term;
   }
 
-  /** Called at each tick, before the core's. */
+  /** Called at each tick, before the core ticks. */
   tick(): void {
     const { leader } = this;
     if (leader !== null) {
@@ -74,8 +75,8 @@ export class LeaderContact {
 }
 
 /**
- * Whether a node was a leader or candidate of the current term and has lost contact with the quorum. Other nodes then
- * know better what becomes of its log.
+ * Whether a node was a leader or candidate of the current term and has lost contact with the quorum. Other nodes will
+ * then learn the outcome of its uncommitted entries before it does.
  */
 export function isCutOff(
   { id, role, leader, votedFor }: Pick<RaftStatus, "id" | "role" | "leader" | "votedFor">,
@@ -88,6 +89,8 @@ export function successorIn(
   { progress, configuration: { voters } }: Pick<RaftStatus, "progress" | "configuration">,
   silentTicks: number,
 ): NodeId | null {
-  const able = progress.filter((one) => voters.includes(one.id) && one.matchIndex > 0 && one.silentTicks < silentTicks);
-  return able.toSorted((one, other) => other.matchIndex - one.matchIndex)[0]?.id ?? null;
+  const eligible = progress.filter((peer) =>
+    voters.includes(peer.id) && peer.matchIndex > 0 && peer.silentTicks < silentTicks
+  );
+  return eligible.toSorted((left, right) => right.matchIndex - left.matchIndex)[0]?.id ?? null;
 }

@@ -1,15 +1,15 @@
 /**
- * Writes the log, one batch at a time, and handles a disk that is full or does not answer.
+ * Writes the log, one batch at a time, and handles a full or stalled disk.
  *
- * A write that found no room is retried until there is some. An fsync is never retried; see `storage/disk_space.ts`.
- * Until the batch is durable, the node does nothing that relies on it: it acknowledges no entry of it, grants no vote,
- * does not count its own copy towards a quorum, and applies none of it. Heartbeats and reads need no disk, so they go
- * on.
+ * A write that fails for lack of space is retried until it succeeds. An fsync is never retried; see
+ * `storage/disk_space.ts`. Until the batch is durable, the node does nothing that relies on it: it does not acknowledge
+ * or apply its entries, grant a vote, or count its own copy towards a quorum. Heartbeats and reads need no disk, so
+ * they continue.
  *
- * A leader with a full disk takes no more commands. If a quorum has stored the batch that the leader could not write,
- * for lack of room or within {@link patienceTimeouts} election timeouts, the leader transfers leadership to one of
- * those voters. Otherwise the leader stays: voters with full disks cannot store a vote, so the cluster would have no
- * leader, and no reads.
+ * A leader with a full disk refuses new commands. If the leader cannot write a batch, for lack of space or within
+ * {@link maxWriteTimeouts} election timeouts, and a quorum has stored that batch, it transfers leadership to one of
+ * those voters. Otherwise it remains leader: voters with full disks cannot store a vote, so the cluster would be left
+ * without a leader and could not serve reads.
  *
  * @module
  */
@@ -21,31 +21,30 @@ import type { NodeId } from "../core/types.ts";
 import type { NodeContext } from "./context.ts";
 import { DiskFullError } from "../storage/storage.ts";
 
-/** How many election timeouts a write may take before the leader looks for a voter with a better disk. */
-const patienceTimeouts = 2;
+/** How many election timeouts a write may take before the leader tries to transfer leadership. */
+const maxWriteTimeouts = 2;
 
-/** Writes batches, and retries the one that found no room. */
+/** Writes batches, and retries a batch that failed because the disk is full. */
 export class LogWriter {
   readonly #node: NodeContext;
-  /** The batch that is not durable yet; null when all is. */
+  /** The batch that is not durable yet; null if there is none. */
   #batch: PersistBatch | null = null;
   #writing: Promise<void> | null = null;
-  /** Election timeouts since #batch was handed over. */
+  /** Election timeouts since #batch was submitted. */
   #timeouts = 0;
   #isFull = false;
   #isStopped = false;
 
-  /** Makes a writer with nothing to write. */
   constructor(node: NodeContext) {
     this.#node = node;
   }
 
-  /** Whether the last attempt found no room. */
+  /** Whether the last attempt failed because the disk is full. */
   get isFull(): boolean {
     return this.#isFull;
   }
 
-  /** Resolves when the write in flight ends; null when there is none. */
+  /** Resolves when the write in flight completes; null when there is none. */
   get writing(): Promise<void> | null {
     return this.#writing;
   }
@@ -59,21 +58,21 @@ export class LogWriter {
   }
 
   /**
-   * Called once per election timeout. Retries a write that found no room. Returns the voter that should lead instead of
-   * this leader, or null.
+   * Called once per election timeout. Retries a write that failed because the disk is full. Returns the voter to
+   * transfer leadership to, or null.
    */
   tick({ configuration, progress }: Pick<RaftStatus, "configuration" | "progress">): NodeId | null {
     const batch = this.#batch;
     if (batch === null) return null;
     this.#timeouts++;
     if (this.#writing === null) this.#try(batch);
-    if (!this.#isFull && this.#timeouts < patienceTimeouts) return null;
+    if (!this.#isFull && this.#timeouts < maxWriteTimeouts) return null;
     const hasBatch = (voter: NodeId): boolean =>
       progress.some(({ id, matchIndex }) => id === voter && matchIndex >= batch.last.index);
     return hasQuorum(configuration, hasBatch) ? configuration.voters.find(hasBatch) ?? null : null;
   }
 
-  /** Sends and reports nothing from here on, not even when the write in flight ends. */
+  /** Stops sending messages and reporting to the core, even when the write in flight completes. */
   stop(): void {
     this.#isStopped = true;
   }
@@ -89,7 +88,7 @@ export class LogWriter {
       },
       (error) => {
         this.#writing = null;
-        if (error instanceof DiskFullError) this.#refused(error);
+        if (error instanceof DiskFullError) this.#onDiskFull(error);
         else fail(error);
       },
     );
@@ -97,14 +96,14 @@ export class LogWriter {
 
   #written({ messagesAfterPersist, last }: PersistBatch): void {
     const { send, enqueue, tell } = this.#node;
-    if (this.#isFull) tell?.("roomAgain", "There is room on the disk again");
+    if (this.#isFull) tell?.("roomAgain", "The disk has free space again");
     this.#batch = null;
     this.#isFull = false;
     for (const message of messagesAfterPersist) send(message);
     enqueue({ type: "persisted", last });
   }
 
-  #refused(error: DiskFullError): void {
+  #onDiskFull(error: DiskFullError): void {
     if (!this.#isFull) this.#node.tell?.("diskFull", error.message);
     this.#isFull = true;
   }

@@ -37,33 +37,33 @@ export interface ManagedNode {
   readIndex(callback: ReadIndexCallback, timeoutMs: number): void;
 }
 
-/** What other nodes may read of a running node's log. It changes while the node runs. */
+/** The part of a running node's state that other nodes may read. It is a live view, not a copy. */
 export interface ReadableState {
   /** Latest term the node has seen. */
   readonly currentTerm: Term;
   /** Its log. */
   readonly log: {
-    /** Index of the first entry that is not compacted away. */
+    /** Index of the first entry that has not been compacted. */
     readonly firstIndex: LogIndex;
     /** The last entry. */
     readonly last: EntryId;
-    /** Term of the entry at `index`; undefined if it is compacted away or does not exist yet. */
+    /** Term of the entry at `index`; undefined if the entry has been compacted or does not exist yet. */
     termAt(index: LogIndex): Term | undefined;
-    /** Entries from index `from` on. */
+    /** Returns entries starting at index `from`. */
     slice(from: LogIndex, maxEntries: number, maxBytes: number): readonly Entry[];
   };
 }
 
-/** Decides whether a node takes part, and with which member id; see `raft/members/`. */
+/** Decides whether a node participates in a cluster, and with which member id; see `raft/members/`. */
 export interface MembersPort {
   /**
-   * Resolves when the node belongs to a cluster: to the cluster's first entry if the node's log may lack it. Before,
-   * the node receives and sends nothing. Rejects with the error that stops the node.
+   * Resolves once the node belongs to a cluster, with the cluster's first entry if the node's log may lack it. Until
+   * then the node neither sends nor receives messages. Rejects with the error that stops the node.
    */
   readonly entered: Promise<ConfigurationEntry | null>;
-  /** What the node waits for and what to do next, as text for operators; empty for a member in service. */
+  /** A message for operators: what the node is waiting for and what to do next. Empty for an active member. */
   readonly waiting: string;
-  /** Whether another cluster continues this one: the node serves nothing. */
+  /** Whether a successor cluster has replaced this one. If so, the node serves no requests. */
   readonly isContinued?: boolean;
   /** Called once with the node, before it runs. */
   attach(node: ManagedNode): void;
@@ -72,17 +72,18 @@ export interface MembersPort {
   /** Called once per election timeout. */
   tick(): void;
   /**
-   * Raises the cluster's version if all members understand it, and were found to at each call of the last
-   * `understoodForMs`, 0 unless given. Resolves to the obstacle, or null. See `core/version.ts`.
+   * Raises the cluster version if all members support `version`, and have supported it at every call during the last
+   * `understoodForMs` (default 0). Resolves to null on success, otherwise to the reason for the failure. See
+   * `core/version.ts`.
    */
   raiseVersion(version: number, understoodForMs?: number): Promise<VersionObstacle | null>;
 }
 
 /**
- * How long all members must have understood a version before a leader raises the cluster's to it unasked, in milliseconds: the time in
- * which an operator may find out that the older release was better.
+ * How long all members must have supported a version before a leader raises the cluster version automatically, in
+ * milliseconds. Until then an operator can still roll back to the older release.
  */
 export const defaultUpgradeAfterMs: number = 10 * 60 * 1000;
 
-/** Why a cluster's version cannot be raised. */
+/** The reason why the cluster version cannot be raised. */
 export type VersionObstacle = "notUnderstood" | "notLeader" | "configurationChangeInProgress";

@@ -7,11 +7,12 @@
  *     commands ─────────────────────────> propose ┘                         │
  *                                 └───────────── persisted, applied, chunks ┘
  *
- * The inbox collects events, and `commands.ts` commands. One *turn*, a microtask, passes them all on to the core, so that what
- * arrives together costs one write and one message per follower. A turn is synchronous. Disk writes and snapshots report back through the inbox.
+ * The inbox queues events, and `commands.ts` queues commands. One *turn*, a microtask, passes them all to the core, so
+ * that everything that arrives together is batched into one write and one message per follower. A turn is synchronous.
+ * Disk writes and snapshots report their completion through the inbox.
  *
- * A failure is final (fail-stop). When the disk refuses a write, an invariant is broken or the state machine throws,
- * the node answers all waiting callers, closes its transport and does nothing more.
+ * Failures are fail-stop. When a disk write fails, an invariant is broken or the state machine throws, the node
+ * completes all pending calls, closes its transport and does nothing more.
  *
  * @module
  */
@@ -22,7 +23,7 @@ import type { Ready } from "../core/ready.ts";
 import type { Configuration, ConfigurationEntry, LogIndex, NodeId, SnapshotMeta, Term } from "../core/types.ts";
 import { currentVersion } from "../core/version.ts";
 import { ApplyQueue } from "./apply.ts";
-import { Commands, type CommandTaker, type NodeCommands, type ProposeCallback } from "./commands.ts";
+import { type CommandHost, Commands, type NodeCommands, type ProposeCallback } from "./commands.ts";
 import { LostDataError } from "./errors.ts";
 import { LeaderContact, successorIn } from "./leader_contact.ts";
 import { LogWriter } from "./log_writer.ts";
@@ -38,15 +39,15 @@ import { Ticker } from "./ticker.ts";
 import type { Timer } from "../ports/clock.ts";
 import type { StorageStatus } from "../storage/storage.ts";
 
-/** How long the state machine may run before the event loop gets its turn, in milliseconds. */
+/** How long the state machine may run before it yields to the event loop, in milliseconds. */
 const applySliceMs = 5;
 
-/** When to retry commands for which the log had no room, in milliseconds. */
+/** Delay before retrying commands that exceeded the log quota, in milliseconds. */
 const paceMs = 5;
 
 /**
- * A message whose term is further ahead than this is refused. No cluster holds that many elections, and one such
- * message could use up all terms.
+ * A message whose term exceeds the current term by more than this is refused. No cluster holds that many elections, and
+ * one such message could exhaust the range of terms.
  */
 const maxTermStep = 2 ** 32;
 
@@ -54,7 +55,7 @@ const maxTermStep = 2 ** 32;
 export class RaftNode implements ManagedNode, AsyncDisposable {
   /** This node's member id. */
   readonly id: NodeId;
-  /** The latest version that this node understands; see `core/version.ts`. */
+  /** The highest cluster version that this node supports; see `core/version.ts`. */
   readonly version: number;
   readonly #options: RaftNodeOptions;
   readonly #timing: Timing;
@@ -71,7 +72,7 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
   #isTurnDue = false;
   /** Runs a turn after the event loop has served timers and sockets. */
   #turnTimer: Timer | null = null;
-  /** Runs a turn for commands that found no room in the log. */
+  /** Runs a turn to retry commands that exceeded the log quota. */
   #paceTimer: Timer | null = null;
   /** The last index reported to the core as applied; <= appliedIndex. */
   #reportedIndex: LogIndex;
@@ -79,16 +80,16 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
   #failure: Error | null = null;
   #transportClosed: Promise<void> | null = null;
   #ticks = 0;
-  /** Set by {@link #begin}. Before, ticks only end the patience of callers. */
+  /** Set by {@link #participate}. Until then, ticks only time out waiting callers. */
   #isParticipating = false;
-  /** What `members` was last told. */
+  /** The view last reported to `members`. */
   #lastView: { readonly leader: NodeId | null; readonly configuration: Configuration } | null = null;
   /** Resolves {@link handOver}. */
-  #onSucceeded: (() => void) | null = null;
-  /** What `onStatus` was last told. */
+  #onHandedOver: (() => void) | null = null;
+  /** The status last reported to `onStatus`. */
   #lastStatus: { readonly role: string; readonly term: Term; readonly leader: NodeId | null };
 
-  /** Makes a node that does nothing until {@link run}. Call no other method before. */
+  /** Creates a node that does nothing until {@link run}, which must be the first method called. */
   constructor(options: RaftNodeOptions) {
     const { id, storage, transport, clock, random, version = currentVersion } = options;
     this.id = id;
@@ -118,13 +119,13 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
     this.#reportedIndex = storage.initial.snapshot.last.index;
     this.#lastStatus = { role: "follower", term: storage.initial.hardState.currentTerm, leader: null };
     this.#ticker = new Ticker(clock, this.#timing.tickMs, () => this.#tick(), context.wake);
-    this.#reads = new Reads(random, 2 * electionTimeoutMs(this.#timing), (askedMs) => {
+    this.#reads = new Reads(random, 2 * electionTimeoutMs(this.#timing), (requestTimesMs) => {
       const nowMs = clock.monotonicMs();
-      for (const startedMs of askedMs) options.metrics?.instruments.reads.record(nowMs - startedMs);
+      for (const startedMs of requestTimesMs) options.metrics?.instruments.reads.record(nowMs - startedMs);
     });
   }
 
-  /** Makes a node and runs it. */
+  /** Creates a node and runs it. */
   static async start(options: RaftNodeOptions): Promise<RaftNode> {
     const node = new RaftNode(options);
     await node.run();
@@ -132,8 +133,8 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
   }
 
   /**
-   * Restores the stored snapshot, if there is one, then takes part in the cluster. Call it once. Rejects when the
-   * snapshot cannot be restored; the transport is then not started.
+   * Restores the stored snapshot, if there is one, then starts participating in the cluster. Call it once. Rejects
+   * without starting the transport if the snapshot cannot be restored.
    */
   async run(): Promise<void> {
     const { storage, applier } = this.#options;
@@ -144,18 +145,18 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
     if (this.#state !== "running") return;
     this.#ticker.start();
     const { members } = this.#options;
-    if (members === undefined) this.#begin(null);
-    else members.entered.then((entry) => this.#begin(entry), (error) => this.fail(error));
+    if (members === undefined) this.#participate(null);
+    else members.entered.then((entry) => this.#participate(entry), (error) => this.fail(error));
   }
 
-  /** Takes part from here on. Before, the node receives and sends nothing. */
-  #begin(firstEntry: ConfigurationEntry | null): void {
+  /** Starts participating in the cluster. Until then the node neither sends nor receives messages. */
+  #participate(firstEntry: ConfigurationEntry | null): void {
     if (this.#state !== "running") return;
     this.#options.transport.start(
       (message) => this.#deliver(message),
       (peer) => this.#enqueue({ type: "peerGone", peer }),
     );
-    // Ticks that are due already must not count as silence of a leader.
+    // Discard overdue ticks: they must not count towards the election timeout.
     this.#ticker.stop();
     this.#ticker.start();
     this.#isParticipating = true;
@@ -164,7 +165,7 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
     this.wake();
   }
 
-  /** Whether the node takes part. */
+  /** The node's lifecycle state. */
   get state(): NodeState {
     return this.#state;
   }
@@ -189,7 +190,7 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
     return this.#contact.leader;
   }
 
-  /** Whether callers should wait, because this node will soon lead or know the leader. */
+  /** Whether callers should wait, because an election is likely to complete soon. */
   get isElecting(): boolean {
     return this.#contact.isElecting;
   }
@@ -200,14 +201,14 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
   }
 
   /**
-   * Whether this node's state is recent enough to read without asking a leader. The node must be a member, and must
-   * have applied all that was committed when it first heard from a leader after its start.
+   * Whether this node's state is recent enough to read without contacting a leader. The node must be a member, and must
+   * have applied everything that was committed when it first heard from a leader after startup.
    */
   get hasCaughtUp(): boolean {
     return this.#contact.hasCaughtUp(this.#applyQueue.readable) && (this.#options.members?.waiting ?? "") === "";
   }
 
-  /** The version that the cluster uses: no entry after this point is of a later one. */
+  /** The cluster version in the latest configuration. Subsequent entries use no feature of a higher version. */
   get clusterVersion(): number {
     return this.#raft.log.configuration.version;
   }
@@ -218,19 +219,19 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
   }
 
   /**
-   * Why the node takes no commands; null if it does.
+   * Why the node refuses commands; null if it accepts them.
    *
    * @internal
    */
-  get refusal(): CommandTaker["refusal"] {
+  get refusal(): CommandHost["refusal"] {
     if (this.#state !== "running") return { reason: "stopped", leader: null };
     if (this.#writer.isFull && this.#raft.role === "leader") return { reason: "diskFull", leader: this.id };
     return this.isOutdated ? { reason: "notLeader", leader: this.#otherLeader } : null;
   }
 
   /**
-   * Calls back when reading the state machine is linearizable. The callback must read at once. Works on every node that
-   * knows a leader. Asks again until `timeoutMs` when no answer comes.
+   * Calls back when reading the state machine is linearizable. The callback must read synchronously. Works on every
+   * node that knows a leader. Retries unanswered requests until `timeoutMs` has passed.
    */
   readIndex(callback: ReadIndexCallback, timeoutMs: number): void {
     if (this.#state !== "running") return callback({ kind: "refused", reason: "stopped", leader: null });
@@ -240,8 +241,8 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
   }
 
   /**
-   * Like {@link readIndex}, but calls back at once on a leader whose lease holds and which has applied all committed
-   * entries (thesis section 6.4.1).
+   * Like {@link readIndex}, but calls back immediately on a leader that holds a valid lease and has applied all
+   * committed entries (thesis section 6.4.1).
    */
   readLease(callback: ReadIndexCallback, timeoutMs: number): void {
     const index = this.#state === "running" && !this.isOutdated
@@ -252,7 +253,7 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
     callback({ kind: "ready", index });
   }
 
-  /** Changes the members through joint consensus; `accepted` means that the change has begun. */
+  /** Changes the membership through joint consensus; `accepted` means that the change has started. */
   changeConfiguration(membership: Membership, callback: ProposeCallback): void {
     if (this.#state !== "running") return callback({ kind: "refused", reason: "stopped", leader: null });
     let outcome: ProposalOutcome;
@@ -267,21 +268,22 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
     else callback({ kind: "accepted", entry: outcome });
   }
 
-  /** Transfers leadership to another voter, if this node leads; `onStatus` tells whether it worked. */
+  /** Transfers leadership to another voter, if this node leads; `onStatus` reports whether it worked. */
   transferLeadership(to: NodeId): void {
     this.#enqueue({ type: "transferLeader", to });
   }
 
   /**
-   * Transfers leadership to the voter with the longest log, before this node stops. Callers then wait for a moment
-   * instead of an election timeout. Resolves when another node leads, when no node can, or after an election timeout.
+   * Transfers leadership to the voter with the longest log. Call it before stopping this node, so that clients wait
+   * only briefly instead of a full election timeout. Resolves when another node leads, when no node is eligible, or
+   * after an election timeout.
    */
   async handOver(): Promise<void> {
     const successor = successorIn(this.#raft.status(), this.#timing.electionTimeoutTicks);
     const timeoutMs = electionTimeoutMs(this.#timing);
     if (successor === null || this.#state !== "running") return;
     const { promise, resolve } = Promise.withResolvers<void>();
-    this.#onSucceeded = resolve;
+    this.#onHandedOver = resolve;
     this.transferLeadership(successor);
     const timer = this.#options.clock.after(timeoutMs, resolve);
     await promise;
@@ -294,8 +296,8 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
   }
 
   /**
-   * Stores a snapshot of the applier. Once it is durable, the log drops the entries that it covers. One call at a time.
-   * Resolves to false when the disk has no room for it or the node has stopped.
+   * Stores a snapshot of the applier. Once it is durable, the log drops the entries that it covers. Calls must not
+   * overlap. Resolves to false if the disk is full or the node has stopped.
    */
   async saveSnapshot(snapshot: SnapshotMeta, chunks: AsyncIterable<Uint8Array>): Promise<boolean> {
     return this.#state === "running" && await this.#exchange.save(snapshot, chunks);
@@ -325,7 +327,7 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
     return { ...status, state: this.#state, waiting, agreedIndex, isDiskFull, storage };
   }
 
-  /** What the disk stores. */
+  /** Returns the status of the node's storage. */
   storageStatus(): StorageStatus {
     return this.#options.storage.status();
   }
@@ -335,7 +337,7 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
     return this.#options.storage.logBytesThrough(index);
   }
 
-  /** Stops the node and answers all waiting callers. Resolves when transport and storage are no longer in use. */
+  /** Stops the node and completes all pending calls. Resolves when transport and storage are no longer in use. */
   async stop(): Promise<void> {
     this.#halt("stopped", null);
     await Promise.allSettled([
@@ -351,7 +353,7 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
     await this.stop();
   }
 
-  /** Stops the node for good, because a part of it is broken. */
+  /** Stops the node permanently after a fatal error. */
   fail(error: unknown): void {
     const state = error instanceof DivergenceError ? "diverged" : "failed";
     this.#halt(state, error instanceof Error ? error : new Error(String(error)));
@@ -369,7 +371,7 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
     if (message.type === "AppendEntries" && message.term >= this.#raft.currentTerm) {
       this.#contact.heard(message.leaderCommit, message.term);
     }
-    // Drops the message. The leader notices at its next heartbeat and sends the entries again.
+    // Over quota, the message is dropped. The leader notices at its next heartbeat and resends the entries.
     const isOverQuota = message.type === "AppendEntries" && message.entries.length > 0 &&
       this.#options.logQuota?.isExceeded === true;
     if (!isOverQuota) this.#enqueue({ type: "message", message });
@@ -392,13 +394,13 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
   /** Ticks until the next one that can have an effect. */
   get #idleTicks(): number {
     const { leader, ticksToHeartbeat, ticksSinceLeader } = this.#raft;
-    const isAsked = this.#commands.hasWaiting || this.#reads.isBusy;
-    if (!this.#isParticipating && !isAsked) return this.#timing.electionTimeoutTicks;
-    if (leader === null || isAsked) return 1;
+    const hasRequests = this.#commands.hasWaiting || this.#reads.isBusy;
+    if (!this.#isParticipating && !hasRequests) return this.#timing.electionTimeoutTicks;
+    if (leader === null || hasRequests) return 1;
     return ticksToHeartbeat ?? Math.max(1, this.#contact.silenceTicks + 1 - ticksSinceLeader);
   }
 
-  /** A node that is the only voter campaigns at once, without waiting for an election timeout. */
+  /** A node that is the only voter campaigns immediately, without waiting for an election timeout. */
   #campaignIfAlone(): void {
     const { voters, outgoing } = this.#raft.status().configuration;
     if (voters.length !== 1 || voters[0] !== this.id || outgoing.length > 0) return;
@@ -417,14 +419,14 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
   }
 
   /**
-   * Asks for a turn.
+   * Schedules a turn.
    *
    * @internal
    */
   wake(): void {
     if (this.#isTurnDue || this.#state !== "running") return;
     this.#isTurnDue = true;
-    // Callers that continue in microtasks would keep timers and sockets waiting. Let those run first.
+    // Callers that continue in microtasks would starve timers and sockets. Let those run first.
     if (this.#ticker.isOverdue()) this.#turnLater();
     else queueMicrotask(() => this.#turn());
   }
@@ -478,8 +480,8 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
   }
 
   /**
-   * Whether the log may contain entries that this node does not understand (`core/version.ts`), or another cluster continues this
-   * one (`members/continued.ts`). It then serves no clients.
+   * Whether the log may contain entries that this node does not support (`core/version.ts`), or a successor cluster has
+   * replaced this one (`members/continued.ts`). If so, the node serves no clients.
    */
   get isOutdated(): boolean {
     return this.clusterVersion > this.version || this.#options.members?.isContinued === true;
@@ -490,15 +492,14 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
   }
 
   /**
-   * Proposes waiting commands, as far as the log has room. A node that is not the leader passes all on, and the core
-   * refuses them.
+   * Proposes queued commands within the log quota. A non-leader passes all of them to the core, which refuses them.
    */
   #propose(): void {
     const { logQuota, clock } = this.#options;
     const { role, log } = this.#raft;
-    const room = role === "leader" ? logQuota : undefined;
-    const taken = this.#commands.append(this.#raft, clock.wallMs(), room?.bytes(log.unpersistedBytes) ?? Infinity);
-    room?.fill(taken);
+    const quota = role === "leader" ? logQuota : undefined;
+    const usedBytes = this.#commands.append(this.#raft, clock.wallMs(), quota?.bytes(log.unpersistedBytes) ?? Infinity);
+    quota?.fill(usedBytes);
     if (!this.#commands.hasWaiting) return;
     this.#paceTimer ??= clock.after(paceMs, () => {
       this.#paceTimer = null;
@@ -528,15 +529,15 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
   }
 
   /**
-   * Called once per election timeout. Retries a write that found no room, and transfers leadership to a voter with a
-   * better disk.
+   * Called once per election timeout. Retries a write that failed because the disk is full, and transfers leadership if
+   * another voter has a healthier disk.
    */
   #tickWriter(): void {
     const successor = this.#writer.tick(this.#raft.status());
     if (successor !== null) this.#enqueue({ type: "transferLeader", to: successor });
   }
 
-  /** Tells the core what is applied. Returns whether the core has new effects. */
+  /** Reports the applied index to the core. Returns whether the core has new effects. */
   #reportApplied(): boolean {
     const index = this.#applyQueue.appliedIndex;
     if (index <= this.#reportedIndex) return false;
@@ -551,7 +552,7 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
       this.#lastView = { leader, configuration };
       this.#options.members?.changed(this.#lastView);
     }
-    if (role !== "leader" && leader !== null) this.#onSucceeded?.();
+    if (role !== "leader" && leader !== null) this.#onHandedOver?.();
     const last = this.#lastStatus;
     if (role === last.role && term === last.term && leader === last.leader) return;
     this.#lastStatus = { role, term, leader };
@@ -575,7 +576,7 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
     this.#transportClosed = this.#options.transport[Symbol.asyncDispose]().catch(() => {});
     this.#commands.abandon();
     this.#reads.abandon();
-    this.#onSucceeded?.();
+    this.#onHandedOver?.();
     this.#options.onStopped?.(reason);
   }
 }

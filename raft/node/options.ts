@@ -40,56 +40,56 @@ export const defaultLimits: RaftLimits = {
 /** Limits the growth of the log. Without one the log grows without limit. */
 export interface LogQuota {
   /**
-   * Returns how many bytes of commands a leader may append now; the last command may exceed them. At 0 or below commands
-   * wait. `unwrittenBytes` of the leader's log have not been passed to a write yet.
+   * Returns how many bytes of commands a leader may append now; the last command may exceed the quota. If the result is
+   * 0 or less, commands wait. `unwrittenBytes` is the size of the entries that have not been passed to a write yet.
    */
   bytes(unwrittenBytes: number): number;
-  /** Notes that a leader has appended `bytes` of commands. */
+  /** Records that a leader has appended `bytes` of commands. */
   fill(bytes: number): void;
   /** Whether a follower must reject entries for now. */
   readonly isExceeded: boolean;
 }
 
-/** What committed entries are applied to; in Balsa a `StateMachineDriver`. */
+/** Applies committed entries to a state; Balsa's implementation is `StateMachineDriver`. */
 export interface Applier {
   /** Applies committed entries of every kind, in order. An exception stops the node. */
   apply(entries: readonly Entry[]): void;
-  /** Replaces the whole state by a snapshot. No entry is applied meanwhile. A rejection stops the node. */
+  /** Replaces the whole state with a snapshot. No entry is applied meanwhile. A rejection stops the node. */
   restore(snapshot: SnapshotMeta, chunks: AsyncIterable<Uint8Array>): Promise<void>;
 }
 
-/** The ports and settings of a node, without what concerns its state machine. */
+/** The ports and settings of a node, excluding those of its state machine. */
 export interface NodePorts {
   /** This node's member id. */
   readonly id: NodeId;
   /** Stable storage. The node does not close it. */
   readonly storage: Storage;
-  /** Messages. The node starts and closes the transport, because a failed node must fall silent. */
+  /** Carries messages to and from peers. The node starts and closes it, because a failed node must stop sending. */
   readonly transport: Transport;
   /** Measures time. */
   readonly clock: Clock;
   /** Randomness for election timeouts. */
   readonly random: Random;
-  /** How fast a node reacts; default {@link defaultTiming}. */
+  /** Tick, heartbeat and election timing; default {@link defaultTiming}. */
   readonly timing?: Partial<Timing> | undefined;
   /** The core's limits; default {@link defaultLimits}. */
   readonly limits?: Partial<RaftLimits> | undefined;
-  /** The latest version that the node understands; default: that of this program. See `core/version.ts`. */
+  /** The highest cluster version that the node supports; defaults to that of this release. See `core/version.ts`. */
   readonly version?: number | undefined;
-  /** Decides whether the node takes part; by default it does at once. */
+  /** Decides when the node starts participating; by default it does so immediately. */
   readonly members?: MembersPort | undefined;
-  /** Told events for operators. */
+  /** Receives events for operators. */
   readonly tell?: Tell | undefined;
-  /** Receives measurements. */
+  /** Receives metrics. */
   readonly metrics?: NodeMetrics | undefined;
 }
 
 /** The options of {@link RaftNode.start}. */
 export interface RaftNodeOptions extends NodePorts {
-  /** What committed entries are applied to. */
+  /** Applies committed entries. */
   readonly applier: Applier;
   /**
-   * The commands of the state machine on top; by default those of {@link RaftNode.propose} only.
+   * Tracks the commands of the state machine above; by default only those of {@link RaftNode.propose} are tracked.
    *
    * @internal
    */
@@ -107,13 +107,13 @@ export interface MachineOptions<Command, Result, Query = never, Answer = never> 
   /** The machine, in its initial state. The log and snapshots restore its last state. */
   readonly machine: StateMachine<Command, Result, Query, Answer>;
   /**
-   * Bytes of log on disk beyond which a snapshot is taken; -1 for never. 32 MiB by default. Only entries after the newest
-   * snapshot count. The log stays below four times this size, or the size of the state if that is larger, because a leader
-   * slows commands down; see `snapshots.ts`. The data directory also holds the two newest snapshots, the log back to the older
-   * one, and 20 to 28 KiB however small all that is.
+   * Log size on disk, in bytes, above which a snapshot is taken; -1 for never, 32 MiB by default. Only entries after
+   * the newest snapshot count. The leader applies backpressure to keep the log below four times this size, or below the
+   * size of the state if that is larger; see `snapshots.ts`. The data directory also holds the two newest snapshots,
+   * the log back to the older one, and a fixed overhead of 20 to 28 KiB.
    */
   readonly maxRaftState?: number | undefined;
-  /** Longest encoded command in bytes; 1.5 MiB by default, and at most 3 MiB, to fit a peer's frame. */
+  /** Maximum size of an encoded command in bytes; 1.5 MiB by default, and at most 3 MiB, to fit a peer's frame. */
   readonly maxCommandBytes?: number | undefined;
   /** Default timeout of submits and reads, in milliseconds; 10,000 by default. */
   readonly timeoutMs?: number | undefined;

@@ -1,9 +1,9 @@
 /**
- * Linearizable reads without a log entry (thesis section 6.4), the driver's part. Reads that arrive in one turn share a
- * round. A round without an answer is asked again. A read is served once the state machine has applied its index.
+ * The driver's part of linearizable reads without a log entry (thesis section 6.4). Reads that arrive in one turn share
+ * a round. An unanswered round is retried. A read is served once the state machine has applied its index.
  *
- * A repeated round gets a *new* context. The answer to the old one may have been on its way while this process was
- * paused and other clients wrote. Taken for the answer to the new round, it would allow a stale read.
+ * A retry gets a *new* context. The reply to the old round may have been in transit while this process was paused and
+ * other clients wrote. Mistaking it for the reply to the new round would allow a stale read.
  *
  * @module
  */
@@ -26,7 +26,7 @@ export type ReadIndexCallback = (outcome: ReadIndexOutcome) => void;
 
 interface Reader {
   readonly callback: ReadIndexCallback;
-  readonly askedMs: number;
+  readonly requestedMs: number;
   readonly deadlineMs: number;
 }
 
@@ -41,10 +41,10 @@ interface Confirmed {
   readonly readers: readonly Reader[];
 }
 
-/** Reads in all stages: waiting for the next turn, asked for, and confirmed but ahead of the state machine. */
+/** Reads in all stages: waiting for the next turn, for confirmation, or for the state machine to apply their index. */
 export class Reads {
   readonly #retryMs: number;
-  readonly #onServed: (askedMs: readonly number[]) => void;
+  readonly #onServed: (requestedMs: readonly number[]) => void;
   #waiting: Reader[] = [];
   /** By ascending context; few. */
   #rounds: Round[] = [];
@@ -52,21 +52,21 @@ export class Reads {
   #nextContext: number;
 
   /**
-   * `retryMs` is how long to wait for an answer. `onServed` gets the times at which the served reads were asked for.
-   * Contexts start at a random number, so that this process does not accept an answer meant for an earlier one.
+   * `retryMs` is how long to wait for a reply. `onServed` receives the times at which the served reads were requested.
+   * Contexts start at a random number, so that this process does not accept a reply meant for an earlier process.
    */
-  constructor(random: Random, retryMs: number, onServed: (askedMs: readonly number[]) => void = () => {}) {
+  constructor(random: Random, retryMs: number, onServed: (requestedMs: readonly number[]) => void = () => {}) {
     this.#retryMs = retryMs;
     this.#onServed = onServed;
     this.#nextContext = 1 + Math.floor(random.next() * 2 ** 31) * 2 ** 20;
   }
 
   /** Adds a read to the next round. */
-  add(callback: ReadIndexCallback, askedMs: number, timeoutMs: number): void {
-    this.#waiting.push({ callback, askedMs, deadlineMs: askedMs + timeoutMs });
+  add(callback: ReadIndexCallback, requestedMs: number, timeoutMs: number): void {
+    this.#waiting.push({ callback, requestedMs, deadlineMs: requestedMs + timeoutMs });
   }
 
-  /** Begins one round for all waiting reads. */
+  /** Starts one round for all waiting reads. */
   stepAll(step: (event: RaftEvent) => void, nowMs: number): void {
     if (this.#waiting.length === 0) return;
     const context = this.#nextContext++;
@@ -75,7 +75,7 @@ export class Reads {
     step({ type: "readIndex", context });
   }
 
-  /** Takes the core's answer. Reads of an index that is not applied yet wait for {@link serve}. */
+  /** Handles the core's answer. Reads whose index is not applied yet wait for {@link serve}. */
   answer(state: ReadState, leader: NodeId | null): void {
     const position = this.#rounds.findIndex(({ context }) => context === state.context);
     const [round] = position < 0 ? [] : this.#rounds.splice(position, 1);
@@ -94,12 +94,12 @@ export class Reads {
     this.#confirmed = confirmed.filter((one) => one.index > appliedIndex);
     for (const { index, readers } of confirmed) {
       if (index > appliedIndex) continue;
-      this.#onServed(readers.map(({ askedMs }) => askedMs));
+      this.#onServed(readers.map(({ requestedMs }) => requestedMs));
       for (const reader of readers) reader.callback({ kind: "ready", index });
     }
   }
 
-  /** Ends reads whose time is over, and moves the reads of unanswered rounds to the next round. */
+  /** Times out expired reads, and moves the reads of unanswered rounds to the next round. */
   expire(nowMs: number): void {
     const late: Reader[] = [];
     const inTime = (reader: Reader): boolean => {
@@ -120,7 +120,9 @@ export class Reads {
     for (const reader of late) reader.callback({ kind: "timeout" });
   }
 
-  /** Called when another node leads. Asks it at once, because the previous leader may never answer. */
+  /**
+   * Called when the leader changes. Retries unanswered rounds immediately, because the previous leader may never reply.
+   */
   restart(): void {
     for (const round of this.#rounds) this.#waiting.push(...round.readers);
     this.#rounds = [];

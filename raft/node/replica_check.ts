@@ -1,20 +1,20 @@
 /**
  * Digests of the replicas' states, compared at equal indexes to find out which replica is wrong.
  *
- * At each checkpoint a node sends the digest of its state to all other members. Each node judges by the digests that it
- * has received for an index and the configuration active there:
+ * At each checkpoint a node sends the digest of its state to all other members. Each node evaluates the digests that it
+ * has received for an index against the configuration active at that index:
  *
- * - A majority has another digest than this node: this node has diverged, and stops.
- * - A majority, including this node, has one digest: a member with another one has diverged, and will find out.
+ * - A majority has a different digest: this node has diverged, and stops.
+ * - A majority, including this node, agrees: any member with a different digest has diverged, and will detect that itself.
  * - All voters have sent a digest, and none has a majority (two nodes that differ, or three that all do): every node
  *   stops.
- * - Digests differ, and the missing ones would decide: this node asks for them at each election timeout, and stops when
- *   it is still undecided after {@link patienceTimeouts} of them. Agreement with the majority at a later index settles
- *   it, too, because states that differ once stay different.
+ * - Digests differ, and the missing ones would decide: this node requests them at each election timeout, and stops if the
+ *   result is still undecided after {@link maxUndecidedTimeouts} timeouts. Agreement with the majority at a later index
+ *   also settles it, because diverged states stay different.
  *
- * A node that receives a digest other than its own answers once with its own, so a node that was away during the
- * comparison learns of it later. Messages may be lost, because the next checkpoint repeats the comparison. Learners
- * send and receive digests, but do not count.
+ * A node that receives a digest different from its own replies once with its own, so a node that was offline during the
+ * comparison learns the result later. Lost messages are harmless, because the next checkpoint repeats the comparison.
+ * Learners send and receive digests, but do not count towards a majority.
  *
  * @module
  */
@@ -41,17 +41,17 @@ const kindWords: Readonly<Record<Entry["kind"], number>> = { command: 1, noop: 2
  *
  * A comparison detects:
  *
- * - a command that had another result on one node, or was executed there once more or once less: always;
+ * - a command that had a different result on one node, or was repeated or skipped there: always;
  * - a diverged state: at the next checkpoint if the machine has a `digest()` that covers the difference; otherwise as soon as
- *   it shows in a result;
- * - commands that differ: by their effects; for a machine without `digest()` also by their bytes;
- * - a snapshot that restores to another state than it was taken of: at once, on the node itself, if the machine has `digest()`.
+ *   it affects a result;
+ * - different commands: by their effects; for a machine without `digest()` also by their bytes;
+ * - a snapshot that restores to a different state than the original: immediately and locally, if the machine has `digest()`.
  *
- * It does not detect damaged memory if the digest is updated by each command and not computed from the state
- * (`KvStateMachine.digest` therefore checks some keys each time), an error that all replicas make alike, or wrong answers to
- * queries. Detection is late by up to {@link checkpointEntries} entries and one message.
+ * It does not detect a bug that affects all replicas equally, wrong answers to queries, or memory corruption if the digest is
+ * updated incrementally instead of computed from the state (`KvStateMachine.digest` therefore verifies some keys on each call).
+ * Detection lags by up to {@link checkpointEntries} entries and one message.
  *
- * It costs a few multiplications per entry, and some more per result. It never recomputes a hash that the machine stores.
+ * It costs a few multiplications per entry and a few more per result. It never recomputes a hash that the machine stores.
  */
 export class ReplicaDigest {
   /** A 32-bit integer, signed. */
@@ -84,14 +84,14 @@ export class ReplicaDigest {
 
 /** Which replica is wrong. */
 export type DivergenceVerdict =
-  /** This one: a majority has another state. */
+  /** This replica: a majority has a different state. */
   | "minority"
   /** Unknown: no state has a majority. */
   | "noMajority";
 
 /**
- * Replicas that have applied the same commands have different states, and this one may be wrong. It has stopped so as
- * not to serve wrong data. `replica_check.ts` finds this out.
+ * Replicas that have applied the same commands have different states, and this replica may be the wrong one. It has
+ * stopped to avoid serving wrong data. See `replica_check.ts`.
  */
 export class DivergenceError extends Error {
   /** The class name, for logs. */
@@ -104,35 +104,34 @@ export class DivergenceError extends Error {
   /** `found` lists the digests: "n1 has 1a2b3c4d, n2 has 5e6f7a8b". */
   constructor(index: LogIndex, verdict: DivergenceVerdict, found: string) {
     super(
-      `Cannot go on: the replicas' states differ at index ${index} (${found}). ` +
+      `Cannot continue: the replicas' states differ at index ${index} (${found}). ` +
         (verdict === "minority"
-          ? "A majority has another state than this node, which stops serving. Start it again: it restores its snapshot and " +
-            "applies its log anew. If it stops again, its snapshot is wrong too: move its data directory away and start it " +
+          ? "A majority has a different state, so this node stops serving. Restart it: it restores its snapshot and " +
+            "replays its log. If it stops again, its snapshot is wrong too: move its data directory away and start it " +
             "empty, and the others bring it up to date."
-          : "No state has a majority, so the right one is unknown, and every node stops. Keep copies of all data " +
-            "directories; find out which is right, and start the others empty."),
+          : "No state has a majority, so the correct one is unknown, and every node stops. Keep copies of all data " +
+            "directories; find out which is correct, and start the other nodes empty."),
     );
     this.index = index;
     this.verdict = verdict;
   }
 }
 
-/** The way in which this program computes digests. Change the number when the computation changes. */
+/** Version of the digest algorithm. Increment it when the computation changes. */
 const digestVersion = 1;
 
 /**
- * How many checkpoints are remembered, of this node and of the others. A node that lags further behind needs a
- * snapshot.
+ * How many checkpoints are kept, for this node and for the others. A node that lags further behind needs a snapshot.
  */
 const maxCheckpoints = 1024;
 
 /** How long a disagreement may stay undecided, in election timeouts. */
-const patienceTimeouts = 10;
+const maxUndecidedTimeouts = 10;
 
 interface OwnDigest {
   readonly digest: number;
   readonly configuration: Configuration;
-  /** Members that have received this digest as an answer. */
+  /** Members that have been sent this digest as a reply. */
   readonly answered: Set<NodeId>;
 }
 
@@ -143,13 +142,12 @@ export class ReplicaCheck {
   readonly #ownDigests = new Map<LogIndex, OwnDigest>();
   /** By index, in the order of the first message. */
   readonly #received = new Map<LogIndex, Map<NodeId, number>>();
-  /** Undecided indexes, each with the number of election timeouts since. */
+  /** Undecided indexes, each with the number of election timeouts that it has been undecided. */
   readonly #undecided = new Map<LogIndex, number>();
   /** Members whose wrong state was reported. */
   readonly #reported = new Set<NodeId>();
   #agreedIndex: LogIndex = 0;
 
-  /** Makes a check without digests. */
   constructor(node: NodeContext) {
     this.#node = node;
   }
@@ -164,11 +162,11 @@ export class ReplicaCheck {
     const configuration = this.#node.raft.log.configurationAt(index);
     this.#ownDigests.set(index, { digest, configuration, answered: new Set() });
     dropOldest(this.#ownDigests);
-    this.#tellAll(index, { digest, configuration }, false);
-    this.#judge(index);
+    this.#broadcast(index, { digest, configuration }, false);
+    this.#evaluate(index);
   }
 
-  /** Takes another member's digest. */
+  /** Handles another member's digest. */
   receive({ from, version, index, digest, isQuestion }: StateDigest): void {
     if (version !== digestVersion) return;
     let received = this.#received.get(index);
@@ -182,18 +180,18 @@ export class ReplicaCheck {
     if (own === undefined) return;
     if (isQuestion || (own.digest !== digest && !own.answered.has(from))) {
       own.answered.add(from);
-      this.#tell(from, index, own.digest, false);
+      this.#send(from, index, own.digest, false);
     }
-    this.#judge(index);
+    this.#evaluate(index);
   }
 
   /**
-   * Asks the other members for their digests at `index`. Those that had the same one have told it only once, and this node may have
-   * missed it.
+   * Requests the other members' digests at `index`. Members with a matching digest have sent it only once, and this
+   * node may have missed that message.
    */
   ask(index: LogIndex): void {
     const own = this.#ownDigests.get(index);
-    if (own !== undefined) this.#tellAll(index, own, true);
+    if (own !== undefined) this.#broadcast(index, own, true);
   }
 
   /** Called once per election timeout. */
@@ -202,22 +200,22 @@ export class ReplicaCheck {
       const own = this.#ownDigests.get(index);
       if (own === undefined) {
         this.#undecided.delete(index);
-      } else if (timeouts + 1 >= patienceTimeouts) {
+      } else if (timeouts + 1 >= maxUndecidedTimeouts) {
         return this.#stop(index, "noMajority");
       } else {
         this.#undecided.set(index, timeouts + 1);
-        this.#tellAll(index, own, true);
+        this.#broadcast(index, own, true);
       }
     }
   }
 
-  /** Called when a snapshot has replaced the state: this node's earlier digests are void. */
+  /** Called when a snapshot has replaced the state, which invalidates this node's earlier digests. */
   restored(): void {
     this.#ownDigests.clear();
     this.#undecided.clear();
   }
 
-  #judge(index: LogIndex): void {
+  #evaluate(index: LogIndex): void {
     const own = this.#ownDigests.get(index);
     const received = this.#received.get(index);
     if (own === undefined || received === undefined) return;
@@ -233,7 +231,7 @@ export class ReplicaCheck {
     if (voters.every((member) => digestOf(member) !== undefined)) return this.#stop(index, "noMajority");
     if (this.#undecided.has(index)) return;
     this.#undecided.set(index, 0);
-    this.#tellAll(index, own, true);
+    this.#broadcast(index, own, true);
   }
 
   /** Called when a majority has this node's digest. */
@@ -246,7 +244,7 @@ export class ReplicaCheck {
       this.#node.tell?.(
         "stateDiffers",
         `The state of ${member} differs from that of a majority at index ${index} (${this.#describe(index)}): ` +
-          `it must stop, and this node goes on`,
+          `it must stop, and this node continues`,
       );
     }
   }
@@ -261,17 +259,16 @@ export class ReplicaCheck {
     const digests = new Map(this.#received.get(index));
     const own = this.#ownDigests.get(index);
     if (own !== undefined) digests.set(id, own.digest);
-    const texts = [...digests].sort().map(([member, digest]) => `${member} has ${hex(digest)}`);
-    return texts.join(", ");
+    return [...digests].sort().map(([member, digest]) => `${member} has ${hex(digest)}`).join(", ");
   }
 
-  #tellAll(index: LogIndex, own: Pick<OwnDigest, "digest" | "configuration">, isQuestion: boolean): void {
+  #broadcast(index: LogIndex, own: Pick<OwnDigest, "digest" | "configuration">, isQuestion: boolean): void {
     for (const member of membersOf(own.configuration)) {
-      if (member !== this.#node.id) this.#tell(member, index, own.digest, isQuestion);
+      if (member !== this.#node.id) this.#send(member, index, own.digest, isQuestion);
     }
   }
 
-  #tell(to: NodeId, index: LogIndex, digest: number, isQuestion: boolean): void {
+  #send(to: NodeId, index: LogIndex, digest: number, isQuestion: boolean): void {
     const { id, raft, send } = this.#node;
     const statement = { version: digestVersion, index, digest, isQuestion };
     send({ type: "StateDigest", from: id, to, term: raft.currentTerm, ...statement });

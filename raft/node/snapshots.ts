@@ -1,5 +1,5 @@
 /**
- * Snapshots: when a node takes one, how large the log may become until then, and how they get from a leader to a follower.
+ * Snapshots: when a node takes one, how the log is bounded in the meantime, and how a leader sends one to a follower.
  *
  * @module
  */
@@ -27,14 +27,14 @@ export interface SnapshotView {
 interface SnapshottedState {
   /** Takes a consistent view of the current state. */
   view(): SnapshotView;
-  /** Index of the last entry that a restart must not apply again; 0 for none. */
+  /** Index of the last entry that must not be replayed after a restart; 0 for none. */
   readonly snapshotDue: LogIndex;
-  /** Index of the last entry that has made the state much smaller; 0 for none. */
+  /** Index of the last entry that shrank the state substantially; 0 for none. */
   readonly shrunkAt: LogIndex;
 }
 
-/** Least expected duration of a snapshot, in milliseconds. */
-const quickMs = 100;
+/** Minimum expected duration of a snapshot, in milliseconds. */
+const minExpectedMs = 100;
 /** Pause before retrying after a full disk, in milliseconds. It doubles each time if the log is short. */
 const retryMs = 1000;
 const maxRetryMs = 10 * 60 * 1000;
@@ -46,18 +46,19 @@ const sliceMs = 5;
 /**
  * Takes the snapshots of one node, one at a time, and streams them to storage without blocking the event loop.
  *
- * A snapshot is due when the log on disk exceeds `maxRaftStateBytes`. Two rules prevent continuous snapshots of a large state or
- * with a tiny limit. Each must free at least half the limit. And each is followed by a pause of twice its duration, unless the
- * log has reached half its bound ({@link LogPace}): that is at least half the size of the state, so at most two bytes of
- * snapshot are written for each byte of log. A snapshot that becomes due during the pause is taken at its end.
+ * A snapshot is due when the log on disk exceeds `maxRaftStateBytes`. Two rules prevent back-to-back snapshots when the
+ * state is large or the limit is tiny. First, each snapshot must free at least half the limit. Second, each is followed
+ * by a pause of twice its duration, unless the log has reached half its bound ({@link LogPace}). That is at least half
+ * the size of the state, so at most two bytes of snapshot are written for each byte of log. A snapshot that becomes due
+ * during the pause is taken after it.
  *
- * When the state has become much smaller, two snapshots follow, since the disk keeps the newest two: one at once, the other when the
- * log has an eighth of the limit.
+ * When the state has shrunk substantially, two snapshots follow, because storage keeps the newest two: one immediately,
+ * the other when the log reaches an eighth of the limit.
  */
 export class Snapshotter {
   readonly #machine: MachineContext;
   readonly #state: SnapshottedState;
-  /** The last entry in a snapshot on disk, and that in the one before it: >= 0, and at most as large. */
+  /** The last index of the newest snapshot on disk, and of the previous one; 0 <= #olderIndex <= #savedIndex. */
   #savedIndex: LogIndex = 0;
   #olderIndex: LogIndex = 0;
   #running: Promise<void> | null = null;
@@ -74,7 +75,6 @@ export class Snapshotter {
   #retry: Timer | null = null;
   readonly #retryPauses = new Backoff(retryMs, maxRetryMs);
 
-  /** Makes a snapshotter that has not taken a snapshot yet. */
   constructor(machine: MachineContext, state: SnapshottedState) {
     this.#machine = machine;
     this.#state = state;
@@ -88,7 +88,7 @@ export class Snapshotter {
   /** Expected duration of the current or next snapshot in milliseconds, estimated from the last one. */
   get expectedMs(): number {
     const elapsedMs = this.#running === null ? 0 : this.#machine.clock.monotonicMs() - this.#startedMs;
-    return Math.max(quickMs, this.#lastDurationMs, elapsedMs);
+    return Math.max(minExpectedMs, this.#lastDurationMs, elapsedMs);
   }
 
   /** Waits for the current snapshot, and starts no other until {@link restored}. */
@@ -164,7 +164,7 @@ export class Snapshotter {
     }).catch(onFailed);
   }
 
-  /** Needs a timer: commands may be waiting for this snapshot, so no entry would call check(). */
+  /** Uses a timer, because commands may be blocked on this snapshot, so no new entry would trigger check(). */
   #retryLater(): void {
     if (this.#isStopped) return;
     if (this.#isLogLong()) this.#retryPauses.reset();
@@ -188,28 +188,29 @@ export class Snapshotter {
   }
 }
 
-/** Bytes of a snapshot in one InstallSnapshot. */
+/** Maximum bytes of a snapshot in one InstallSnapshot. */
 export const chunkBytes: number = 1024 * 1024;
 
 /** How many chunks may wait to be stored. More are dropped; the leader sends them again. */
 const maxWaitingChunks = 8;
 
-/** What a follower was last sent. */
+/** The chunks last sent to a follower. */
 interface Stream {
-  /** The chunk that the core asked for last. */
-  readonly asked: SnapshotSend | null;
-  /** The next chunk, if it was sent too, and the one after it; null after the last chunk. */
-  readonly ahead: { readonly sent: SnapshotSend; readonly next: SnapshotSend | null } | null;
+  /** The chunk that the core last requested. */
+  readonly requested: SnapshotSend | null;
+  /** The chunk that was pipelined behind it, if any, and the chunk after that (null at the end of the snapshot). */
+  readonly pipelined: { readonly sent: SnapshotSend; readonly next: SnapshotSend | null } | null;
 }
 
-const newStream: Stream = { asked: null, ahead: null };
+const newStream: Stream = { requested: null, pipelined: null };
 
 /**
  * Snapshots that this node is sending and receiving, in chunks. The core decides which chunk to send or to store, and never sees
  * the bytes. Received chunks are stored one at a time. Per follower, one chunk is read at a time.
  *
- * While a follower stores a chunk, it is already sent the next one, so that both disks and the network work at the same
- * time. If that chunk is lost, the core asks for it again, and it is then sent alone.
+ * Chunks are pipelined: while a follower stores one chunk, the next is already being sent, so that both disks and the
+ * network work concurrently. If the pipelined chunk is lost, the core requests it again, and it is resent without
+ * pipelining.
  */
 export class SnapshotExchange {
   readonly #node: NodeContext;
@@ -219,18 +220,18 @@ export class SnapshotExchange {
   #paused = false;
   /** Followers that a chunk is being sent to, each with the next request; null if there is none. */
   readonly #sends = new Map<NodeId, SnapshotSend | null>();
-  /** What each follower was last sent. */
+  /** The chunks last sent to each follower. */
   readonly #streams = new Map<NodeId, Stream>();
   #reading = new Set<Promise<void>>();
   #stopped = false;
 
-  /** Makes an exchange without transfers. */
   constructor(node: NodeContext) {
     this.#node = node;
   }
 
   /**
-   * Stores a snapshot of this node. Resolves to false when the disk has no room for it or the node has stopped. One call at a time.
+   * Stores a snapshot of this node. Resolves to false if the disk is full or the node has stopped. Calls must not
+   * overlap.
    */
   async save(snapshot: SnapshotMeta, chunks: AsyncIterable<Uint8Array>): Promise<boolean> {
     invariant(this.#saving === null, "cannot save a snapshot while another one is being saved");
@@ -241,7 +242,7 @@ export class SnapshotExchange {
       enqueue({ type: "snapshotSaved", snapshot });
       return true;
     } catch (error) {
-      // The node goes on without this snapshot; the next one may find room.
+      // The node continues without this snapshot; there may be enough space for the next one.
       if (error instanceof DiskFullError) tell?.("snapshotFailed", `Cannot save a snapshot: ${error.message}`);
       else fail(error);
       return false;
@@ -258,8 +259,8 @@ export class SnapshotExchange {
   }
 
   /**
-   * Pauses or resumes the storing of chunks. The snapshot that is being restored must stay the newest stored one. A
-   * complete snapshot pauses storing by itself, until the node has taken it.
+   * Pauses or resumes the storing of chunks, because a snapshot that is being restored must remain the newest stored
+   * one. Storing also pauses automatically when a snapshot is complete, until the node has processed it.
    */
   setPaused(paused: boolean): void {
     this.#paused = paused;
@@ -332,14 +333,14 @@ export class SnapshotExchange {
   }
 
   async #sendWithNext(request: SnapshotSend): Promise<void> {
-    const { asked, ahead } = this.#streams.get(request.to) ?? newStream;
-    const isRepeated = isSameChunk(asked, request);
-    const wasSentAhead = isSameChunk(ahead?.sent, request);
-    const next = wasSentAhead ? ahead?.next ?? null : await this.#sendChunk(request);
-    // A follower that has stored nothing yet may be unreachable, and one that gets a chunk again may be slow.
-    const canSendAhead = request.offset > 0 && !isRepeated && next !== null && !this.#stopped;
-    const sent = canSendAhead ? { sent: next, next: await this.#sendChunk(next) } : null;
-    this.#streams.set(request.to, { asked: request, ahead: sent });
+    const { requested, pipelined } = this.#streams.get(request.to) ?? newStream;
+    const isRepeated = isSameChunk(requested, request);
+    const wasPipelined = isSameChunk(pipelined?.sent, request);
+    const next = wasPipelined ? pipelined?.next ?? null : await this.#sendChunk(request);
+    // A follower that has stored nothing yet may be unreachable, and one that needs a chunk resent may be slow.
+    const canPipeline = request.offset > 0 && !isRepeated && next !== null && !this.#stopped;
+    const sent = canPipeline ? { sent: next, next: await this.#sendChunk(next) } : null;
+    this.#streams.set(request.to, { requested: request, pipelined: sent });
   }
 
   /** Sends a chunk. Resolves to the next one, or null after the last. */
@@ -364,36 +365,39 @@ function isSameChunk(one: SnapshotSend | null | undefined, other: SnapshotSend):
 /** The bound is at least this many times `maxRaftState`, however small the state is. */
 const boundFactor = 4;
 /** The bound is at least this large: more than the hard state and any configuration need. */
-const leastBoundBytes = 4096;
+const minBoundBytes = 4096;
 /** A follower's log may reach this many times the bound. */
 const followerFactor = 2;
 
 /** Returns the bound of the log in bytes. */
 export function logBoundBytes(maxRaftStateBytes: number, snapshotBytes: number): number {
-  return Math.max(boundFactor * maxRaftStateBytes, snapshotBytes, leastBoundBytes);
+  return Math.max(boundFactor * maxRaftStateBytes, snapshotBytes, minBoundBytes);
 }
 
-/** Returns the bytes of log beyond which a snapshot is taken at once. */
+/** Returns the log size in bytes above which a snapshot is taken without a pause. */
 export function urgentLogBytes(maxRaftStateBytes: number, snapshotBytes: number): number {
   return logBoundBytes(maxRaftStateBytes, snapshotBytes) / 2;
 }
 
-/** The largest part of the room beyond `urgent` that a burst of commands may use, however long the leader was idle. */
+/**
+ * The maximum fraction of the remaining headroom that a burst of commands may use, however long the leader was idle.
+ */
 const burstShare = 1 / 8;
 
-/** How a machine's snapshots are getting on. */
+/** The progress of a machine's snapshots. */
 interface SnapshotPace {
-  /** Whether one is being written. */
+  /** Whether a snapshot is being written. */
   readonly isRunning: boolean;
-  /** Expected duration of the current or next one, in milliseconds. */
+  /** Expected duration of the current or next snapshot, in milliseconds. */
   readonly expectedMs: number;
 }
 
 /**
- * Decides how many bytes may be appended to the log now: limits its size, and its growth while a snapshot is being written.
+ * Applies backpressure to the log: bounds its size, and limits its growth rate while a snapshot is being written.
  *
- * A snapshot of a large state takes long, and meanwhile the log grows, on disk and in memory. The log may become as large as
- * the state, which makes snapshots worth their cost (thesis, section 5.1.2), but no larger. Let L be `maxRaftState`, and S the bytes of the newest snapshot:
+ * A snapshot of a large state takes a long time, during which the log grows on disk and in memory. The log may become
+ * as large as the state, which amortizes the cost of snapshots (thesis section 5.1.2), but no larger. Let L be
+ * `maxRaftState`, and S the size of the newest snapshot:
  *
  *     bound  = max(4 L, S, 4 KiB)         urgent = bound / 2
  *
@@ -406,25 +410,26 @@ interface SnapshotPace {
  *
  *     d log / dt = (bound - log) / duration of the snapshot
  *
- * A snapshot that takes as long as the last one leaves a third of the room unused. One that takes longer slows commands down
- * more and more, but never stops them at once. Other commands wait, in order. Accepted commands are still replicated, written
- * and applied, and reads and heartbeats continue; this also leaves the snapshot time to finish. A follower takes the entries
- * that its leader has accepted. If its snapshots take far longer than the leader's, its log reaches twice the bound. It then
- * drops entries as if they were lost in transit, and receives them again later, or a snapshot instead.
+ * A snapshot that takes as long as the previous one leaves a third of the headroom unused. One that takes longer
+ * throttles commands progressively, but never stops them abruptly. Excess commands are queued in order. Accepted
+ * commands are still replicated, written and applied, and reads and heartbeats continue; throttling also gives the
+ * snapshot time to finish. A follower accepts the entries that its leader has accepted. If its snapshots take far
+ * longer than the leader's, its log reaches twice the bound. It then drops entries as if they were lost in transit, and
+ * later receives them again, or a snapshot instead.
  *
- * A log beyond `urgent` always shrinks: each entry is applied or waits for a quorum, and the applied ones exceed half of L,
- * so a snapshot is due.
+ * A log beyond `urgent` always shrinks eventually: each entry is either applied or waiting for a quorum, and the
+ * applied entries exceed half of L, so a snapshot is due.
  */
 export class LogPace implements LogQuota {
   readonly #machine: MachineContext;
   readonly #snapshots: SnapshotPace;
-  /** Bytes that may be appended beyond `urgent`. Below 0 after a command that exceeded them. */
+  /** Bytes that may be appended beyond `urgent`. Negative after a command that exceeded the credit. */
   #creditBytes = 0;
   /** Whether the log was beyond `urgent` at the last call of {@link bytes}, and the time of that call. */
   #isPaced = false;
   #lastMs: number;
 
-  /** Starts without credit. `snapshots` are the machine's, whose `maxRaftStateBytes` is not -1. */
+  /** Starts without credit. The machine's `maxRaftStateBytes` must not be -1. */
   constructor(machine: MachineContext, snapshots: SnapshotPace) {
     this.#machine = machine;
     this.#snapshots = snapshots;
@@ -445,9 +450,9 @@ export class LogPace implements LogQuota {
       this.#creditBytes = 0;
       return urgentBytes - logBytes;
     }
-    const leftBytes = Math.max(0, logBoundBytes(maxRaftStateBytes, snapshotBytes) - logBytes);
-    this.#creditBytes += leftBytes * elapsedMs / this.#snapshots.expectedMs;
-    this.#creditBytes = Math.min(this.#creditBytes, leftBytes * burstShare);
+    const headroomBytes = Math.max(0, logBoundBytes(maxRaftStateBytes, snapshotBytes) - logBytes);
+    this.#creditBytes += headroomBytes * elapsedMs / this.#snapshots.expectedMs;
+    this.#creditBytes = Math.min(this.#creditBytes, headroomBytes * burstShare);
     return this.#creditBytes;
   }
 

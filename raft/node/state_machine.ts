@@ -40,7 +40,9 @@ export interface SnapshotSource {
   release(): void;
 }
 
-/** Returns a view whose bytes are these, as far as it is read before its release. `slices` can be iterated once. */
+/**
+ * Returns a view that yields `slices`, or nothing if it was released before reading started. `slices` is iterated once.
+ */
 export function sourceOf(slices: Iterable<Uint8Array>): SnapshotSource {
   let held: Iterable<Uint8Array> | null = slices;
   return {
@@ -73,37 +75,40 @@ export interface StateMachine<Command, Result, Query = never, Answer = never> {
   /** Executes a command, synchronously. If it throws, the node stops; the same command fails on every node. */
   apply(command: Command, context: ApplyContext): Result;
   /**
-   * Called on every node where the cluster was recovered from this state. Commands that were executed after it are lost, and
-   * clients may know their results: do not use the numbers again that those had. `recoveredAtMs` is the wall time of
-   * the recovery, so it differs between two of them; it is missing before cluster version 7.
+   * Called on every node at the point in the log where the cluster was recovered. Commands that were executed after
+   * this point are lost, but clients may have seen their results, so do not reuse the ids or versions that they issued.
+   * `recoveredAtMs` is the wall-clock time of the recovery, so it differs between recoveries; it is missing before
+   * cluster version 7.
    */
   recovered?(clusterTimeMs: number, recoveredAtMs?: number): void;
   /**
-   * Called on every node before the first command of a new cluster, if that has cluster version 7 or later. Clients may
-   * still hold numbers from another cluster that had the same addresses.
+   * Called on every node before the first command of a new cluster with cluster version 7 or later. Clients may still
+   * hold ids or versions from another cluster that had the same addresses.
    */
   bootstrapped?(clusterTimeMs: number): void;
   /** Answers a query without changing the state. */
   query?(query: Query): Answer;
   /**
    * Returns a 32-bit digest of the whole state, equal on replicas with equal states. It is called every 256 entries and at each
-   * snapshot, so update it with each command to make the call cheap. It lets replicas detect at once that their states differ;
-   * without it they detect only different results. A restored state must have the same digest as when the snapshot was taken,
-   * also on a node that runs another version of the machine.
+   * snapshot, so update it incrementally to keep the call cheap. It lets replicas detect promptly that their states
+   * differ; without it they detect only different results. A restored state must have the same digest as when the
+   * snapshot was taken, even on a node that runs another version of the machine.
    */
   digest?(): number;
   /**
-   * Returns a digest of what earlier versions of the machine do not have, 0 while there is nothing of the kind. Replicas compare it
-   * with each {@link digest}, but it is in no snapshot, so that those versions can open new backups.
+   * Returns a digest of the parts of the state that earlier versions of the machine do not have; 0 while those are
+   * empty. Replicas compare it along with {@link digest}, but it is not stored in snapshots, so that earlier versions
+   * can open new backups.
    */
   newerDigest?(): number;
   /**
-   * Index of the last entry that a restart must not apply again: a snapshot that covers it is taken at once. 0 for none.
+   * Index of the last entry that must not be replayed after a restart; 0 for none. A snapshot that covers it is taken
+   * immediately.
    */
   readonly snapshotDue?: LogIndex;
   /**
-   * Index of the last entry that has made the state much smaller, 0 for none: snapshots soon replace both that the disk has, since
-   * those are as large as the state was.
+   * Index of the last entry that shrank the state substantially; 0 for none. Both snapshots on disk are then replaced
+   * soon, because they are still as large as the old state.
    */
   readonly shrunkAt?: LogIndex;
   /** Index of the last entry after which the replicas must compare their states; 0 for none. */
@@ -114,7 +119,7 @@ export interface StateMachine<Command, Result, Query = never, Answer = never> {
   digestOfResult?(result: Result): number;
   /** Takes a consistent view of the whole current state. */
   snapshot(): SnapshotSource;
-  /** Replaces the whole state with that of a snapshot. `chunks` may be cut differently than they were written. */
+  /** Replaces the whole state with that of a snapshot. Chunk boundaries may differ from those that were written. */
   restore(chunks: AsyncIterable<Uint8Array>): Promise<void>;
 }
 
@@ -189,7 +194,7 @@ function decodeHeader(bytes: Uint8Array): SnapshotHeader {
   };
 }
 
-/** Reads the header. Returns it with the machine's bytes. Chunks may be cut anywhere. */
+/** Reads the header and returns it with the machine's bytes. Chunk boundaries may be anywhere. */
 export async function openSnapshot(
   chunks: AsyncIterable<Uint8Array>,
 ): Promise<{ readonly header: SnapshotHeader; readonly chunks: AsyncIterable<Uint8Array> }> {

@@ -22,13 +22,13 @@ import {
 } from "./state_machine.ts";
 import { digestOf } from "./value_digest.ts";
 
-/** The state machine, and what surrounds it. */
+/** The state machine and the components that its driver needs. */
 interface DrivenMachine<Command, Result, Query, Answer> extends MachineContext {
   /** The state machine. */
   readonly machine: StateMachine<Command, Result, Query, Answer>;
   /** Encodes its commands. */
   readonly codec: CommandCodec<Command>;
-  /** Callers that wait for a result. */
+  /** The commands in flight. */
   readonly commands: Commands<Result, Command>;
   /** Returns the node whose entries are applied. */
   readonly node: () => RaftNode;
@@ -36,7 +36,7 @@ interface DrivenMachine<Command, Result, Query, Answer> extends MachineContext {
 
 /** Applies entries to one state machine. */
 export class StateMachineDriver<Command, Result, Query, Answer> implements Applier {
-  /** Limits the growth of the log; undefined without snapshots, which shorten it. */
+  /** Limits the growth of the log; undefined if snapshots are disabled, because then nothing compacts the log. */
   readonly logQuota: LogQuota | undefined;
   readonly #options: DrivenMachine<Command, Result, Query, Answer>;
   readonly #snapshotter: Snapshotter;
@@ -63,7 +63,10 @@ export class StateMachineDriver<Command, Result, Query, Answer> implements Appli
     return this.#clusterTimeMs;
   }
 
-  /** Whether this replica's state can be compared with others: not after a snapshot of an old format. */
+  /**
+   * Whether this replica's state can be compared with others; false after restoring an old-format snapshot without a
+   * digest.
+   */
   get isComparable(): boolean {
     return this.#digest !== null;
   }

@@ -8,23 +8,23 @@ import type { LogIndex } from "../core/types.ts";
 import type { StorageStatus } from "../storage/storage.ts";
 
 /**
- * Whether a node takes part. A failed node has broken an invariant or lost its disk. A diverged node's state differs
- * from the other replicas', or may differ. Both stay silent until they are restarted.
+ * The lifecycle state of a node. A failed node has hit a broken invariant or a disk failure. A diverged node's state
+ * differs, or may differ, from that of the other replicas. Neither sends any message until it is restarted.
  */
 export type NodeState = "running" | "stopped" | "failed" | "diverged";
 
-/** The core's status, with that of the driver and the disk. */
+/** The status of the core, the driver and the storage. */
 export interface NodeStatus extends RaftStatus {
-  /** Whether the node takes part. */
+  /** The node's lifecycle state. */
   readonly state: NodeState;
-  /** What the node waits for and what to do next, as text for operators; empty for a member in service. */
+  /** A message for operators: what the node is waiting for and what to do next. Empty for an active member. */
   readonly waiting: string;
   /**
    * The last index at which a majority of the replicas, including this one, had the same state; 0 if there is none yet.
    */
   readonly agreedIndex: LogIndex;
-  /** Whether the disk is full. The node takes no commands then. */
+  /** Whether the disk is full. If so, the node refuses commands. */
   readonly isDiskFull: boolean;
-  /** What the disk stores. */
+  /** The status of the node's storage. */
   readonly storage: StorageStatus;
 }

@@ -1,12 +1,12 @@
 /**
- * Regular ticks from an irregular clock.
+ * Derives regular ticks from imprecise timers.
  *
- * Ticks are counted when the node has something to do. A timer wakes the node only for a tick that can have an effect,
- * because waking up is most of what an idle node costs.
+ * Ticks are counted lazily, when the node has work to do. A timer wakes the node only for a tick that can have an
+ * effect, because wake-ups dominate the CPU cost of an idle node.
  *
- * A process may be paused for a minute (SIGSTOP, a suspended machine, a long garbage collection). It must not catch up
- * on that minute at once: it would campaign before it has read the heartbeats that wait in its sockets. So when the
- * timer is late by more than a tick, the rest of that time is dropped. This can only delay an election.
+ * A process may be paused for a minute (SIGSTOP, a suspended machine, a long garbage collection). It must not replay
+ * that minute of ticks in a burst, or it would campaign before reading the heartbeats queued in its sockets. So when
+ * the timer is more than a tick late, the excess time is dropped. This can only delay an election.
  *
  * @module
  */
@@ -21,10 +21,10 @@ export class Ticker {
   #timer: Timer | null = null;
   /** When the next tick is due, in monotonic milliseconds; Infinity while the ticker is stopped. */
   #dueMs = Infinity;
-  /** When the timer fires or should have fired last; -Infinity before the first time. */
+  /** When the timer is due, or was last due; -Infinity before it is first set. */
   #wakeMs = -Infinity;
 
-  /** Makes a stopped ticker. After `onWake` the node must call {@link catchUp} and {@link wakeIn}. */
+  /** Creates a stopped ticker. After `onWake` the node must call {@link catchUp} and {@link wakeIn}. */
   constructor(clock: Clock, tickMs: number, onTick: () => void, onWake: () => void) {
     this.#clock = clock;
     this.#tickMs = tickMs;
@@ -55,7 +55,7 @@ export class Ticker {
 
   /** Counts the due ticks, up to one past the tick that the timer was set for. */
   catchUp(): void {
-    // A timer may fire a moment early. Count its tick all the same.
+    // A timer may fire slightly early. Count its tick anyway.
     const nowMs = Math.max(this.#clock.monotonicMs(), this.#timer === null ? this.#wakeMs : -Infinity);
     while (this.#dueMs <= Math.min(nowMs, this.#wakeMs + this.#tickMs)) {
       this.#dueMs += this.#tickMs;

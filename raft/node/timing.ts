@@ -5,25 +5,26 @@
  */
 
 /**
- * How fast a node reacts. All nodes of a cluster should use the same values; reads by lease are linearizable only then.
+ * Tick, heartbeat and election timing. All nodes of a cluster should use the same values; lease reads are linearizable
+ * only if they do.
  */
 export interface Timing {
-  /** Length of a tick in milliseconds; > 0. The next two are counted in ticks. */
+  /** Duration of a tick in milliseconds; > 0. Heartbeats and election timeouts are counted in ticks. */
   readonly tickMs: number;
   /** Ticks between heartbeats of a leader; >= 1. */
   readonly heartbeatTicks: number;
   /** Ticks without a leader before a follower campaigns, drawn from [n, 2n); > 2 * heartbeatTicks. */
   readonly electionTimeoutTicks: number;
   /**
-   * How many times as fast as one node's monotonic clock another's may run; >= 1. Only reads by lease rely on it: the
-   * larger it is, the shorter a lease. See {@link RaftConfig.clockDriftBound}.
+   * The maximum ratio between the rates of two nodes' monotonic clocks; >= 1. Only lease reads rely on it: the larger
+   * the bound, the shorter the lease. See {@link RaftConfig.clockDriftBound}.
    */
   readonly clockDriftBound: number;
 }
 
 /**
- * Heartbeats every 50 ms, elections after 300 to 600 ms: for nodes in one data centre. Clocks may differ by a factor of
- * two, which leaves a lease 112 ms.
+ * Heartbeats every 50 ms and elections after 300 to 600 ms, suitable for nodes in one data centre. Clock rates may
+ * differ by a factor of two, which gives a lease of 112 ms.
  */
 export const defaultTiming: Timing = {
   tickMs: 25,
@@ -38,7 +39,8 @@ export function electionTimeoutMs(timing: Timing): number {
 }
 
 /**
- * The slowest pace at which a large request may travel, from the client to the leader and on to a follower: 0.4 Mbit/s. Who waits
- * for its answer waits longer by that. Sent again before it has arrived, it would fill a slow line with copies of itself.
+ * The minimum throughput assumed for a large request, from the client to the leader and on to a follower: 0.4 Mbit/s.
+ * Timeouts are extended by the transfer time at this rate. Otherwise retries of a request that is still in transit
+ * would saturate a slow link.
  */
 export const slowestBytesPerMs = 50;

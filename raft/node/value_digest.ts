@@ -4,8 +4,9 @@
  *
  * The digest covers numbers, strings, booleans, bigints, null and undefined, bytes, dates, arrays, maps, sets and the
  * enumerable properties of other objects. The order of properties, and of the items of maps and sets, does not count. It does
- * not cover functions, symbols and private fields. To stay cheaper than the result itself, it covers only a part of a large
- * one: {@link maxItems} items, {@link maxDepth} levels, and the length, beginning and end of a long text or long bytes.
+ * not cover functions, symbols and private fields. To stay cheaper than computing the result, it covers only part of a
+ * large result: {@link maxItems} items, {@link maxDepth} levels, and the length, start and end of a long string or byte
+ * array.
  *
  * @module
  */
@@ -13,7 +14,7 @@ import { finishMix, mixWord } from "../encoding/checksums.ts";
 
 const maxItems = 256;
 const maxDepth = 8;
-/** Number of units hashed at each end of texts and bytes that are longer than twice this. */
+/** Number of code units or bytes hashed at each end of a string or byte array that is longer than twice this. */
 const edgeUnits = 256;
 
 /** The initial value of each type's digest. */
@@ -28,7 +29,7 @@ const seeds = {
   array: 0x8f,
   object: 0x9f,
   bigint: 0xaf,
-  unseen: 0xbf,
+  opaque: 0xbf,
 } as const;
 
 const float = new DataView(new ArrayBuffer(8));
@@ -39,18 +40,18 @@ export function digestOf(value: unknown, depth: number = maxDepth): number {
     case "number":
       return digestOfNumber(value);
     case "string":
-      return digestOfText(value);
+      return digestOfString(value);
     case "boolean":
       return value ? seeds.true : seeds.false;
     case "undefined":
       return seeds.undefined;
     case "bigint":
-      return mixWord(seeds.bigint, digestOfText(String(value)));
+      return mixWord(seeds.bigint, digestOfString(String(value)));
     case "object":
       if (value === null) return seeds.null;
-      return depth === 0 ? seeds.unseen : digestOfObject(value, depth - 1);
+      return depth === 0 ? seeds.opaque : digestOfObject(value, depth - 1);
     default:
-      return seeds.unseen;
+      return seeds.opaque;
   }
 }
 
@@ -61,7 +62,7 @@ function digestOfNumber(value: number): number {
   return mixWord(mixWord(seeds.number, float.getInt32(0)), float.getInt32(4));
 }
 
-function digestOfText(text: string): number {
+function digestOfString(text: string): number {
   return digestOfUnits(mixWord(seeds.string, text.length), text.length, (at) => text.charCodeAt(at));
 }
 
@@ -94,7 +95,10 @@ function digestOfArray(items: readonly unknown[], depth: number): number {
   return state;
 }
 
-/** A sum does not depend on the order. Each item is finished first, so that swapping values between items changes it. */
+/**
+ * Sums the items' digests, to be independent of their order. Each digest is finalized first, so that swapping values
+ * between items changes the sum.
+ */
 function digestOfItems(items: ReadonlyMap<unknown, unknown> | ReadonlySet<unknown>, depth: number): number {
   let sum = mixWord(seeds.object, items.size);
   // The first items of a large collection depend on its order, so only its size counts.
@@ -108,7 +112,7 @@ function digestOfProperties(value: object, depth: number): number {
   if (properties.length > maxItems) return mixWord(seeds.object, properties.length);
   let sum: number = seeds.object;
   for (const [name, item] of properties) {
-    sum = (sum + finishMix(mixWord(digestOfText(name), digestOf(item, depth)))) | 0;
+    sum = (sum + finishMix(mixWord(digestOfString(name), digestOf(item, depth)))) | 0;
   }
   return sum;
 }

@@ -1,14 +1,15 @@
 /**
- * The ports to time and to randomness. Timeouts and cluster time depend on it; safety does not, except for leader leases (`core/lease.ts`).
+ * The ports for time and randomness. Timeouts and cluster time depend on the clock; safety does not, except for leader
+ * leases (`core/lease.ts`).
  *
  * @module
  */
 
 /** A timer. */
 export interface Timer {
-  /** Cancels it; does nothing after it has fired. */
+  /** Cancels the timer; does nothing if it has already fired. */
   cancel(): void;
-  /** Lets the process end before it fires; left out where there is no process to end. */
+  /** Lets the process exit before the timer fires. Absent in simulated timers. */
   unref?(): void;
 }
 
@@ -18,7 +19,9 @@ export interface Clock {
   monotonicMs(): number;
   /** Wall-clock time in whole milliseconds since the Unix epoch; may jump. */
   wallMs(): number;
-  /** Gets the time of the replicated state, for a clock whose wall-clock time continues from there. */
+  /**
+   * Receives the cluster time of the replicated state, for a clock that continues its wall-clock time from that value.
+   */
   follow?(wallMs: number): void;
   /** Calls `callback` once, `delayMs` from now or later. */
   after(delayMs: number, callback: () => void): Timer;
@@ -40,7 +43,7 @@ export function sleep(clock: Clock, delayMs: number, signal?: AbortSignal): Prom
   });
 }
 
-/** Timers of the runtimes end at once when they are to last longer, in milliseconds. */
+/** The maximum delay of `setTimeout`, in milliseconds. With a longer delay it fires immediately. */
 const longestTimerMs = 2 ** 31 - 1;
 
 /** The clock of this machine. */
@@ -58,15 +61,18 @@ export const realClock: Clock = {
   },
 };
 
-/** Lets the process end although a timer runs. Node, Bun and later versions of Deno have objects for timers, others numbers. */
+/**
+ * Lets the process exit while a timer is pending. Timer handles are objects in Node, Bun and recent Deno, and numbers
+ * in older Deno.
+ */
 function unref(handle: unknown): void {
   if (typeof handle === "number") globalThis.Deno?.unrefTimer(handle);
   else (handle as { unref(): void }).unref();
 }
 
 /**
- * One timer for all regular checks of the same period. Waking up is most of what an idle connection costs, and timers of their own
- * would be a sixth of what a thousand busy clients cost.
+ * One timer for all periodic checks with the same period. Wake-ups dominate the CPU cost of an idle connection, and
+ * with a thousand busy clients, separate timers would account for a sixth of the cost.
  */
 export class SharedTimer {
   static readonly #all = new WeakMap<Clock, Map<string, SharedTimer>>();
@@ -83,7 +89,7 @@ export class SharedTimer {
     this.#keepsAlive = keepsAlive;
   }
 
-  /** Returns the timer of a period. With "ref", the process does not end while there is a check. */
+  /** Returns the timer for a period. With "ref", it keeps the process alive while a check is registered. */
   static of(clock: Clock, periodMs: number, kind: "ref" | "unref"): SharedTimer {
     const timers = this.#all.get(clock) ?? new Map<string, SharedTimer>();
     this.#all.set(clock, timers);
@@ -93,7 +99,7 @@ export class SharedTimer {
     return timer;
   }
 
-  /** Calls `check` once in each period, from the one that has begun on. */
+  /** Calls `check` once per period, starting at the end of the current period. */
   add(check: () => void): Timer {
     this.#checks.add(check);
     if (this.#timer === null) this.#wait();
@@ -126,8 +132,8 @@ export interface Random {
 export const realRandom: Random = { next: () => Math.random() };
 
 /**
- * Pauses between attempts: each is twice as long as the one before, up to a limit. With random numbers, up to half of each
- * is left out, so that many that have failed together do not come back together.
+ * Exponential backoff: each pause is twice as long as the previous one, up to a limit. With a random source, jitter
+ * shortens each pause by up to half, so that clients that failed together do not retry together.
  */
 export class Backoff {
   readonly #shortestMs: number;
@@ -135,14 +141,14 @@ export class Backoff {
   readonly #random: Random | null;
   #nextMs: number;
 
-  /** Begins with `shortestMs`; no pause exceeds `longestMs`. */
+  /** Starts at `shortestMs`; no pause exceeds `longestMs`. */
   constructor(shortestMs: number, longestMs = Infinity, random: Random | null = null) {
     this.#shortestMs = this.#nextMs = shortestMs;
     this.#longestMs = longestMs;
     this.#random = random;
   }
 
-  /** The next pause in full length, in milliseconds. */
+  /** The next pause without jitter, in milliseconds. */
   get fullMs(): number {
     return this.#nextMs;
   }
@@ -154,7 +160,7 @@ export class Backoff {
     return this.#random === null ? fullMs : fullMs * (0.5 + 0.5 * this.#random.next());
   }
 
-  /** Begins with the shortest pause again. */
+  /** Resets the pause to the shortest one. */
   reset(): void {
     this.#nextMs = this.#shortestMs;
   }

@@ -1,6 +1,6 @@
 /**
- * The port to files, small enough for a simulated disk that loses, tears and corrupts data, and its error. `real_file_system.ts` implements it
- * on a real machine.
+ * The file system port and its errors. The interface is small enough to simulate a disk that loses, tears and corrupts
+ * data. `real_file_system.ts` implements it for a real machine.
  *
  * @module
  */
@@ -17,9 +17,15 @@ export interface StorageFile {
   truncate(size: number): Promise<void>;
   /** Makes all writes to this file durable (fdatasync). Must not be retried after a failure. */
   sync(): Promise<void>;
-  /** Returns a text that a renamed file keeps and a copy does not have; empty if the file system has none. */
+  /**
+   * Returns a string that identifies the file: it survives a rename but not a copy. Empty if the file system provides
+   * none.
+   */
   identity(): Promise<string>;
-  /** Returns what {@link identity} was before an upgrade let the file system tell more, if that can be. */
+  /**
+   * Returns the fallback {@link identity}, which may have been recorded before an upgrade made more file metadata
+   * available.
+   */
   formerIdentity?(): Promise<string>;
   /** Releases the file. */
   close(): void;
@@ -29,7 +35,10 @@ export interface StorageFile {
 export interface FileOptions {
   /** Creates an empty file (mode 0600), and fails if the name exists. */
   readonly create?: boolean;
-  /** Clients wait for each write to this file, so writes may block the event loop if that is faster. */
+  /**
+   * Marks the file as latency-critical: clients wait for each write, so writes may block the event loop if that is
+   * faster.
+   */
   readonly isUrgent?: boolean;
 }
 
@@ -41,7 +50,7 @@ export interface DiskRoom {
   readonly totalBytes: number;
 }
 
-/** A directory's lock, which ends with the process at the latest. */
+/** A lock on a directory. It is released when the process exits, at the latest. */
 export interface DirectoryLock {
   /** Releases the lock. */
   [Symbol.dispose](): void;
@@ -53,7 +62,7 @@ export interface FileSystem {
   readonly directory: string;
   /** Creates the directory (mode 0700) if it is missing, and checks that it can be written. */
   prepare(): Promise<void>;
-  /** Locks the directory for this process. Throws an error with the id of the process that has it, if any. */
+  /** Locks the directory for this process. If the lock is held, throws an error that names the holder's process id. */
   lock(): Promise<DirectoryLock>;
   /** Returns the names of the files, sorted. */
   list(): Promise<string[]>;
@@ -67,7 +76,10 @@ export interface FileSystem {
   syncDirectory(): Promise<void>;
   /** Returns size and free space of the directory's disk; null if they are unknown. */
   room?(): Promise<DiskRoom | null>;
-  /** Returns whether the directory was deleted after it was locked. Open files can still be written, but are lost. */
+  /**
+   * Returns whether the directory was deleted after it was locked. Writes to open files then still succeed, but the
+   * data is lost.
+   */
   isDeleted?(): boolean;
 }
 
@@ -83,29 +95,32 @@ export type StorageErrorCode =
   | "uncertain"
   /** The directory is a copy, which may lack later votes and acknowledgements of the original. */
   | "copied"
-  /** A file has a format that this version of Balsa does not know. */
+  /** A file has a format that this version of Balsa does not support. */
   | "version"
   /** The operating system refused a read, a write or an fsync. */
   | "io";
 
-/** A damaged place in a file. */
+/** The location of corruption in a file. */
 export interface DamagedPlace {
   /** The file. */
   readonly file: string;
-  /** Where in the file the damage begins, in bytes. */
+  /** Byte offset at which the corruption starts. */
   readonly offset: number;
-  /** What is wrong. */
+  /** A description of the corruption. */
   readonly found: string;
 }
 
-/** Storage cannot be opened or has failed, and an operator can solve it. The message says what was attempted, what was found and what to do. */
+/**
+ * Storage cannot be opened or has failed, and needs an operator. The message says what was attempted, what was found
+ * and what to do.
+ */
 export class StorageError extends Error {
   /** The class name, for logs. */
   override readonly name = "StorageError";
   /** The kind of error. */
   readonly code: StorageErrorCode;
 
-  /** The damaged place, if a file is damaged; else null. */
+  /** The location of the corruption; null if no file is corrupt. */
   readonly place: DamagedPlace | null;
 
   /** `cause` is the operating system's error, if there is one. */
@@ -121,7 +136,7 @@ export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
-/** Returns the error for a damaged file. Its message has file, offset and next step. */
+/** Returns the error for a corrupt file. Its message names the file, the offset and the next step. */
 export function corruptError(directory: string, file: string, offset: number, found: string): StorageError {
   return new StorageError(
     "corrupt",

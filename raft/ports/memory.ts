@@ -1,5 +1,5 @@
 /**
- * Files and connections in memory. They are never lost or slow, so tests of crashes need a simulation instead.
+ * In-memory files and connections. They never lose data or stall, so crash tests need the simulator instead.
  *
  * @module
  */
@@ -186,7 +186,7 @@ export class MemoryFileSystem implements FileSystem {
   }
 }
 
-/** First port that is chosen for port 0. */
+/** The first port assigned to a listener that asks for port 0. */
 const firstPort = 49_152;
 
 /** An event from the other end. */
@@ -199,7 +199,7 @@ class MemorySocket implements Socket {
   /** The other end. */
   #peer: MemorySocket | null = null;
   #handler: SocketHandler | null = null;
-  /** "ending" means closed, but the other end has yet to receive the bytes written before. */
+  /** "ending" means closed, but the other end has yet to receive the bytes already written. */
   #state: "open" | "ending" | "closed" = "open";
   #isPaused = false;
   #arrivals: Arrival[] = [];
@@ -258,7 +258,7 @@ class MemorySocket implements Socket {
   }
 
   #arrive(arrival: Arrival): void {
-    // A closed end receives no more bytes, only its own end.
+    // A closed end receives no more data, only the close event.
     if (this.#state !== "open" && arrival.kind === "data") return this.#other.#received(arrival.bytes.length);
     this.#arrivals.push(arrival);
     this.#schedule();
@@ -304,8 +304,8 @@ class MemorySocket implements Socket {
 }
 
 /**
- * A network within one process: the ends of a connection pass bytes to each other, one turn of the event loop later. It opens no
- * port of the machine, so several such networks can use the same addresses.
+ * An in-process network: the two ends of a connection deliver bytes to each other one turn of the event loop later. It
+ * opens no real port, so several such networks can use the same addresses.
  */
 export class MemoryNetwork implements Network {
   readonly #listeners = new Map<string, (socket: Socket) => void>();

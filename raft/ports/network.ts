@@ -1,20 +1,20 @@
 /**
- * The port to sockets: byte streams with callbacks, small enough to be simulated; and what its implementations share: addresses,
- * messages for errors, and the queue of bytes to write.
+ * The network port: byte streams with callbacks, small enough to simulate. Also has the code that its implementations
+ * share: addresses, error messages and the write queue.
  *
- * It has callbacks instead of web streams because a promise and a chunk object per read would dominate the cost of a small
- * message.
+ * It uses callbacks instead of web streams, because a promise and a chunk object per read would dominate the cost of a
+ * small message.
  *
  * @module
  */
 
 /** Callbacks of a {@link Socket}'s owner. Never called in the turn in which the owner gets the socket. */
 export interface SocketHandler {
-  /** Gets received bytes. The view is valid only during the call. */
+  /** Called with received bytes. The view is valid only during the call. */
   data(bytes: Uint8Array): void;
   /**
-   * The connection was closed: by the other side, by an error or by {@link Socket.close}. Called exactly once. `isFinished` says
-   * that the other side has closed it without an error, as the operating system does for a process that ends.
+   * Called exactly once when the connection is closed: by the peer, by an error or by {@link Socket.close}.
+   * `isFinished` is true if the peer closed it cleanly, as the operating system does when a process exits.
    */
   closed(reason: string, isFinished?: boolean): void;
 }
@@ -23,7 +23,7 @@ export interface SocketHandler {
 export interface Socket {
   /** The address of the other side, for messages. */
   readonly remoteAddress: string;
-  /** Whether the certificate of the other side is a client's, which must not act as a node; absent without certificates. */
+  /** Whether the peer has a client certificate, and so must not act as a node. Absent without TLS. */
   readonly isOnlyClient?: boolean | undefined;
   /** Bytes accepted by {@link write} and not yet taken by the operating system. */
   readonly queuedBytes: number;
@@ -38,7 +38,7 @@ export interface Socket {
   setPaused(paused: boolean): void;
   /** Closes the connection. Queued bytes are sent first with `flush`, and dropped otherwise. */
   close(reason: string, options?: { readonly flush?: boolean }): void;
-  /** Lets the process end while the connection is open; left out where there is no process to end. */
+  /** Lets the process exit while the connection is open. Absent in simulated sockets. */
   unref?(): void;
 }
 
@@ -46,33 +46,33 @@ export interface Socket {
 export interface Listener {
   /** Where it listens, `HOST:PORT`, with the port the system chose if 0 was asked for. */
   readonly address: string;
-  /** Stops listening; accepted connections stay. */
+  /** Stops listening; accepted connections stay open. */
   close(): void;
 }
 
 /**
- * Gets the reason why a connection without a valid certificate is refused, to complete a sentence. Returns the bytes to send before
- * it is closed, if any; the other side may be unable to read them.
+ * Called when a connection without a valid certificate is refused; `reason` is a sentence fragment. Returns the bytes
+ * to send before the connection is closed, if any; the peer may be unable to read them.
  */
 export type Refuse = (remoteAddress: string, reason: string) => Uint8Array;
 
-/** Nothing listens at an address, as its machine has answered. */
+/** The remote machine reported that nothing listens at the address. */
 export class ConnectionRefusedError extends Error {
   override readonly name = "ConnectionRefusedError";
 }
 
-/** Makes and accepts connections. */
+/** Opens and accepts connections. */
 export interface Network {
   /**
-   * Listens on `HOST:PORT`. Rejects with a message that says why when it cannot. A network that requires certificates accepts only
-   * connections with a valid one, and calls `refuse` for the others.
+   * Listens on `HOST:PORT`, or rejects with a message that gives the reason. A network that requires certificates
+   * accepts only connections with a valid one, and calls `refuse` for the others.
    */
   listen(address: string, accept: (socket: Socket) => void, refuse?: Refuse): Promise<Listener>;
-  /** Connects to `HOST:PORT`. Rejects when that fails, see {@link ConnectionRefusedError}, or when `signal` is aborted. */
+  /** Connects to `HOST:PORT`. Rejects if that fails (see {@link ConnectionRefusedError}) or if `signal` is aborted. */
   connect(address: string, options?: { readonly signal?: AbortSignal }): Promise<Socket>;
 }
 
-/** Where to listen or to connect. As text it is `HOST:PORT`, with an IPv6 host in brackets. */
+/** Where to listen or to connect. Written as `HOST:PORT`, with an IPv6 host in brackets. */
 export interface Address {
   /** A name or an IP address, without brackets. */
   readonly hostname: string;
@@ -80,7 +80,7 @@ export interface Address {
   readonly port: number;
 }
 
-/** A text that is not an address. */
+/** A string that is not a valid address. */
 export class AddressError extends Error {
   override readonly name = "AddressError";
 }
@@ -96,14 +96,17 @@ export function parseAddress(text: string): Address {
   return { hostname, port };
 }
 
-/** Throws an {@link AddressError} if these are no addresses to dial: JavaScript lets a single text pass. */
+/**
+ * Throws an {@link AddressError} unless `addresses` is a non-empty array. JavaScript callers may pass a single string
+ * by accident.
+ */
 export function expectAddresses(addresses: readonly string[]): void {
   if (Array.isArray(addresses) && addresses.length > 0) return;
   const given = JSON.stringify(addresses);
   throw new AddressError(`Cannot use ${given} as addresses: give an array of HOST:PORT, such as ["127.0.0.1:7001"]`);
 }
 
-/** Returns an address as text that {@link parseAddress} can read. */
+/** Formats an address so that {@link parseAddress} can read it. */
 export function formatAddress({ hostname, port }: Address): string {
   return hostname.includes(":") ? `[${hostname}]:${port}` : `${hostname}:${port}`;
 }
@@ -118,22 +121,22 @@ export function isLoopback(hostname: string): boolean {
   return hostname === "localhost" || hostname === "::1" || /^(::ffff:)?127(\.\d{1,3}){3}$/i.test(hostname);
 }
 
-/** Returns the operating system's code, which Deno, Node and Bun give alike. */
+/** Returns the operating system's error code, which is the same in Deno, Node and Bun. */
 function codeOf(error: unknown): unknown {
   return error instanceof Error && "code" in error ? error.code : undefined;
 }
 
 /** Returns the error to throw when connecting to `address` has failed. */
 export function connectError(address: string, error: unknown): Error {
-  const Problem = codeOf(error) === "ECONNREFUSED" ? ConnectionRefusedError : Error;
-  return new Problem(`Cannot connect to ${address}: ${describeSocketError(error)}`, { cause: error });
+  const ErrorClass = codeOf(error) === "ECONNREFUSED" ? ConnectionRefusedError : Error;
+  return new ErrorClass(`Cannot connect to ${address}: ${describeSocketError(error)}`, { cause: error });
 }
 
-/** Returns why connecting failed, or why a connection ended. */
+/** Returns why connecting failed, or why a connection closed. */
 export function describeSocketError(error: unknown): string {
   if (codeOf(error) === "ECONNREFUSED") return "connection refused: nothing listens there";
   if (codeOf(error) === "ECONNRESET") return "connection reset by the other side";
-  // Node's, when a name has several addresses; its own message is empty.
+  // Node throws this, with an empty message, when a name resolves to several addresses.
   if (error instanceof AggregateError) return [...new Set(error.errors.map(describeSocketError))].join("; ");
   return (error instanceof Error ? error.message || String(codeOf(error) ?? error.name) : "") || String(error);
 }
@@ -144,7 +147,7 @@ export function describeListenError(error: unknown, hostname: string): string {
     case "EADDRINUSE":
       return "the port is in use; choose another, or stop the process that uses it";
     case "EADDRNOTAVAIL":
-    // The code of Deno's `node:net` for the same error.
+    // Deno's `node:net` uses this code for the same error.
     case "EINVAL":
       return `this machine has no address ${hostname}`;
     case "EACCES":
@@ -153,90 +156,90 @@ export function describeListenError(error: unknown, hostname: string): string {
   return describeSocketError(error);
 }
 
-/** Smallest and largest size of the buffer in which pieces are joined. */
+/** Minimum and maximum size of the buffer in which small writes are coalesced. */
 const minBufferBytes = 4 * 1024;
 const maxBufferBytes = 64 * 1024;
 
-const emptyPiece = new Uint8Array(0);
+const emptyBuffer = new Uint8Array(0);
 
-/** Bytes that a socket has yet to write. Joins many small pieces into few large chunks. */
+/** Bytes that a socket has yet to write. Coalesces many small buffers into a few large chunks. */
 export class WriteQueue {
-  /** Queued pieces; the first #head of them were taken already. */
-  #pieces: Uint8Array[] = [];
+  /** Queued buffers; the first #head of them have been consumed. */
+  #buffers: Uint8Array[] = [];
   #head = 0;
-  /** Bytes of all pieces, the chunk being written included: >= 0. */
+  /** Total bytes queued, including the chunk being written; >= 0. */
   #bytes = 0;
   #writingBytes = 0;
-  #gatherBuffer = emptyPiece;
+  #gatherBuffer = emptyBuffer;
 
   /** Bytes that the operating system has not taken. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** Adds a piece, without copying it. */
-  push(piece: Uint8Array): void {
-    this.#pieces.push(piece);
-    this.#bytes += piece.length;
+  /** Adds a buffer, without copying it. */
+  push(buffer: Uint8Array): void {
+    this.#buffers.push(buffer);
+    this.#bytes += buffer.length;
   }
 
   /**
-   * Removes the next pieces and returns them as one chunk, as many as fit into the buffer; null when the queue is empty. The chunk
-   * returned before counts as written, and its buffer is reused.
+   * Dequeues as many buffers as fit into one chunk, and returns that chunk; null if the queue is empty. The previously
+   * returned chunk counts as written, and its memory is reused.
    */
   next(): Uint8Array | null {
     this.#bytes -= this.#writingBytes;
     this.#writingBytes = 0;
-    const pieces = this.#pieces;
-    const first = pieces[this.#head];
+    const buffers = this.#buffers;
+    const first = buffers[this.#head];
     if (first === undefined) return null;
     let end = this.#head + 1;
     let length = first.length;
     for (
-      let piece = pieces[end];
-      piece !== undefined && length + piece.length <= maxBufferBytes;
-      piece = pieces[++end]
+      let buffer = buffers[end];
+      buffer !== undefined && length + buffer.length <= maxBufferBytes;
+      buffer = buffers[++end]
     ) {
-      length += piece.length;
+      length += buffer.length;
     }
     const chunk = end === this.#head + 1 ? first : this.#gather(end, length);
-    this.#forget(end);
+    this.#consume(end);
     this.#writingBytes = length;
     return chunk;
   }
 
   /** Drops all bytes. */
   clear(): void {
-    this.#pieces = [];
+    this.#buffers = [];
     this.#head = 0;
     this.#bytes = 0;
     this.#writingBytes = 0;
   }
 
-  /** Copies the pieces before `end` into one buffer. */
+  /** Copies the queued buffers before `end` into one chunk. */
   #gather(end: number, length: number): Uint8Array {
     if (this.#gatherBuffer.length < length) {
       this.#gatherBuffer = new Uint8Array(Math.min(Math.max(2 * length, minBufferBytes), maxBufferBytes));
     }
     let at = 0;
-    for (let piece = this.#head; piece < end; piece++) {
-      const bytes = this.#pieces[piece] ?? emptyPiece;
+    for (let index = this.#head; index < end; index++) {
+      const bytes = this.#buffers[index] ?? emptyBuffer;
       this.#gatherBuffer.set(bytes, at);
       at += bytes.length;
     }
     return this.#gatherBuffer.subarray(0, length);
   }
 
-  /** Removes the pieces before `end`. Shifts a long queue only now and then, as that takes time. */
-  #forget(end: number): void {
-    if (end === this.#pieces.length) {
-      this.#pieces = [];
+  /** Removes the buffers before `end`. Compacts a long queue only occasionally, because shifting the array is slow. */
+  #consume(end: number): void {
+    if (end === this.#buffers.length) {
+      this.#buffers = [];
       this.#head = 0;
     } else if (end > 1024) {
-      this.#pieces.splice(0, end);
+      this.#buffers.splice(0, end);
       this.#head = 0;
     } else {
-      this.#pieces.fill(emptyPiece, this.#head, end);
+      this.#buffers.fill(emptyBuffer, this.#head, end);
       this.#head = end;
     }
   }

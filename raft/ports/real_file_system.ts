@@ -1,12 +1,12 @@
 /**
- * The {@link FileSystem} of a real machine, on `node:fs`, which Deno, Node and Bun have.
+ * The {@link FileSystem} of a real machine, built on `node:fs`, which Deno, Node and Bun all provide.
  *
- * Some calls block the event loop and some are awaited, because the way to another thread and back takes as long as a fast disk
- * (measured: a 512-byte append with fdatasync takes 0.11 ms when it blocks and 0.20 ms when it is awaited):
+ * Some calls block the event loop and some are asynchronous, because a round trip to the thread pool takes as long as a
+ * fast disk (measured: a 512-byte append with fdatasync takes 0.11 ms blocking and 0.20 ms asynchronously):
  *
- * - `sync` blocks while recent fsyncs were fast and few bytes are unsynced, in this file and all others. Otherwise it is awaited.
- *   So a disk that becomes slow blocks the event loop only once.
- * - Small reads and writes go straight to the page cache; large ones are awaited.
+ * - `sync` blocks if recent fsyncs were fast and few bytes are unsynced, in this file and all others. Otherwise it is
+ *   asynchronous. So a disk that becomes slow blocks the event loop only once.
+ * - Small reads and writes block, and go straight to the page cache; large ones are asynchronous.
  *
  * @module
  */
@@ -24,14 +24,17 @@ import {
   type StorageFile,
 } from "./file_system.ts";
 
-/** Name of the file that is locked; it has the id of the process that locked it. */
+/** Name of the lock file, which contains the id of the process that holds the lock. */
 export const lockFileName = "lock";
 /**
- * Reads and writes of up to this many bytes block the event loop. Less than a snapshot's block, so that reading or writing a
- * snapshot does not block other work.
+ * Reads and writes of up to this many bytes block the event loop. The limit is below the block size of snapshots, so
+ * that snapshot I/O does not block other work.
  */
 const blockingTransferBytes = 32 * 1024;
-/** The same for urgent files: copying takes 0.1 ms, and the way to another thread and back takes longer. */
+/**
+ * The corresponding limit for latency-critical files. Copying this much takes 0.1 ms, less than a round trip to the
+ * thread pool.
+ */
 const blockingUrgentBytes = 512 * 1024;
 /** An fsync may block only if it has at most this many bytes to write. */
 const blockingSyncBytes = 512 * 1024;
@@ -39,22 +42,22 @@ const blockingSyncBytes = 512 * 1024;
 const blockingSyncMs = 0.5;
 
 /**
- * Whether reads and writes that overlap move each other's position in the file, and so miss their place: in Deno before 2.7.12. There
- * they run one after another.
+ * Before Deno 2.7.12, concurrent positional reads and writes share the file position, and so may access the wrong
+ * offset. On those versions they are serialized.
  */
 const sharesPosition = isDenoBefore("2.7.12");
 
 /** Durations of recent fsyncs in one directory. */
-class SyncPace {
+class SyncLatency {
   /** Smoothed duration in milliseconds; Infinity before the first fsync, so that it is awaited. */
   #smoothedMs = Infinity;
 
-  /** Awaited fsyncs in progress: >= 0. A blocking one might have to wait for them, for instance for a snapshot's. */
+  /** Number of asynchronous fsyncs in progress, such as a snapshot's. A blocking fsync might have to wait for them. */
   #awaited = 0;
 
   /**
-   * Unsynced bytes of large writes to any file, such as a snapshot: >= 0. The disk may write them long before their own fsync, and
-   * every other fsync waits then.
+   * Unsynced bytes of large writes to any file, such as a snapshot; >= 0. The kernel may flush them long before their
+   * own fsync, and every other fsync then has to wait.
    */
   bulkBytes = 0;
 
@@ -82,18 +85,18 @@ class SyncPace {
 class RealFile implements StorageFile {
   /** The file descriptor. */
   readonly #file: number;
-  readonly #pace: SyncPace;
+  readonly #latency: SyncLatency;
   #unsyncedBytes = 0;
-  /** This file's share of {@link SyncPace.bulkBytes}. */
+  /** This file's share of {@link SyncLatency.bulkBytes}. */
   #bulkBytes = 0;
   /** Reads and writes of up to this many bytes block. */
   readonly #blockingBytes: number;
   /** Settles with the latest transfer; see {@link sharesPosition}. */
   #latest: Promise<unknown> = Promise.resolve();
 
-  constructor(file: number, pace: SyncPace, blockingBytes: number) {
+  constructor(file: number, latency: SyncLatency, blockingBytes: number) {
     this.#file = file;
-    this.#pace = pace;
+    this.#latency = latency;
     this.#blockingBytes = blockingBytes;
   }
 
@@ -119,7 +122,7 @@ class RealFile implements StorageFile {
     this.#unsyncedBytes += bytes.length;
     if (!isBlocking) {
       this.#bulkBytes += bytes.length;
-      this.#pace.bulkBytes += bytes.length;
+      this.#latency.bulkBytes += bytes.length;
     }
     for (let written = 0; written < bytes.length;) {
       const range = [bytes, written, bytes.length - written, offset + written] as const;
@@ -130,24 +133,24 @@ class RealFile implements StorageFile {
   }
 
   truncate(size: number): Promise<void> {
-    return settled((done) => fs.ftruncate(this.#file, size, done));
+    return promisify((done) => fs.ftruncate(this.#file, size, done));
   }
 
   async sync(): Promise<void> {
     const started = performance.now();
-    const blocking = this.#pace.fast && this.#unsyncedBytes <= blockingSyncBytes;
+    const blocking = this.#latency.fast && this.#unsyncedBytes <= blockingSyncBytes;
     const bulkBytes = this.#bulkBytes;
     this.#unsyncedBytes = 0;
     this.#bulkBytes = 0;
     if (blocking) fs.fdatasyncSync(this.#file);
-    else await this.#pace.await(settled((done) => fs.fdatasync(this.#file, done)));
-    this.#pace.bulkBytes -= bulkBytes;
-    this.#pace.record(performance.now() - started);
+    else await this.#latency.await(promisify((done) => fs.fdatasync(this.#file, done)));
+    this.#latency.bulkBytes -= bulkBytes;
+    this.#latency.record(performance.now() - started);
   }
 
   /**
-   * Returns the time at which the file was created, which differs for a copy; or the inode number where that time is unknown. In
-   * whole milliseconds, since runtimes differ in the digits after that.
+   * Returns the file's creation time, which differs for a copy, or its inode number if that time is unknown. The time
+   * is in whole milliseconds, because runtimes disagree on the fraction.
    */
   // deno-lint-ignore require-await
   async identity(): Promise<string> {
@@ -161,15 +164,15 @@ class RealFile implements StorageFile {
   }
 
   /** Awaits a read or a write. */
-  #transfer(run: Later<number>): Promise<number> {
-    if (!sharesPosition) return settled(run);
-    const transfer = this.#latest.then(() => settled(run));
+  #transfer(run: CallbackCall<number>): Promise<number> {
+    if (!sharesPosition) return promisify(run);
+    const transfer = this.#latest.then(() => promisify(run));
     this.#latest = transfer.catch(() => {});
     return transfer;
   }
 
   close(): void {
-    this.#pace.bulkBytes -= this.#bulkBytes;
+    this.#latency.bulkBytes -= this.#bulkBytes;
     this.#bulkBytes = 0;
     fs.closeSync(this.#file);
   }
@@ -179,9 +182,9 @@ class RealFile implements StorageFile {
 export class RealFileSystem implements FileSystem {
   /** The directory, as it was given. */
   readonly directory: string;
-  readonly #pace = new SyncPace();
+  readonly #latency = new SyncLatency();
 
-  /** `directory` need not exist yet. */
+  /** `directory` does not have to exist yet. */
   constructor(directory: string) {
     this.directory = directory;
   }
@@ -204,7 +207,7 @@ export class RealFileSystem implements FileSystem {
     }
   }
 
-  /** Locks the directory. The lock ends with the process at the latest. */
+  /** Locks the directory. The lock is released when the process exits, at the latest. */
   async lock(): Promise<DirectoryLock> {
     const path = this.#path(lockFileName);
     const lock = await lockFile(path, `${process.pid}\n`);
@@ -227,8 +230,8 @@ export class RealFileSystem implements FileSystem {
   /** Opens a file for reading and writing. */
   async open(name: string, options: FileOptions = {}): Promise<StorageFile> {
     const flags = options.create === true ? "wx+" : "r+";
-    const file = await settled<number>((done) => fs.open(this.#path(name), flags, 0o600, done));
-    return new RealFile(file, this.#pace, options.isUrgent === true ? blockingUrgentBytes : blockingTransferBytes);
+    const file = await promisify<number>((done) => fs.open(this.#path(name), flags, 0o600, done));
+    return new RealFile(file, this.#latency, options.isUrgent === true ? blockingUrgentBytes : blockingTransferBytes);
   }
 
   /** Renames a file. */
@@ -254,7 +257,8 @@ export class RealFileSystem implements FileSystem {
     const { bavail, blocks, bsize, frsize }: fs.StatsFs & { readonly frsize?: number } = await fs.promises.statfs(
       this.directory,
     );
-    // Blocks are counted in fragments, which FUSE and virtiofs make smaller than a block. Older runtimes do not tell.
+    // Block counts are in units of the fragment size, which FUSE and virtiofs make smaller than the block size. Older
+    // runtimes do not report it.
     const unit = frsize || bsize;
     return { freeBytes: bavail * unit, totalBytes: blocks * unit };
   }
@@ -264,7 +268,7 @@ export class RealFileSystem implements FileSystem {
     return !fs.existsSync(this.#path(lockFileName));
   }
 
-  /** Creates the directory and those above it, and makes their names durable as far up as this process may read. */
+  /** Creates the directory and its missing ancestors, and fsyncs each parent that this process is allowed to read. */
   async #create(): Promise<void> {
     const parents: string[] = [];
     for (let path = this.directory; parents.length === 0 || !fs.existsSync(path);) {
@@ -281,11 +285,11 @@ export class RealFileSystem implements FileSystem {
   }
 }
 
-/** Calls a function of `node:fs` that has a callback. */
-type Later<Result> = (done: (error: Error | null, result: Result) => void) => void;
+/** A callback-style call to `node:fs`. */
+type CallbackCall<Result> = (done: (error: Error | null, result: Result) => void) => void;
 
 /** Returns a promise for the result of a function with a callback. */
-function settled<T>(run: Later<T>): Promise<T> {
+function promisify<T>(run: CallbackCall<T>): Promise<T> {
   return new Promise((resolve, reject) => run((error, result) => error ? reject(error) : resolve(result)));
 }
 
@@ -303,32 +307,32 @@ async function mayRead(path: string): Promise<boolean> {
 }
 
 /**
- * Returns why this process may not write to a path, to complete a sentence; null if it may, or if only an attempt would tell. `existing`
- * is the path, or the nearest directory above it that exists.
+ * Returns why this process may not write to a path, as a sentence fragment; null if it may, or if that cannot be
+ * determined without trying. `existing` is the path itself or its nearest existing ancestor.
  */
 export async function whyNotWritable(path: string, existing: string): Promise<string | null> {
   if (typeof Deno !== "undefined") {
     const write = await Deno.permissions.query({ name: "write", path });
     if (write.state !== "granted") return `Deno may not; start it with --allow-write=${path}`;
-    // Deno compares the mode of the file with the ids of the user, and asks for them.
+    // Deno compares the file's mode with the user's ids, and reading those needs the sys permission.
     if ((await Deno.permissions.query({ name: "sys" })).state !== "granted") return null;
   }
   const { W_OK, X_OK } = fs.constants;
   return await fs.promises.access(existing, W_OK | X_OK).then(() => null, messageOf);
 }
 
-/** Codes of file systems that cannot sync a directory: shared folders of virtual machines, CIFS, SMB on macOS. */
+/** Error codes of file systems that cannot sync a directory: shared folders of virtual machines, CIFS, SMB on macOS. */
 const noSyncCodes: ReadonlySet<unknown> = new Set(["EINVAL", "ENOTSUP", "EOPNOTSUPP"]);
 
-/** The names in a directory cannot be made durable, as its file system has no way to. */
+/** The file system does not support fsync on directories, so file names cannot be made durable. */
 export class NoDirectorySyncError extends StorageError {}
 
-/** Makes a directory durable. Windows has no such call; it keeps changes in order by itself. */
+/** Fsyncs a directory. Windows has no such call; it preserves the order of metadata changes anyway. */
 async function syncDirectory(path: string): Promise<void> {
   if (process.platform === "win32") return;
-  const directory = await settled<number>((done) => fs.open(path, "r", done));
+  const directory = await promisify<number>((done) => fs.open(path, "r", done));
   try {
-    await settled<void>((done) => fs.fsync(directory, done));
+    await promisify<void>((done) => fs.fsync(directory, done));
   } catch (error) {
     if (!(error instanceof Error && "code" in error && noSyncCodes.has(error.code))) throw error;
     const problem =
@@ -348,7 +352,7 @@ function holderIn(path: string): string {
   }
 }
 
-/** Returns why access was refused, as text. */
+/** Describes why access was denied. */
 function reasonOf(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
   if (error.name === "NotCapable") return `Deno was not given the permission (${error.message})`;
@@ -368,15 +372,15 @@ export function isHeld(error: unknown): boolean {
 }
 
 /**
- * Locks an existing file and replaces its content by `text`. Returns null when it is locked already. The operating system releases
- * the lock when the process ends.
+ * Locks an existing file and replaces its content with `text`. Returns null if the file is already locked. The operating system
+ * releases the lock when the process exits.
  *
- * Deno, Node and Bun take the same lock in different ways, so each of them respects the locks of the others:
+ * Deno, Node and Bun acquire the same lock in different ways, so each of them respects the locks of the others:
  *
- * - Deno has a function for it.
- * - Node and Bun have none. On macOS and Windows they can lock a file while they open it.
- * - On Linux the command `flock` locks an open file that it gets as its standard input. The lock belongs to the open file, so this
- *   process still has it when the command has ended.
+ * - Deno has an API for file locks.
+ * - Node and Bun do not. On macOS and Windows they can lock a file when they open it.
+ * - On Linux they run the `flock` command with the open file as its standard input. The lock belongs to the open file, so this
+ *   process still holds it after the command has exited.
  */
 export async function lockFile(path: string, text: string): Promise<DirectoryLock | null> {
   return typeof Deno === "undefined" ? await lockByOpening(path, text) : await lockOnDeno(path, text);
@@ -417,29 +421,28 @@ async function lockByOpening(path: string, text: string): Promise<DirectoryLock 
   return heldUntilDisposed(() => fs.closeSync(file));
 }
 
-/** Locks an open file with the command `flock`. Returns false when it is locked already. */
+/** Locks an open file with the `flock` command. Returns false if the file is already locked. */
 function flock(file: number): Promise<boolean> {
   return new Promise((resolve, reject) => {
     const command = spawn("flock", ["-n", "0"], { stdio: [file, "ignore", "ignore"] });
     command.once("error", (error) => {
       reject(new Error("the command `flock`, which locks it, cannot be run; install util-linux", { cause: error }));
     });
-    // 1 says that another process has the lock; other codes are errors, as on a file system without locks.
+    // Exit code 1 means that another process holds the lock; other codes are errors, such as a file system without
+    // locks.
     command.once("close", (code) => {
-      if (code === 0 || code === 1) resolve(code === 0);
-      else {reject(
-          new Error(`the command \`flock\` cannot lock it (exit code ${code}); is it on a network's file system?`),
-        );}
+      if (code === 0 || code === 1) return resolve(code === 0);
+      reject(new Error(`the command \`flock\` cannot lock it (exit code ${code}); is it on a network file system?`));
     });
   });
 }
 
 function heldUntilDisposed(release: () => void): DirectoryLock {
-  let isHeldStill = true;
+  let isLocked = true;
   return {
     [Symbol.dispose](): void {
-      if (isHeldStill) release();
-      isHeldStill = false;
+      if (isLocked) release();
+      isLocked = false;
     },
   };
 }

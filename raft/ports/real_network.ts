@@ -1,10 +1,11 @@
 /**
- * The {@link Network} of a real machine: on `Deno.listen` and `Deno.connect`, and on `node:net` for Node and Bun.
+ * The {@link Network} of a real machine: built on `Deno.listen` and `Deno.connect` in Deno, and on `node:net` in Node
+ * and Bun.
  *
- * Two things make small messages cheap. A socket reuses one buffer for reading, on Deno. And it collects all bytes that are written
- * during one turn of the event loop, or during another write, and sends them with one system call.
+ * Two optimizations make small messages cheap. In Deno, a socket reuses one read buffer. And a socket coalesces all
+ * bytes that are written during one turn of the event loop, or during another write, into one system call.
  *
- * Unlike the code above the port, this file uses the timers of the runtime.
+ * Unlike the code above the port, this file uses the runtime's timers directly.
  *
  * @module
  */
@@ -28,11 +29,11 @@ export function isDenoBefore(version: string): boolean {
   return deno.localeCompare(version, "en", { numeric: true }) < 0;
 }
 
-/** Smallest and largest size of the buffer for reading. */
+/** Minimum and maximum size of the read buffer. */
 const minBufferBytes = 4 * 1024;
 const maxBufferBytes = 64 * 1024;
 
-/** Pause after `accept` has failed, for instance because there were no file descriptors. */
+/** Delay before retrying a failed `accept`, for instance after running out of file descriptors. */
 const acceptRetryMs = 100;
 
 /** TCP sockets of this machine. */
@@ -43,7 +44,7 @@ export class DenoNetwork implements Network {
     return this.listenNow(address, accept);
   }
 
-  /** Like {@link listen}, but synchronous: with port 0 the caller has the chosen port at once. */
+  /** Like {@link listen}, but synchronous: with port 0 the caller gets the assigned port immediately. */
   listenNow(address: string, accept: (socket: Socket) => void): Listener {
     const { hostname, port } = parseAddress(address);
     try {
@@ -58,7 +59,8 @@ export class DenoNetwork implements Network {
     const { hostname, port } = parseAddress(address);
     const { signal } = options;
     signal?.throwIfAborted();
-    // The signal of Deno.connect also closes the connection later; the caller's must abort the attempt only.
+    // Aborting the signal of Deno.connect would also close the established connection; the caller's signal must abort
+    // only the attempt.
     const attempt = new AbortController();
     const onAbort = (): void => attempt.abort(signal?.reason);
     signal?.addEventListener("abort", onAbort, { once: true });
@@ -98,7 +100,7 @@ class DenoListener implements Listener {
 
   #acceptNext(accept: (socket: Socket) => void): void {
     this.#listener.accept().then((connection) => {
-      // Before the callback, so that an error in it cannot end the loop.
+      // Accept the next connection before the callback, so that an error in the callback cannot stop the loop.
       if (this.#isOpen) this.#acceptNext(accept);
       accept(new DenoSocket(connection));
     }, () => {
@@ -112,8 +114,8 @@ const flushTimeoutMs = 5_000;
 const lingerTimeoutMs = 1_000;
 
 /**
- * What the sockets of all runtimes have in common. A connection that is closed with `flush` writes its bytes, and ends when the
- * other side closes it, too.
+ * The logic shared by the sockets of all runtimes. A connection that is closed with `flush` writes its queued bytes,
+ * then waits for the peer to close too.
  */
 abstract class RuntimeSocket implements Socket {
   abstract readonly remoteAddress: string;
@@ -173,7 +175,7 @@ abstract class RuntimeSocket implements Socket {
     }
   }
 
-  /** Closes the socket at once. The first reason counts. */
+  /** Closes the socket immediately. If it is already closing, the original reason is kept. */
   protected end(reason: string): void {
     if (this.state === "closed") return;
     if (this.state === "open") this.closeReason = reason;
@@ -272,7 +274,7 @@ class DenoSocket extends RuntimeSocket {
     try {
       this.#connection.close();
     } catch {
-      // An error has closed it already.
+      // An error has already closed the connection.
     }
     queueMicrotask(() => this.#handler?.closed(this.closeReason, this.#isFinished));
   }
@@ -284,11 +286,15 @@ class DenoSocket extends RuntimeSocket {
   }
 }
 
-/** Time for each address of a name before the next one is tried. Node's own 250 ms are too short for distant nodes. */
+/**
+ * Timeout for each address of a host name before the next one is tried. Node's default of 250 ms is too short for
+ * distant nodes.
+ */
 const addressTimeoutMs = 2_500;
 
 /**
- * The same on `node:net`, for Node and Bun. On Deno, {@link DenoNetwork} takes a third less processor time for a small message.
+ * TCP sockets on `node:net`, for Node and Bun. In Deno, {@link DenoNetwork} uses a third less CPU time for a small
+ * message.
  */
 export class NodeNetwork implements Network {
   /** See {@link Network.listen}. */
@@ -302,7 +308,7 @@ export class NodeNetwork implements Network {
       server.listen({ host: hostname, port }, () => {
         const bound = server.address();
         if (bound === null || typeof bound === "string") return reject(new Error(`Cannot listen on ${address}`));
-        // Without file descriptors a connection cannot be accepted. That must not end the process.
+        // Accepting fails when the process runs out of file descriptors. That must not crash the process.
         server.on("error", () => {});
         resolve({
           address: formatAddress({ hostname: bound.address, port: bound.port }),

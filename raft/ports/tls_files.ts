@@ -1,7 +1,7 @@
 /**
- * The files of a node or client for TLS: its certificate, its key, and the certificates of the authorities that it trusts. They are
- * checked when they are read, so that a wrong file is reported at the start and not in the middle of a handshake. They are read
- * again when they have changed, so that certificates can be renewed without a restart.
+ * The TLS files of a node or client: its certificate, its key, and the certificates of the certificate authorities
+ * (CAs) that it trusts. They are validated on load, so that a wrong file is reported at startup and not during a
+ * handshake. They are reloaded when they change, so that certificates can be renewed without a restart.
  *
  * @module
  */
@@ -15,7 +15,7 @@ export interface TlsOptions {
   readonly cert: string;
   /** Path of the certificate's private key. */
   readonly key: string;
-  /** Path of the certificates of the authorities that sign the certificates of nodes and clients. */
+  /** Path of the certificates of the CAs that sign node and client certificates. */
   readonly ca: string;
 }
 
@@ -25,29 +25,32 @@ export class TlsFilesError extends Error {
   override readonly name = "TlsFilesError";
 }
 
-/** A trusted authority. */
+/** A trusted certificate authority. */
 export interface Authority {
-  /** Its own certificate. */
+  /** The CA's certificate. */
   readonly certificate: X509Certificate;
   /** The key that verifies its signatures. */
   readonly publicKey: KeyObject;
-  /** Fingerprints of certificates with a verified signature, as verifying takes as long as half a handshake. */
+  /**
+   * Caches the fingerprints of certificates whose signature is verified, because verification costs half as much as a
+   * handshake.
+   */
   readonly signed: Set<string>;
 }
 
 /** Content of the files. */
 export interface TlsContents {
-  /** Certificate, key and authorities as text, for a server. */
+  /** Certificate, key and CAs in PEM format, for a server. */
   readonly cert: string;
   readonly key: string;
   readonly ca: string;
-  /** The same as the TLS library has parsed them, for a client. */
+  /** The same, parsed by the TLS library, for a client. */
   readonly secureContext: SecureContext;
   /** The authorities, at least one. */
   readonly authorities: readonly Authority[];
 }
 
-/** The files, read again when they have changed. */
+/** The TLS files, reloaded when they change. */
 export class TlsFiles {
   readonly #paths: TlsOptions;
   readonly #onProblem: (problem: string) => void;
@@ -62,7 +65,10 @@ export class TlsFiles {
     this.#contents = read(paths);
   }
 
-  /** The files' present content. The last usable one while they do not match, since certificate and key change one by one. */
+  /**
+   * The current contents. While the files are inconsistent, for example because only the certificate has been replaced
+   * so far, returns the last valid contents.
+   */
   get contents(): TlsContents {
     const state = stateOf(this.#paths);
     if (state === this.#state) return this.#contents;
@@ -77,14 +83,14 @@ export class TlsFiles {
   }
 }
 
-/** Returns a text that changes with any of the files. */
+/** Returns a string that changes whenever one of the files does. */
 function stateOf({ cert, key, ca }: TlsOptions): string {
   return [cert, key, ca].map((path) => {
     try {
       const { ino, size, mtimeMs } = statSync(path);
       return `${ino} ${size} ${mtimeMs}`;
     } catch {
-      // Reading the file reports why.
+      // The error is reported when the file is read.
       return "";
     }
   }).join();
@@ -111,9 +117,9 @@ function read(paths: TlsOptions): TlsContents {
 
 /** When a certificate expires. Both times in milliseconds since the Unix epoch. */
 export interface CertificateEnd {
-  /** The first moment at which other nodes refuse it, or at which its authority has expired. */
+  /** The time from which other nodes refuse the certificate, because it or its CA has expired. */
   readonly endMs: number;
-  /** From this moment on, people should hear of it. */
+  /** The time from which operators should be warned. */
   readonly warnMs: number;
 }
 
@@ -127,14 +133,15 @@ export function certificateEndOf({ cert, ca }: TlsOptions): CertificateEnd | nul
     const authorities = certificatesIn(ca).map(({ validToDate }) => validToDate.getTime());
     const endMs = Math.min(
       ...[own, ...intermediate].map(({ validToDate }) => validToDate.getTime()),
-      // During a change of authority, the file has an old one, too.
+      // During a CA rotation, the file also contains the old CA.
       Math.max(...authorities),
     );
-    // Who renews every few weeks should not hear of it each time, and a certificate for a day or two is soon over.
+    // Warn late for certificates that are renewed every few weeks, to avoid a warning in each cycle, but at least two
+    // days before expiry.
     const lifetimeMs = endMs - own.validFromDate.getTime();
     return { endMs, warnMs: endMs - Math.max(2 * dayMs, Math.min(30 * dayMs, lifetimeMs / 4)) };
   } catch {
-    // The files were usable at the start; `TlsFiles` reports problems with changed ones.
+    // The files were usable at startup; `TlsFiles` reports problems with changed ones.
     return null;
   }
 }
@@ -144,11 +151,11 @@ function certificatesIn(path: string): X509Certificate[] {
 }
 
 /**
- * Returns the PEM blocks of one kind. Certificates come by mail, from web pages and out of Windows: with text around the blocks,
- * blank or indented lines, or as UTF-16. So only the blocks themselves are checked and used.
+ * Returns the PEM blocks of one kind. Certificates copied from mail, web pages or Windows may have text around the
+ * blocks, blank or indented lines, or be UTF-16. So only the blocks themselves are validated and used.
  */
 function readBlocks(what: string, path: string, kind: RegExp): string[] {
-  // PEM is ASCII, and ASCII as UTF-16 has a zero in each character.
+  // PEM is ASCII, so dropping the zero bytes converts it from UTF-16.
   const text = new TextDecoder("latin1").decode(readBytes(what, path)).replaceAll("\0", "");
   const blocks = text.matchAll(/-----BEGIN ([A-Z0-9 ]+)-----[^]*?-----END \1-----/g);
   return [...blocks].filter(([, label = ""]) => kind.test(label)).map(([block]) => {
@@ -196,7 +203,7 @@ function authoritiesOf(path: string, blocks: readonly string[]): Authority[] {
   });
 }
 
-/** Returns why a certificate is not valid now, to complete a sentence; null if it is. */
+/** Returns why a certificate is not currently valid, as a sentence fragment; null if it is valid. */
 export function problemOf(certificate: X509Certificate): string | null {
   if (!isVersion3(certificate.raw)) return "is of X.509 version 1; make one with extensions, as docs/tls.md shows";
   const { validFromDate, validToDate } = certificate;
@@ -221,7 +228,7 @@ function isVersion3(der: Uint8Array): boolean {
   return der[at] === 0xa0 && der[at + 4] === 2;
 }
 
-/** Returns the bytes of tag and length of the DER element at `at`. */
+/** Returns the size of the tag and length of the DER element at `at`. */
 function headerBytes(der: Uint8Array, at: number): number {
   const length = der[at + 1] ?? 0;
   return length < 0x80 ? 2 : 2 + (length & 0x7f);

@@ -1,9 +1,9 @@
 /**
- * A {@link Network} that adds TLS to the connections of another one. Both sides need a certificate that an authority of the cluster
- * has signed. It uses `node:tls`, as `Deno.listenTls` cannot request certificates.
+ * A {@link Network} that adds mutual TLS to another network. Both sides need a certificate signed by one of the
+ * cluster's CAs. It uses `node:tls`, because `Deno.listenTls` cannot request client certificates.
  *
- * Any machine that reaches the port can connect. So a new connection costs no work until it sends the beginning of a TLS handshake,
- * and number and duration of handshakes are limited.
+ * Any machine that can reach the port can connect. So no work is done for a new connection until it starts a TLS
+ * handshake, and both the number and the duration of handshakes are limited.
  *
  * @module
  */
@@ -23,12 +23,18 @@ import {
 } from "./network.ts";
 import { type Authority, nameIn, problemOf, TlsFiles, TlsFilesError, type TlsOptions } from "./tls_files.ts";
 
-/** Longest time until a connection has completed its handshake, in milliseconds. */
-const proofTimeoutMs = 5_000;
-/** Most connections that have sent nothing yet. One more closes the oldest, since real clients send at once. */
+/** Timeout for a connection to complete its handshake, in milliseconds. */
+const handshakeTimeoutMs = 5_000;
+/**
+ * Maximum number of connections that have sent nothing yet. Beyond that the oldest is closed, since real clients send
+ * immediately.
+ */
 const maxSilent = 1_024;
-/** Most connections in the handshake, or being refused. Further ones are closed, and connect again later. */
-const maxSpeaking = 1_024;
+/**
+ * Maximum number of connections that are in the handshake or being refused. Further connections are closed, and retry
+ * later.
+ */
+const maxHandshakes = 1_024;
 
 /** The first byte of a TLS handshake. Without TLS, a client's first frame begins with 0. */
 const handshakeByte = 0x16;
@@ -41,7 +47,7 @@ export class TlsNetwork implements Network {
   /** Reads the files. Throws a `TlsFilesError`. `onProblem` is called when changed files cannot be used. */
   constructor(network: Network, tls: TlsOptions, onProblem?: (problem: string) => void) {
     if (isDenoBefore("2.8") || globalThis.Deno?.version.deno === "2.8.3") {
-      // Its `node:tls` never completes a handshake on a stream, or loses bytes.
+      // In these versions, `node:tls` either never completes a handshake on a stream or loses bytes.
       const found = `the TLS of Deno ${Deno.version.deno} does not work with them`;
       throw new TlsFilesError(`Cannot use certificates: ${found}; run deno upgrade, to 2.9 or later`);
     }
@@ -74,7 +80,7 @@ export class TlsNetwork implements Network {
       closed: (reason, isFinished) => below.socketClosed(reason, isFinished),
     });
     const { promise, resolve, reject } = Promise.withResolvers<void>();
-    // `proofOf` checks the library's result later, and gives the reason.
+    // `verifyPeer` checks the library's result later, and reports the reason for a failure.
     const trust = { rejectUnauthorized: false, checkServerIdentity: () => undefined };
     const tls = connect({ socket: below, host, secureContext, ...trust }, resolve);
     tls.on("error", reject);
@@ -82,8 +88,8 @@ export class TlsNetwork implements Network {
     signal?.addEventListener("abort", onAbort, { once: true });
     try {
       await promise;
-      const proof = proofOf(tls, authorities);
-      const problem = typeof proof === "string" ? proof : problemOfHost(proof, host);
+      const peer = verifyPeer(tls, authorities);
+      const problem = typeof peer === "string" ? peer : problemOfHost(peer, host);
       if (problem !== null) throw new Error(`its certificate ${problem}`);
       return new TlsSocket(tls, below, false);
     } catch (error) {
@@ -106,14 +112,14 @@ export function networkWith(
   return tls === undefined ? network : new TlsNetwork(network, tls, onProblem);
 }
 
-/** Accepted connections until their handshake is complete. */
+/** Manages accepted connections until their handshake is complete. */
 class Handshakes {
   readonly #files: TlsFiles;
   readonly #accept: (socket: Socket) => void;
   readonly #refuse: Refuse;
   /** Connections that have sent nothing yet, oldest first. */
   readonly #silent = new Set<Socket>();
-  readonly #speaking = new Set<Socket>();
+  readonly #handshaking = new Set<Socket>();
   /** Pending steps of handshakes, in order. */
   readonly #steps: (() => void)[] = [];
 
@@ -124,33 +130,33 @@ class Handshakes {
   }
 
   close(): void {
-    for (const socket of [...this.#silent, ...this.#speaking]) socket.close("the port is closed");
+    for (const socket of [...this.#silent, ...this.#handshaking]) socket.close("the port is closed");
   }
 
   receive(socket: Socket): void {
-    const timer = setTimeout(() => socket.close("the handshake took too long"), proofTimeoutMs);
-    const leave = (): void => {
+    const timer = setTimeout(() => socket.close("the handshake took too long"), handshakeTimeoutMs);
+    const untrack = (): void => {
       clearTimeout(timer);
       this.#silent.delete(socket);
-      this.#speaking.delete(socket);
+      this.#handshaking.delete(socket);
     };
     let below: EncryptedStream | null = null;
     socket.start({
       data: (bytes) => {
         const isFirst = this.#silent.delete(socket);
         if (isFirst && !this.#admits(socket, bytes)) return;
-        if (!this.#speaking.has(socket)) return below?.receive(bytes);
+        if (!this.#handshaking.has(socket)) return below?.receive(bytes);
         const copy = bytes.slice();
         socket.setPaused(true);
-        this.#inTurn(isFirst, () => {
-          if (!this.#speaking.has(socket)) return;
+        this.#scheduleStep(isFirst, () => {
+          if (!this.#handshaking.has(socket)) return;
           socket.setPaused(false);
-          below ??= this.#shakeHands(socket, leave);
+          below ??= this.#startHandshake(socket, untrack);
           below.receive(copy);
         });
       },
       closed: (reason, isFinished) => {
-        leave();
+        untrack();
         below?.socketClosed(reason, isFinished);
       },
     });
@@ -159,23 +165,24 @@ class Handshakes {
     if (this.#silent.size > maxSilent) oldest?.close("it sent nothing, and others wait");
   }
 
-  /** Whether a connection may begin its handshake, given its first bytes. Closes it if not. */
+  /** Decides from a connection's first bytes whether it may start a handshake. Closes the connection if not. */
   #admits(socket: Socket, first: Uint8Array): boolean {
-    if (this.#speaking.size >= maxSpeaking) {
+    if (this.#handshaking.size >= maxHandshakes) {
       socket.close("too many connections in the handshake");
       return false;
     }
-    this.#speaking.add(socket);
+    this.#handshaking.add(socket);
     if (first[0] === handshakeByte) return true;
-    this.#turnAway(socket, "the client does not use TLS; it needs --tls-cert, --tls-key and --tls-ca");
+    this.#reject(socket, "the client does not use TLS; it needs --tls-cert, --tls-key and --tls-ca");
     return false;
   }
 
   /**
-   * Runs one step of one handshake per turn of the event loop. A step takes a millisecond, and a thousand clients that reconnect at
-   * once must not delay heartbeats. Handshakes that have begun go first, so that some of them finish in time.
+   * Runs one handshake step per turn of the event loop. A step takes a millisecond, and a thousand clients that
+   * reconnect simultaneously must not delay heartbeats. Handshakes in progress have priority, so that some of them
+   * finish in time.
    */
-  #inTurn(isFirst: boolean, step: () => void): void {
+  #scheduleStep(isFirst: boolean, step: () => void): void {
     if (this.#steps.length === 0) setImmediate(() => this.#takeStep());
     if (isFirst) this.#steps.push(step);
     else this.#steps.unshift(step);
@@ -187,20 +194,28 @@ class Handshakes {
     step?.();
   }
 
-  #shakeHands(socket: Socket, leave: () => void): EncryptedStream {
+  #startHandshake(socket: Socket, untrack: () => void): EncryptedStream {
     const below = new EncryptedStream(socket);
     const { cert, key, ca, authorities } = this.#files.contents;
-    // Connections without a valid certificate complete the handshake too, so that they can be told why they are refused.
-    const options = { cert, key, ca, requestCert: true, rejectUnauthorized: false, handshakeTimeout: proofTimeoutMs };
-    // One server per connection, as its events do not say to which connection they belong.
+    // Connections without a valid certificate also complete the handshake, so that they can receive the reason for the
+    // refusal.
+    const options = {
+      cert,
+      key,
+      ca,
+      requestCert: true,
+      rejectUnauthorized: false,
+      handshakeTimeout: handshakeTimeoutMs,
+    };
+    // One server per connection, because a server's events do not identify the connection.
     const server = new Server(options, (tls) => {
-      const proof = proofOf(tls, authorities);
-      const secured = new TlsSocket(tls, below, typeof proof === "string" || !namesHosts(proof));
-      if (typeof proof === "string") {
+      const peer = verifyPeer(tls, authorities);
+      const secured = new TlsSocket(tls, below, typeof peer === "string" || !namesHosts(peer));
+      if (typeof peer === "string") {
         secured.start({ data() {}, closed() {} });
-        return this.#turnAway(secured, `the client's certificate ${proof}`);
+        return this.#reject(secured, `the client's certificate ${peer}`);
       }
-      leave();
+      untrack();
       this.#accept(secured);
     });
     server.on("tlsClientError", (error) => {
@@ -211,7 +226,7 @@ class Handshakes {
     return below;
   }
 
-  #turnAway(socket: Socket, reason: string): void {
+  #reject(socket: Socket, reason: string): void {
     socket.write(this.#refuse(socket.remoteAddress, reason));
     socket.close(reason, { flush: true });
   }
@@ -220,8 +235,8 @@ class Handshakes {
 /**
  * A stream that the TLS library reads from and writes to, on top of a socket.
  *
- * The library could use the operating system's connection directly. But in Deno 2.9 it never pauses reading: a paused receiver would
- * collect all bytes in memory, and would miss the end.
+ * The library could use the operating system's connection directly. But in Deno 2.9 it never pauses reading, so a
+ * paused receiver would buffer all bytes in memory, and would miss the end of the stream.
  */
 export class EncryptedStream extends Duplex {
   /** The socket. Its handler must call {@link receive} and {@link socketClosed}. */
@@ -268,7 +283,7 @@ export class TlsSocket implements Socket {
   #handler: SocketHandler | null = null;
   /** Why it was closed, or will be once all bytes are written; empty while it is open. */
   #closeReason = "";
-  #isToldClosed = false;
+  #isCloseReported = false;
   #isPaused = false;
   /** Bytes that were decrypted while the owner had paused. */
   #held: Uint8Array[] = [];
@@ -341,53 +356,54 @@ export class TlsSocket implements Socket {
   }
 
   #end(reason: string): void {
-    if (this.#isToldClosed) return;
-    this.#isToldClosed = true;
-    // Runtimes differ in what they tell first: the end of the encrypted bytes, or of the connection below.
+    if (this.#isCloseReported) return;
+    this.#isCloseReported = true;
+    // Runtimes differ in which they report first: the end of the TLS stream, or the end of the underlying connection.
     const { isFinished } = this.#below.closeReason === "" ? { isFinished: this.#hasEnded } : this.#below;
-    const isLeft = isFinished && this.#closeReason === "";
+    const isClosedByPeer = isFinished && this.#closeReason === "";
     this.#closeReason ||= reason || "closed by the other side";
     this.#tls.destroy();
     this.#below.socket.close(this.#closeReason);
-    queueMicrotask(() => this.#handler?.closed(this.#closeReason, isLeft));
+    queueMicrotask(() => this.#handler?.closed(this.#closeReason, isClosedByPeer));
   }
 }
 
-/** The library checks the purpose, and only in the first handshake of a session. */
+/** Only the library checks the key usage, and only in the first handshake of a session. */
 const wrongPurpose =
   "is for another purpose; a node's extendedKeyUsage is serverAuth, clientAuth, and a client's clientAuth";
 
-/** Most intermediate certificates between a side's own and the authority's. */
-const maxLinks = 8;
+/** Maximum number of intermediate certificates between the peer's certificate and the CA's. */
+const maxIntermediates = 8;
 
 /**
- * Returns the certificate of the other side if a trusted authority has signed it; or why it is not valid, to complete a sentence.
+ * Returns the peer's certificate if a trusted CA has signed it; otherwise the reason why it is invalid, as a sentence
+ * fragment.
  *
- * `node:tls` checks that, too, but has two gaps in Deno 2.9. It accepts a server by name alone, without checking signatures, if a
- * certificate in the chain has X.509 version 1. And it authorizes a refused client when that resumes its session. So signatures and
- * dates are checked again, and version 1 is refused.
+ * `node:tls` verifies the certificate too, but has two gaps in Deno 2.9. If a certificate in the chain has X.509
+ * version 1, it accepts a server by name alone, without checking signatures. And it authorizes a refused client that
+ * resumes its session. So signatures and dates are checked again here, and version 1 is refused.
  */
-export function proofOf(socket: TLSSocket, authorities: readonly Authority[]): X509Certificate | string {
+export function verifyPeer(socket: TLSSocket, authorities: readonly Authority[]): X509Certificate | string {
   try {
-    let shown = socket.getPeerCertificate(true);
-    if (shown?.raw === undefined) return "is missing";
-    const proof = new X509Certificate(shown.raw);
-    let certificate = proof;
-    for (let links = 0; links <= maxLinks; links++) {
+    let presented = socket.getPeerCertificate(true);
+    if (presented?.raw === undefined) return "is missing";
+    const peer = new X509Certificate(presented.raw);
+    let certificate = peer;
+    for (let links = 0; links <= maxIntermediates; links++) {
       const problem = problemOf(certificate);
       if (problem !== null) return problem;
       if (authorities.some((authority) => isSignedBy(certificate, authority))) {
-        return socket.authorized ? proof : wrongPurpose;
+        return socket.authorized ? peer : wrongPurpose;
       }
-      shown = shown.issuerCertificate;
-      if (shown?.raw === undefined) break;
-      const issuer = new X509Certificate(shown.raw);
+      presented = presented.issuerCertificate;
+      if (presented?.raw === undefined) break;
+      const issuer = new X509Certificate(presented.raw);
       if (!issuer.ca || !certificate.checkIssued(issuer) || !certificate.verify(issuer.publicKey)) break;
       certificate = issuer;
     }
     return `was signed by ${nameIn(certificate.issuer)}, which is not a trusted authority here`;
   } catch (error) {
-    // A malformed certificate of the other side must not end this process.
+    // A malformed peer certificate must not crash this process.
     return `cannot be checked: ${error instanceof Error ? error.message : error}`;
   }
 }
@@ -400,9 +416,9 @@ function isSignedBy(certificate: X509Certificate, { certificate: issuer, publicK
   return true;
 }
 
-/** Returns why a certificate is not valid for a host, to complete a sentence; null if it is. */
+/** Returns why a certificate is not valid for a host, as a sentence fragment; null if it is valid. */
 export function problemOfHost(certificate: X509Certificate, hostname: string): string | null {
-  // "All interfaces" is this machine, which may have any name.
+  // The unspecified address refers to this machine, which may have any name.
   if (isUnspecified(hostname)) return null;
   if (namesHosts(certificate) && checkServerIdentity(hostname, certificate.toLegacyObject()) === undefined) return null;
   const names = (certificate.subjectAltName ?? "").replaceAll(/(DNS|IP Address):/g, "");
@@ -414,7 +430,7 @@ export function namesHosts({ subjectAltName }: X509Certificate): boolean {
   return /(^|, )(DNS|IP Address):/.test(subjectAltName ?? "");
 }
 
-/** Returns why a TLS connection failed, to complete a sentence. */
+/** Returns why a TLS connection failed, as a sentence fragment. */
 export function describeTlsError(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
   const code = "code" in error ? String(error.code) : "";

@@ -26,9 +26,9 @@ Deno.test("a process whose state differs ends within 1,000 entries with a line t
   assertEquals(code, 1);
   assertMatch(
     output,
-    /error n3 failed: takes no further part: Cannot go on: the replicas' states differ at index \d+/,
+    /error n3 failed: takes no further part: Cannot continue: the replicas' states differ at index \d+/,
   );
-  assertMatch(output, /A majority has another state than this node/);
+  assertMatch(output, /A majority has a different state, so this node stops serving/);
   assertEquals(await clerk.get("stray"), "");
   assertEquals(await clerk.get("k"), `${writes - 1}`);
 });

@@ -165,7 +165,7 @@ Deno.test("Clerk: an unreadable answer fails only its call, with the reason", as
   assert(second?.status === "rejected");
   assertEquals([second.reason.code, second.reason.message], [
     "invalid",
-    'Cannot get "b": the answer cannot be read: this answer is unknown, or has another number of fields',
+    'Cannot get "b": the answer cannot be read: this answer is unknown, or has the wrong number of fields',
   ]);
 });
 

@@ -144,7 +144,7 @@ Deno.test("one of: a kind or code that is unknown is refused, and so is another 
   for (const other of others) {
     assertEquals(
       assertThrows(() => itemFrom(things, encodeCbor(other)), ShapeError).message,
-      "this thing is unknown, or has another number of fields",
+      "this thing is unknown, or has the wrong number of fields",
     );
   }
   assertThrows(() => itemFrom(things, new Uint8Array()), ShapeError);

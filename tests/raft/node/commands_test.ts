@@ -6,15 +6,15 @@
 import { assertEquals, assertThrows } from "@std/assert";
 import { entryOverheadBytes } from "../../../raft/core/log.ts";
 import type { ProposalOutcome } from "../../../raft/core/message.ts";
-import { Commands, type CommandTaker } from "../../../raft/node/commands.ts";
+import { type CommandHost, Commands } from "../../../raft/node/commands.ts";
 import { ManualClock } from "../../manual_clock.ts";
 
 /** Commands of a node that always takes them, and what their callers were told. */
-class Desk implements CommandTaker {
+class Desk implements CommandHost {
   readonly clock = new ManualClock();
   readonly commands = new Commands<string>(this.clock);
   readonly told: string[] = [];
-  refusal: CommandTaker["refusal"] = null;
+  refusal: CommandHost["refusal"] = null;
   readonly activeLeader = "n2";
 
   constructor() {

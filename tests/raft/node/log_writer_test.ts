@@ -109,7 +109,7 @@ Deno.test("a write without room is retried once per election timeout; the operat
   assertEquals(log.isFull, false);
   assertEquals(happened, [
     ...["write", "diskFull: no room", "write", "write"],
-    ...["roomAgain: There is room on the disk again", "RequestVoteReply to n2", "persisted 4"],
+    ...["roomAgain: The disk has free space again", "RequestVoteReply to n2", "persisted 4"],
   ]);
   log.tick(statusWith());
   await settle();

@@ -112,7 +112,7 @@ Deno.test("upgrade: a leader that ran old entries with another program stops, an
       await simulation.sleep(2000);
     }
     assertEquals(await shops.node("n1").call.sell(50), 6);
-    assertStringIncludes(shops.stops.get("n3") ?? "", "A majority has another state than this node");
+    assertStringIncludes(shops.stops.get("n3") ?? "", "A majority has a different state, so this node stops serving");
     assertEquals(shops.stops.size, 1);
     assertEquals(await shops.node("n2").read(({ stock }) => stock), 700);
   });

@@ -57,9 +57,9 @@ export const electionMutants: readonly Mutant[] = [
     knownBug: 10,
     file: candidate,
     find: `if (tally(state) === "won") return startElection(state, false);
-  ask`,
+  request`,
     replace: `if (tally(state) !== null) return startElection(state, false);
-  ask`,
+  request`,
     whyItMatters: "a node that was cut off comes back with a higher term and deposes a leader that did nothing wrong",
   },
   {
@@ -75,8 +75,8 @@ export const electionMutants: readonly Mutant[] = [
     name: "without-check-quorum",
     origin: "thesis 6.2",
     file: leader,
-    find: "if (leadership.graceTicks === 0 && !hearsQuorum(state, leadership)) {",
-    replace: "if (leadership.graceTicks < 0 && !hearsQuorum(state, leadership)) {",
+    find: "if (leadership.graceTicks === 0 && !isQuorumActive(state, leadership)) {",
+    replace: "if (leadership.graceTicks < 0 && !isQuorumActive(state, leadership)) {",
     whyItMatters: "a leader that cannot hear the others keeps them from electing one that can",
   },
   {
@@ -218,7 +218,7 @@ export const electionMutants: readonly Mutant[] = [
     name: "fastest-victory-never-forgotten",
     origin: "a candidate must wait for the most distant voter of its quorum; Balsa's own",
     file: state,
-    find: `    if (this.role === "candidate") this.#leastVoteTicks = Infinity;\n`,
+    find: `    if (this.role === "candidate") this.#minVoteTicks = Infinity;\n`,
     replace: "",
     whyItMatters:
       "a former leader always gives up before a distant vote arrives, and a connected majority has no leader",

@@ -14,8 +14,8 @@ export const replicationMutants: readonly Mutant[] = [
     name: "lost-entries-not-noticed",
     origin: "paper 5.3: the leader retries AppendEntries indefinitely",
     file: leader,
-    find: "const index = progress.nextIndex - 1;\n    // What",
-    replace: "const index = progress.matchIndex;\n    // What",
+    find: "const index = progress.nextIndex - 1;\n    // The last",
+    replace: "const index = progress.matchIndex;\n    // The last",
     whyItMatters: "an AppendEntries that is lost is never sent again",
   },
   {
@@ -31,7 +31,7 @@ export const replicationMutants: readonly Mutant[] = [
     origin: "a leader that probes sends one AppendEntries at a time",
     file: leader,
     find: "if (reply.matchIndex > 0 || progress.nextIndex === 1) progress.becomeReplicate();",
-    replace: "if (isNews) progress.becomeReplicate();",
+    replace: "if (hasAdvanced) progress.becomeReplicate();",
     whyItMatters: "a follower that has nothing new to say is never sent to again",
   },
   {
@@ -115,7 +115,7 @@ export const replicationMutants: readonly Mutant[] = [
     file: follower,
     find: `if (log.last.index >= index && log.contains(snapshot.last)) log.commitTo(index);
     else {
-      invariant(state.role !== "leader", "a leader's log lacks what a snapshot proves to be committed");`,
+      invariant(state.role !== "leader", "a leader's log lacks committed entries that a snapshot covers");`,
     replace: "{",
     whyItMatters: "entries go that the follower has acknowledged",
     focus: "stragglers",

@@ -81,8 +81,8 @@ export const failoverMutants: readonly Mutant[] = [
     origin: "Redis-Raft 23",
     knownBug: 14,
     file: "raft/node/commands.ts",
-    find: `for (const { callback } of hopeless) callback({ kind: "unknown", reason });`,
-    replace: `for (const { callback } of hopeless) {
+    find: `for (const { callback } of failed) callback({ kind: "unknown", reason });`,
+    replace: `for (const { callback } of failed) {
       callback(
         reason === "noQuorum"
           ? { kind: "notDone", reason: "timeout", leader: this.#leader }

@@ -26,7 +26,7 @@ export const nodeMutants: readonly Mutant[] = [
     name: "failed-write-called-done",
     origin: "a failed fsync says nothing about what the disk has (fsyncgate, PostgreSQL 2018)",
     file: writer,
-    find: `        if (error instanceof DiskFullError) this.#refused(error);
+    find: `        if (error instanceof DiskFullError) this.#onDiskFull(error);
         else fail(error);`,
     replace: "        if (!this.#isStopped) this.#written(batch);",
     whyItMatters: "a node with a broken disk acknowledges what it does not have",
@@ -35,7 +35,7 @@ export const nodeMutants: readonly Mutant[] = [
     name: "log-without-a-bound",
     origin: "a log that grows for as long as a snapshot takes; Balsa's own",
     file: node,
-    find: "room?.bytes(log.unpersistedBytes) ?? Infinity",
+    find: "quota?.bytes(log.unpersistedBytes) ?? Infinity",
     replace: "room === null ? 0 : Infinity",
     whyItMatters: "a disk that is slow makes the log as large as it will go, on disk and in memory",
     focus: "disks",
@@ -110,17 +110,17 @@ export const nodeMutants: readonly Mutant[] = [
     knownBug: 14,
     file: commands,
     find: `      if (proposedIn < term) {
-        this.#overtaken(proposedIn, slots);
+        this.#failSuperseded(proposedIn, slots);
         continue;
       }
-      const command = this.#leave(proposedIn, slots, index);
+      const command = this.#remove(proposedIn, slots, index);
       command?.callback(proposedIn === term ? { kind: "done", result } : this.#slotLost);`,
-    replace: `      this.#leave(proposedIn, slots, index)?.callback({ kind: "done", result });`,
+    replace: `      this.#remove(proposedIn, slots, index)?.callback({ kind: "done", result });`,
     also: [{
       file: commands,
-      find: `      if (proposedIn < term) this.#overtaken(proposedIn, slots);
-      else this.#leave(proposedIn, slots, index)?.callback(this.#slotLost);`,
-      replace: `      this.#leave(proposedIn, slots, index)?.callback(this.#slotLost);`,
+      find: `      if (proposedIn < term) this.#failSuperseded(proposedIn, slots);
+      else this.#remove(proposedIn, slots, index)?.callback(this.#slotLost);`,
+      replace: `      this.#remove(proposedIn, slots, index)?.callback(this.#slotLost);`,
     }],
     whyItMatters: "a client is told that its write was done when another one took its place",
   },
@@ -129,8 +129,8 @@ export const nodeMutants: readonly Mutant[] = [
     origin: "Redis-Raft 23",
     knownBug: 14,
     file: commands,
-    find: `for (const { callback } of hopeless) callback({ kind: "unknown", reason });`,
-    replace: `for (const { callback } of hopeless) {
+    find: `for (const { callback } of failed) callback({ kind: "unknown", reason });`,
+    replace: `for (const { callback } of failed) {
       callback(
         reason === "timeout" ? { kind: "notDone", reason, leader: this.#leader } : { kind: "unknown", reason },
       );
