@@ -1,5 +1,5 @@
 /**
- * What a job's functions get besides their input, and what they have counted.
+ * The context that a job's functions receive, with its counters, and the progress of a task.
  *
  * @module
  */
@@ -14,8 +14,8 @@ export class StoppedError extends Error {
 }
 
 /**
- * A task's progress, in memory that two threads share. The thread that executes the job's code counts its steps; the other one
- * watches them, and can ask the task to stop.
+ * A task's progress, in memory that two threads share. The thread that executes the job's code counts its steps; the
+ * worker's thread monitors them, and can ask the task to stop.
  */
 export class Progress {
   /** The memory to pass to the other thread. */
@@ -47,7 +47,7 @@ export class Progress {
     this.#cells[1] = 1;
   }
 
-  /** The index of the file that is being mapped, from 0, and its line, from 1; 0 for none. */
+  /** The file that is being mapped (0-based index) and the current line (1-based; 0 for none). */
   get place(): { readonly file: number; readonly line: number } {
     return { file: this.#cells[2] ?? 0, line: this.#cells[3] ?? 0 };
   }
@@ -62,7 +62,7 @@ export class Progress {
 /** Names and sums of counters. */
 export type Counters = readonly (readonly [name: string, sum: number])[];
 
-/** The counter of input texts that are not valid UTF-8: files, or blocks of lines. */
+/** Name of the counter of input files that are not valid UTF-8. */
 const invalidCounter = "input files with bytes that are not valid UTF-8";
 
 /** The context of one attempt at a task. */

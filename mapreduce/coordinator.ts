@@ -1,11 +1,11 @@
 /**
- * The coordinator, as a state machine that Raft replicates: it keeps jobs, tasks, leases and workers. The leader
- * answers; after its failure another node has the same state and continues.
+ * The coordinator: a Raft-replicated state machine that holds jobs, tasks, leases and workers. The leader serves
+ * requests; if it fails, another node takes over with the same state.
  *
- * Leases are measured in cluster time, which comes with each command and never goes back. So all replicas agree on
- * which lease has expired. None expires while there is no leader to renew it, because there are no commands either.
- * (After an election the first claim may expire leases of workers that had no leader to reach. Their tasks are executed
- * again.)
+ * Leases are measured in cluster time, which is attached to each command and never decreases. So all replicas agree on
+ * which leases have expired. No lease expires while there is no leader to renew it, because no commands are applied
+ * either. (After an election, the first claim may expire the leases of workers that could not reach a leader. Their
+ * tasks are executed again.)
  *
  * @module
  */
@@ -153,7 +153,7 @@ export class CoordinatorMachine implements ServedMachine<Command, CommandResult,
     // A worker that serves a single job may start before the job is submitted.
     if (name !== null && !this.#jobs.has(name)) return { kind: "wait" };
     const open = [...this.#jobs.values()].filter((job) => !job.isOver && (name === null || job.spec.job === name));
-    // Look in all jobs before handing out a new task: a worker has one task at a time.
+    // Check all jobs before handing out a new task, because a worker runs one task at a time.
     for (const job of open) {
       const grant = job.held(worker, this.#nowMs);
       if (grant !== null) return { kind: "task", grant };
@@ -187,7 +187,7 @@ export class CoordinatorMachine implements ServedMachine<Command, CommandResult,
     }
   }
 
-  /** Records that a worker was heard from, and removes those that have been silent for long. */
+  /** Records that a worker was heard from, and removes workers that have been silent for too long. */
   #seen(name: string): WorkerState {
     const worker = this.#workers.get(name) ?? { seenMs: 0, completed: 0 };
     worker.seenMs = this.#nowMs;
@@ -208,13 +208,18 @@ function noted(isWanted: boolean): CommandResult {
 /** A running coordinator: one member of a cluster that workers and users connect to. */
 export type CoordinatorServer = Service<Command, CommandResult, CoordinatorQuery, MapReduceStatus>;
 
-/** Refuses a job that no snapshot could hold. It is checked before the log, because the meaning of an entry must not change. */
+/**
+ * Rejects a job too large for a snapshot. This is checked before proposing, because the meaning of an entry must not
+ * change.
+ */
 function validate(request: ServiceRequest<Command, CoordinatorQuery>): string | null {
   if (request.kind !== "execute" || (request.command.kind !== "batch" && request.command.kind !== "plain")) return null;
   for (const command of request.command.commands) {
     if (command?.kind !== "submit") continue;
     const [count, limit] = [command.spec.parameters.length, maxParameters(command.spec)];
-    if (count > limit) return `it has ${count} parameters, and ${limit} fit beside its tasks; pass them in a file`;
+    if (count > limit) {
+      return `it has ${count} parameters, but only ${limit} fit alongside its tasks; pass them in a file`;
+    }
   }
   return null;
 }

@@ -1,5 +1,5 @@
 /**
- * The client of the coordinators, and how it submits a job.
+ * The coordinator client, and job submission.
  *
  * @module
  */
@@ -18,19 +18,19 @@ import type { ServiceCallOptions, ServiceClientOptions } from "../raft/service/c
 
 /** Options of a {@link CoordinatorClient}; all have defaults. The default of `timeoutMs` is 30 seconds. */
 export interface CoordinatorClientOptions extends Partial<Omit<ServiceClientOptions, "onWaiting">> {
-  /** Ends all calls when aborted. */
+  /** Cancels all calls when aborted. */
   readonly signal?: AbortSignal | undefined;
   /** Called once when calls have waited for a while without an answer, with the reason. Must not throw. */
   readonly onWaiting?: (problem: string) => void;
 }
 
-/** Sends commands and queries to the coordinator that leads. */
+/** Sends commands and queries to the coordinators' leader. */
 export class CoordinatorClient implements AsyncDisposable {
   readonly #addresses: string;
   readonly #client: ServiceClient<Command, CommandResult, CoordinatorQuery, MapReduceStatus>;
   readonly #signal: AbortSignal | undefined;
-  /** Whether the caller was told that no coordinator answers. */
-  #isTold = false;
+  /** Whether `onWaiting` has been called since the last answer. */
+  #hasReportedWaiting = false;
 
   /**
    * `addresses` are coordinators of the cluster, `HOST:PORT`: at least one, preferably all. The client connects at the
@@ -46,12 +46,12 @@ export class CoordinatorClient implements AsyncDisposable {
       timeoutMs,
       network,
       onWaiting: ({ server, detail }) => {
-        if (this.#isTold) return;
-        this.#isTold = true;
+        if (this.#hasReportedWaiting) return;
+        this.#hasReportedWaiting = true;
         onWaiting?.(
-          `no coordinator that leads has answered yet (${server}: ${detail || "no answer"}); they are asked for ${
+          `no coordinator leader has answered yet (${server}: ${detail || "no answer"}); retrying for ${
             timeoutMs / 1000
-          } s altogether`,
+          } s in total`,
         );
       },
     });
@@ -68,7 +68,7 @@ export class CoordinatorClient implements AsyncDisposable {
     return this.#call((options) => this.#client.execute(bounded, options));
   }
 
-  /** Returns jobs and workers; with `job` only that job. Rejects like {@link command}. */
+  /** Returns the status of jobs and workers, limited to one job if `job` is given. Rejects like {@link command}. */
   status(job: string | null = null): Promise<MapReduceStatus> {
     return this.#call((options) => this.#client.read({ job }, options));
   }
@@ -82,17 +82,17 @@ export class CoordinatorClient implements AsyncDisposable {
     const signal = this.#signal;
     try {
       const answer = await ask({ signal });
-      this.#isTold = false;
+      this.#hasReportedWaiting = false;
       return answer;
     } catch (error) {
       signal?.throwIfAborted();
       if (!(error instanceof CallError)) throw error;
-      // The command may have been executed. Repeating it is harmless.
+      // The command may have been executed, but it is idempotent.
       if (error.reason === "expired") return await this.#call(ask);
       if (error.reason === "invalid" || error.reason === "forbidden") throw new JobError(error.message);
       throw new CoordinatorUnreachableError(
-        `Cannot reach a coordinator that leads at ${this.#addresses} (${error.message}); see whether a majority of them ` +
-          "runs, or give other addresses",
+        `Cannot reach a coordinator leader at ${this.#addresses} (${error.message}); check that a majority of the coordinators ` +
+          "is running, or give other addresses",
       );
     }
   }

@@ -10,7 +10,7 @@ export class JobError extends Error {
   override readonly name = "JobError";
 }
 
-/** A job's code blocks a thread that only the end of the process can free. */
+/** A job's code is blocking its thread, which can be freed only by exiting the process. */
 export class StuckError extends Error {
   /** Shown by `String(error)`. */
   override readonly name = "StuckError";
@@ -36,14 +36,14 @@ export class MissingRunError extends Error {
   }
 }
 
-/** Where Balsa's own modules are. */
+/** The URL prefix of Balsa's own modules. */
 const ownModules = new URL("../", import.meta.url).href;
 /** The sample jobs, which count as a user's code. */
 const sampleJobs = new URL("./samples/", import.meta.url).href;
 
 /**
- * Returns the text of a value that a job's code has thrown: the stack, if there is one, up to Balsa's call of the job.
- * For errors of Balsa itself, the message without the stack.
+ * Formats a value that a job's code has thrown: its stack trace, if any, down to the frame where Balsa called the job.
+ * For Balsa's own errors, returns only the message.
  */
 export function errorText(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
@@ -56,7 +56,7 @@ export function errorText(error: unknown): string {
   return lines.slice(0, last < 0 ? undefined : last + 1).join("\n");
 }
 
-/** Rewrites the runtime's message about a missing permission for the commands that start workers. */
+/** Rewrites the runtime's hint about a missing permission in terms of the flags of `balsa mapreduce`. */
 export function accessHint(text: string): string {
   return text
     .replace(/run again with the --allow-read flag/, "run again with --read for it, or for what it is in")

@@ -2,8 +2,9 @@
  * Groups the pairs of a map task by key until they are written. Each key has a number, which is its index in several
  * arrays.
  *
- * A repeated value in a row takes no more memory than one. With a combine function, the values of a key are replaced by
- * one whenever there are many, so a common key takes no more memory than a rare one. At the end, keys are assigned to reduce tasks.
+ * Consecutive equal values are run-length encoded. With a combine function, a key's values are combined into one
+ * whenever many have accumulated, so a common key takes no more memory than a rare one. At the end, keys are assigned
+ * to reduce tasks.
  *
  * @module
  */
@@ -12,38 +13,39 @@ import type { CombineFunction, JobContext, PartitionFunction } from "./job.ts";
 import type { Group } from "./run_file.ts";
 import { truncate } from "../raft/encoding/truncate.ts";
 
-/** Most characters of a text that fits into a slot; each must have a code from 1 to 255. */
-const mostPacked = 12;
+/** Maximum length of a string that fits into a slot; each character must have a code from 1 to 255. */
+const maxPackedLength = 12;
 /** 32-bit numbers per slot. */
 const slotLength = 4;
-/** V8 copies shorter slices of a text. A longer slice keeps the whole text in memory. */
+/** V8 copies slices shorter than this. A longer slice keeps the whole original string in memory. */
 const shortestSlice = 13;
 /** Slots of an empty table; a power of two. At least half of the slots are always free. */
-const fewestSlots = 4096;
+const initialSlots = 4096;
 
 /**
- * Assigns numbers to texts: 0 to the first, 1 to the next new one, and so on.
+ * Assigns consecutive numbers, starting at 0, to distinct strings.
  *
- * A task with many keys spends most of its time waiting for memory. A lookup in a `Map` reads four or five distant places, including
- * the text itself. Here a short text is stored in the table, packed into twelve bytes next to its number, so one place is enough.
- * With 200,000 words this makes word count twice as fast. Other texts are in a `Map`.
+ * A task with many keys spends most of its time on cache misses. A `Map` lookup reads four or five distant memory
+ * locations, including the string itself. This table stores a short string inline, packed into twelve bytes next to its
+ * number, so a lookup reads one location. With 200,000 words this makes word count twice as fast. All other strings go
+ * into a `Map`.
  *
  * ```text
  * slot = characters 1 to 4 u32, 5 to 8 u32, 9 to 12 u32, number u32       a free slot is all zero
  * ```
  */
 class KeyTable {
-  /** Number of texts. */
+  /** Number of strings. */
   size = 0;
-  #cells = new Int32Array(slotLength * fewestSlots);
-  /** Number of texts in {@link #cells}. */
+  #cells = new Int32Array(slotLength * initialSlots);
+  /** Number of strings in {@link #cells}. */
   #packed = 0;
   readonly #others = new Map<string, number>();
 
-  /** Returns a text's number. A new text gets the next one, which is {@link size} before the call. */
+  /** Returns a string's number. A new string gets the next number, which is {@link size} before the call. */
   numberOf(text: string): number {
     const { length } = text;
-    if (length === 0 || length > mostPacked) return this.#numberOfOther(text);
+    if (length === 0 || length > maxPackedLength) return this.#numberOfOther(text);
     let [first, second, third, codes] = [0, 0, 0, 0];
     for (let position = 0; position < length; position++) {
       const code = text.charCodeAt(position);
@@ -66,14 +68,14 @@ class KeyTable {
     return this.size++;
   }
 
-  /** Yields all texts, in no particular order. */
-  *texts(): Generator<string> {
+  /** Yields all strings, in no particular order. */
+  *strings(): Generator<string> {
     yield* this.#others.keys();
     const codes: number[] = [];
     for (let cell = 0; cell < this.#cells.length; cell += slotLength) {
       if (this.#cells[cell] === 0) continue;
       codes.length = 0;
-      for (let position = 0; position < mostPacked; position++) {
+      for (let position = 0; position < maxPackedLength; position++) {
         const code = ((this.#cells[cell + (position >> 2)] ?? 0) >>> (8 * position)) & 255;
         if (code === 0) break;
         codes.push(code);
@@ -85,7 +87,7 @@ class KeyTable {
   #numberOfOther(text: string): number {
     const number = this.#others.get(text);
     if (number !== undefined) return number;
-    this.#others.set(ownText(text), this.size);
+    this.#others.set(detachedCopy(text), this.size);
     return this.size++;
   }
 
@@ -105,7 +107,7 @@ class KeyTable {
   }
 }
 
-/** Returns the text's slot, or the free slot for it. */
+/** Returns the slot of a packed string, or the free slot where it belongs. */
 function findCell(cells: Int32Array, first: number, second: number, third: number): number {
   let hash = Math.imul(first, 0x9e3779b1) ^ Math.imul(second, 0x85ebca77) ^ Math.imul(third, 0xc2b2ae3d);
   hash = Math.imul(hash ^ (hash >>> 15), 0x27d4eb2f);
@@ -116,18 +118,18 @@ function findCell(cells: Int32Array, first: number, second: number, third: numbe
   }
 }
 
-/** Returns a copy of a text that does not keep a longer text in memory. */
-function ownText(text: string): string {
+/** Returns a copy of a string that does not keep a longer string in memory. */
+function detachedCopy(text: string): string {
   return text.length < shortestSlice ? text : ` ${text}`.slice(1);
 }
 
 /** Number of different values of a key that triggers combining. */
 const combineAt = 64;
-/** Most values in one call of a combine function. */
-const mostCombined = 4096;
-/** Bytes of a key besides its characters: its entries in the table and the arrays. Estimated generously. */
+/** Maximum number of values in one call of a combine function. */
+const maxCombinedValues = 4096;
+/** Overhead of a key in bytes: its entries in the table and the arrays. Estimated generously. */
 const keyBytes = 100;
-/** Bytes of a value besides its characters: its entries in the arrays and a string's header. */
+/** Overhead of a value in bytes: its entries in the arrays and the string header. */
 const valueBytes = 32;
 /** All but the last distinct value of a key. */
 interface Earlier {
@@ -142,7 +144,7 @@ export class GroupBuffer {
   readonly #combine: CombineFunction | null;
   readonly #context: JobContext;
   #keys = new KeyTable();
-  /** By number: the last value, how often it occurred in a row, and the values before it. */
+  /** Indexed by key number: the last value, its repeat count, and the values before it. */
   #values: string[] = [];
   #times: number[] = [];
   #earlier: (Earlier | null)[] = [];
@@ -156,28 +158,28 @@ export class GroupBuffer {
   add(key: string, value: string): void {
     const number = this.#keys.numberOf(key);
     if (number === this.#values.length) {
-      this.#values.push(ownText(value));
+      this.#values.push(detachedCopy(value));
       this.#times.push(1);
       this.#earlier.push(null);
       this.bytes += keyBytes + valueBytes + 2 * (key.length + value.length);
     } else if (this.#values[number] === value) {
       this.#times[number] = (this.#times[number] ?? 0) + 1;
     } else {
-      this.#addOther(number, key, ownText(value));
+      this.#addOther(number, key, detachedCopy(value));
     }
   }
 
   /** Combines the values of every key, if there is a combine function. */
   combineAll(): void {
     if (this.#combine === null) return;
-    for (const key of this.#keys.texts()) this.#combineGroup(this.#keys.numberOf(key), key, this.#combine);
+    for (const key of this.#keys.strings()) this.#combineGroup(this.#keys.numberOf(key), key, this.#combine);
   }
 
   /** Empties the buffer: calls `write` for each partition with its groups, keys ascending. */
   drain(partition: PartitionFunction, reduces: number, write: (reduce: number, groups: Iterable<Group>) => void): void {
     const partitions: string[][] = Array.from({ length: reduces }, () => []);
-    for (const key of this.#keys.texts()) partitions[partition(key, reduces)]?.push(key);
-    // Without a comparison function V8 compares the texts itself, also by code units, in less than half the time.
+    for (const key of this.#keys.strings()) partitions[partition(key, reduces)]?.push(key);
+    // Without a comparison function V8 compares the strings natively, also by code units, in less than half the time.
     for (const [reduce, keys] of partitions.entries()) write(reduce, this.#groups(keys.sort()));
     this.#keys = new KeyTable();
     this.#values = [];
@@ -230,7 +232,7 @@ function isSingle({ values, times }: Group): boolean {
   return values.length === 1 && times[0] === 1;
 }
 
-/** Reduces a group to one value with a combine function, some thousand values at a time. Checks the results. */
+/** Reduces a group to one value with a combine function, a few thousand values at a time. Validates the results. */
 export function combineGroup(combine: CombineFunction, { key, values, times }: Group, context: JobContext): string {
   let batch: string[] = [];
   const combineBatch = (): void => {
@@ -247,14 +249,17 @@ export function combineGroup(combine: CombineFunction, { key, values, times }: G
     const value = values[position] ?? "";
     for (let left = times[position] ?? 0; left > 0; left--) {
       batch.push(value);
-      if (batch.length === mostCombined) combineBatch();
+      if (batch.length === maxCombinedValues) combineBatch();
     }
   }
   if (batch.length > 1) combineBatch();
   return batch[0] ?? "";
 }
 
-/** Returns the reduce task of a key: FNV-1a over the key's UTF-16 code units, low byte first: fast, and it spreads similar keys. */
+/**
+ * Returns the reduce task of a key. Uses FNV-1a over the UTF-16 code units, low byte first, which is fast and spreads
+ * similar keys.
+ */
 export function hashPartition(key: string, reduces: number): number {
   let hash = 0x811c9dc5;
   for (let position = 0; position < key.length; position++) {

@@ -1,6 +1,6 @@
 /**
- * Reads input files: plain or gzip, as their first bytes tell, and as `raft/encoding/text.ts` reads text. Invalid UTF-8 is read as
- * U+FFFD and reported: one wrong byte in a terabyte does not end a job.
+ * Reads input files, plain or gzip (detected by their first bytes), and decodes them with `raft/encoding/text.ts`.
+ * Invalid UTF-8 is replaced with U+FFFD and reported, so that one bad byte in a terabyte does not fail a job.
  *
  * @module
  */
@@ -24,7 +24,7 @@ export async function readFileText(path: string, onInvalid: () => void): Promise
   }
 }
 
-/** Yields a file's lines, some at a time. Calls `onInvalid` for each piece that is not valid UTF-8. */
+/** Yields a file's lines in batches. Calls `onInvalid` for each chunk that is not valid UTF-8. */
 export async function* readFileLines(path: string, onInvalid: () => void): AsyncGenerator<readonly string[]> {
   try {
     yield* readLines(blocksOf(path), { onInvalid });
@@ -45,7 +45,7 @@ async function* blocksOf(path: string): AsyncGenerator<Uint8Array> {
   const first = blocks.next();
   if (first.done) return;
   if (isGzip(first.value)) {
-    yield* unpacked(first.value, blocks);
+    yield* gunzipped(first.value, blocks);
   } else {
     yield first.value;
     yield* blocks;
@@ -56,11 +56,12 @@ function reasonOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
-// A gzip file (RFC 1952) is one member after another: a header, deflated bytes, and eight bytes with checksum and length. As for
-// `gzip -d`, it ends where no other member begins, whatever follows. `createGunzip` fails there, and loses the text before.
+// A gzip file (RFC 1952) is a sequence of members, each with a header, deflated bytes, and an eight-byte trailer with
+// checksum and length. Like `gzip -d`, this code ignores trailing bytes that do not start a member. `createGunzip`
+// would fail on them and lose the preceding text.
 
-async function* unpacked(first: Uint8Array, rest: Iterator<Uint8Array>): AsyncGenerator<Uint8Array> {
-  const source = new PackedBytes(first, rest);
+async function* gunzipped(first: Uint8Array, rest: Iterator<Uint8Array>): AsyncGenerator<Uint8Array> {
+  const source = new CompressedBytes(first, rest);
   try {
     while (source.beginsMember()) yield* inflated(source);
   } catch (error) {
@@ -68,8 +69,8 @@ async function* unpacked(first: Uint8Array, rest: Iterator<Uint8Array>): AsyncGe
   }
 }
 
-/** The bytes of a file, taken in parts. */
-class PackedBytes {
+/** A reader over the bytes of a compressed file. */
+class CompressedBytes {
   #block: Uint8Array;
   readonly #rest: Iterator<Uint8Array>;
 
@@ -78,14 +79,14 @@ class PackedBytes {
     this.#rest = rest;
   }
 
-  /** Takes as many bytes as are there; none at the end of the file. */
+  /** Takes the bytes of the current block; returns an empty array at the end of the file. */
   some(): Uint8Array {
     const block = this.#block.length > 0 ? this.#block : this.#rest.next().value ?? this.#block;
     this.#block = empty;
     return block;
   }
 
-  /** Puts back the last `count` bytes of what was taken. */
+  /** Puts back the last `count` bytes of `taken`. */
   putBack(taken: Uint8Array, count: number): void {
     this.#block = taken.subarray(taken.length - count);
   }
@@ -100,7 +101,7 @@ class PackedBytes {
     });
   }
 
-  /** Takes the first two bytes of a member; returns false if something else follows, or nothing. */
+  /** Takes the two magic bytes of a member; returns false at the end of the file, or if other bytes follow. */
   beginsMember(): boolean {
     for (const expected of [0x1f, 0x8b]) {
       const block = this.some();
@@ -113,21 +114,21 @@ class PackedBytes {
 
 const empty = new Uint8Array(0);
 
-/** Takes the rest of a member's header. */
-function skipHeader(source: PackedBytes): void {
+/** Skips the rest of a member's header. */
+function skipHeader(source: CompressedBytes): void {
   const [method, flags = 0] = source.take(8);
   if (method !== 8) throw new Error("unknown compression method");
   if ((flags & 4) !== 0) {
     const [low = 0, high = 0] = source.take(2);
     source.take(low + 256 * high);
   }
-  // The file's name and a comment, each up to a zero.
+  // Skip the file name and the comment, each terminated by a zero byte.
   for (const flag of [8, 16]) while ((flags & flag) !== 0 && source.take(1)[0] !== 0);
   if ((flags & 2) !== 0) source.take(2);
 }
 
-/** Yields the text of a member, after its first two bytes. */
-async function* inflated(source: PackedBytes): AsyncGenerator<Uint8Array> {
+/** Yields the decompressed content of a member whose magic bytes have been read. */
+async function* inflated(source: CompressedBytes): AsyncGenerator<Uint8Array> {
   skipHeader(source);
   const inflate = createInflateRaw({ chunkSize: inputBlockBytes });
   const feeding = feed(inflate, source);
@@ -144,8 +145,8 @@ async function* inflated(source: PackedBytes): AsyncGenerator<Uint8Array> {
   if (end.getUint32(4, true) !== length % 2 ** 32) throw new Error("incorrect length check");
 }
 
-/** Passes bytes to the decompressor until it has the end of the member, and puts back what it has not used. */
-async function feed(inflate: InflateRaw, source: PackedBytes): Promise<void> {
+/** Feeds the decompressor until it reaches the end of the member, and puts back the unused bytes. */
+async function feed(inflate: InflateRaw, source: CompressedBytes): Promise<void> {
   for (let given = 0; !inflate.destroyed;) {
     // The decompressor keeps its input for a while, so it gets copies.
     const block = source.some().slice();

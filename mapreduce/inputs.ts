@@ -1,17 +1,17 @@
 /**
- * The files of a job: which input files each map task reads, and where everything else is.
+ * The files of a job: the input files of each map task, and the layout of the work directory.
  *
  * ```text
  * <work>/map-<m>                           the paths of the input files of map task m, as JSON
  * <work>/map-<m>.<attempt>/reduce-<r>      pairs of map task m for reduce task r, sorted
  * <work>/reduce-<r>.<attempt>/mr-out-<r>   output of reduce task r
- * <work>/result/mr-out-<r>                 output of the attempts that count, moved here by the publish task
+ * <work>/result/mr-out-<r>                 output of the winning attempts, moved here by the publish task
  * <output>/mr-out-<r>                      the same directory under its final name
  * ```
  *
- * Each attempt has its own directory, whose number the coordinator publishes once the attempt is complete. So no worker reads a file
- * that is being written, a late duplicate is harmless, and all output comes from complete attempts. The output directory appears as a
- * whole, by one rename, or not at all.
+ * Each attempt has its own directory, whose number the coordinator publishes once the attempt is complete. So no worker
+ * reads a file that is being written, a late duplicate is harmless, and all output comes from complete attempts. The
+ * output directory appears atomically, by one rename.
  *
  * The work directory and the output directory must be on the same file system, which all workers share.
  *
@@ -41,12 +41,12 @@ export function reduceDirectory(workDirectory: string, reduce: number, attempt: 
   return `${workDirectory}/reduce-${reduce}.${attempt}`;
 }
 
-/** The output file's name, the same wherever it is. */
+/** The name of an output file, which is the same in every directory. */
 export function outputName(reduce: number): string {
   return `mr-out-${reduce}`;
 }
 
-/** Where the output is gathered. */
+/** The directory in which the output files are collected. */
 export function resultDirectory(workDirectory: string): string {
   return `${workDirectory}/result`;
 }
@@ -61,7 +61,7 @@ export function syncDirectory(path: string): void {
 export interface InputFile {
   /** Its path, as given; the job's code gets the same. */
   readonly path: string;
-  /** Bytes of its text, decompressed. For gzip files modulo 4 GiB, because their header has no more bits. */
+  /** Its uncompressed size in bytes. For gzip files this is modulo 4 GiB, because the format stores only 32 bits. */
   readonly textBytes: number;
 }
 
@@ -107,7 +107,7 @@ export async function writeInputs(workDirectory: string, groups: readonly (reado
   }
 }
 
-/** Reads the list of files of a map task. Rejects with {@link JobError} if there is none. */
+/** Reads the list of files of a map task. Rejects with {@link JobError} if the list cannot be read. */
 export async function readInputs(workDirectory: string, map: number): Promise<readonly string[]> {
   const path = inputsPath(workDirectory, map);
   try {
@@ -122,7 +122,7 @@ export async function readInputs(workDirectory: string, map: number): Promise<re
   }
 }
 
-/** Returns a position in the input as text; "" for none. */
+/** Formats a position in the input; "" for none. */
 export function placeName(file: string, line: number): string {
   return line === 0 ? file : `${file}, line ${line}`;
 }

@@ -1,6 +1,6 @@
 /**
- * What a user writes: a module that exports `reduce`, either `mapLine` or `map`, and optionally `combine` and
- * `partition`; and how that module is checked and loaded.
+ * Defines, validates and loads a job. A job is a module that exports `reduce`, either `mapLine` or `map`, and
+ * optionally `combine` and `partition`.
  *
  * @example Word count, the whole job
  * ```ts
@@ -26,24 +26,24 @@ import { createHash } from "node:crypto";
 export interface KeyValue {
   /** `reduce` is called once for all pairs of a key. */
   readonly key: string;
-  /** Any text. */
+  /** Any string. */
   readonly value: string;
 }
 
 /** Several pairs, in an array or from a generator. */
 export type KeyValues = Iterable<KeyValue> | AsyncIterable<KeyValue>;
 
-/** What a job's functions get besides their input. */
+/** The context that a job's functions receive in addition to their input. */
 export interface JobContext {
   /** The values of `--parameter NAME=VALUE`. */
   readonly parameters: Readonly<Record<string, string>>;
   /** The input file that is being mapped, as it was given; "" in `reduce`. */
   readonly file: string;
-  /** The line that `mapLine` was called with, from 1; 0 elsewhere. */
+  /** The 1-based number of the line that `mapLine` was called with; 0 elsewhere. */
   readonly line: number;
   /**
-   * Adds `by` to a counter, by default 1: `context.count("lines without a date")`. The run shows the sums. Each task
-   * counts once, however many attempts it took.
+   * Adds `by` (default 1) to a counter: `context.count("lines without a date")`. The totals are shown when the job
+   * runs. Each task is counted once, however many attempts it took.
    */
   count(name: string, by?: number): void;
 }
@@ -55,8 +55,8 @@ export type MapLineFunction = (line: string, context: JobContext) => KeyValues |
 export type MapFunction = (filename: string, contents: string, context: JobContext) => KeyValues | Promise<KeyValues>;
 
 /**
- * Reduces all values of a key to one result. The values can be iterated once, because there may be more than fit into
- * memory. They have the order of the input files, and within a file the order in which they were made.
+ * Reduces all values of a key to one result. The values can be iterated only once, because they may not fit into
+ * memory. They are ordered by input file, and within a file in the order in which they were emitted.
  */
 export type ReduceFunction = (
   key: string,
@@ -65,8 +65,8 @@ export type ReduceFunction = (
 ) => string | Promise<string>;
 
 /**
- * Combines several values of a key into one, in the worker that has made them, so that less is written. It may be
- * called any number of times, also on its own results, and must not change the result of `reduce`.
+ * Combines several values of a key into one, in the worker that emitted them, so that less data is written. It may be
+ * called any number of times, including on its own results, and must not change the result of `reduce`.
  */
 export type CombineFunction = (key: string, values: readonly string[], context: JobContext) => string;
 
@@ -88,8 +88,8 @@ export interface Job {
 }
 
 /**
- * Checks that a module is a job. Throws {@link JobError} if not, and says what is missing. `where` names the module in
- * messages.
+ * Validates that a module is a job. Otherwise throws a {@link JobError} that names the problem. `where` identifies the
+ * module in messages.
  */
 export function jobFromModule(module: Readonly<Record<string, unknown>>, where: string): Job {
   const cannot = (problem: string): JobError => new JobError(`Cannot run the job ${where}: ${problem}`);
@@ -115,8 +115,9 @@ export function jobFromModule(module: Readonly<Record<string, unknown>>, where: 
 }
 
 /**
- * Imports the module at `url`: the only import of a name that is not known in advance. Rejects with {@link JobError} if it cannot be loaded, is not a job, or does not match
- * `hash`: then it was edited while some tasks had already used the old code.
+ * Imports the module at `url`; this is the only import whose specifier is not known in advance. Rejects with
+ * {@link JobError} if the module cannot be loaded, is not a job, or does not match `hash`. A mismatch means that it was
+ * edited after some tasks may have used the old code.
  */
 export async function loadJob(url: string, hash = ""): Promise<Job> {
   let module: Readonly<Record<string, unknown>>;

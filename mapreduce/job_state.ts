@@ -37,7 +37,7 @@ import { truncate } from "../raft/encoding/truncate.ts";
  *     +--------------+---------------------------+  files missing (map tasks only)
  * ```
  *
- * An attempt whose lease has expired may still finish. The first complete attempt counts.
+ * An attempt whose lease has expired may still finish. The first attempt to complete wins.
  */
 class TaskState {
   /** Number of attempts so far; they are numbered from 1. */
@@ -46,11 +46,11 @@ class TaskState {
   worker = "";
   /** When the lease expires, in cluster time; only valid with a worker. */
   leaseUntilMs = 0;
-  /** The attempt that counts: 1 <= winner <= attempts, or 0 for none. */
+  /** The winning attempt: 1 <= winner <= attempts, or 0 for none. */
   winner = 0;
-  /** Number of lost leases, because the worker ended, was silent or was stuck. */
+  /** Number of leases lost because the worker exited, went silent or was stuck. */
   losses = 0;
-  /** Whether the task's counters are included in the job's: once, even if a map task is executed again. */
+  /** Whether the task's counters were added to the job's. They are added once, even if a map task is executed again. */
   isCounted = false;
   /** Attempts whose code has thrown, ascending. */
   readonly failed: number[] = [];
@@ -109,12 +109,15 @@ class TaskState {
   }
 }
 
-/** Most running tasks in a status. */
+/** Maximum number of running tasks in a status. */
 const maxShownTasks = 64;
 
-/** Returns how many parameters fit beside these tasks into the one CBOR value of {@link JobState.toCbor}; at least 2,900. */
+/**
+ * Returns how many parameters fit, along with the tasks, into the one CBOR value of {@link JobState.toCbor}; at least
+ * 2,900.
+ */
 export function maxParameters({ maps, reduces }: JobSpec): number {
-  // A task has 8 items and its failed attempts, a counter or a parameter 3; 64 covers the other fields.
+  // A task takes 8 items plus its failed attempts; a counter or a parameter takes 3; 64 covers the other fields.
   const otherItems = (maps + reduces + 1) * (8 + maxFailures) + 3 * maxCounters + 64;
   return Math.floor((maxItems - otherItems) / 3);
 }
@@ -135,7 +138,7 @@ export class JobState {
     this.#tasks = tasks;
   }
 
-  /** Makes a job without finished tasks. */
+  /** Creates a job whose tasks are all idle. */
   static create(spec: JobSpec): JobState {
     const idle = (length: number): TaskState[] => Array.from({ length }, () => new TaskState());
     return new JobState(spec, { map: idle(spec.maps), reduce: idle(spec.reduces), publish: idle(1) });
@@ -149,12 +152,12 @@ export class JobState {
     return this.#areAllDone("reduce") ? "publish" : "reduce";
   }
 
-  /** Whether the job has ended. */
+  /** Whether the job has completed or failed. */
   get isOver(): boolean {
     return this.phase === "done" || this.phase === "failed";
   }
 
-  /** Returns the task that this worker already has, or null. A worker asks again if the answer was lost. */
+  /** Returns the task that this worker already holds, or null. A worker repeats its claim if the reply was lost. */
   held(worker: string, nowMs: number): TaskGrant | null {
     for (const task of taskKinds) {
       for (const [index, state] of this.#tasks[task].entries()) {
@@ -185,7 +188,7 @@ export class JobState {
     );
   }
 
-  /** Releases the tasks of a worker that has ended. */
+  /** Releases the tasks of a worker that has exited. */
   gone(worker: string, message: string): void {
     this.#releaseAll((state) => state.worker === worker, message);
   }
@@ -205,7 +208,7 @@ export class JobState {
     return true;
   }
 
-  /** Records a complete attempt. Returns whether it counts. */
+  /** Records a complete attempt. Returns whether it is the winner. */
   complete(id: AttemptId, counters: Counters): boolean {
     const state = this.#tasks[id.task][id.index];
     if (state === undefined || id.attempt > state.attempts || this.isOver) return false;
@@ -240,7 +243,7 @@ export class JobState {
     if (writer !== undefined && writer.winner === mapAttempt) writer.winner = 0;
   }
 
-  /** Ends the job as failed. */
+  /** Marks the job as failed. */
   fail(message: string): void {
     if (this.isOver) return;
     this.#failure = truncate(message, maxMessageCharacters);
@@ -251,8 +254,8 @@ export class JobState {
   status(): JobStatus {
     const { map, reduce } = this.#tasks;
     const all = Object.values(this.#tasks).flat();
-    const sum = (figure: (state: TaskState) => number): number =>
-      all.reduce((total, state) => total + figure(state), 0);
+    const sum = (statistic: (state: TaskState) => number): number =>
+      all.reduce((total, state) => total + statistic(state), 0);
     return {
       job: this.spec.job,
       phase: this.phase,
@@ -295,7 +298,7 @@ export class JobState {
     return job;
   }
 
-  /** When a lease that begins now expires. A snapshot can hold only safe integers. */
+  /** Returns the expiry time of a lease that starts now, capped because a snapshot can hold only safe integers. */
   #leaseEnd(nowMs: number): number {
     return Math.min(Number.MAX_SAFE_INTEGER, nowMs + this.spec.leaseMs);
   }

@@ -1,13 +1,13 @@
 /**
- * A thread for a job's code, as the worker sees it. Each job gets a new one, so its modules are loaded afresh. The
- * worker keeps responding during anything that the code does, such as an endless loop or a call of `Deno.exit`.
+ * The worker's handle on the thread that runs a job's code. Each job gets a new thread, so its modules are reloaded.
+ * The worker stays responsive whatever the code does, even in an infinite loop or a call of `Deno.exit`.
  *
  * @module
  */
 import { type Counters, Progress } from "./context.ts";
 import type { TaskGrant } from "./protocol.ts";
 
-/** What a thread is started with. */
+/** The first message to a new thread. */
 export interface ThreadStart {
   /** Carries the tasks to the thread and its reports back. */
   readonly port: MessagePort;
@@ -25,16 +25,16 @@ export type ThreadReport =
   | { readonly kind: "complete"; readonly counters: Counters }
   /** The job's code has thrown. */
   | { readonly kind: "fail"; readonly message: string }
-  /** The output of that attempt at a map task is missing or damaged. */
+  /** The output of the given map attempt is missing or damaged. */
   | { readonly kind: "missing"; readonly map: number; readonly mapAttempt: number; readonly message: string }
-  /** The job's code has ended the thread. */
+  /** The job's code has terminated the thread. */
   | { readonly kind: "exited"; readonly message: string }
   /** The thread was asked to stop. */
   | { readonly kind: "stopped" };
 
 /**
- * How long a thread may take to confirm that it stops, in milliseconds. Its process ends if it does not, so one that
- * merely gets little of a busy processor must come in time.
+ * How long a thread may take to confirm that it has stopped, in milliseconds. The process exits if it does not, so the
+ * timeout must be long enough for a thread that is merely starved of CPU.
  */
 const stopTimeoutMs = 5000;
 
@@ -57,7 +57,7 @@ export class JobThread {
     port1.onmessage = ({ data }) => this.#reported(data);
     this.#worker = new Worker(script, { type: "module", name: job });
     this.#worker.onerror = (event) => {
-      event.preventDefault(); // Otherwise the error would end this thread, too.
+      event.preventDefault(); // Otherwise the error would terminate this thread, too.
       this.#reported({ kind: "exited", message: event.message });
     };
     const start: ThreadStart = { port: port2, memory: this.progress.memory, bufferBytes };
@@ -72,8 +72,8 @@ export class JobThread {
   }
 
   /**
-   * Ends the thread, even during a task. Returns false if the code blocks it: the runtime can only end such a thread
-   * with the whole process.
+   * Terminates the thread, even during a task. Returns false if the job's code is blocking it: the runtime can stop
+   * such a thread only by exiting the process.
    */
   async end(): Promise<boolean> {
     this.progress.stop();

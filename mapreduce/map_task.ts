@@ -18,7 +18,7 @@ import type { TaskGrant } from "./protocol.ts";
 import { type Group, RunWriter } from "./run_file.ts";
 import { truncate } from "../raft/encoding/truncate.ts";
 
-/** What a task is executed with. */
+/** The dependencies of a running task. */
 export interface TaskTools {
   /** The job's functions. */
   readonly job: Job;
@@ -66,7 +66,7 @@ export async function mapFile(
     for await (const lines of readFileLines(path, onInvalid)) {
       for (const line of lines) {
         context.nextLine();
-        // Most pairs are available at once. A turn of the event loop for each line would cost more than the line.
+        // Pairs are usually available synchronously. Awaiting each line would cost more than processing it.
         const taken = takePairs(mapLine(line, context), sink);
         if (taken !== null) await taken;
       }
@@ -75,7 +75,7 @@ export async function mapFile(
   }
 }
 
-/** Passes on all pairs. Returns null when that is done, or a promise if the pairs must be awaited. */
+/** Passes all pairs to `sink`. Returns null if it has finished, or a promise if the pairs must be awaited. */
 function takePairs(pairs: KeyValues | Promise<KeyValues>, sink: PairSink): Promise<void> | null {
   if (pairs instanceof Promise || !isSynchronous(pairs)) return takeLater(pairs, sink);
   for (const pair of pairs) {
@@ -94,9 +94,7 @@ async function takeLater(pairs: KeyValues | Promise<KeyValues>, sink: PairSink):
   }
 }
 
-/**
- * Whether the pairs are available at once; otherwise they must be awaited. Throws {@link JobError} if they are neither.
- */
+/** Returns true for an iterable and false for an async iterable. Throws {@link JobError} for anything else. */
 function isSynchronous(pairs: KeyValues): pairs is Iterable<KeyValue> {
   if (typeof pairs === "object" && pairs !== null) {
     if (Symbol.iterator in pairs) return true;
@@ -142,7 +140,7 @@ class MapOutput {
     this.#buffer.add(key, value);
     if (this.#buffer.bytes < this.#tools.bufferBytes) return;
     this.#buffer.combineAll();
-    // Go on if combining has freed half of the buffer.
+    // Spill only if combining has freed less than half of the buffer.
     if (this.#buffer.bytes >= this.#tools.bufferBytes / 2) this.#spill();
   }
 
@@ -188,7 +186,7 @@ class MapOutput {
   }
 }
 
-/** Yields one group with one value for neighbouring groups of the same key. */
+/** Merges adjacent groups of the same key into one group with one combined value. */
 function* combined(groups: Iterable<Group>, combine: (group: Group) => string): Generator<Group> {
   let key = "";
   let values: string[] = [];

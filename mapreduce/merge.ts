@@ -15,7 +15,8 @@ interface Source {
 }
 
 /**
- * Yields the groups of all runs, keys ascending; groups of the same key are neighbours. Closes the files at the end.
+ * Yields the groups of all runs in ascending key order, so groups of the same key are adjacent. Closes the files at the
+ * end.
  */
 export function* mergeRuns(paths: readonly string[]): Generator<Group> {
   using files = new DisposableStack();
@@ -43,8 +44,8 @@ export function* mergeRuns(paths: readonly string[]): Generator<Group> {
 }
 
 /**
- * Returns at most `maxMergeFiles` runs with the same groups in the same order. Merges neighbours into files below
- * `directory` until there are few enough, so a merge's memory does not grow with the number of map tasks.
+ * Returns at most `maxMergeFiles` runs with the same groups in the same order. Merges adjacent runs into files in
+ * `directory` until there are few enough, so that the memory of a merge does not grow with the number of map tasks.
  */
 export function fewerRuns(paths: readonly string[], directory: string, progress: Progress): readonly string[] {
   let current = paths;

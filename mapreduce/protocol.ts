@@ -2,8 +2,8 @@
  * The commands from workers and users to a coordinator, and their results. Each is a map with a `kind`. A worker sends
  * a few commands a second, so readable names matter more than bytes.
  *
- * Every command may be repeated, in case the cluster does not know whether it was executed: a worker that claims again
- * gets the task that it has, and a repeated report of an attempt has no effect.
+ * Every command is idempotent, so it can be retried when its outcome is unknown: a worker that claims again gets the
+ * task that it already holds, and a repeated report of an attempt has no effect.
  *
  * @module
  */
@@ -21,7 +21,7 @@ import {
 import type { CborValue } from "../raft/encoding/cbor.ts";
 import { integerFrom, ShapeError } from "../raft/encoding/fields.ts";
 
-/** The fields of a CBOR map, each read by name and kind, and checked: data from outside is not trusted. */
+/** Reads the fields of a CBOR map by name and validates their types, because external data is not trusted. */
 export class Fields {
   readonly #fields: ReadonlyMap<string, CborValue>;
   readonly #what: string;
@@ -35,19 +35,19 @@ export class Fields {
     this.#what = what;
   }
 
-  /** Returns a text of at most `maxCharacters`. */
+  /** Returns a string of at most `maxCharacters`. */
   text(name: string, maxCharacters: number): string {
     return textFrom(this.#fields.get(name), maxCharacters, `${name} of ${this.#what}`);
   }
 
-  /** Returns a text or null. */
+  /** Returns a string or null. */
   textOrNull(name: string, maxCharacters: number): string | null {
     return this.#fields.get(name) === null ? null : this.text(name, maxCharacters);
   }
 
-  /** Returns an integer from `least` to `most`. */
-  integer(name: string, least = 0, most: number = Number.MAX_SAFE_INTEGER): number {
-    return integerFrom(this.#fields.get(name), least, most, `${name} of ${this.#what}`);
+  /** Returns an integer from `min` to `max`. */
+  integer(name: string, min = 0, max: number = Number.MAX_SAFE_INTEGER): number {
+    return integerFrom(this.#fields.get(name), min, max, `${name} of ${this.#what}`);
   }
 
   /** Returns a boolean. */
@@ -64,7 +64,7 @@ export class Fields {
     return value.map((item: CborValue) => read(item, `an item of ${name}`));
   }
 
-  /** Returns one of the given texts. */
+  /** Returns one of the given strings. */
   choice<Choice extends string>(name: string, choices: readonly Choice[]): Choice {
     const value = this.#fields.get(name);
     const choice = choices.find((candidate) => candidate === value);
@@ -78,14 +78,14 @@ export class Fields {
   }
 }
 
-/** Checks and returns a text of at most `maxCharacters`. */
+/** Validates and returns a string of at most `maxCharacters`. */
 export function textFrom(value: CborValue | undefined, maxCharacters: number, what: string): string {
   if (typeof value !== "string") throw new ShapeError(`${what} must be a text`);
   if (value.length > maxCharacters) throw new ShapeError(`${what} must have at most ${maxCharacters} characters`);
   return value;
 }
 
-/** The kind of a task. "publish" is the last one: it gives the output its name. */
+/** The kind of a task. "publish" runs last and renames the output directory to its final name. */
 export type TaskKind = "map" | "reduce" | "publish";
 /** All {@link TaskKind}, in the order of execution. */
 export const taskKinds: readonly TaskKind[] = ["map", "reduce", "publish"];
@@ -100,13 +100,13 @@ export type JobSettings = {
   readonly moduleHash: string;
   /** The base directory of relative input paths. */
   readonly inputDirectory: string;
-  /** Reduce tasks, and so output files: 1 <= reduces <= maxReduces. */
+  /** Number of reduce tasks, and so of output files: 1 <= reduces <= maxReduces. */
   readonly reduces: number;
   /** The directory of intermediate files; see `inputs.ts`. */
   readonly workDirectory: string;
   /** The output directory, which appears when the job is done. */
   readonly outputDirectory: string;
-  /** Names and values. */
+  /** The job's parameters, as name-value pairs. */
   readonly parameters: readonly (readonly [string, string])[];
   /** How long a task may show no progress, in milliseconds: >= minLeaseMs. */
   readonly leaseMs: number;
@@ -114,7 +114,7 @@ export type JobSettings = {
 
 /** A job's description. The work directory has the list of input files of each map task; see `inputs.ts`. */
 export type JobSpec = JobSettings & {
-  /** Map tasks: 1 <= maps <= maxMaps. */
+  /** Number of map tasks: 1 <= maps <= maxMaps. */
   readonly maps: number;
 };
 
@@ -138,17 +138,17 @@ export type Command =
   | { readonly kind: "submit"; readonly spec: JobSpec }
   /** Asks for a task, of `job` only unless that is null. */
   | { readonly kind: "claim"; readonly worker: string; readonly job: string | null }
-  /** Renews the lease. With `isStuck` there was no progress for a whole lease, and another worker may try. */
+  /** Renews the lease. `isStuck` reports no progress for a whole lease period, so another worker may take the task. */
   | { readonly kind: "renew"; readonly id: AttemptId; readonly isStuck: boolean }
-  /** The attempt is complete; its code has counted `counters`. */
+  /** The attempt is complete, with these counters. */
   | { readonly kind: "complete"; readonly id: AttemptId; readonly counters: Counters }
   /** The job's code has thrown, or was terminated because it was stuck. */
   | { readonly kind: "fail"; readonly id: AttemptId; readonly message: string }
-  /** The worker has ended, possibly during a task. */
+  /** The worker has exited, possibly during a task. */
   | { readonly kind: "gone"; readonly worker: string; readonly message: string }
-  /** The output of that attempt at a map task is missing or damaged. */
+  /** The output of the given map attempt is missing or damaged. */
   | { readonly kind: "missing"; readonly id: AttemptId; readonly map: number; readonly mapAttempt: number }
-  /** Ends a job. */
+  /** Cancels a job. */
   | { readonly kind: "cancel"; readonly job: string };
 
 /** A task that is leased to a worker. */
@@ -158,7 +158,8 @@ export type TaskGrant = {
   /** The job. */
   readonly settings: JobSettings;
   /**
-   * The attempts that count, by index: of the map tasks for a reduce task, of the reduce tasks for the publish task.
+   * The winning attempts that this task reads, by task index: map attempts for a reduce task, reduce attempts for the
+   * publish task.
    */
   readonly sources: readonly number[];
 };
@@ -171,9 +172,9 @@ export type CommandResult =
   | { readonly kind: "task"; readonly grant: TaskGrant }
   /** There is no task at the moment. */
   | { readonly kind: "wait" }
-  /** No job is running, or the requested one has ended. */
+  /** No job is running, or the requested one has finished. */
   | { readonly kind: "noJob" }
-  /** `isWanted`: whether the attempt's result counts or may count. */
+  /** `isWanted`: whether the attempt has won or may still win. */
   | { readonly kind: "noted"; readonly isWanted: boolean };
 
 function attemptIdFrom(value: CborValue): AttemptId {
@@ -212,8 +213,8 @@ export function specFrom(value: CborValue): JobSpec {
   const fields = new Fields(value, "a job");
   const settings = settingsFrom(fields);
   const { module, inputDirectory, workDirectory, outputDirectory } = settings;
-  const texts = [module, inputDirectory, workDirectory, outputDirectory, ...settings.parameters.flat()];
-  const characters = texts.reduce((sum, text) => sum + text.length, 0);
+  const strings = [module, inputDirectory, workDirectory, outputDirectory, ...settings.parameters.flat()];
+  const characters = strings.reduce((sum, text) => sum + text.length, 0);
   if (characters > maxSpecCharacters) {
     throw new ShapeError(
       `a job's paths and parameters must have at most ${maxSpecCharacters} characters; these have ${characters}`,

@@ -1,8 +1,10 @@
 /**
- * The last task of a job: moves the outputs that count into one directory, and renames it to its final name.
+ * The last task of a job: moves the outputs of the winning attempts into one directory, and renames it to its final
+ * name.
  *
- * It can be restarted after any step, by any worker, and several workers may execute it at the same time. So a file that is not
- * where a step expects it may have been moved already, or be lost. Only the presence of all files in one directory decides.
+ * The task is idempotent: any worker can restart it after any step, and several workers may execute it concurrently. So
+ * a file that is not where a step expects it may have been moved already, or may be lost. The task succeeds only if one
+ * directory holds all files.
  *
  * @module
  */
@@ -33,7 +35,7 @@ export async function runPublishTask(grant: TaskGrant): Promise<void> {
   );
 }
 
-/** Moves all outputs into one directory, and returns its path. Rejects if one of them is not there afterwards. */
+/** Moves all outputs into one directory, and returns its path. Rejects if any of them is missing afterwards. */
 async function gatherOutputs(
   { settings: { workDirectory }, sources }: TaskGrant,
   names: readonly string[],
@@ -54,7 +56,7 @@ async function gatherOutputs(
   return result;
 }
 
-/** Returns the first of the names that is not in the directory; null if it has all. */
+/** Returns the first name that is missing from the directory, or null if all exist. */
 async function firstMissing(directory: string, names: readonly string[]): Promise<string | null> {
   for (const name of names) {
     try {

@@ -2,8 +2,8 @@
  * Executes a reduce task: merges the runs that the map tasks have written for it, and calls the job's reduce function
  * for each key. Only one block of each run is in memory, however many pairs there are.
  *
- * An output file has a line for each key: the key, a tab, and the result of `reduce`. Keys ascend. {@link runSequential} shows what
- * the output must be.
+ * An output file has one line per key, in ascending key order: the key, a tab, and the result of `reduce`.
+ * {@link runSequential} is the reference implementation.
  *
  * @module
  */
@@ -135,8 +135,8 @@ class LineWriter implements Disposable {
 }
 
 /**
- * Runs a job in this process, step by step and in memory, and returns its whole output: the lines that a distributed run has in its
- * output files, keys ascending.
+ * Runs a job sequentially and in memory in this process. Returns the lines that a distributed run would write to its
+ * output files, in ascending key order.
  */
 export async function runSequential(
   job: Job,

@@ -1,20 +1,20 @@
 /**
- * A run: a file of keys in ascending order (of UTF-16 code units, as JavaScript compares), each with some values. A key
- * with many values occurs several times in a row. Equal values in a row are written once, with their number, because
- * many jobs give each key a "1".
+ * A run is a file of keys in ascending order (by UTF-16 code units, as JavaScript compares them), each with a list of
+ * values. A key with many values is repeated in consecutive groups. Consecutive equal values are run-length encoded,
+ * because many jobs emit "1" for each key.
  *
  * ```text
  * run     = block*, end
  * block   = length u32, checksum u32, payload      all numbers little-endian; length of the payload in bytes, > 0
  * payload = count u32, number u32 × count, text    text in UTF-8, the rest of the payload
- *           numbers, for each group: characters of the key, number of values,
- *                                    for each value: its characters, how often it occurs in a row
+ *           numbers, for each group: length of the key, number of values,
+ *                                    for each value: its length and its repeat count
  *           text: key and values of each group, one after the other
  * end     = 0 u32, number of blocks u32
  * ```
  *
- * A block is decoded as one text and then split, which is several times as fast as decoding each key and value. The
- * checksum (CRC-32) covers the payload. The end shows that the file is complete.
+ * A block is decoded as one string and then split, which is several times as fast as decoding each key and value. The
+ * checksum (CRC-32) covers the payload. The end marker shows that the file is complete.
  *
  * @module
  */
@@ -22,16 +22,16 @@ import { crc32 } from "node:zlib";
 import { JobError, MissingRunError } from "./errors.ts";
 import { blockCharacters, maxBlockBytes, maxPairCharacters } from "./limits.ts";
 
-/** Approximate limit of numbers in a block; bounds the memory for blocks of very short values. */
+/** Approximate maximum count of numbers in a block; bounds the memory for blocks of very short values. */
 const blockNumbers = 16 * 1024;
 
-/** Some values of a key; at least one. */
+/** One or more values of a key. */
 export interface Group {
   /** The key. */
   readonly key: string;
   /** The values, in their order. */
   readonly values: readonly string[];
-  /** How often each value occurs in a row: >= 1. */
+  /** The repeat count of each value: >= 1. */
   readonly times: readonly number[];
 }
 
@@ -47,7 +47,7 @@ export class RunWriter {
   readonly #file: Deno.FsFile;
   readonly #payload = new ByteBuffer();
   #numbers: number[] = [];
-  #texts: string[] = [];
+  #strings: string[] = [];
   #characters = 0;
   #blocks = 0;
 
@@ -56,7 +56,7 @@ export class RunWriter {
     this.#file = Deno.openSync(path, { write: true, create: true, truncate: true });
   }
 
-  /** Adds values of a key. Keys must ascend. */
+  /** Adds values of a key. Keys must be added in ascending order. */
   add({ key, values, times }: Group): void {
     for (let start = 0; start < values.length;) start = this.#addSome(key, values, times, start);
   }
@@ -79,7 +79,7 @@ export class RunWriter {
 
   #addSome(key: string, values: readonly string[], times: readonly number[], start: number): number {
     const countPosition = this.#numbers.push(key.length, 0) - 1;
-    this.#texts.push(key);
+    this.#strings.push(key);
     this.#characters += key.length;
     let position = start;
     while (position < values.length) {
@@ -90,7 +90,7 @@ export class RunWriter {
         );
       }
       this.#numbers.push(value.length, times[position] ?? 1);
-      this.#texts.push(value);
+      this.#strings.push(value);
       this.#characters += value.length;
       position++;
       if (this.#characters >= blockCharacters || this.#numbers.length >= blockNumbers) break;
@@ -103,7 +103,7 @@ export class RunWriter {
   #flush(): void {
     const count = this.#numbers.length;
     if (count === 0) return;
-    const text = this.#texts.join("");
+    const text = this.#strings.join("");
     if (!text.isWellFormed()) {
       throw new JobError("Cannot store a key or value that is not valid Unicode: it contains half a surrogate pair");
     }
@@ -119,7 +119,7 @@ export class RunWriter {
     this.#writeAll(bytes);
     this.#blocks++;
     this.#numbers = [];
-    this.#texts = [];
+    this.#strings = [];
     this.#characters = 0;
   }
 
@@ -236,8 +236,8 @@ const maxKeptBytes = 1024 * 1024;
 const stepBytes = 32 * 1024;
 
 /**
- * Memory for one block at a time. Typed arrays are outside the heap, and V8 is slow to free their memory: with a new array for each
- * block of a file, a worker would hold about a hundred unused blocks.
+ * A reusable buffer for one block at a time. Typed arrays live outside the heap, and V8 is slow to free them: with a
+ * new array for each block of a file, a worker would hold about a hundred unused blocks.
  */
 export class ByteBuffer {
   #bytes: Uint8Array<ArrayBuffer> = new Uint8Array();

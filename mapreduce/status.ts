@@ -37,19 +37,19 @@ export type JobStatus = {
   readonly problem: string;
   /** The counters of complete tasks. */
   readonly counters: Counters;
-  /** Map tasks. */
+  /** Number of map tasks. */
   readonly maps: number;
-  /** Map tasks that are complete: <= maps. */
+  /** Number of completed map tasks: <= maps. */
   readonly mapsDone: number;
-  /** Reduce tasks. */
+  /** Number of reduce tasks. */
   readonly reduces: number;
-  /** Reduce tasks that are complete: <= reduces. */
+  /** Number of completed reduce tasks: <= reduces. */
   readonly reducesDone: number;
-  /** Attempts so far, at all tasks. */
+  /** Total attempts so far, across all tasks. */
   readonly attempts: number;
-  /** Attempts that repeated a task: < attempts. */
+  /** Attempts that retried a task: < attempts. */
   readonly repeated: number;
-  /** Attempts that were lost because their worker ended, was silent or was stuck. */
+  /** Attempts that were lost because their worker exited, went silent or was stuck. */
   readonly lost: number;
   /** Attempts in which the job's code has thrown. */
   readonly failed: number;
@@ -130,5 +130,5 @@ export function statusFrom(value: CborValue): MapReduceStatus {
 
 /** Decodes a query. Throws `ShapeError`. */
 export function queryFrom(value: CborValue): CoordinatorQuery {
-  return { job: new Fields(value, "a question").textOrNull("job", maxNameCharacters) };
+  return { job: new Fields(value, "a query").textOrNull("job", maxNameCharacters) };
 }

@@ -1,7 +1,7 @@
 /**
  * The code that runs in a {@link JobThread}: loads the job and executes its tasks.
  *
- * Console output of the job is written at once, each line with its task and attempt.
+ * The job's console output is written immediately, with each line prefixed by its task and attempt.
  *
  * @module
  */
@@ -58,7 +58,7 @@ class TaskThread {
   }
 }
 
-/** Returns the attempt at a map task that has written this file. */
+/** Returns the map attempt that wrote this file. */
 function sourceOf({ id, settings, sources }: TaskGrant, path: string): { map: number; mapAttempt: number } | null {
   for (const [map, mapAttempt] of sources.entries()) {
     if (path === runPath(settings.workDirectory, map, mapAttempt, id.index)) return { map, mapAttempt };
@@ -85,7 +85,7 @@ function consoleOf(id: AttemptId): Console {
 /** Serves the worker that has started this thread. */
 function serve(thread: TaskThread): void {
   const exit = Deno.exit;
-  // Deno.exit would end this thread without a report to the worker.
+  // Deno.exit would otherwise terminate this thread without a report to the worker.
   Deno.exit = (code) => {
     thread.report({ kind: "exited", message: `the job's code has called Deno.exit(${code ?? ""})` });
     return exit(code);

@@ -1,9 +1,9 @@
 /**
  * A worker: asks the coordinator for a task, executes it, reports the outcome, and asks again.
  *
- * The job's code runs in its own thread, a new one for each job. The worker's thread renews the task's lease as long as
- * there is progress. A task without progress for a whole lease is also given to another worker; the first complete
- * attempt counts. After some more leases the attempt is ended.
+ * The job's code runs in a separate thread, a new one for each job. The worker's thread renews the task's lease as long
+ * as there is progress. A task without progress for a whole lease period is also given to another worker, and the first
+ * attempt to complete wins. After a few more lease periods the stuck attempt is aborted.
  *
  * @module
  */
@@ -26,8 +26,8 @@ export interface WorkerOptions extends CoordinatorClientOptions {
   /** How many bytes a map task collects, approximately, before it writes them; default 32 MiB. */
   readonly bufferBytes?: number;
   /**
-   * The only job to work for; default: any job. The worker waits until the job is submitted, and returns when it has
-   * ended.
+   * Restricts the worker to this job; default: any job. The worker waits until the job is submitted, and returns when
+   * it has finished.
    */
   readonly job?: string;
   /** Whether to return when no job is running, instead of waiting for the next one. */
@@ -42,13 +42,13 @@ export interface WorkerOptions extends CoordinatorClientOptions {
 
 const ownThreadScript = new URL("./task_thread.ts", import.meta.url);
 
-/** The outcome of an attempt: the thread's report, or why the worker ended it. */
+/** The outcome of an attempt: the thread's report, or why the worker aborted it. */
 type Outcome = ThreadReport | { readonly kind: "unwanted" } | { readonly kind: "stuck" };
 
 /**
- * Works until no job is running (with `job` or `exitWhenIdle`) or the signal is aborted. Rejects with
+ * Executes tasks until no job is running (with `job` or `exitWhenIdle`) or the signal is aborted. Rejects with
  * `CoordinatorUnreachableError` if no coordinator answers for `timeoutMs`, and with {@link StuckError} if the job's
- * code blocks a thread that cannot be ended. Then end the process and start another one.
+ * code blocks a thread that cannot be terminated. In that case, exit the process and start a new one.
  */
 export async function runWorker(options: WorkerOptions): Promise<void> {
   const { servers, worker, job = null, exitWhenIdle = job !== null, signal, onEvent } = options;
@@ -89,12 +89,12 @@ class Tasks implements AsyncDisposable {
     if (outcome.kind !== "complete" || !isWanted) await discard(grant);
   }
 
-  /** Ends the thread. Rejects with {@link StuckError} if that is impossible. */
+  /** Terminates the thread. Rejects with {@link StuckError} if that is impossible. */
   async [Symbol.asyncDispose](): Promise<void> {
     const thread = this.#thread;
     this.#thread = null;
     if (thread === null || await thread.end()) return;
-    throw new StuckError(`The code of ${thread.job} blocks its thread: this process has to end`);
+    throw new StuckError(`The code of ${thread.job} blocks its thread: this process must exit`);
   }
 
   async #publish(grant: TaskGrant): Promise<Outcome> {
@@ -125,7 +125,8 @@ class Tasks implements AsyncDisposable {
   }
 
   /**
-   * Reports the outcome to the coordinator, and ends the thread unless it succeeded. Returns whether the result counts.
+   * Reports the outcome to the coordinator, and terminates the thread if the attempt failed. Returns whether the
+   * attempt won.
    */
   async #report(grant: TaskGrant, outcome: Outcome): Promise<boolean> {
     const { id } = grant;
@@ -169,12 +170,12 @@ async function stuckMessage({ id, settings }: TaskGrant, thread: JobThread | nul
 async function discard({ id: { task, index, attempt }, settings: { workDirectory } }: TaskGrant): Promise<void> {
   if (task === "publish") return;
   const directory = (task === "map" ? mapDirectory : reduceDirectory)(workDirectory, index, attempt);
-  await Deno.remove(directory, { recursive: true }).catch(() => {}); // The end of the job removes it anyway.
+  await Deno.remove(directory, { recursive: true }).catch(() => {}); // It is removed anyway when the job finishes.
 }
 
-/** Keeps an attempt's lease: reports three times per lease that it continues or is stuck. */
+/** Keeps an attempt's lease alive: reports progress, or the lack of it, three times per lease period. */
 class Lease implements Disposable {
-  /** Resolves when the attempt must end, because its result is not wanted any more or it was stuck for too long. */
+  /** Resolves when the attempt must stop, because its result is no longer wanted or it was stuck for too long. */
   readonly lost: Promise<Outcome>;
   readonly #client: CoordinatorClient;
   readonly #clock: Clock;

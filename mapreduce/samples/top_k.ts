@@ -1,5 +1,5 @@
 /**
- * Finds the most frequent words: `--parameter k=…` of them, by default 10. All results have the same key.
+ * Finds the k most frequent words, where k is given by `--parameter k=…` (default 10). All results have the same key.
  *
  * @module
  */

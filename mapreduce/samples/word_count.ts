@@ -1,12 +1,12 @@
 /**
- * Counts how often each word occurs. A word is a sequence of letters with their marks and joiners, without which words of Hindi or
- * Persian fall apart.
+ * Counts how often each word occurs. A word is a sequence of letters together with their marks and joiners; otherwise
+ * Hindi or Persian words would be split.
  *
  * @module
  */
 import type { KeyValue } from "../job.ts";
 
-/** Yields each word with a one. */
+/** Yields each word with a count of 1. */
 export function* mapLine(line: string): Iterable<KeyValue> {
   for (const [word] of line.matchAll(/(?:\p{Letter}[\p{Mark}\p{Join_Control}]*)+/gu)) {
     yield { key: word, value: "1" };
@@ -20,5 +20,5 @@ export function reduce(_key: string, values: Iterable<string>): string {
   return String(count);
 }
 
-/** A sum of sums is the same sum. */
+/** Addition is associative, so `reduce` also serves as the combiner. */
 export const combine: typeof reduce = reduce;

@@ -1,26 +1,27 @@
 /**
- * Backups: saves the state of a cluster at one moment to a file, and starts new clusters from it.
+ * Backups: saves a point-in-time copy of a cluster's state to a file, and starts new clusters from it.
  *
  * ```text
  * backup   = length of the head (u32, big-endian), head, snapshot, checksum
  * head     = ["balsa-backup", 1, cluster name, cluster id]     a CBOR item
  * snapshot                                                     node/state_machine.ts; has index, term and cluster time
- * checksum                                                     SHA-256 of all before it, 32 bytes
+ * checksum                                                     SHA-256 of all preceding bytes, 32 bytes
  * ```
  *
- * What a crash leaves while a backup is saved: `FILE.tmp`, which the next save replaces. The file gets its name once it is complete
- * and durable.
+ * A crash during a save leaves `FILE.tmp`, which the next save replaces. The file gets its final name once it is
+ * complete and durable.
  *
- * **A new cluster.** One node gets a data directory whose log begins with the snapshot, in a cluster with a new id. It is the only
- * voter; the other names in its `--peers` become learners without a directory. So the other nodes start as usual, with empty
- * directories: each joins by itself, gets the state from the first node, and then votes. Only the node with the first name can be
- * restored, since two restored nodes would be two clusters at the same addresses.
+ * **Restoring creates a new cluster.** One node gets a data directory whose log starts with the snapshot, under a new
+ * cluster id. It is the only voter; the other names in its `--peers` become learners that have no directory yet. So the
+ * other nodes start as usual, with empty directories: each joins automatically, receives the state from the first node,
+ * and is promoted to a voter. Only the node whose name sorts first can be restored, since two restored nodes would form
+ * two clusters at the same addresses.
  *
- * The backup keeps clients' sessions: if the cluster had executed a command before the backup and its client still waits for the
- * answer, the new cluster does not execute it again. Leases and locks end when they would have ended.
+ * The backup includes client sessions: if the cluster executed a command before the backup and its client is still
+ * waiting for the reply, the new cluster does not execute it again. Leases and locks keep their original expiry times.
  *
- * What a crash leaves while a directory is created: a directory with the file `restoring`, which is created first and deleted last.
- * No node opens it, and the next restore begins anew in it.
+ * A crash during a restore leaves a directory with the file `restoring`, which is created first and deleted last. No
+ * node opens such a directory, and the next restore starts over in it.
  *
  * @module
  */
@@ -57,7 +58,7 @@ const checksumBytes = 32;
 const maxHeadBytes = 4096;
 /** Bytes read at a time. */
 const readBytes = 1024 * 1024;
-/** Most attempts to save a backup when connections break. */
+/** Maximum attempts to save a backup when connections break. */
 const maxAttempts = 3;
 
 /** A backup cannot be saved, read or restored. The message says what to do. */
@@ -74,9 +75,9 @@ export interface BackupInfo {
   readonly clusterId: string;
   /** The last entry in the backup. */
   readonly last: EntryId;
-  /** Cluster time at that moment, in milliseconds since the Unix epoch. */
+  /** Cluster time of the backup, in milliseconds since the Unix epoch. */
   readonly clusterTimeMs: number;
-  /** Bytes of the file. */
+  /** The file size in bytes. */
   readonly bytes: number;
 }
 
@@ -89,8 +90,9 @@ export interface SaveBackupOptions extends Pick<ServiceClientOptions, "clusterNa
 }
 
 /**
- * Saves the state of a running cluster at one moment to a file, and replaces an existing one. Works for any replicated state
- * machine. `addresses` are nodes of the cluster, `HOST:PORT`. The state comes from a follower if there is one.
+ * Saves a point-in-time copy of a running cluster's state to a file, replacing any existing file. Works for any
+ * replicated state machine. `addresses` are nodes of the cluster, `HOST:PORT`. The state is read from a follower if
+ * there is one.
  */
 export async function saveBackup(
   path: string,
@@ -110,7 +112,7 @@ export async function saveBackup(
 
 /** A state to be saved. */
 export interface SavedState extends Pick<BackupInfo, "clusterName" | "clusterId"> {
-  /** The bytes of a snapshot. May throw a `FetchError`: the state is then asked for again. */
+  /** The bytes of a snapshot. May throw a `FetchError`, in which case the state is requested again. */
   readonly chunks: AsyncIterable<Uint8Array>;
 }
 
@@ -172,7 +174,9 @@ async function write(
   await append(hash.digest());
 }
 
-/** Makes the name of a file durable, where the file system has a way to. The file itself is durable already. */
+/**
+ * Makes a file's directory entry durable, if the file system supports that. The file's content must already be durable.
+ */
 export async function syncNameOf(path: string): Promise<void> {
   await realPlatform.fileSystem(folderOf(path)).syncDirectory().catch((error) => {
     if (!(error instanceof NoDirectorySyncError)) throw error;
@@ -183,7 +187,7 @@ export async function syncNameOf(path: string): Promise<void> {
 export interface Backup {
   /** Its origin, time and size. */
   readonly info: BackupInfo;
-  /** Returns the bytes of the snapshot, from the offset `from` on, 0 by default. */
+  /** Returns the bytes of the snapshot, starting at offset `from` (default 0). */
   readonly chunks: (from?: number) => AsyncIterable<Uint8Array>;
 }
 
@@ -197,7 +201,7 @@ export async function openBackup(path: string): Promise<Backup> {
     if (stats.isDirectory()) throw fail("it is a directory; give one of the backups in it");
     const { size } = stats;
     const { head, headEnd } = await readHead(path);
-    if (head === null) throw fail("it is not a backup of Balsa; make one with: balsa snapshot save FILE");
+    if (head === null) throw fail("it is not a Balsa backup; create one with: balsa snapshot save FILE");
     const [found, version, clusterName, clusterId] = head;
     if (found !== magic || typeof clusterName !== "string" || typeof clusterId !== "string") throw fail(damaged);
     if (version !== formatVersion) throw fail(`it has format ${version}; this version of Balsa reads ${formatVersion}`);
@@ -258,19 +262,22 @@ async function* read(path: string, from: number, to: number): AsyncGenerator<Uin
 
 /** Options of {@link restoreBackup}: the first node of a new cluster. */
 export interface RestoreOptions {
-  /** Its name, which must be the first of those in `peers`. */
+  /** Its name, which must sort first among the names in `peers`. */
   readonly id: string;
   /** All nodes of the new cluster, as in the options of each node. */
   readonly peers: Readonly<Record<string, string>>;
   /** Its data directory, which must be new or empty. */
   readonly dataDir: string;
-  /** The name of the new cluster; "balsa" unless given. */
+  /** The name of the new cluster; default "balsa". */
   readonly clusterName?: string;
-  /** The machine that gets the directory; this one unless given. */
+  /** The platform on which to create the directory; defaults to the local machine. */
   readonly platform?: Platform;
 }
 
-/** Creates the data directory of a new cluster's first node. Throws a {@link BackupError}, and changes nothing then. */
+/**
+ * Creates the data directory of a new cluster's first node. On failure it throws a {@link BackupError} and changes
+ * nothing.
+ */
 export async function restoreBackup({ info, chunks }: Backup, options: RestoreOptions): Promise<void> {
   const { id, peers, dataDir, clusterName = "balsa", platform = realPlatform } = options;
   validateNodeOptions({ ...options, listen: "127.0.0.1:0" });
@@ -295,9 +302,11 @@ export async function restoreBackup({ info, chunks }: Backup, options: RestoreOp
   const memberId = mintMemberId(id, random);
   const others = Object.keys(peers).filter((name) => name !== id).map((name) => mintMemberId(name, random));
   const addresses = new Map([memberId, ...others].map((member) => [member, peers[nameOf(member)] ?? ""]));
-  // What is in the state is not known, but that this program can read it.
+  // The cluster version that the state requires is unknown; all that is known is that this release can read it.
   const configuration = simpleConfiguration([memberId], others, {
-    ...{ addresses, formerAddresses: [], version: currentVersion },
+    addresses,
+    formerAddresses: [],
+    version: currentVersion,
   });
   const snapshot = { last: info.last, configuration };
   const hardState = { currentTerm: info.last.term, votedFor: null };
@@ -316,7 +325,7 @@ export async function restoreBackup({ info, chunks }: Backup, options: RestoreOp
     await finishRestoring(fileSystem);
   } catch (error) {
     const left = await fileSystem.list().catch(() => []);
-    // The mark last: until then, no node may open what is left.
+    // Remove the marker last, so that no node can open a partly deleted directory.
     for (const name of [...left.filter((name) => name !== restoringName), restoringName]) {
       await fileSystem.remove(name).catch(() => {});
     }
@@ -326,7 +335,9 @@ export async function restoreBackup({ info, chunks }: Backup, options: RestoreOp
   }
 }
 
-/** Returns the bytes of a snapshot as a new cluster needs them. */
+/**
+ * Yields the bytes of a snapshot for a new cluster, with a gap that skips the sequence numbers issued since the backup.
+ */
 async function* forNewCluster(chunks: AsyncIterable<Uint8Array>, nowMs: number): AsyncGenerator<Uint8Array> {
   const { header, chunks: machine } = await openSnapshot(chunks);
   yield encodeSnapshotHeader(header);

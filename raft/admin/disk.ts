@@ -28,17 +28,18 @@ export type {
   SnapshotReport,
 } from "../storage/examine.ts";
 
-/** What is needed of the machine that has a directory. */
+/** The parts of a platform that the offline tools need. */
 export type DiskPlatform = Pick<Platform, "clock" | "random" | "fileSystem">;
 
 const realDisk: DiskPlatform = {
-  ...{ clock: realClock, random: realRandom },
+  clock: realClock,
+  random: realRandom,
   fileSystem: (directory) => new RealFileSystem(directory),
 };
 
 /**
- * Reads all files of a directory and verifies all checksums. Changes nothing. Rejects when a node has it open. `platform` is the
- * machine that has the directory, if it is not this one.
+ * Reads all files of a directory and verifies all checksums. Modifies no file. Rejects if a node has the directory
+ * open. `platform` defaults to the local machine.
  */
 export function inspectDataDirectory(
   directory: string,
@@ -47,60 +48,61 @@ export function inspectDataDirectory(
   return examineDirectory(platform.fileSystem(directory));
 }
 
-/** Which of several directories has the newest state, and what the others have besides. */
+/** The directory with the newest state, and how the others compare with it. */
 export interface DirectoryChoice {
   /** The directory from which to recover. */
   readonly newest: DirectoryReport;
-  /** For people: what speaks for it, and what it lacks. One sentence each. */
+  /** Human-readable reasons for the choice, and what the directory may lack. One sentence each. */
   readonly reasons: readonly string[];
 }
 
 /**
- * Chooses the directory from which to recover a cluster. The one whose log ends in the latest term has all that was committed in
- * earlier terms (paper, section 5.4.1), however long the others' logs are; in one term, the longest log has all. Returns why
- * there is no choice if no directory is whole, or if they belong to different clusters.
+ * Chooses the directory from which to recover a cluster. The log that ends in the latest term has every entry committed
+ * in earlier terms (paper, section 5.4.1), however long the other logs are; within one term, the longest log has every
+ * entry. Returns an error message instead if no directory is intact, or if the directories belong to different
+ * clusters.
  */
 export function chooseDirectory(reports: readonly DirectoryReport[]): DirectoryChoice | string {
-  const whole = reports.flatMap((report) => report.state === null ? [] : [{ report, state: report.state }]);
-  const clusters = [...new Set(whole.map(({ report }) => report.meta?.clusterId ?? ""))];
+  const intact = reports.flatMap((report) => report.state === null ? [] : [{ report, state: report.state }]);
+  const clusters = [...new Set(intact.map(({ report }) => report.meta?.clusterId ?? ""))];
   if (clusters.length > 1) {
-    const parts = whole.map(({ report }) => `${report.directory} in ${report.meta?.clusterId || "none"}`);
+    const parts = intact.map(({ report }) => `${report.directory} in ${report.meta?.clusterId || "none"}`);
     return `Cannot compare the directories: they are in different clusters, ${parts.join(", ")}`;
   }
-  const [newest, ...others] = whole.sort((one, other) => compareEnds(other.state.last, one.state.last));
-  if (newest === undefined) return "No directory is whole; each line above says what can be done";
+  const [newest, ...others] = intact.sort((one, other) => compareLastEntries(other.state.last, one.state.last));
+  if (newest === undefined) return "No directory is intact; each line above says what can be done";
   const { report: { directory }, state: { last, terms } } = newest;
-  const reasons = [`Take ${directory}: its log ends with ${describeEnd(last)}`];
+  const reasons = [`Take ${directory}: its log ends with ${describeEntry(last)}`];
   for (const { report, state } of others) {
     const agreed = agreement(terms, state.terms);
-    const isPart = state.last.index <= agreed || compareEnds(state.last, last) === 0;
+    const isPart = state.last.index <= agreed || compareLastEntries(state.last, last) === 0;
     reasons.push(
-      `${report.directory} ends with ${describeEnd(state.last)}${
+      `${report.directory} ends with ${describeEntry(state.last)}${
         isPart
-          ? ", and has nothing besides"
+          ? ", and has no additional entries"
           : `. Its entries from ${
             agreed + 1
-          } on are not in ${directory}: they were never committed, as the cluster went on ` +
+          } on are not in ${directory}: they were never committed, as the cluster continued ` +
             `without them in term ${last.term}`
       }`,
     );
   }
   for (const { directory: damaged, state, repair } of reports) {
     if (state !== null) continue;
-    const isLater = repair === null || compareEnds(repair.last, last) > 0;
+    const isLater = repair === null || compareLastEntries(repair.last, last) > 0;
     reasons.push(
       `${damaged} is damaged${isLater ? `, and may have entries that ${directory} lacks` : ", and ends earlier"}`,
     );
   }
-  reasons.push(`What only members without a directory here had committed behind ${describeEnd(last)} is not known`);
+  reasons.push(`Members whose directories are not listed may have committed entries after ${describeEntry(last)}`);
   return { newest: newest.report, reasons };
 }
 
-function compareEnds(one: EntryId, other: EntryId): number {
+function compareLastEntries(one: EntryId, other: EntryId): number {
   return one.term - other.term || one.index - other.index;
 }
 
-function describeEnd({ index, term }: EntryId): string {
+function describeEntry({ index, term }: EntryId): string {
   return `entry ${index} of term ${term}`;
 }
 
@@ -124,33 +126,34 @@ export async function adoptDataDirectory(
   directory: string,
   platform: DiskPlatform = realDisk,
 ): Promise<DecidedDirectory> {
-  await using storage = await openForDecision(directory, "adopt", platform);
+  await using storage = await openOffline(directory, "adopt", platform);
   const { others } = storage.decided;
   // Members that joined after the copy was made must not accept its votes.
-  if (others.length === 0) await beginAlone(storage.opened, platform.random);
+  if (others.length === 0) await startSingleNodeCluster(storage.opened, platform.random);
   else await storage.opened.meta.update(({ successorId }) => successorId === "" ? null : { successorId: "" });
   return storage.decided;
 }
 
 /**
- * Makes a stopped node's directory a cluster of one, with a new cluster id, after a majority of disks is lost. Keeps all entries of
- * its log; entries that only others had are lost. It is one write: a crash leaves the old cluster or the new one.
+ * Turns a stopped node's directory into a single-node cluster with a new cluster id, after a majority of disks has been
+ * lost. Keeps all entries of its log; entries that only other nodes had are lost. The change is one atomic write: a
+ * crash leaves either the old cluster or the new one.
  */
 export async function recoverDataDirectory(
   directory: string,
   platform: DiskPlatform = realDisk,
 ): Promise<DecidedDirectory> {
-  await using storage = await openForDecision(directory, "recover", platform);
+  await using storage = await openOffline(directory, "recover", platform);
   if (storage.decided.lastIndex === 0) {
     throw new StorageError("io", `Cannot recover data directory ${directory}: it has never been in a cluster.`);
   }
   const recoveredAtMs = Math.max(0, Math.floor(platform.clock.wallMs()));
-  await beginAlone(storage.opened, platform.random, { isRecovery: true, recoveredAtMs });
+  await startSingleNodeCluster(storage.opened, platform.random, { isRecovery: true, recoveredAtMs });
   return storage.decided;
 }
 
-/** Gives a directory a new cluster id, and a next entry that makes its member the only one. */
-async function beginAlone(
+/** Gives a directory a new cluster id, and a next log entry that makes this node the only member. */
+async function startSingleNodeCluster(
   storage: FileStorage,
   random: Random,
   recovery: Pick<ConfigurationEntry, "isRecovery" | "recoveredAtMs"> = {},
@@ -162,7 +165,7 @@ async function beginAlone(
   const address = before.addresses.get(memberId) ?? "";
   await meta.update(() => ({
     clusterId: mintClusterId(random),
-    // Also one that continues this cluster already: the operator prefers this directory.
+    // Includes any existing successor of this cluster, because the operator prefers this directory.
     origin: originFrom([...meta.meta.origin?.formerIds ?? [], meta.meta.clusterId, meta.meta.successorId]),
     successorId: "",
     firstEntry: {
@@ -174,24 +177,24 @@ async function beginAlone(
       configuration: simpleConfiguration([memberId], [], {
         addresses: new Map([[memberId, address]]),
         formerAddresses: [...before.addresses.values(), ...before.formerAddresses].filter((other) => other !== address),
-        // An entry of this kind is for nodes that know it.
+        // A recovery entry requires a cluster version that understands it.
         version: recovery.isRecovery === true ? Math.max(before.version, currentVersion) : before.version,
       }),
     },
   }));
 }
 
-interface OpenedForDecision extends AsyncDisposable {
+interface OfflineDirectory extends AsyncDisposable {
   readonly opened: FileStorage;
   readonly decided: DecidedDirectory;
 }
 
 /** Opens an existing, intact directory. `attempt` is the verb for messages. */
-async function openForDecision(
+async function openOffline(
   directory: string,
   attempt: string,
   { clock, fileSystem: open }: DiskPlatform,
-): Promise<OpenedForDecision> {
+): Promise<OfflineDirectory> {
   const fileSystem = open(directory);
   const { memberId, clusterName } = await metaOf(fileSystem, attempt);
   const opened = await FileStorage.open({ fileSystem, clusterName, newMemberId: memberId, clock, acceptsCopy: true });

@@ -1,25 +1,27 @@
 /**
- * Reads all that is certain from a directory with a damaged log, so that only missing entries must come from other members.
+ * Salvages what it can from a directory with a damaged log, so that only the missing entries must come from other
+ * members.
  *
- * Each record has its own checksum and the number of its batch, so a reader can go on after damage. It concludes:
+ * Each record has its own checksum and the number of its batch, so the reader can continue past damage. It determines:
  *
- * - *Which batches were durable*: those up to the one in the sync marker; complete ones; those before any other record, since
- *   batch n + 1 is written only after batch n is durable; and the opening batch of a segment. If the sync marker names the last
- *   of them, all bytes after it are a write that never finished. Otherwise these are *uncertain*: they may have been
- *   acknowledged, and may hold a term and a vote.
- * - *What is still true after a hole*: a hole may hide a batch that truncated the log anywhere. So the log read before the hole
- *   becomes a *former* log, and reading starts over; a later commit record, or the sync marker, has the end of the log, term
- *   and vote. Then the former logs are compared with the last one by the rule of `known_log.ts`, as if they were logs of other
- *   nodes: as far as they agree with it, they still hold.
+ * - *Which batches were durable*: every batch up to the one in the sync marker; every complete batch; every batch that
+ *   precedes a record of a later one, since batch n + 1 is written only after batch n is durable; and the opening batch
+ *   of each segment. If the sync marker names the last durable batch, any bytes after that batch are an unfinished
+ *   write. Otherwise these bytes are *uncertain*: they may have been acknowledged, and may hold a term and a vote.
+ * - *Which entries are still valid after a hole*: a hole may hide a batch that truncated the log at any index. So the
+ *   log read before the hole becomes a *former* log, and reading starts over; a later commit record, or the sync
+ *   marker, supplies the last entry, term and vote. The former logs are then compared with the final log by the rule in
+ *   `known_log.ts`, as if they belonged to other nodes: their entries are valid as far as they agree with it.
  *
- * If the last hole hides the end of the log, or term and vote, the missing entries cannot be named, and the directory cannot be
- * repaired: see `raft/members/`.
+ * If the last hole hides the end of the log, or the term and vote, the missing entries cannot be identified and the
+ * directory cannot be repaired: see `raft/members/`.
  *
- * Reading changes nothing. {@link writePatchedLog} replaces the log once no entry is missing: it writes the whole log to a new
- * segment, `wal-….tmp`, fsyncs and renames it, and makes the directory durable. The segment's number leaves a gap after the old
- * ones, so that from the rename on it alone is the newest run of consecutive segments, which counts (`wal.ts`). What a
- * crash leaves: before the rename the damaged log as it was, and repair starts over; after it the patched log, and perhaps the
- * old segments under their own names, which the next opening deletes, or as `damaged-…`.
+ * Reading modifies no file. Once no entry is missing, {@link writePatchedLog} replaces the log: it writes the whole log
+ * to a new segment, `wal-….tmp`, fsyncs and renames it, and fsyncs the directory. The new segment's number leaves a gap
+ * after the old ones. Recovery reads only the newest run of consecutive segments (`wal.ts`), so after the rename it
+ * reads only the new one. A crash before the rename leaves the damaged log unchanged, and the repair starts over. A
+ * crash after it leaves the patched log, and possibly the old segments, either as `damaged-…` or under their original
+ * names, in which case they are deleted on the next open.
  *
  * @module
  */
@@ -63,17 +65,17 @@ import {
   writeLog,
 } from "./wal.ts";
 
-/** All that is certain of a damaged directory. */
+/** The data salvaged from a damaged directory. */
 export interface DamagedLog {
-  /** Ids of member and cluster. */
+  /** The member id and cluster id. */
   readonly meta: Meta;
-  /** The latest configuration that is readable; without voters if there is none. */
+  /** The latest readable configuration; has no voters if none is readable. */
   readonly configuration: Configuration;
-  /** The hard state written last. */
+  /** The most recently written hard state. */
   readonly hardState: HardState;
   /** The log's last entry, which may be missing. */
   readonly last: EntryId;
-  /** The certain part of the log. */
+  /** The part of the log that is known for certain. */
   readonly log: KnownLog;
   /** The log as it was before each hole, which may hide a truncation. */
   readonly former: readonly KnownLog[];
@@ -84,25 +86,25 @@ export interface DamagedLog {
   /** Number of the last batch that was durable. */
   readonly lastBatch: number;
   /**
-   * Whether bytes after the last durable batch may have been acknowledged: they look like a write that never finished, but no
-   * sync marker confirms it.
+   * Whether bytes after the last durable batch may have been acknowledged: they look like an unfinished write, but the
+   * sync marker does not confirm this.
    */
   readonly isTailUncertain: boolean;
-  /** Where records are missing. */
+  /** The locations where records are missing. */
   readonly places: readonly DamagedPlace[];
 }
 
-/** How a log ends: its last entry, and the hard state written last. */
+/** The last entry of a log and its most recently written hard state. */
 type LogEnd = Pick<DamagedLog, "last" | "hardState">;
 
 /** An intact record. */
 interface FoundRecord {
   readonly record: StoredRecord;
-  /** Whether it directly follows the one found before. */
+  /** Whether it directly follows the previous intact record. */
   readonly isNext: boolean;
 }
 
-/** Reads a damaged directory. Returns null when it does not tell which entries are missing. Changes nothing. */
+/** Reads a damaged directory without modifying it. Returns null if the missing entries cannot be identified. */
 export async function readDamagedLog(fileSystem: FileSystem): Promise<DamagedLog | null> {
   try {
     return await readOrThrow(fileSystem);
@@ -114,7 +116,7 @@ export async function readDamagedLog(fileSystem: FileSystem): Promise<DamagedLog
 
 async function readOrThrow(fileSystem: FileSystem): Promise<DamagedLog | null> {
   const names = await fileSystem.list();
-  // Lost, or renamed last by a node that crashed before it had made a new one (`directory.ts`).
+  // The meta file is lost, or the node crashed after setting it aside and before creating a new one (`directory.ts`).
   if (!names.includes(metaName)) return null;
   const { meta } = await readMeta(fileSystem);
   const syncMarker = await readSyncMarker(fileSystem, names, meta.memberId);
@@ -126,17 +128,17 @@ async function readOrThrow(fileSystem: FileSystem): Promise<DamagedLog | null> {
     finder.segment(number, await readSegment(fileSystem, number));
   }
   const { found, places } = finder;
-  const replay = new HoledReplay(lastDurableBatch(found, syncMarker));
+  const replay = new ReplayWithHoles(lastDurableBatch(found, syncMarker));
   for (const { record, isNext } of found) replay.record(record, isNext);
   const end = replay.end(syncMarker);
   if (end === null) return null;
   const { log, former, entries } = replay;
-  // The snapshot's last entry was committed. The terms tell whether this log had it.
+  // The snapshot's last entry was committed. Comparing terms shows whether this log contained it.
   const { index, term } = snapshot.last;
   const committed = KnownLog.of(index === 0 ? [] : [{ term, first: index, last: index }], index);
   learnFromEachOther([log, ...former, committed]);
   const { lastBatch } = replay;
-  const isTailUncertain = finder.endsBehind(lastBatch) && syncMarker?.batch !== lastBatch;
+  const isTailUncertain = finder.hasBytesAfter(lastBatch) && syncMarker?.batch !== lastBatch;
   const configuration = latestConfiguration(log, entries) ?? snapshot.configuration;
   return { meta, configuration, ...end, log, former, entries, snapshot, lastBatch, isTailUncertain, places };
 }
@@ -152,15 +154,15 @@ function latestConfiguration({ terms }: KnownLog, entries: EntryPool): Configura
 /** Returns the number of the last batch that was certainly durable. */
 function lastDurableBatch(found: readonly FoundRecord[], syncMarker: SyncNote | null): number {
   let batch = syncMarker?.batch ?? 0;
-  /** Records of the present batch without a hole. */
+  /** Number of records of the current batch since the last hole. */
   let records = 0;
   let previous = -1;
   for (const { record: { type, sequence, payload }, isNext } of found) {
     if (!isNext || sequence !== previous) records = 0;
     previous = sequence;
-    const isWhole = type === recordTypes.commit && readCommit(payload).records === records;
+    const isComplete = type === recordTypes.commit && readCommit(payload).records === records;
     records++;
-    batch = Math.max(batch, isWhole || type === recordTypes.segmentHeader ? sequence : sequence - 1);
+    batch = Math.max(batch, isComplete || type === recordTypes.segmentHeader ? sequence : sequence - 1);
   }
   return batch;
 }
@@ -172,11 +174,11 @@ class RecordFinder {
   readonly #directory: string;
   readonly #directoryId: string;
   readonly #syncMarker: SyncNote | null;
-  /** Checksum and segment of the record found last. */
+  /** Checksum and segment number of the most recently found record. */
   #checksum = 0;
   #number = 0;
-  /** Whether no record is missing since the one found last. */
-  #isWhole = true;
+  /** Whether no record is missing since the most recently found one. */
+  #isContiguous = true;
 
   constructor(directory: string, directoryId: string, syncMarker: SyncNote | null) {
     this.#directory = directory;
@@ -184,39 +186,39 @@ class RecordFinder {
     this.#syncMarker = syncMarker;
   }
 
-  /** Reads a segment. Call it in ascending order. */
+  /** Reads a segment. Segments must be passed in ascending order. */
   segment(number: number, bytes: Uint8Array): void {
     const file = segmentName(number);
-    if (!hasPreamble(bytes, magics.log, this.#directory, file)) this.#missing(file, 0, "its preamble is not intact");
-    if (number !== this.#number + 1) this.#isWhole = false;
+    if (!hasPreamble(bytes, magics.log, this.#directory, file)) this.#recordHole(file, 0, "its preamble is not intact");
+    if (number !== this.#number + 1) this.#isContiguous = false;
     const fileId = this.#fileId(number, bytes);
     this.#number = number;
-    if (fileId === null) return this.#missing(file, preambleBytes, "it does not begin with its header");
+    if (fileId === null) return this.#recordHole(file, preambleBytes, "it does not begin with its header");
     let offset = preambleBytes;
     while (offset + recordHeaderBytes <= bytes.length) {
       const reading = equalsAt(bytes, offset + 8, fileId) ? readRecord(bytes, offset, offset, fileId) : null;
       if (reading === null || reading.kind === "bad") {
-        if (this.#isWhole) this.#missing(file, offset, reading?.reason ?? "there is no record");
+        if (this.#isContiguous) this.#recordHole(file, offset, reading?.reason ?? "there is no record");
         offset += 8;
         continue;
       }
       const { record } = reading;
-      const isNext = this.#isWhole && record.previousChecksum === this.#checksum;
+      const isNext = this.#isContiguous && record.previousChecksum === this.#checksum;
       this.found.push({ record, isNext });
       this.#checksum = record.checksum;
-      this.#isWhole = true;
+      this.#isContiguous = true;
       offset += record.bytes;
     }
-    if (offset < bytes.length && this.#isWhole) this.#missing(file, offset, "the file ends within a record");
+    if (offset < bytes.length && this.#isContiguous) this.#recordHole(file, offset, "the file ends within a record");
   }
 
   /** Whether the log has any bytes after a batch. */
-  endsBehind(batch: number): boolean {
-    return !this.#isWhole || this.found.some(({ record }) => record.sequence > batch);
+  hasBytesAfter(batch: number): boolean {
+    return !this.#isContiguous || this.found.some(({ record }) => record.sequence > batch);
   }
 
-  #missing(file: string, offset: number, found: string): void {
-    this.#isWhole = false;
+  #recordHole(file: string, offset: number, found: string): void {
+    this.#isContiguous = false;
     this.places.push({ file, offset, found });
   }
 
@@ -228,20 +230,20 @@ class RecordFinder {
       const expected = segmentFileId(this.#directoryId, number, first.record.previousChecksum);
       const isOwn = header.directoryId === this.#directoryId && header.number === number;
       if (isOwn && equalsAt(bytes, preambleBytes + 8, expected)) {
-        // The first segment found: no record can be missing before it.
-        if (this.found.length === 0) [this.#checksum, this.#isWhole] = [first.record.previousChecksum, true];
+        // This is the first segment, so no record can be missing before it.
+        if (this.found.length === 0) [this.#checksum, this.#isContiguous] = [first.record.previousChecksum, true];
         return expected;
       }
     }
     const continued = segmentFileId(this.#directoryId, number, this.#checksum);
-    if (this.#isWhole) return continued;
+    if (this.#isContiguous) return continued;
     const noted = this.#syncMarker?.fileId;
     return noted !== undefined && new DataView(noted.buffer, noted.byteOffset).getUint32(4) === number ? noted : null;
   }
 }
 
 /** Replays records with holes between them. */
-class HoledReplay {
+class ReplayWithHoles {
   readonly lastBatch: number;
   /** The log since the last hole. */
   log = new KnownLog();
@@ -252,7 +254,7 @@ class HoledReplay {
   /** The last commit record; null after a hole, which may hide a later one. */
   #committed: LogEnd & { readonly batch: number; readonly checksum: number } | null = null;
 
-  /** What belongs to a later batch than `lastBatch` was never acknowledged. */
+  /** Batches after `lastBatch` were never acknowledged, and are ignored. */
   constructor(lastBatch: number) {
     this.lastBatch = lastBatch;
   }
@@ -277,7 +279,7 @@ class HoledReplay {
     }
   }
 
-  /** Returns last entry and hard state; null when they are unknown, or differ from those that the sync marker confirms. */
+  /** Returns the last entry and hard state, or null if they are unknown or contradict the sync marker. */
   end(syncMarker: SyncNote | null): LogEnd | null {
     const committed = this.#committed?.batch === this.lastBatch ? this.#committed : null;
     const noted = syncMarker?.batch === this.lastBatch ? syncMarker : null;
@@ -315,14 +317,14 @@ class HoledReplay {
   }
 }
 
-/** Returns the entries that are missing between snapshot and last entry, as ranges from first to last. */
+/** Returns the missing entries between the snapshot and the last entry, as inclusive ranges. */
 export function missingEntries(
   { snapshot, last, log, entries }: DamagedLog,
 ): readonly (readonly [LogIndex, LogIndex])[] {
   const { index, term } = snapshot.last;
   const missing: [LogIndex, LogIndex][] = [];
   if (last.index <= index) return missing;
-  // The snapshot's last entry is missing too, unless the log is known to have had it.
+  // The snapshot's last entry also counts as missing, unless the log is known to have contained it.
   const from = index > 0 && log.terms.get(index) !== term ? index : index + 1;
   for (let at = from; at <= last.index; at++) {
     const known = log.terms.get(at);
@@ -335,8 +337,9 @@ export function missingEntries(
 }
 
 /**
- * Replaces a damaged log by a complete one. The caller holds the directory's lock, and no entry is missing any more. The old
- * segments are renamed to `damaged-…`; with `keepsOld` false the next opening deletes them. Durable when it resolves.
+ * Replaces a damaged log with a complete one. The caller must hold the directory's lock, and no entry may be missing.
+ * The old segments are renamed to `damaged-…`; if `keepsOld` is false, they are deleted on the next open instead.
+ * Durable when it resolves.
  */
 export async function writePatchedLog(fileSystem: FileSystem, damaged: DamagedLog, keepsOld: boolean): Promise<void> {
   const { meta, hardState, snapshot, lastBatch, last } = damaged;
@@ -359,7 +362,7 @@ export async function writePatchedLog(fileSystem: FileSystem, damaged: DamagedLo
   await fileSystem.syncDirectory();
 }
 
-/** Returns ranges of entries as text: "entries 3, 5 to 7". */
+/** Formats ranges of entries: "entries 3, 5 to 7". */
 export function describeMissing(missing: readonly (readonly [LogIndex, LogIndex])[]): string {
   const ranges = missing.map(([first, last]) => first === last ? `${first}` : `${first} to ${last}`);
   const isOne = missing.length === 1 && missing[0]?.[0] === missing[0]?.[1];

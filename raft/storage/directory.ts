@@ -1,25 +1,25 @@
 /**
- * Opens a data directory: checks its owner, reads snapshots, log and sync marker, builds the state, and only then changes any
- * file.
+ * Opens a data directory: checks its owner, reads the snapshots, log and sync marker, and builds the state, all before
+ * it modifies any file.
  *
  * ```text
- * lock                the holder's process id; locked while the directory is open
+ * lock                process id of the lock holder; locked while the directory is open
  * meta                member id and cluster                  meta.ts
  * wal-N.log           hard state and entries                 wal.ts
  * sync-marker         the last durable batch                 sync_marker.ts
  * snapshot-I-T.snap   the newest two snapshots               snapshot_file.ts, snapshot_store.ts
- * restoring           there while a backup is restored into the directory; empty
+ * restoring           an empty file that exists while a backup is being restored into the directory
  * damaged-…           kept for the operator: a damaged snapshot that the log could replace, the segments of a log that was
  *                     repaired (damaged_log.ts), or all files of a directory that was damaged beyond repair
- * *.tmp               unfinished; deleted on opening
+ * *.tmp               unfinished files; deleted on open
  * ```
  *
- * All but the lock consist of records: record.ts.
+ * All files except the lock consist of records: see `record.ts`.
  *
- * The state is the newest intact snapshot and the entries after it. If the log has the snapshot's last entry, with the same
- * term, the entries after that one follow. If the log ends before it or has another term there, the snapshot came from a leader
- * and the node crashed before the log could start over after it: that happens now. If the log begins after it, entries are
- * missing, and the directory is refused.
+ * The state is the newest intact snapshot plus the entries after it. If the log contains the snapshot's last entry,
+ * with the same term, the entries after it are kept. If the log ends earlier or has a different term at that index, the
+ * snapshot came from a leader and the node crashed before it could reset the log; the log is reset now. If the log
+ * starts after the snapshot, entries are missing and opening fails.
  *
  * @module
  */
@@ -37,42 +37,44 @@ import { readSegment, segmentName, segmentNumbers, Wal, type WalLimits } from ".
 import {
   type RecoveredLog,
   recoverLog,
+  repairTail,
   scanSegment,
-  settleTail,
   type SizedEntry,
   type TornTail,
 } from "./wal_recovery.ts";
 
-/** The directory to open, and whose it must be. */
+/** The directory to open, and its expected owner. */
 export interface OpenOptions {
-  /** The files. */
+  /** Access to the directory's files. */
   readonly fileSystem: FileSystem;
   /** The name of the cluster that the directory must belong to. */
   readonly clusterName: string;
-  /** The member id for a new directory. An existing one keeps its own, which must have the same name. */
+  /** The member id for a new directory. An existing directory keeps its id, whose node name must match this one's. */
   readonly newMemberId: NodeId;
-  /** Time. */
+  /** The clock for timers and latency measurements. */
   readonly clock: Clock;
   /** Metrics to record. */
   readonly metrics?: NodeMetrics;
   /**
-   * Refuses a directory, with the code "uncertain", whose last write is torn when nothing proves that it was not acknowledged.
-   * Other members may know; the only member of a cluster has to drop the write.
+   * Fails with the code "uncertain" if the last write is torn and may have been acknowledged. Other members may be able
+   * to resolve this; the only member of a cluster has to drop the write.
    */
   readonly refusesUncertainTail?: boolean;
-  /** Opens a copy of a directory like the original: an operator has confirmed that it is the newest state. */
+  /** Opens a copied directory as if it were the original: an operator has confirmed that it holds the newest state. */
   readonly acceptsCopy?: boolean;
-  /** Creates a directory that no node opens before {@link finishRestoring}, also over an earlier attempt that was interrupted. */
+  /**
+   * Creates a directory that no node can open until {@link finishRestoring}. Overwrites an interrupted earlier restore.
+   */
   readonly isRestoring?: boolean;
-  /** When the log's segments end; the defaults suit all but tests. */
+  /** Segment sizes of the log. Only tests need to change the defaults. */
   readonly walLimits?: Partial<WalLimits>;
 }
 
-/** What opening had to repair. */
+/** The repairs made while opening a directory. */
 export interface Recovery {
-  /** A write that a crash had interrupted, now dropped; null when there was none. */
+  /** The dropped write that a crash had interrupted, or null. */
   readonly torn: TornTail | null;
-  /** Damaged snapshots, whose state the log still had. */
+  /** Damaged snapshots whose state could be rebuilt from the log. */
   readonly damagedSnapshots: readonly string[];
   /**
    * Whether the sync marker confirmed the last batch. If not, a dropped torn tail may have been acknowledged; see
@@ -83,19 +85,19 @@ export interface Recovery {
 
 /** An opened directory. */
 export interface OpenedDirectory {
-  /** The state found. */
+  /** The recovered state. */
   readonly initial: StoredState;
   /** The entries of `initial`, with sizes. */
   readonly sized: readonly SizedEntry[];
   /** The log, ready for the next batch. */
   readonly wal: Wal;
-  /** The sync marker, which has the log's last batch. */
+  /** The sync marker, which records the log's last batch. */
   readonly syncMarker: SyncMarker;
-  /** The kept snapshots. */
+  /** The retained snapshots. */
   readonly snapshots: SnapshotStore;
-  /** Ids of member and cluster. */
+  /** The member id and cluster id. */
   readonly meta: MetaFile;
-  /** What had to be repaired. */
+  /** The repairs made while opening. */
   readonly recovery: Recovery;
 }
 
@@ -113,7 +115,8 @@ export async function openDirectory(
   checkOwner(foundMeta.meta, options);
   if (foundMeta.isCopy && options.acceptsCopy !== true) {
     if (foundMeta.meta.clusterId !== "") throw copyError(fileSystem.directory, foundMeta.meta);
-    // Not in a cluster yet. Two directories with one member id must not enter the same one, so the copy gets a new id.
+    // The node has not joined a cluster yet. Two directories must not join with the same member id, so the copy gets a
+    // new id.
     await fileSystem.remove(metaName);
     await createDirectory(options);
     foundMeta = await readMeta(fileSystem);
@@ -123,7 +126,7 @@ export async function openDirectory(
   const opened: { close(): void }[] = [...found.intact];
   try {
     if (options.refusesUncertainTail === true) checkTail(fileSystem.directory, log);
-    await settle(fileSystem, present, found, log);
+    await cleanUpAfterCrash(fileSystem, present, found, log);
     const wal = await Wal.open(fileSystem, meta.memberId, log, options.walLimits);
     opened.push(wal);
     if (state.replaced) {
@@ -138,7 +141,7 @@ export async function openDirectory(
       onSyncMarkerFailure,
     );
     const snapshots = new SnapshotStore(fileSystem, meta.memberId, found.intact);
-    // One half was damaged, or the file has the identity of another one.
+    // Rewrite the meta file if it still records the original's file identity, or if one half is damaged.
     if (foundMeta.isCopy || !foundMeta.isWhole) await writeMeta(fileSystem, meta);
     const entries: readonly Entry[] = state.suffix.map(({ entry }) => entry);
     return {
@@ -160,10 +163,10 @@ export async function openDirectory(
   }
 }
 
-/** A file of this name marks a directory that does not have all of its backup yet. */
+/** Name of the file that marks a directory whose restore from a backup is incomplete. */
 export const restoringName = "restoring";
 
-/** Marks a directory, and deletes what an interrupted attempt has left in it. */
+/** Marks a directory as being restored, and deletes the leftovers of an interrupted restore. */
 async function beginRestoring(fileSystem: FileSystem): Promise<void> {
   const names = await fileSystem.list();
   if (!names.includes(restoringName)) (await fileSystem.open(restoringName, { create: true })).close();
@@ -171,7 +174,7 @@ async function beginRestoring(fileSystem: FileSystem): Promise<void> {
   for (const name of names) if (name !== restoringName && name !== lockName) await fileSystem.remove(name);
 }
 
-/** Lets nodes open a directory that has all of its backup. */
+/** Marks the restore as complete, so that a node can open the directory. */
 export async function finishRestoring(fileSystem: FileSystem): Promise<void> {
   await fileSystem.remove(restoringName);
   await fileSystem.syncDirectory();
@@ -190,7 +193,7 @@ function checkTail(directory: string, { torn, unproven }: RecoveredLog): void {
   if (torn === null || unproven === null) return;
   const { file, offset, bytes, reason } = torn;
   const found =
-    `${bytes} bytes are no complete write (${reason}), and nothing proves that they were never acknowledged`;
+    `${bytes} bytes are not a complete write (${reason}), and nothing proves that they were never acknowledged`;
   throw new StorageError(
     "uncertain",
     `Cannot trust the end of data directory ${directory}: in ${file}, from offset ${offset}, ${found}`,
@@ -207,11 +210,11 @@ interface ReadDirectory {
   readonly found: FoundSnapshots;
   /** The log. */
   readonly log: RecoveredLog;
-  /** The state that snapshots and log make together. */
+  /** The combined state of the snapshots and the log. */
   readonly state: DirectoryState;
 }
 
-/** Reads snapshots, log and sync marker, and checks them against each other. Throws for damage. Changes nothing. */
+/** Reads the snapshots, log and sync marker, and checks them against each other. Throws on damage. Modifies no file. */
 export async function readDirectory(fileSystem: FileSystem, meta: Meta): Promise<ReadDirectory> {
   const names = await fileSystem.list();
   const note = await readSyncMarker(fileSystem, names, meta.memberId);
@@ -228,8 +231,9 @@ export async function readDirectory(fileSystem: FileSystem, meta: Meta): Promise
 type Owner = Pick<OpenOptions, "fileSystem" | "clusterName" | "newMemberId">;
 
 /**
- * Throws a `StorageError` if its first files show that a node cannot open its directory. Returns what they say, null if they are to be
- * created. Changes nothing, and a node may have the directory open.
+ * Throws a `StorageError` if the meta file or the restore marker shows that a node cannot open the directory. Returns
+ * the content of the meta file, or null for a new directory. Modifies no file, and is safe while a node has the
+ * directory open.
  */
 export async function checkDirectory(owner: Owner): Promise<Meta | null> {
   const { fileSystem } = owner;
@@ -254,8 +258,9 @@ function checkOwner(meta: Meta, { fileSystem, clusterName, newMemberId }: Owner)
 }
 
 /**
- * Returns the error for a copy of a directory. A copy lacks later votes and acknowledgements of the original: in its place it
- * could lose acknowledged writes. That is so even if it knows no other member, as some may have joined later.
+ * Returns the error for a copied directory. A copy lacks the original's later votes and acknowledgements, so running a
+ * node on it could lose acknowledged writes. This holds even if the copy lists no other member, because some may have
+ * joined since.
  */
 function copyError(directory: string, { memberId }: Meta): StorageError {
   const name = nameOf(memberId);
@@ -273,7 +278,7 @@ export function latestConfiguration({ snapshot, entries }: Pick<StoredState, "sn
   return entry?.kind === "configuration" ? entry.configuration : snapshot.configuration;
 }
 
-/** Creates the files of a new directory; see `meta.ts` for the order and what a crash leaves. */
+/** Creates the files of a new directory; see `meta.ts` for the order and the crash cases. */
 async function createDirectory({ fileSystem, clusterName, newMemberId: memberId }: OpenOptions): Promise<void> {
   const names = await fileSystem.list();
   await checkNothingLost(fileSystem, names);
@@ -283,8 +288,14 @@ async function createDirectory({ fileSystem, clusterName, newMemberId: memberId 
   await fileSystem.syncDirectory();
   await Wal.create(fileSystem, memberId);
   await writeMeta(fileSystem, {
-    ...{ memberId, clusterName, clusterId: "", promised: null, draft: null, firstEntry: null },
-    ...{ origin: null, successorId: "" },
+    memberId,
+    clusterName,
+    clusterId: "",
+    promised: null,
+    draft: null,
+    firstEntry: null,
+    origin: null,
+    successorId: "",
   });
 }
 
@@ -303,18 +314,18 @@ async function checkNothingLost(fileSystem: FileSystem, names: readonly string[]
       fileSystem.directory,
       metaName,
       0,
-      "the file is gone, and there are a log or snapshots beside it",
+      "the file is missing, although the directory has a log or snapshots",
     );
   }
 }
 
-/** The state that snapshots and log make together. */
+/** The combined state of the snapshots and the log. */
 interface DirectoryState {
   /** The newest snapshot; at index 0 when there is none. */
   readonly snapshot: SnapshotMeta;
   /** The entries after it. */
   readonly suffix: readonly SizedEntry[];
-  /** Whether the log must start over after the snapshot. */
+  /** Whether the log must be reset to start after the snapshot. */
   readonly replaced: boolean;
 }
 
@@ -322,7 +333,7 @@ function stateOf(directory: string, found: FoundSnapshots, log: RecoveredLog): D
   const newest = found.intact[0];
   const snapshot = newest?.snapshot ?? { last: zeroEntryId, configuration: emptyConfiguration };
   const continuation = log.image.continuationOf(snapshot);
-  // A damaged snapshot does no harm if an older one and the log have its whole state.
+  // A damaged snapshot is harmless if an older snapshot and the log cover its whole state.
   const damaged = found.damaged[0];
   if (damaged !== undefined && continuation.kind !== "continues") throw damaged.error;
   switch (continuation.kind) {
@@ -338,26 +349,26 @@ function stateOf(directory: string, found: FoundSnapshots, log: RecoveredLog): D
   }
 }
 
-/** Cleans up after a crash. Every step can be repeated after another crash. */
-async function settle(
+/** Cleans up after a crash. Every step is idempotent, in case of another crash. */
+async function cleanUpAfterCrash(
   fileSystem: FileSystem,
   names: readonly string[],
   found: FoundSnapshots,
   log: RecoveredLog,
 ): Promise<void> {
-  await settleTail(fileSystem, log);
+  await repairTail(fileSystem, log);
   for (const { name } of found.damaged) await fileSystem.rename(name, damagedPrefix + name);
   const inUse = new Set([...found.intact, ...found.damaged].map(({ name }) => name));
   const stale = snapshotNames(names).filter((name) => !inUse.has(name));
   const unfinished = names.filter((name) => name.endsWith(".tmp"));
   for (const name of [...unfinished, ...log.leftovers, ...stale]) await fileSystem.remove(name);
-  // Also makes renames durable whose process crashed before this call.
+  // This also persists renames that a crashed process made but did not fsync.
   await fileSystem.syncDirectory();
 }
 
 /** Prefix of the names of files that were set aside. */
 export const damagedPrefix = "damaged-";
-/** The only file that is not renamed: it is locked. */
+/** The only file that is never set aside, because it is locked. */
 const lockName = "lock";
 
 /** Whether a file was set aside. */
@@ -366,11 +377,10 @@ export function isSetAside(name: string): boolean {
 }
 
 /**
- * Renames all files of a locked directory to `damaged-LABEL-…`, so that new ones can be created beside them, and returns their
- * number. Deletes nothing. Durable when it resolves.
+ * Renames all files of a locked directory to `damaged-LABEL-…`, so that new files can be created next to them, and
+ * returns how many it renamed. Deletes nothing. Durable when it resolves.
  *
- * What a crash leaves: some files renamed and some not. `meta` is renamed last, so that until then the directory still has its
- * identity.
+ * A crash may leave only some files renamed. `meta` is renamed last, so the directory keeps its identity until then.
  */
 export async function setAside(fileSystem: FileSystem, label: string): Promise<number> {
   const names = (await fileSystem.list()).filter((name) => name !== lockName && !isSetAside(name));

@@ -1,37 +1,39 @@
 /**
- * Tells a full disk from all other failures of a write, after which the write can be repeated.
+ * Distinguishes a full disk from other write failures, because only a write to a full disk can be retried.
  *
- * A *write* that found no room has done no harm: its bytes were not synced, no message depended on them, and all durable bytes
- * are elsewhere in the file or in other files. So storage removes what there is of it, by truncating the log (`wal.ts`) or
- * deleting the new file, and repeats the write later.
+ * A *write* that fails for lack of space is harmless: its bytes were not synced, no message depended on them, and it
+ * overwrote no durable bytes. So storage removes the partial write, by truncating the log (`wal.ts`) or deleting the
+ * new file, and retries later.
  *
- * A failed *fsync* is final, even with ENOSPC, which delayed allocation makes possible: the kernel may have dropped the pages
- * and may report the next fsync as a success.
+ * A failed *fsync* is fatal, even with ENOSPC (which delayed allocation makes possible): the kernel may have dropped
+ * the dirty pages and may report the next fsync as successful.
  *
  * @module
  */
 import { type FileSystem, messageOf, type StorageFile } from "../ports/file_system.ts";
 import { DiskFullError } from "./storage.ts";
 
-/** ENOSPC and EDQUOT, as Deno, Node and Bun word them. */
-const noRoom = /\bENOSPC\b|\bEDQUOT\b|\berror -?(?:28|122)\b/;
+/** Matches ENOSPC and EDQUOT in the error messages of Deno, Node and Bun. */
+const diskFullPattern = /\bENOSPC\b|\bEDQUOT\b|\berror -?(?:28|122)\b/;
 
-/** Returns the error to throw for a failed write: a {@link DiskFullError} if there was no room, else `error` itself. */
+/**
+ * Returns the error to throw for a failed write: a {@link DiskFullError} if the disk is full, otherwise `error` itself.
+ */
 export function writeFailure(directory: string, error: unknown): unknown {
-  if (!(error instanceof Error) || !noRoom.test(error.message)) return error;
+  if (!(error instanceof Error) || !diskFullPattern.test(error.message)) return error;
   return new DiskFullError(
     `Cannot write to data directory ${directory}: ${
       messageOf(error)
-    }. Free some space; the node goes on by itself then.`,
+    }. Free some space; the node then resumes automatically.`,
     error,
   );
 }
 
-/** Creates a file and calls `begin` with it. Removes the file again if there is no room for what `begin` writes. */
+/** Creates a file and passes it to `initialize`. Removes the file if `initialize` fails because the disk is full. */
 export async function createFile<T>(
   fileSystem: FileSystem,
   name: string,
-  begin: (file: StorageFile) => Promise<T>,
+  initialize: (file: StorageFile) => Promise<T>,
 ): Promise<T> {
   let file: StorageFile;
   try {
@@ -40,7 +42,7 @@ export async function createFile<T>(
     throw writeFailure(fileSystem.directory, error);
   }
   try {
-    return await begin(file);
+    return await initialize(file);
   } catch (error) {
     file.close();
     if (error instanceof DiskFullError) await fileSystem.remove(name);

@@ -1,6 +1,6 @@
 /**
- * Reports to an operator what the files of a data directory contain, what is damaged, and what can be done. Changes nothing,
- * and does not stop at the first damage.
+ * Reports to an operator what the files of a data directory contain, what is damaged, and how to fix it. Modifies no
+ * file, and continues past the first damage.
  *
  * @module
  */
@@ -24,21 +24,21 @@ import { scanSegment, type TornTail } from "./wal_recovery.ts";
 export interface DirectoryProblem {
   /** The file. */
   readonly file: string;
-  /** Where in the file the problem begins, in bytes. */
+  /** The byte offset in the file at which the problem starts. */
   readonly offset: number;
   /** What is wrong. */
   readonly found: string;
-  /** What can be done. */
+  /** How to fix it. */
   readonly remedy: string;
 }
 
 /** One record of the log. */
 export interface RecordReport {
-  /** Where it begins, in bytes. */
+  /** Its byte offset in the file. */
   readonly offset: number;
-  /** Its bytes, header and padding included. */
+  /** Its size in bytes, including header and padding. */
   readonly bytes: number;
-  /** What kind of record it is. */
+  /** The record type. */
   readonly type: string;
   /** Number of the batch it belongs to. */
   readonly batch: number;
@@ -48,35 +48,35 @@ export interface RecordReport {
 
 /** One segment of the log. */
 export interface SegmentReport {
-  /** Its file. */
+  /** The file name. */
   readonly name: string;
-  /** Bytes in the file. */
+  /** The file size in bytes. */
   readonly bytes: number;
-  /** Complete batches. */
+  /** The number of complete batches. */
   readonly batches: number;
-  /** Their records. */
+  /** The records of the complete batches. */
   readonly records: readonly RecordReport[];
 }
 
 /** One snapshot. */
 export interface SnapshotReport {
-  /** Its file. */
+  /** The file name. */
   readonly name: string;
-  /** What it covers; null when its header cannot be read. */
+  /** Its last entry and configuration; null if its header cannot be read. */
   readonly snapshot: SnapshotMeta | null;
-  /** Bytes of state in it. */
+  /** The size of its state in bytes. */
   readonly bytes: number;
-  /** Whether all its checksums are right. */
+  /** Whether all its checksums match. */
   readonly isIntact: boolean;
 }
 
-/** What the next start can repair of a damaged directory. */
+/** The repair that the node can make to a damaged directory when it next starts. */
 export interface RepairReport {
-  /** Entries that must come from other members, as ranges from first to last; empty when all are readable. */
+  /** Entries that must come from other members, as inclusive ranges; empty if all are readable. */
   readonly missing: readonly (readonly [LogIndex, LogIndex])[];
   /** The log's last entry, which may be missing. */
   readonly last: EntryId;
-  /** The term and vote that are certain. */
+  /** The term and vote that are known for certain. */
   readonly hardState: HardState;
   /** Whether more entries may have followed the last one: see {@link DamagedLog.isTailUncertain}. */
   readonly isTailUncertain: boolean;
@@ -86,13 +86,13 @@ export interface RepairReport {
 export interface DirectoryReport {
   /** The directory. */
   readonly directory: string;
-  /** Ids of member and cluster; null when they cannot be read. */
+  /** The member id and cluster id; null if they cannot be read. */
   readonly meta: Meta | null;
   /** The log's segments, oldest first. */
   readonly segments: readonly SegmentReport[];
   /** The snapshots, newest first. */
   readonly snapshots: readonly SnapshotReport[];
-  /** The last durable batch by the sync marker; null without an intact one. */
+  /** The last durable batch according to the sync marker; null if there is no intact marker. */
   readonly syncMarker: { readonly batch: number; readonly last: EntryId } | null;
   /** The state from which a node would start; null when it cannot start from this directory. */
   readonly state: {
@@ -100,25 +100,25 @@ export interface DirectoryReport {
     readonly snapshot: EntryId;
     readonly last: EntryId;
     readonly configuration: Configuration;
-    /** The terms of the snapshot's last entry and of all entries after it; ascending. */
+    /** The terms of the snapshot's last entry and of all entries after it, in ascending order. */
     readonly terms: readonly TermRun[];
   } | null;
-  /** A write that a crash interrupted, which the next start drops. Not damage. */
+  /** A write that a crash interrupted, which the node drops when it next starts. This does not count as damage. */
   readonly torn: TornTail | null;
   /** Whether the sync marker proves that the torn write was not acknowledged. */
   readonly isConfirmed: boolean;
-  /** How a damaged directory can be repaired; null for a sound one, and when the missing entries are unknown. */
+  /** How the directory can be repaired; null if it is intact, or if the missing entries cannot be identified. */
   readonly repair: RepairReport | null;
-  /** Files that were set aside as `damaged-…`, and files that Balsa does not know. */
+  /** Files that were set aside as `damaged-…`, and files that Balsa does not recognize. */
   readonly otherFiles: readonly string[];
-  /** All problems; empty for a sound directory. */
+  /** All problems; empty for an intact directory. */
   readonly problems: readonly DirectoryProblem[];
 }
 
 /** Examines a directory that no node has open. Throws a {@link StorageError} only when it cannot be read at all. */
 export async function examineDirectory(fileSystem: FileSystem): Promise<DirectoryReport> {
   const names = await listDirectory(fileSystem);
-  // A directory without a lock file was never opened, or is a copy. Locking would create the file.
+  // A directory without a lock file was never opened, or is a copy. Do not lock it, because that would create the file.
   using _lock = names.includes("lock") ? await lock(fileSystem) : null;
   return await new Examination(fileSystem, names).run();
 }
@@ -163,8 +163,8 @@ class Examination {
     const snapshots: SnapshotReport[] = [];
     for (const name of snapshotNames(names)) snapshots.push(await this.#snapshot(name));
     const note = await this.#syncMarker();
-    const whole = this.#meta === null ? null : await this.#whole(this.#meta);
-    const damaged = whole === null && this.#meta !== null ? await readDamagedLog(this.#fileSystem) : null;
+    const recovered = this.#meta === null ? null : await this.#checkRecovery(this.#meta);
+    const damaged = recovered === null && this.#meta !== null ? await readDamagedLog(this.#fileSystem) : null;
     const repair = damaged === null ? null : {
       missing: missingEntries(damaged),
       last: damaged.last,
@@ -189,9 +189,9 @@ class Examination {
       segments,
       snapshots,
       syncMarker: note,
-      state: whole?.state ?? null,
-      torn: whole?.torn ?? null,
-      isConfirmed: whole?.isConfirmed ?? false,
+      state: recovered?.state ?? null,
+      torn: recovered?.torn ?? null,
+      isConfirmed: recovered?.isConfirmed ?? false,
       repair,
       otherFiles: names.filter((name) => !known.has(name) && (isSetAside(name) || segmentNumbers([name]).length === 0)),
       problems: this.#problems.map((problem) => ({ remedy: remedyOf(damaged), ...problem })),
@@ -205,7 +205,7 @@ class Examination {
       if (!isWhole) this.#problems.push({ file: metaName, offset: 0, found: "one of its halves is damaged", remedy });
       return meta;
     }
-    const found = this.#names.length === 0 ? "the directory is empty" : "the file is gone";
+    const found = this.#names.length === 0 ? "the directory is empty" : "the file is missing";
     this.#add({ file: metaName, offset: 0, found });
     return null;
   }
@@ -250,15 +250,15 @@ class Examination {
     const note = await this.#attempt(syncMarkerName, () => readSyncMarker(this.#fileSystem, this.#names, memberId));
     if (note !== null) return { batch: note.batch, last: note.last };
     if (this.#meta !== null) {
-      const found = this.#names.includes(syncMarkerName) ? "it holds no intact note" : "the file is gone";
+      const found = this.#names.includes(syncMarkerName) ? "it holds no intact record" : "the file is missing";
       const remedy = "The next start replaces it; its information about the end of the log is lost";
       this.#problems.push({ file: syncMarkerName, offset: 0, found, remedy });
     }
     return null;
   }
 
-  /** Checks the directory as a whole, as a start does. */
-  #whole(meta: Meta): Promise<Pick<DirectoryReport, "state" | "torn" | "isConfirmed"> | null> {
+  /** Checks the directory as a whole, as a node does on startup. */
+  #checkRecovery(meta: Meta): Promise<Pick<DirectoryReport, "state" | "torn" | "isConfirmed"> | null> {
     return this.#attempt("the log", async () => {
       const { found, log, state } = await readDirectory(this.#fileSystem, meta);
       for (const file of found.intact) file.close();
@@ -285,7 +285,7 @@ class Examination {
     });
   }
 
-  /** Runs one check. Adds what it throws about the files to the problems, and returns null then. */
+  /** Runs one check. If it throws a storage or decoding error, records the problem and returns null. */
   async #attempt<T>(file: string, check: () => Promise<T>): Promise<T | null> {
     try {
       return await check();
@@ -309,21 +309,21 @@ function remedyOf(damaged: DamagedLog | null): string {
   const missing = damaged === null ? [] : missingEntries(damaged);
   if (damaged !== null && missing.length === 0) {
     const found = damaged.isTailUncertain
-      ? `Everything up to entry ${damaged.last.index} can still be read, and nothing proves that no more was acknowledged: ` +
+      ? `Everything up to entry ${damaged.last.index} can still be read, and later entries may have been acknowledged: ` +
         `the next start asks the other members, if there are any`
       : "Everything can still be read: the next start";
     return `${found} rewrites the log, and keeps these files as damaged-…`;
   }
   const { voters = [], learners = [] } = damaged?.configuration ?? {};
   if (voters.length === 1 && learners.length === 0) {
-    return "There is no other member to repair it from: restore the directory as it was when the node stopped last";
+    return "There is no other member to repair it from: restore the directory as it was when the node last stopped";
   }
   const startEmpty =
     "it keeps these files as damaged-…, starts with an empty directory and catches up. If a majority is " +
     "damaged, start none of them: restore the directories as they were";
   if (damaged === null) return `Start the node while a majority of the others is up: ${startEmpty}`;
   return `Start the node: it takes ${describeMissing(missing)} of ${damaged.last.index} from any member that has an ` +
-    `intact copy, and keeps these files as damaged-…. If no member has, and a majority is up, ${startEmpty}`;
+    `intact copy, and keeps these files as damaged-…. If no member has one, and a majority is up, ${startEmpty}`;
 }
 
 function describeId({ index, term }: EntryId): string {

@@ -1,15 +1,18 @@
 /**
- * Stable storage in the files of one data directory. `directory.ts` lists the files and says where their formats are.
+ * Stable storage in the files of one data directory. `directory.ts` lists the files and where their formats are
+ * described.
  *
- * A batch costs one write and one fsync on the log, and one write to the sync marker, for which no caller waits. What a crash
- * leaves at each step of a batch:
+ * A batch costs one write and one fsync on the log, plus one write to the sync marker, which no caller waits for. The
+ * state after a crash at each step of a batch:
  *
  * 1. before the fsync has returned: the batch is absent, complete, or torn and then dropped;
- * 2. after the fsync, before the write to the sync marker: the batch is complete, and the sync marker is one behind;
- * 3. after the write to the sync marker: the batch is complete, and its loss would be noticed.
+ * 2. after the fsync, before the write to the sync marker: the batch is complete, and the sync marker is one batch
+ *    behind;
+ * 3. after the write to the sync marker: the batch is complete, and its loss would be detected.
  *
- * After a failed write or fsync the storage refuses all calls: the kernel may have dropped what it could not write and may
- * report the next fsync as a success. Only a write that found no room can be repeated; see `disk_space.ts`.
+ * After a failed write or fsync the storage rejects all calls: the kernel may have dropped the pages that it could not
+ * write, and may report the next fsync as successful. Only a write that failed on a full disk can be retried; see
+ * `disk_space.ts`.
  *
  * @module
  */
@@ -41,9 +44,9 @@ export class FileStorage implements Storage {
   readonly #wal: Wal;
   readonly #syncMarker: SyncMarker;
   readonly #snapshots: SnapshotStore;
-  /** Ids of member and cluster. */
+  /** The member id and cluster id. */
   readonly meta: MetaFile;
-  /** What opening had to repair. */
+  /** The repairs made while opening. */
   readonly recovery: Recovery;
   readonly #sizes: LogSizes;
   #initial: StoredState | null;
@@ -51,7 +54,7 @@ export class FileStorage implements Storage {
   /** Smoothed duration of a write with its fsync, in milliseconds; 0 before the first. */
   #syncMs = 0;
   readonly #latency: RecentDurations;
-  /** When the write in flight began. */
+  /** Start time of the write in flight. */
   #writeStartedMs = 0;
   #writing: Promise<void> | null = null;
   #failed: StorageError | null = null;
@@ -74,14 +77,16 @@ export class FileStorage implements Storage {
   }
 
   /**
-   * Opens a node's data directory, or creates it. Throws a {@link StorageError} when another process has it open, or when it
-   * belongs to another node or cluster, is a copy, is damaged, has another format, or cannot be written.
+   * Opens a node's data directory, or creates it. Throws a {@link StorageError} if another process has it open, or if
+   * it belongs to another node or cluster, is a copy, is damaged, has an unsupported format, or is not writable.
    */
   static open(options: OpenOptions): Promise<FileStorage> {
     return FileStorage.#open(options, null);
   }
 
-  /** Renames the files of a directory that is damaged beyond repair to `damaged-…`, and creates a new one beside them. */
+  /**
+   * Renames the files of a directory that is damaged beyond repair to `damaged-…`, and creates new files next to them.
+   */
   static setAsideAndOpen(options: OpenOptions): Promise<FileStorage> {
     return FileStorage.#open(options, String(Math.floor(options.clock.wallMs())));
   }
@@ -110,7 +115,7 @@ export class FileStorage implements Storage {
     }
   }
 
-  /** The state found on opening. The first {@link write} drops it, so that the entries are not in memory twice. */
+  /** The recovered state. The first {@link write} releases it, so that the entries are not held in memory twice. */
   get initial(): StoredState {
     invariant(this.#initial !== null, "Storage.initial must be read before the first write");
     return this.#initial;
@@ -129,7 +134,9 @@ export class FileStorage implements Storage {
     return this.#writing;
   }
 
-  /** Saves a snapshot of this node's state machine, and deletes log that neither of the two kept snapshots needs. */
+  /**
+   * Saves a snapshot of this node's state machine, and deletes the log segments that neither retained snapshot needs.
+   */
   async saveSnapshot(snapshot: SnapshotMeta, chunks: AsyncIterable<Uint8Array>): Promise<void> {
     this.#throwIfRefused();
     const source = new Source(chunks);
@@ -137,18 +144,18 @@ export class FileStorage implements Storage {
       await this.#snapshots.save(snapshot, source);
       await this.#afterSnapshot();
     } catch (error) {
-      // An error of the caller's iterator is not one of the disk.
+      // An error thrown by the caller's iterator is not a disk failure.
       throw source.failed && error === source.error ? error : this.#fail("save a snapshot", error);
     }
   }
 
-  /** Streams the newest snapshot's bytes, verified. */
+  /** Streams the newest snapshot's bytes, verifying their checksums. */
   async *readSnapshot(): AsyncGenerator<Uint8Array> {
     this.#throwIfRefused();
     yield* this.#snapshots.read();
   }
 
-  /** Reads a part of a snapshot; null when it is not kept any more. */
+  /** Reads a chunk of a snapshot; null if the snapshot is no longer retained. */
   readSnapshotChunk(snapshot: EntryId, offset: number, maxBytes: number): Promise<SnapshotChunk | null> {
     const refusal = this.#refusal();
     if (refusal !== null) return Promise.reject(refusal);
@@ -174,7 +181,7 @@ export class FileStorage implements Storage {
     }
   }
 
-  /** Returns figures for `status`. */
+  /** Returns statistics for `status`. */
   status(): StorageStatus {
     const nowMs = this.#clock.monotonicMs();
     const inFlightMs = this.#writing === null ? 0 : nowMs - this.#writeStartedMs;
@@ -183,19 +190,19 @@ export class FileStorage implements Storage {
       logBytes: this.#hardStateBytes + this.#sizes.bytes,
       snapshotBytes: this.#snapshots.newest?.bytes ?? 0,
       syncMs: this.#syncMs,
-      // Computed on access: the size of the log is read after every command, percentiles are not.
+      // Computed lazily: the log size is read after every command, but the percentiles are not.
       get sync() {
         return latency.figures(nowMs, inFlightMs);
       },
     };
   }
 
-  /** Returns the bytes in the log of the entries up to `index`. */
+  /** Returns the total size in bytes of the log entries up to `index`. */
   logBytesThrough(index: LogIndex): number {
     return this.#sizes.bytesThrough(index);
   }
 
-  /** Waits for writes in flight, flushes the sync marker, and releases files and lock. */
+  /** Waits for writes in flight, flushes the sync marker, and releases the files and the lock. */
   async [Symbol.asyncDispose](): Promise<void> {
     if (this.#closed) return;
     this.#closed = true;
@@ -218,7 +225,7 @@ export class FileStorage implements Storage {
       const rolled = await this.#wal.write(batch, this.#onSize);
       if (batch.hardState !== null) this.#hardStateBytes = hardStateBytes(batch.hardState);
       this.#syncMarker.note(this.#wal.note());
-      // Segments may be deleted from now on: the sync marker must not lag behind the oldest.
+      // Older segments may now be deleted, so the sync marker must not lag behind the oldest remaining one.
       if (rolled) await this.#syncMarker.flush();
     } catch (error) {
       throw this.#fail("write the log", error);
@@ -261,7 +268,7 @@ export class FileStorage implements Storage {
 
 /** Encoded sizes of the entries after the newest snapshot. */
 export class LogSizes {
-  /** Index of the last entry that is not counted: the snapshot's. */
+  /** Index of the snapshot's last entry; only later entries are counted. */
   #baseIndex: LogIndex;
   /** Running totals: `#totals[i]` is the size of the entries from #baseIndex + 1 to #baseIndex + 1 + i, plus #dropped. */
   #totals: number[] = [];
@@ -293,7 +300,7 @@ export class LogSizes {
     if (index <= this.#baseIndex) return this.restart(this.#baseIndex);
     const slot = index - this.#baseIndex - 1;
     invariant(slot <= this.#totals.length, () => `entry ${index} would leave a gap after entry ${this.lastIndex}`);
-    // Checked first, because setting a length has a cost even when it changes nothing.
+    // Check first, because assigning to `length` is slow even if the value is unchanged.
     if (slot < this.#totals.length) this.#totals.length = slot;
     this.#totals.push((this.#totals[slot - 1] ?? this.#dropped) + bytes);
   }
@@ -316,7 +323,7 @@ export class LogSizes {
   }
 }
 
-/** Passes chunks on, and remembers whether their source failed. */
+/** Forwards chunks, and records whether their iterator threw. */
 class Source implements AsyncIterable<Uint8Array> {
   failed = false;
   error: unknown = undefined;

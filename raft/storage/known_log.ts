@@ -1,13 +1,14 @@
 /**
- * Finds out what a log with missing entries must have contained.
+ * Determines which entries a log with holes must have contained.
  *
- * Two rules of Raft help. *Log Matching* (paper, section 5.3): two logs with an entry of the same index and term are equal up to
- * that entry. And a leader only appends to its own log, so all entries of one term come from one sequence. Together: *if two
- * logs have an entry of the same term, one at i and the other at j, they are equal up to the smaller of i and j*.
- * {@link agreement} is that rule. It holds for any two logs that ever existed, of two nodes, or of one node at two moments.
+ * This relies on two properties of Raft. *Log Matching* (paper, section 5.3): two logs that contain an entry with the
+ * same index and term are identical up to that entry. And a leader only appends to its log, so all entries of one term
+ * come from one sequence. Together: *if two logs contain an entry of the same term, one at index i and the other at j,
+ * they are identical up to min(i, j)*. {@link agreement} implements this rule. It holds for any two logs that ever
+ * existed, whether they belong to two nodes or to one node at different times.
  *
- * Index and term identify one entry in the whole cluster, forever. So once the term at an index is known, any member can
- * provide the entry.
+ * An index and a term identify one entry across the whole cluster, forever. So once the term at an index is known, any
+ * member can provide the entry.
  *
  * @module
  */
@@ -19,11 +20,11 @@ type LogTerms = ReadonlyMap<LogIndex, Term>;
 
 /** Consecutive entries of one term. */
 export interface TermRun {
-  /** Their term. */
+  /** The term of the entries. */
   readonly term: Term;
-  /** Index of the first. */
+  /** Index of the first entry. */
   readonly first: LogIndex;
-  /** Index of the last, >= first. */
+  /** Index of the last entry, >= first. */
   readonly last: LogIndex;
 }
 
@@ -48,14 +49,14 @@ export function agreement(one: readonly TermRun[], other: readonly TermRun[]): L
   return agreed;
 }
 
-/** The certain part of one log: terms by index. */
+/** The part of a log that is known for certain, as terms by index. */
 export class KnownLog {
   readonly #terms = new Map<LogIndex, Term>();
-  /** Runs beyond the entries of interest, used only to find out where this log agrees with others. */
+  /** Runs beyond the entries of interest, used only to determine where this log agrees with others. */
   #beyond: readonly TermRun[] = [];
   #runs: readonly TermRun[] | null = null;
 
-  /** Returns a log of these runs; entries after `limit` are not stored one by one. */
+  /** Creates a log from runs. Entries after `limit` are not stored individually. */
   static of(runs: readonly TermRun[], limit: LogIndex): KnownLog {
     const log = new KnownLog();
     log.#beyond = runs.filter(({ last }) => last > limit);
@@ -95,24 +96,24 @@ export class KnownLog {
   }
 
   /**
-   * Adds the terms of another log as far as the two agree. Returns whether any was new. A log that contradicts a known term
-   * breaks Raft's rules, and is ignored as a whole.
+   * Copies terms from another log, up to the index to which the two agree. Returns whether any term was new. A log that
+   * contradicts a known term violates Raft's invariants, and is ignored entirely.
    */
   learn(other: KnownLog): boolean {
     const agreed = agreement([...this.runs, ...this.#beyond], [...other.runs, ...other.#beyond]);
-    const news: EntryId[] = [];
+    const added: EntryId[] = [];
     for (const { term, first, last } of other.runs) {
       for (let index = first; index <= Math.min(last, agreed); index++) {
         const known = this.#terms.get(index);
         if (known !== undefined && known !== term) return false;
-        if (known === undefined) news.push({ index, term });
+        if (known === undefined) added.push({ index, term });
       }
     }
-    for (const id of news) this.know(id);
-    return this.#fill() || news.length > 0;
+    for (const id of added) this.know(id);
+    return this.#fill() || added.length > 0;
   }
 
-  /** Fills gaps between two entries of one term: terms never descend, so the entries between have the same term. */
+  /** Fills gaps between two entries of one term: terms never decrease, so the entries in between have that term too. */
   #fill(): boolean {
     const before = this.#terms.size;
     const { runs } = this;
@@ -125,15 +126,15 @@ export class KnownLog {
   }
 }
 
-/** Lets several logs learn from each other until none has a new term. */
+/** Propagates terms between logs until none of them changes. */
 export function learnFromEachOther(logs: readonly KnownLog[]): void {
-  let isNews: boolean;
+  let hasChanged: boolean;
   do {
-    isNews = false;
+    hasChanged = false;
     for (const one of logs) {
-      for (const other of logs) if (one !== other && one.learn(other)) isNews = true;
+      for (const other of logs) if (one !== other && one.learn(other)) hasChanged = true;
     }
-  } while (isNews);
+  } while (hasChanged);
 }
 
 /** Intact entries of any log, by index and term. */

@@ -1,27 +1,28 @@
 /**
- * The file `meta`: member id and cluster of a data directory. It is written as a whole: when the directory is created, at each
- * step of a founding, and when the directory enters a cluster. After that it does not change.
+ * The `meta` file holds the member id and cluster of a data directory. It is always rewritten as a whole: when the
+ * directory is created, at each step of bootstrapping, and when the node joins a cluster. After that it changes only to
+ * record a related cluster.
  *
  * ```text
- * meta     = two equal halves, so that damage to one of them does no harm; each a preamble, a record, in some directories
- *            another one, and zeros up to a multiple of 4096 bytes
- * record   = [member id, cluster name, cluster id, file, round | null, draft | null, first entry | null]
- *              cluster id    "" for a directory that has not entered a cluster
- *              file          identity of this file, which a copy does not have; see `StorageFile.identity`
- * another  = [origin | null, successor id]             only if one of them is known. The first release does not read it.
- *              origin        which clusters the directory's cluster continues: `encoding/origin_codec.ts`
- *              successor id  the cluster that continues the directory's own, which ends with that; "" for none
- * round    = [number, founder's member id]             the latest one that this member has promised
- * draft    = [round, cluster id, configuration]        the cluster's beginning, as a founder proposed it to this member
+ * meta      = two identical halves, so that damage to one is harmless; each has a preamble, a record, an optional relations
+ *             record, and zero padding up to a multiple of 4096 bytes
+ * record    = [member id, cluster name, cluster id, file, round | null, draft | null, first entry | null]
+ *               cluster id    "" if the node has not joined a cluster
+ *               file          identity of this file, which differs in a copy; see `StorageFile.identity`
+ * relations = [origin | null, successor id]            present only if either is known; the first release ignores it
+ *               origin        the predecessors of this directory's cluster: `encoding/origin_codec.ts`
+ *               successor id  the cluster that has superseded this directory's cluster; "" for none
+ * round     = [number, founder's member id]            the latest bootstrap round that this member has promised
+ * draft     = [round, cluster id, configuration]       the initial cluster state that a founder proposed to this member
  * ```
  *
- * The ids of all other files contain the member id, so that a file of another directory is never read as one of this one.
+ * The file ids of all other files are derived from the member id, so a file from another directory is never accepted.
  *
- * What a crash leaves while the file is rewritten: the old one or the new one, and perhaps `meta.tmp`.
+ * A crash while the file is being rewritten leaves the old or the new file, and possibly `meta.tmp`.
  *
- * What a crash leaves while a directory is created: first the log's first segment is made durable, then `meta.tmp` is written,
- * fsynced and renamed. A directory without `meta` whose log has only the opening batch of its first segment was never used, and
- * is created again; one whose log has more has lost its `meta`.
+ * When a directory is created, the log's first segment is made durable first; then `meta.tmp` is written, fsynced and
+ * renamed. So a directory without `meta` whose log holds only the opening batch of the first segment was never used,
+ * and is created again. If the log holds more than that, `meta` has been lost.
  *
  * @module
  */
@@ -49,46 +50,51 @@ export const metaName = "meta";
 const temporaryName = "meta.tmp";
 /** Largest possible size of the file. */
 const maxMetaBytes = 1024 * 1024;
-/** Halves are multiples of this, so that one bad sector damages one of them. */
+/** The size of each half is a multiple of this, so that a bad sector damages only one half. */
 const halfUnitBytes = 4096;
 const metaFileId = makeFileId(0x6d657461, 0);
 const metaFields = 7;
 
-/** An attempt to found a cluster; compared as a pair. */
+/** An attempt to bootstrap a cluster. Rounds are ordered by number, then by founder. */
 export interface Round {
-  /** Grows with each attempt; >= 1. */
+  /** Increases with each attempt; >= 1. */
   readonly number: number;
-  /** The member that attempts it. */
+  /** The member that runs this attempt. */
   readonly founder: NodeId;
 }
 
-/** The beginning of a cluster, as its founder proposes it. */
+/** The initial state of a cluster, as proposed by the member that bootstraps it. */
 export interface Draft {
-  /** The attempt in which this member stored it. */
+  /** The round in which this member stored the draft. */
   readonly round: Round;
   /** The id of the cluster. */
   readonly clusterId: string;
-  /** The first members. */
+  /** The initial members. */
   readonly configuration: Configuration;
 }
 
-/** Member id, cluster and state of the founding of a directory. */
+/** The member id, cluster and bootstrap state of a directory. */
 export interface Meta {
   /** The member id. */
   readonly memberId: NodeId;
-  /** The cluster's name, a label for people. */
+  /** The cluster's human-readable name. */
   readonly clusterName: string;
-  /** The id of the cluster that the directory has entered; empty before. */
+  /** The id of the cluster that the node has joined; empty until then. */
   readonly clusterId: string;
-  /** The latest round of a founding that this member has promised, or null. */
+  /** The latest bootstrap round that this member has promised, or null. */
   readonly promised: Round | null;
   /** The draft that this member has stored, or null. */
   readonly draft: Draft | null;
-  /** The first entry of the cluster, if the directory got it before its log did; else null. */
+  /** The cluster's first log entry, if the node received it before its log had it; otherwise null. */
   readonly firstEntry: ConfigurationEntry | null;
-  /** The clusters that this one continues; null if it was founded, or joined before that was known. */
+  /**
+   * This cluster's predecessors; null if it was bootstrapped from scratch, or if they were unknown when the node
+   * joined.
+   */
   readonly origin: ClusterOrigin | null;
-  /** The id of the cluster that continues this one; empty if none is known. Then this member waits. */
+  /**
+   * The id of the successor cluster; empty if none is known. A member that has a successor waits instead of serving.
+   */
   readonly successorId: string;
 }
 
@@ -102,9 +108,9 @@ interface FoundMeta {
   readonly isWhole: boolean;
 }
 
-/** Creates or replaces the meta file. Durable when it resolves. One call at a time. */
+/** Creates or replaces the meta file. Durable when it resolves. Calls must not overlap. */
 export async function writeMeta(fileSystem: FileSystem, meta: Meta): Promise<void> {
-  // Left by an attempt that failed.
+  // A failed attempt may have left this file.
   if ((await fileSystem.list()).includes(temporaryName)) await fileSystem.remove(temporaryName);
   const file = await fileSystem.open(temporaryName, { create: true });
   try {
@@ -135,7 +141,7 @@ export async function readMeta(fileSystem: FileSystem): Promise<FoundMeta> {
   } finally {
     file.close();
   }
-  // The first half is read without an end: in a truncated file the middle is not where the second half begins.
+  // The first half is not cut off at the middle, because in a truncated file the second half does not start there.
   const halves = [bytes, bytes.subarray(bytes.length / 2)].map((half) => decodeHalf(half, directory));
   const intact = halves.find((half) => typeof half !== "string");
   if (intact === undefined) throw corruptError(directory, metaName, 0, halves.join("; and "));
@@ -173,12 +179,12 @@ function encodeHalf(meta: Meta, file: string): Uint8Array {
   return half;
 }
 
-/** Returns the content of a half, or why it cannot be read. */
+/** Returns the content of one half, or the reason why it cannot be read. */
 function decodeHalf(half: Uint8Array, directory: string): { readonly meta: Meta; readonly file: string } | string {
   if (!hasPreamble(half, magics.meta, directory, metaName)) return "its preamble is not intact";
   const reading = readRecord(half, preambleBytes, preambleBytes, metaFileId);
   if (reading.kind === "bad") return reading.reason;
-  if (reading.record.type !== recordTypes.meta) return "its record has another type";
+  if (reading.record.type !== recordTypes.meta) return "its record has the wrong type";
   const start = preambleBytes + reading.record.bytes;
   const isLast = half.subarray(start, start + recordHeaderBytes).every((byte) => byte === 0);
   const more = isLast ? null : readRecord(half, start, start, metaFileId);
@@ -263,8 +269,8 @@ export class MetaFile {
   }
 
   /**
-   * Changes some fields. Durable when it resolves. Updates run one after another: `decide` gets the content that its changes
-   * apply to. It returns null to change nothing.
+   * Changes some fields. Durable when it resolves. Updates are serialized: `decide` receives the current content and
+   * returns the changes, or null for none.
    */
   update(decide: (meta: Meta) => Partial<Meta> | null): Promise<void> {
     // Another process may have opened the directory by now.
@@ -282,7 +288,7 @@ export class MetaFile {
     return changed;
   }
 
-  /** Waits for pending updates, and refuses later ones. */
+  /** Waits for pending updates, and rejects later ones. */
   async close(): Promise<void> {
     this.#isClosed = true;
     await this.#queue;

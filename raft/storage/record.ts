@@ -1,5 +1,5 @@
 /**
- * The records that all files of a data directory consist of, each with a checksum.
+ * Checksummed records, the building block of the files in a data directory.
  *
  * A file begins with a preamble of 16 bytes. Records follow, each at an offset that is a multiple of 8. All numbers are
  * big-endian.
@@ -11,7 +11,7 @@
  *
  * record    0  u32      checksum: CRC-32 (`encoding/checksums.ts`) of bytes 4 to the end, padding included
  *           4  u32      length of the payload in bytes, at most 16 MiB
- *           8  8 bytes  file id, which tells records of other files and directories apart
+ *           8  8 bytes  file id, which reveals a record from another file or directory
  *          16  u32      offset of the record in the file, in units of 8 bytes, which reveals a misdirected write
  *          20  u32      checksum of the record before it, which reveals a lost, repeated or replaced record
  *          24  u8       type
@@ -20,11 +20,12 @@
  *          32  payload, then zeros up to a multiple of 8
  * ```
  *
- * Why the checksum covers all fields: if it left out length and type, a flipped bit that turns a length into 0 would end the
- * log without an error, and one that turns a state record into an entry would go unnoticed. Each record can be checked alone:
- * after damage a reader can look for intact records further on, which tell damage from a write that a crash interrupted.
+ * The checksum covers all fields. If it omitted the length and type, a flipped bit that turns a length into 0 would
+ * silently end the log, and one that turns a state record into an entry would go unnoticed. Each record can be verified
+ * in isolation, so after damage a reader can search for later intact records, which distinguish damage from a write
+ * that a crash interrupted.
  *
- * What a crash leaves: any mixture of sectors of the records since the last fsync. A durable record is never overwritten.
+ * A crash may leave any subset of the sectors written since the last fsync. A durable record is never overwritten.
  *
  * @module
  */
@@ -32,7 +33,7 @@ import { invariant } from "../core/invariant.ts";
 import { crc32 } from "../encoding/checksums.ts";
 import { StorageError } from "../ports/file_system.ts";
 
-/** The format that this version writes. Files with another one are refused. */
+/** The format version that this release writes. Files of any other version are rejected. */
 export const formatVersion = 3;
 /** Bytes of a file's preamble. */
 export const preambleBytes = 16;
@@ -71,11 +72,11 @@ export interface StoredRecord {
   readonly sequence: number;
   /** The payload: a view into the bytes that were read. */
   readonly payload: Uint8Array;
-  /** Its own checksum, which the next record repeats. */
+  /** Its checksum, which the next record repeats. */
   readonly checksum: number;
   /** The checksum of the record before it. */
   readonly previousChecksum: number;
-  /** Bytes it takes, header and padding included. */
+  /** Its size in bytes, including header and padding. */
   readonly bytes: number;
 }
 
@@ -84,12 +85,12 @@ type RecordReading =
   | { readonly kind: "record"; readonly record: StoredRecord }
   | { readonly kind: "bad"; readonly reason: string };
 
-/** Returns the bytes that a record with a payload of `payloadBytes` takes in a file. */
+/** Returns the size on disk of a record with a payload of `payloadBytes`. */
 export function recordBytes(payloadBytes: number): number {
   return recordHeaderBytes + Math.ceil(payloadBytes / 8) * 8;
 }
 
-/** Returns a file id of two 32-bit numbers. */
+/** Builds a file id from two 32-bit numbers. */
 export function makeFileId(high: number, low: number): Uint8Array {
   const id = new Uint8Array(fileIdBytes);
   const view = new DataView(id.buffer);
@@ -119,7 +120,7 @@ export function encodePreamble(magic: Magic): Uint8Array {
 
 /**
  * Whether `bytes` begins with the preamble of this kind of file. Throws a {@link StorageError} "version" for an intact preamble
- * with a format version that this program does not know.
+ * with a format version that this release does not support.
  */
 export function hasPreamble(bytes: Uint8Array, magic: Magic, directory: string, file: string): boolean {
   if (bytes.length < preambleBytes) return false;
@@ -130,16 +131,16 @@ export function hasPreamble(bytes: Uint8Array, magic: Magic, directory: string, 
   if (version === formatVersion) return true;
   const remedy = version < formatVersion
     ? "Start the node with the version of Balsa that wrote it, save the data with `balsa export`, and load it with " +
-      "`balsa import` into a cluster of this version that began with empty directories."
+      "`balsa import` into a cluster of this version that started with empty directories."
     : "Run the version of Balsa that wrote it, or a later one.";
   throw new StorageError(
     "version",
-    `Cannot open data directory ${directory}: ${file} has format version ${version}, and this version of Balsa knows ` +
+    `Cannot open data directory ${directory}: ${file} has format version ${version}, and this version of Balsa supports ` +
       `${formatVersion} only. ${remedy}`,
   );
 }
 
-/** Builds records, one after another, in a buffer that is reused. */
+/** Builds consecutive records in a reusable buffer. */
 export class RecordWriter {
   /** The id of the file that the records go to: 8 bytes. */
   readonly fileId: Uint8Array;
@@ -149,7 +150,7 @@ export class RecordWriter {
   #position = 0;
   #checksum = 0;
 
-  /** Makes a writer with an empty buffer. */
+  /** Creates a writer with an empty buffer. */
   constructor(fileId: Uint8Array, initialBytes = 4096) {
     invariant(fileId.length === fileIdBytes, "a file id has 8 bytes");
     this.fileId = fileId;
@@ -162,14 +163,14 @@ export class RecordWriter {
     return this.#length;
   }
 
-  /** Checksum of the record appended last. */
+  /** Checksum of the most recently appended record. */
   get checksum(): number {
     return this.#checksum;
   }
 
   /** Empties the buffer. The next records go to `position` in the file, after the record with `previousChecksum`. */
   start(position: number, previousChecksum: number): void {
-    invariant(position % 8 === 0, `records begin at multiples of 8: ${position} is none`);
+    invariant(position % 8 === 0, `a record must start at a multiple of 8, not at ${position}`);
     this.#length = 0;
     this.#position = position;
     this.#checksum = previousChecksum;

@@ -1,5 +1,5 @@
 /**
- * The file of one snapshot.
+ * The file format of a snapshot.
  *
  * ```text
  * snapshot = preamble, header record, block records, footer record
@@ -8,10 +8,10 @@
  * footer   bytes of the snapshot (u64), number of blocks (u64)
  * ```
  *
- * Each record has the checksum of the one before, so the footer confirms all of them. Blocks have equal size, so the bytes at any
- * offset are found without an index. Every read verifies its blocks.
+ * Each record contains the checksum of the previous one, so the footer confirms the whole chain. Blocks have a fixed
+ * size, so any offset can be located without an index. Every read verifies the blocks that it touches.
  *
- * What a crash leaves: an intact file, since it never changes once it has its name (see `snapshot_store.ts`).
+ * A crash cannot damage the file, because it never changes once it has its final name (see `snapshot_store.ts`).
  *
  * @module
  */
@@ -40,7 +40,7 @@ import type { SnapshotChunk } from "./storage.ts";
 
 /** Bytes of the snapshot in one block; a multiple of 8. */
 const blockBytes = 64 * 1024;
-/** Bytes read at once when a snapshot is verified or streamed. */
+/** Number of blocks per read when a snapshot is verified or streamed. */
 const windowBlocks = 8;
 const footerPayloadBytes = 16;
 const footerBytes = recordHeaderBytes + footerPayloadBytes;
@@ -57,13 +57,13 @@ export function snapshotName(last: EntryId): string {
   return `snapshot-${String(last.index).padStart(16, "0")}-${String(last.term).padStart(16, "0")}.snap`;
 }
 
-/** Returns the snapshot's last entry by the name of its file; null for any other name. */
+/** Parses a snapshot's last entry from its file name; returns null for any other name. */
 export function parseSnapshotName(name: string): EntryId | null {
   const match = /^snapshot-(\d{16})-(\d{16})\.snap$/.exec(name);
   return match === null ? null : { index: Number(match[1]), term: Number(match[2]) };
 }
 
-/** Writes a snapshot's file from front to back. */
+/** Writes a snapshot file sequentially. */
 export class SnapshotFileWriter {
   readonly #file: StorageFile;
   readonly #directory: string;
@@ -81,7 +81,7 @@ export class SnapshotFileWriter {
     this.#records = new RecordWriter(fileId, recordBytes(blockBytes));
   }
 
-  /** Creates the file `name` for a snapshot. On a DiskFullError it removes the file; the other methods do not. */
+  /** Creates the snapshot file `name`. Unlike the other methods, it removes the file on a DiskFullError. */
   static async create(
     fileSystem: FileSystem,
     name: string,
@@ -207,7 +207,7 @@ export class SnapshotFile {
     }
   }
 
-  /** What the snapshot covers. */
+  /** The snapshot's last entry and configuration. */
   get snapshot(): SnapshotMeta {
     return this.#geometry.snapshot;
   }
@@ -236,7 +236,7 @@ export class SnapshotFile {
     for (let block = 0; block < count; block += windowBlocks) {
       for (const record of await this.#blocks(block, Math.min(count, block + windowBlocks))) {
         if (record.previousChecksum !== checksum) {
-          throw this.#corrupt(record.sequence, "a block does not follow the last");
+          throw this.#corrupt(record.sequence, "a block does not follow the previous one");
         }
         checksum = record.checksum;
         yield record.payload;
@@ -266,7 +266,7 @@ export class SnapshotFile {
     return Math.ceil(this.bytes / blockBytes);
   }
 
-  /** Reads and verifies the blocks from `first` up to, and without, `end`. */
+  /** Reads and verifies the blocks from `first` (inclusive) to `end` (exclusive). */
   async #blocks(first: number, end: number): Promise<StoredRecord[]> {
     const start = this.#geometry.blocksStart + first * recordBytes(blockBytes);
     const lastPayload = Math.min(blockBytes, this.bytes - (end - 1) * blockBytes);
@@ -281,7 +281,7 @@ export class SnapshotFile {
       if (
         record.type !== recordTypes.snapshotBlock || record.sequence !== block || record.payload.length !== expected
       ) {
-        throw this.#corrupt(block, "another record is in the place of a block");
+        throw this.#corrupt(block, "a record is not the expected block");
       }
       records.push(record);
     }
@@ -294,7 +294,7 @@ export class SnapshotFile {
   }
 }
 
-/** Reads header and footer, and checks them against the name and the size of the file. */
+/** Reads the header and footer, and checks them against the file's name and size. */
 async function readGeometry(
   file: StorageFile,
   directory: string,
@@ -324,7 +324,7 @@ async function readGeometry(
   if (footer.kind === "bad") throw broken(footerStart, footer.reason);
   const { type, payload, previousChecksum } = footer.record;
   if (type !== recordTypes.snapshotFooter || payload.length !== footerPayloadBytes) {
-    throw broken(footerStart, "another record is in the place of the footer");
+    throw broken(footerStart, "the last record is not a footer");
   }
   const view = new DataView(payload.buffer, payload.byteOffset, footerPayloadBytes);
   const bytes = Number(view.getBigUint64(0));

@@ -1,13 +1,13 @@
 /**
- * The snapshots of a data directory. It keeps the newest two: if the newest is damaged, the older one and the log still have the
- * state.
+ * The snapshots of a data directory. The newest two are retained: if the newest is damaged, the older one and the log
+ * still hold the state.
  *
- * A snapshot is written to `snapshot-saving.tmp` (of this node's state machine) or `snapshot-receiving.tmp` (from a leader), made
- * durable, read back and verified, then renamed to `snapshot-INDEX-TERM.snap`, and the directory is made durable. From the rename
- * on it counts. Then the third newest is deleted.
+ * A snapshot is written to `snapshot-saving.tmp` (if it is local) or `snapshot-receiving.tmp` (if it comes from a
+ * leader), fsynced, read back and verified. It is then renamed to `snapshot-INDEX-TERM.snap`, which is the commit
+ * point, and the directory is fsynced. Finally the third newest snapshot is deleted.
  *
- * What a crash leaves: before the rename a temporary file, which the next opening deletes, so that a leader starts over; after it
- * the new snapshot, and perhaps three of them, of which the next opening deletes the oldest.
+ * A crash before the rename leaves a temporary file, which is deleted on the next open, so a leader has to restart its
+ * transfer. A crash after the rename may leave three snapshots; the oldest is deleted on the next open.
  *
  * @module
  */
@@ -19,10 +19,10 @@ import { type ChunkOutcome, DiskFullError, type SnapshotChunk } from "./storage.
 
 const savingName = "snapshot-saving.tmp";
 const receivingName = "snapshot-receiving.tmp";
-const kept = 2;
+const retainedCount = 2;
 
-/** A kept snapshot, with the number of its readers. */
-interface Held {
+/** A retained snapshot with its reference count. */
+interface RetainedSnapshot {
   readonly file: SnapshotFile;
   /** Reads in progress: >= 0. The file is closed and deleted when it is retired and this is 0. */
   readers: number;
@@ -36,9 +36,9 @@ interface Receiving {
   readonly writer: SnapshotFileWriter;
 }
 
-/** A snapshot that could not be used on opening. */
+/** A snapshot that was found damaged on open. */
 interface DamagedSnapshot {
-  /** Its file. */
+  /** The file name. */
   readonly name: string;
   /** The damage. */
   readonly error: StorageError;
@@ -46,13 +46,13 @@ interface DamagedSnapshot {
 
 /** Result of {@link openSnapshots}. */
 export interface FoundSnapshots {
-  /** Intact ones, newest first. */
+  /** The intact snapshots, newest first. */
   readonly intact: readonly SnapshotFile[];
-  /** Damaged ones. */
+  /** The damaged snapshots. */
   readonly damaged: readonly DamagedSnapshot[];
 }
 
-/** Opens and verifies the newest two snapshots of a directory. Changes nothing. */
+/** Opens and verifies the newest two snapshots of a directory. Modifies no file. */
 export async function openSnapshots(
   fileSystem: FileSystem,
   names: readonly string[],
@@ -62,7 +62,7 @@ export async function openSnapshots(
   const damaged: DamagedSnapshot[] = [];
   for (const name of snapshotNames(names)) {
     const last = parseSnapshotName(name);
-    if (last === null || intact.length === kept) continue;
+    if (last === null || intact.length === retainedCount) continue;
     try {
       const file = await SnapshotFile.open(fileSystem, name, directoryId, last);
       intact.push(file);
@@ -84,14 +84,14 @@ export function snapshotNames(names: readonly string[]): string[] {
   return names.filter((name) => parseSnapshotName(name) !== null).sort().reverse();
 }
 
-/** The kept snapshots of an open storage. Saving and receiving may overlap. */
+/** The retained snapshots of an open storage. Saving and receiving may overlap. */
 export class SnapshotStore {
   readonly #fileSystem: FileSystem;
   readonly #directoryId: string;
   /** Newest first; at most two. */
-  #held: Held[];
+  #retained: RetainedSnapshot[];
   #receiving: Receiving | null = null;
-  /** Chunks are stored one after another, and so are the renames of both kinds of snapshot. */
+  /** These queues serialize received chunks, the renames of finished snapshots, and local saves. */
   #receiveQueue: Promise<unknown> = Promise.resolve();
   #adoptQueue: Promise<unknown> = Promise.resolve();
   #saveQueue: Promise<unknown> = Promise.resolve();
@@ -100,20 +100,24 @@ export class SnapshotStore {
   constructor(fileSystem: FileSystem, directoryId: string, intact: readonly SnapshotFile[]) {
     this.#fileSystem = fileSystem;
     this.#directoryId = directoryId;
-    this.#held = intact.slice(0, kept).map((file) => ({ file, readers: 0, retired: false }));
+    this.#retained = intact.slice(0, retainedCount).map((file) => ({ file, readers: 0, retired: false }));
   }
 
   /** The newest snapshot, or null. */
   get newest(): SnapshotFile | null {
-    return this.#held[0]?.file ?? null;
+    return this.#retained[0]?.file ?? null;
   }
 
-  /** Index up to which the log can be deleted: that of the older snapshot, or 0. So the newest may be damaged. */
+  /**
+   * Index up to which the log can be deleted: the older snapshot's, or 0. This tolerates damage to the newest snapshot.
+   */
   get coveredIndex(): number {
-    return this.#held.length < kept ? 0 : (this.#held[kept - 1]?.file.snapshot.last.index ?? 0);
+    return this.#retained.length < retainedCount
+      ? 0
+      : (this.#retained[retainedCount - 1]?.file.snapshot.last.index ?? 0);
   }
 
-  /** Writes a snapshot, after those being saved. Does nothing if there is a snapshot at this index or a later one. */
+  /** Saves a snapshot after any earlier saves. Does nothing if a snapshot at this index or a later one exists. */
   save(snapshot: SnapshotMeta, chunks: AsyncIterable<Uint8Array>): Promise<void> {
     const saved = this.#saveQueue.then(() => this.#save(snapshot, chunks));
     this.#saveQueue = saved.catch(() => {});
@@ -134,27 +138,27 @@ export class SnapshotStore {
     return outcome;
   }
 
-  /** Streams the newest snapshot's bytes; nothing when there is none. */
+  /** Streams the newest snapshot's bytes; yields nothing if there is no snapshot. */
   async *read(): AsyncGenerator<Uint8Array> {
-    const held = this.#held[0];
-    if (held === undefined) return;
-    held.readers++;
+    const retained = this.#retained[0];
+    if (retained === undefined) return;
+    retained.readers++;
     try {
-      yield* held.file.chunks();
+      yield* retained.file.chunks();
     } finally {
-      await this.#release(held);
+      await this.#release(retained);
     }
   }
 
-  /** Reads a part of a snapshot; null when it is not kept any more. */
+  /** Reads a chunk of a snapshot; null if the snapshot is no longer retained. */
   async readChunk(last: EntryId, offset: number, maxBytes: number): Promise<SnapshotChunk | null> {
-    const held = this.#held.find(({ file }) => isSameEntry(file.snapshot.last, last));
-    if (held === undefined) return null;
-    held.readers++;
+    const retained = this.#retained.find(({ file }) => isSameEntry(file.snapshot.last, last));
+    if (retained === undefined) return null;
+    retained.readers++;
     try {
-      return await held.file.chunk(offset, maxBytes);
+      return await retained.file.chunk(offset, maxBytes);
     } finally {
-      await this.#release(held);
+      await this.#release(retained);
     }
   }
 
@@ -165,8 +169,8 @@ export class SnapshotStore {
     await this.#adoptQueue;
     this.#receiving?.writer.abort();
     this.#receiving = null;
-    for (const { file } of this.#held) file.close();
-    this.#held = [];
+    for (const { file } of this.#retained) file.close();
+    this.#retained = [];
   }
 
   async #save(snapshot: SnapshotMeta, chunks: AsyncIterable<Uint8Array>): Promise<void> {
@@ -242,7 +246,7 @@ export class SnapshotStore {
     return this.newest !== null && this.newest.snapshot.last.index >= last.index;
   }
 
-  /** Verifies a finished temporary file, gives it its name and makes it the newest. */
+  /** Verifies a finished temporary file, renames it and makes it the newest snapshot. */
   #adopt(temporary: string, snapshot: SnapshotMeta): Promise<void> {
     const adopted = this.#adoptQueue.then(() => this.#adoptNow(temporary, snapshot));
     this.#adoptQueue = adopted.catch(() => {});
@@ -261,18 +265,18 @@ export class SnapshotStore {
     await this.#fileSystem.rename(temporary, snapshotName(last));
     await this.#fileSystem.syncDirectory();
     const file = await SnapshotFile.open(this.#fileSystem, snapshotName(last), this.#directoryId, last);
-    this.#held.unshift({ file, readers: 0, retired: false });
-    for (const held of this.#held.splice(kept)) {
-      held.retired = true;
-      held.readers++;
-      await this.#release(held);
+    this.#retained.unshift({ file, readers: 0, retired: false });
+    for (const retained of this.#retained.splice(retainedCount)) {
+      retained.retired = true;
+      retained.readers++;
+      await this.#release(retained);
     }
   }
 
-  async #release(held: Held): Promise<void> {
-    held.readers--;
-    if (!held.retired || held.readers > 0) return;
-    held.file.close();
-    await this.#fileSystem.remove(held.file.name);
+  async #release(retained: RetainedSnapshot): Promise<void> {
+    retained.readers--;
+    if (!retained.retired || retained.readers > 0) return;
+    retained.file.close();
+    await this.#fileSystem.remove(retained.file.name);
   }
 }

@@ -1,16 +1,16 @@
 /**
- * The interface of stable storage for the driver. `file_storage.ts` implements it, on a {@link FileSystem}.
+ * The stable storage interface that the driver uses. `file_storage.ts` implements it on a {@link FileSystem}.
  *
- * Failure is final: after a rejected write the storage refuses all further calls, and the node stops. An fsync is never retried,
- * since the kernel may have dropped the dirty pages and reports that only once. The exception is a {@link DiskFullError}: the
- * write found no room and changed nothing, so it can be repeated.
+ * Failures are fatal: after a failed write the storage rejects all further calls, and the node stops. An fsync is never
+ * retried, since the kernel may have dropped the dirty pages and reports that only once. The exception is a
+ * {@link DiskFullError}: the write changed nothing, so it can be retried.
  *
  * @module
  */
 import type { Entry, EntryId, HardState, LogIndex, SnapshotMeta } from "../core/types.ts";
 import type { LatencyFigures } from "../monitoring/metrics.ts";
 
-/** There is no room on the disk. Nothing has changed, and the call can be repeated once there is room. */
+/** The disk is full. Nothing has changed, and the call can be retried once there is free space. */
 export class DiskFullError extends Error {
   /** The class name, for logs. */
   override readonly name = "DiskFullError";
@@ -21,7 +21,7 @@ export class DiskFullError extends Error {
   }
 }
 
-/** What a node finds when it opens its storage. */
+/** The state that a node recovers when it opens its storage. */
 export interface StoredState {
   /** The hard state last written; `{ currentTerm: 0, votedFor: null }` in a new directory. */
   readonly hardState: HardState;
@@ -35,7 +35,7 @@ export interface StoredState {
 export interface WriteBatch {
   /** The new hard state, or null when it has not changed. */
   readonly hardState: HardState | null;
-  /** When set, the log is dropped and starts over after this stored snapshot. */
+  /** If set, the log is discarded and restarts after this stored snapshot. */
   readonly logStart: SnapshotMeta | null;
   /** Entries to append; if the first index is within the log, they replace its suffix from there on. */
   readonly entries: readonly Entry[];
@@ -53,12 +53,12 @@ export interface SnapshotChunk {
 
 /** Outcome of storing a chunk from a leader. */
 export type ChunkOutcome =
-  /** Storage has `nextOffset` bytes without a gap; a repeated, early or damaged chunk changes nothing. */
+  /** The first `nextOffset` bytes are stored. A duplicate, out-of-order or damaged chunk changes nothing. */
   | { readonly kind: "partial"; readonly nextOffset: number }
   /** The snapshot is complete, verified and durable: it is now the newest one. */
   | { readonly kind: "complete" };
 
-/** Figures for `status`. */
+/** Storage statistics for `status`. */
 export interface StorageStatus {
   /** Encoded bytes of the hard state and of the entries after the newest snapshot. */
   readonly logBytes: number;
@@ -66,15 +66,15 @@ export interface StorageStatus {
   readonly snapshotBytes: number;
   /** Smoothed duration of a write with its fsync, in milliseconds. */
   readonly syncMs: number;
-  /** Durations of the last minute's writes with their fsyncs. The maximum includes one in flight. */
+  /** Latencies of the last minute's writes, including their fsyncs. The maximum includes a write still in flight. */
   readonly sync: LatencyFigures;
 }
 
-/** Stable storage of one node. Calls may overlap except {@link write}, of which one may be in flight at a time. */
+/** Stable storage of one node. Calls may overlap, but only one {@link write} may be in flight at a time. */
 export interface Storage extends AsyncDisposable {
   /**
-   * The state found on opening. Read it before the first {@link write}, which drops it. The caller must not keep its entries
-   * longer than necessary.
+   * The recovered state. Read it before the first {@link write}, which releases it. The caller must not keep its
+   * entries longer than necessary.
    */
   readonly initial: StoredState;
 
@@ -90,19 +90,20 @@ export interface Storage extends AsyncDisposable {
    */
   saveSnapshot(snapshot: SnapshotMeta, chunks: AsyncIterable<Uint8Array>): Promise<void>;
 
-  /** Streams the bytes of the newest snapshot, verified. */
+  /** Streams the bytes of the newest snapshot, verifying their checksums. */
   readSnapshot(): AsyncIterable<Uint8Array>;
 
-  /** Reads at most `maxBytes` of a stored snapshot; null when it is not kept any more. */
+  /** Reads at most `maxBytes` of a stored snapshot; null if the snapshot is no longer retained. */
   readSnapshotChunk(snapshot: EntryId, offset: number, maxBytes: number): Promise<SnapshotChunk | null>;
 
   /**
-   * Stores a chunk from a leader. A chunk of another snapshot than the one being received starts over. A gap, a repeated chunk
-   * or a wrong checksum changes nothing.
+   * Stores a chunk from a leader. A chunk of a different snapshot restarts the transfer. A gap, a duplicate chunk or a
+   * wrong checksum changes nothing.
    *
-   * `source` identifies the sender of the bytes, for instance by member id and term. Two nodes may have different bytes for a
-   * snapshot of the same last entry, such as a map in another order, and parts of both would make a state that never existed. So
-   * a chunk of another source starts over, too. After a {@link DiskFullError} the leader must start over as well.
+   * `source` identifies the sender, for instance by member id and term. Two nodes may encode the same snapshot
+   * differently (a map in a different order, say), and mixing their chunks would produce a state that never existed. So
+   * a chunk from a different source also restarts the transfer. After a {@link DiskFullError} the leader must start
+   * over as well.
    */
   receiveSnapshotChunk(
     snapshot: SnapshotMeta,
@@ -113,10 +114,10 @@ export interface Storage extends AsyncDisposable {
     source?: string,
   ): Promise<ChunkOutcome>;
 
-  /** Returns figures for `status`. */
+  /** Returns statistics for `status`. */
   status(): StorageStatus;
 
-  /** Returns the bytes in the log of the entries up to `index`. */
+  /** Returns the total size in bytes of the log entries up to `index`. */
   logBytesThrough(index: LogIndex): number;
 
   /** Waits for writes in flight, then releases files and the directory's lock. */

@@ -1,9 +1,10 @@
 /**
- * The sync marker: a file apart from the log with the number of the last durable batch.
+ * The sync marker: a file, separate from the log, that records the number of the last durable batch.
  *
- * A log that lost its last batch looks exactly like one whose last write never finished. The sync marker tells them apart: after
- * the fsync of each batch, storage writes a note to it. The batch does not wait for that. The marker is fsynced
- * {@link flushDelayMs} after the first unflushed note, when a segment is begun, and on closing.
+ * A log that lost its last batch looks exactly like one whose last write never finished. The sync marker distinguishes
+ * the two: after the fsync of each batch, storage writes a record, called a *note*, to the marker. The batch does not
+ * wait for that write. The marker is fsynced {@link flushDelayMs} after the first unflushed note, when a new segment is
+ * started, and on close.
  *
  * ```text
  * sync marker = preamble, then a slot at 512, 1024 and 1536, each a record:
@@ -12,16 +13,16 @@
  *                     last index (u64), last term (u64), currentTerm (u64), votedFor in UTF-8 (empty for no vote)
  * ```
  *
- * The valid slot with the highest batch counts. The slots are used in turn: one has the note flushed last and does not change,
- * one gets new notes, and the third gets them while the second is being flushed.
+ * The valid slot with the highest batch number wins. The slots rotate: one holds the most recently flushed note and is
+ * left untouched, one receives new notes, and the third receives them while the second is being flushed.
  *
- * What a crash leaves: if only the process ended, the last note or the one before. After a power failure, at least the note
- * flushed last. So *a log that ends before the sync marker has lost acknowledged entries*, always. A log with a torn tail that
- * ends at the sync marker or after it has lost at most what was acknowledged since the last flush, and normally nothing. One
- * ambiguity remains: an acknowledged batch that is damaged within {@link flushDelayMs} of a power failure looks like one that
- * never finished.
+ * After a process crash, the marker holds the last note or the one before. After a power failure, it holds at least the
+ * most recently flushed note. So *a log that ends before the sync marker has always lost acknowledged entries*. A log
+ * with a torn tail that ends at or after the sync marker has lost at most the entries acknowledged since the last
+ * flush, and normally nothing. One ambiguity remains: an acknowledged batch that is damaged within {@link flushDelayMs}
+ * of a power failure looks like an unfinished write.
  *
- * A sync marker that is missing or damaged is replaced: the log has all that it says.
+ * A missing or damaged sync marker is recreated from the log.
  *
  * @module
  */
@@ -62,7 +63,7 @@ function syncMarkerFileId(directoryId: string): Uint8Array {
 const textEncoder = new TextEncoder();
 const textDecoder = new TextDecoder();
 
-/** Encodes notes. Encodes votedFor again only when it has changed. */
+/** Encodes notes. Re-encodes votedFor only when it changes. */
 class NoteWriter {
   readonly #records: RecordWriter;
   #votedFor = "";
@@ -75,7 +76,7 @@ class NoteWriter {
 
   /** Returns the record of a note for `offset`; valid until the next call. */
   record(offset: number, { batch, fileId, checksum, last, hardState }: SyncNote): Uint8Array {
-    this.#nameVotedFor(hardState.votedFor ?? "");
+    this.#setVotedFor(hardState.votedFor ?? "");
     const view = this.#view;
     this.#payload.set(fileId);
     view.setUint32(8, checksum);
@@ -87,7 +88,7 @@ class NoteWriter {
     return this.#records.view();
   }
 
-  #nameVotedFor(votedFor: string): void {
+  #setVotedFor(votedFor: string): void {
     if (votedFor === this.#votedFor) return;
     const name = textEncoder.encode(votedFor);
     this.#payload = new Uint8Array(payloadBytes + name.length);
@@ -133,7 +134,7 @@ function newestNote(
   return newest;
 }
 
-/** Reads the newest note of a directory, or null when there is none. Changes nothing. */
+/** Reads the newest note of a directory, or returns null if there is none. Modifies no file. */
 export async function readSyncMarker(
   fileSystem: FileSystem,
   names: readonly string[],
@@ -166,7 +167,7 @@ export class SyncMarker {
   readonly #notes: NoteWriter;
   readonly #clock: Clock;
   readonly #onFailure: (error: unknown) => void;
-  /** Slot for new notes. Never the one with the note flushed last. */
+  /** The slot for new notes; never the one that holds the most recently flushed note. */
   #slot: number;
   /** The latest note, while it waits for a write in flight. */
   #waiting: SyncNote | null = null;
@@ -216,7 +217,7 @@ export class SyncMarker {
     return new SyncMarker(file, 1, directoryId, clock, onFailure);
   }
 
-  /** Notes a batch after its fsync. Does not wait for the write; errors go to `onFailure`. */
+  /** Records a batch after its fsync. Does not wait for the write; errors go to `onFailure`. */
   note(note: SyncNote): void {
     this.#waiting = note;
     this.#dirty = true;

@@ -10,7 +10,7 @@
  * batch   = hardState?, entries*, commit                        batch n+1, n+2, …
  *
  * segmentHeader  [directory id, segment number, base, restart]   base: EntryId of the last entry of the log before the segment;
- *                restart: the log starts over after the base, and earlier segments are void
+ *                restart: the log starts over after the base, and earlier segments are obsolete
  * hardState      [currentTerm, votedFor | null]
  * entries        consecutive entries, one CBOR item after another; if the first index is within the log, they replace its
  *                suffix from there on
@@ -22,30 +22,32 @@
  * of directory id, segment number and the previous segment's last checksum. Each commit record repeats the hard state, for a few
  * bytes. So term and vote are certain even in a log with a hole, as long as any later batch is intact: see `damaged_log.ts`.
  *
- * **Filling may follow the last batch**: bytes FE up to the end of the file, which later batches replace. An fsync of a file that
- * grows must make its new size durable, too, which costs another write to the disk. No record ends in FE, and no disk returns it
- * for what it has lost, unlike zeros. The first release takes filling for a torn tail: it drops it, asking the other members before if its
- * sync marker is behind. In an older segment it would refuse it, so filling is cut off before the next one is begun, and on closing.
+ * **Filler may follow the last batch**: FE bytes up to the end of the file, which later batches overwrite. This
+ * preallocation saves a disk write, because an fsync of a growing file must also persist its new size. No record ends
+ * in FE, and, unlike zeros, no disk returns FE for lost data. The first release treats filler as a torn tail and drops
+ * it, after consulting the other members if its sync marker is behind. It would reject filler in an older segment, so
+ * filler is truncated before the next segment is started, and on close.
  *
- * What a crash leaves at each step:
+ * The state after a crash at each step:
  *
- * - *While a batch is written, before its fsync has returned*: any mixture of its sectors after the last commit record. The batch
- *   was not acknowledged, so it is dropped, unless it is complete: then it counts. Bytes after the last valid commit record are
- *   torn only if no intact record of a *later* batch follows them: batch n+1 is written only after batch n is durable, so such a
- *   record proves that batch n was durable and is now damaged. For the very last batch the log alone cannot tell damage from a
- *   write that never finished: see `sync_marker.ts`.
+ * - *While a batch is being written, before its fsync has returned*: any subset of its sectors follows the last commit
+ *   record. The batch was not acknowledged, so it is dropped unless it is complete. Bytes after the last valid commit
+ *   record count as torn only if no intact record of a *later* batch follows them: batch n+1 is written only after
+ *   batch n is durable, so such a record proves that batch n was durable and is now damaged. For the very last batch,
+ *   the log alone cannot distinguish damage from an unfinished write: see `sync_marker.ts`.
  * - *After the fsync*: the batch is complete.
- * - *After a write that found no room* (`disk_space.ts`): a part of the batch, without its commit record, and so a torn tail. The
- *   log truncates it and is as before; if that fails, the node stops with the torn tail as it is. But a torn tail in any segment
- *   except the newest is damage, and the repeated batch may go to a new one: so the truncation is made durable before a segment is
- *   begun.
- * - *While a segment is begun*: `wal-….tmp`, which the next opening deletes. Preamble and opening batch are written to it and
- *   fsynced before it is renamed, so a segment with its final name always has its opening batch.
- * - *While old segments are deleted*: any of them may remain. The newest run of consecutive numbers counts.
+ * - *After a write to a full disk* (`disk_space.ts`): part of the batch remains without its commit record, which is a
+ *   torn tail. The log truncates it; if that fails, the node stops and leaves the torn tail in place. But a torn tail
+ *   in any segment except the newest counts as damage, and the retried batch may go to a new segment. So the truncation
+ *   is made durable before a segment is started.
+ * - *While a segment is being created*: `wal-….tmp` remains, and is deleted on the next open. The preamble and opening
+ *   batch are written and fsynced before the rename, so a segment with its final name always has its opening batch.
+ * - *While old segments are being deleted*: any of them may remain. Only the newest run of consecutive numbers is read.
  *
- * `wal_recovery.ts` opens the log by these rules. It truncates a torn tail and fsyncs the file before anything is written, so that
- * no later scan finds the old bytes. If no sync marker confirms the fsync of the last batch, it writes that batch again in place
- * and fsyncs it: after a failed fsync the page cache may have bytes that the disk never got.
+ * `wal_recovery.ts` opens the log by these rules. It truncates a torn tail and fsyncs the file before anything is
+ * written, so that no later scan finds the old bytes. If the sync marker does not confirm the fsync of the last batch,
+ * it rewrites that batch in place and fsyncs it: after a failed fsync the page cache may hold bytes that never reached
+ * the disk.
  *
  * @module
  */
@@ -63,27 +65,30 @@ import type { SyncNote } from "./sync_marker.ts";
 
 /** Sizes of segments, in bytes. */
 export interface WalLimits {
-  /** A segment ends once it has this many bytes. */
+  /** The log rolls over to a new segment once the current one has this many bytes. */
   readonly segmentBytes: number;
-  /** After a snapshot, a segment ends if it has at least this many bytes. */
+  /** After a snapshot, the log rolls over if the current segment has at least this many bytes. */
   readonly minimumSegmentBytes: number;
 }
 
 /**
- * A log with frequent snapshots takes about `minimumSegmentBytes` on disk. Beginning a segment costs about as much as a small
- * snapshot.
+ * A log with frequent snapshots takes about `minimumSegmentBytes` on disk. Starting a segment costs about as much as a
+ * small snapshot.
  */
 const defaultLimits: WalLimits = { segmentBytes: 16 * 1024 * 1024, minimumSegmentBytes: 4 * 1024 };
-/** Largest possible segment: Balsa's batches are far smaller. */
+/** Upper bound on the size of a segment. Real segments stay far below it. */
 const maxSegmentBytes = 1024 * 1024 * 1024;
-const fillingByte = 0xfe;
-/** What is written ahead at a time. */
-const filling = new Uint8Array(64 * 1024).fill(fillingByte);
-/** No filling follows a longer batch, whose fsync takes long anyway, in bytes. */
+const fillerByte = 0xfe;
+/** The filler that one preallocation writes. */
+const filler = new Uint8Array(64 * 1024).fill(fillerByte);
+/** No space is preallocated after a batch of more than this many bytes, because its fsync is slow anyway. */
 const longBatchBytes = 8 * 1024;
-/** Nor is there any until a segment has so many times its least size: a log that is kept short begins new ones all the time. */
-const shortSegments = 4;
-/** An entries record ends once its payload has this many bytes. */
+/**
+ * Preallocation starts once a segment reaches this multiple of its minimum size, because a short log rolls over
+ * constantly.
+ */
+const preallocationThreshold = 4;
+/** A new entries record is started once the payload has this many bytes. */
 const entriesRecordBytes = 256 * 1024;
 
 /** A segment of the log. */
@@ -115,10 +120,10 @@ interface WalStart {
   readonly tail: LogTail;
 }
 
-/** Gets index and encoded size of each entry written. */
+/** Receives the index and encoded size of each entry written. */
 type SizeListener = (index: number, bytes: number) => void;
 
-/** The open log. One {@link write} at a time. */
+/** The open log. Only one {@link write} may be in flight at a time. */
 export class Wal {
   readonly #fileSystem: FileSystem;
   readonly #directoryId: string;
@@ -129,7 +134,7 @@ export class Wal {
   #file: StorageFile;
   /** Offset of the next batch: >= preambleBytes. */
   #offset: number;
-  /** Where the file ends: >= #offset, with filling in between. Infinity once there was no room for more of it. */
+  /** The end of the file: >= #offset, with filler in between. Infinity after preallocation failed on a full disk. */
   #end: number;
   /** Checksum of the last commit record. */
   #checksum: number;
@@ -138,9 +143,9 @@ export class Wal {
   /** The last entry of the log. */
   #last: EntryId;
   #hardState: HardState;
-  #rollWanted = false;
+  #isRollRequested = false;
   /** Whether the file was truncated and not synced since. */
-  #isCut = false;
+  #hasUnsyncedTruncation = false;
 
   private constructor(
     fileSystem: FileSystem,
@@ -170,7 +175,7 @@ export class Wal {
     return writeLog(fileSystem, directoryId, { number: 1, batch: 1 }, log);
   }
 
-  /** Opens a log that `recoverLog` has read and `settleTail` has settled. */
+  /** Opens a log that `recoverLog` has read and `repairTail` has repaired. */
   static async open(
     fileSystem: FileSystem,
     directoryId: string,
@@ -191,14 +196,14 @@ export class Wal {
   }
 
   /**
-   * Makes a batch durable. Resolves to whether a new segment was begun for it. `onSize` is called for each entry before the
-   * write, so that sizes are right as soon as it resolves. After a DiskFullError the log is unchanged, and the next batch must be
-   * the same.
+   * Makes a batch durable. Resolves to whether a new segment was started for it. `onSize` is called for each entry
+   * before the write, so that the sizes are correct as soon as it resolves. After a DiskFullError the log is unchanged,
+   * and the next batch must be the same.
    */
   async write(batch: WriteBatch, onSize: SizeListener): Promise<boolean> {
     this.#check(batch);
-    if (batch.logStart !== null || this.#rollWanted || this.#offset >= this.#limits.segmentBytes) {
-      await this.#begin(batch, onSize);
+    if (batch.logStart !== null || this.#isRollRequested || this.#offset >= this.#limits.segmentBytes) {
+      await this.#startSegment(batch, onSize);
       return true;
     }
     const last = lastOf(batch.entries) ?? this.#last;
@@ -209,19 +214,22 @@ export class Wal {
     try {
       await this.#file.write(this.#offset, records.view());
     } catch (error) {
-      throw await this.#takeBack(error);
+      throw await this.#rollBack(error);
     }
-    if (this.#offset + records.length > this.#end) await this.#writeAhead(records.length);
+    if (this.#offset + records.length > this.#end) await this.#preallocate(records.length);
     await this.#file.sync();
-    this.#isCut = false;
+    this.#hasUnsyncedTruncation = false;
     this.#offset += records.length;
-    this.#hasWritten(records, last, hardState);
+    this.#advance(records, last, hardState);
     return false;
   }
 
-  /** Begins a new segment with the next batch, so that old ones can be deleted; not if the current one is very small. */
+  /**
+   * Makes the next batch start a new segment, so that old ones can be deleted. Ignored if the current segment is very
+   * small.
+   */
   requestRoll(): void {
-    if (this.#offset >= this.#limits.minimumSegmentBytes) this.#rollWanted = true;
+    if (this.#offset >= this.#limits.minimumSegmentBytes) this.#isRollRequested = true;
   }
 
   /** Deletes segments without entries after `index`. A crash at any moment leaves a readable log. */
@@ -233,7 +241,7 @@ export class Wal {
     await this.#removeOldest(covered);
   }
 
-  /** Cuts off the filling. Call it before {@link close}, unless a write has failed. */
+  /** Truncates the filler. Call it before {@link close}, unless a write has failed. */
   async trim(): Promise<void> {
     if (this.#end > this.#offset) await this.#truncate();
   }
@@ -252,27 +260,27 @@ export class Wal {
     let expected = first.index;
     for (const { index } of batch.entries) {
       const slot = expected++;
-      invariant(index === slot, () => `entry ${index} is in the place of entry ${slot}`);
+      invariant(index === slot, () => `entry ${index} is where entry ${slot} belongs`);
     }
   }
 
-  /** Removes a write that found no room. Returns the error to throw. */
-  async #takeBack(error: unknown): Promise<unknown> {
+  /** Rolls back a write that failed on a full disk. Returns the error to throw. */
+  async #rollBack(error: unknown): Promise<unknown> {
     const failure = writeFailure(this.#fileSystem.directory, error);
     if (!(failure instanceof DiskFullError)) return failure;
     await this.#truncate();
     return failure;
   }
 
-  /** Writes filling behind a batch of so many bytes, which has made the file longer. Without room for it there is none. */
-  async #writeAhead(batchBytes: number): Promise<void> {
+  /** Writes filler after a batch of `batchBytes` that has extended the file. Gives up if the disk is full. */
+  async #preallocate(batchBytes: number): Promise<void> {
     this.#end = this.#offset + batchBytes;
     const { segmentBytes, minimumSegmentBytes } = this.#limits;
-    if (batchBytes > longBatchBytes || this.#end < shortSegments * minimumSegmentBytes) return;
+    if (batchBytes > longBatchBytes || this.#end < preallocationThreshold * minimumSegmentBytes) return;
     try {
-      const ahead = filling.subarray(0, segmentBytes);
-      await this.#file.write(this.#end, ahead);
-      this.#end += ahead.length;
+      const chunk = filler.subarray(0, segmentBytes);
+      await this.#file.write(this.#end, chunk);
+      this.#end += chunk.length;
     } catch (error) {
       const failure = writeFailure(this.#fileSystem.directory, error);
       if (!(failure instanceof DiskFullError)) throw failure;
@@ -280,24 +288,25 @@ export class Wal {
     }
   }
 
-  /** Ends the file after the last batch. */
+  /** Truncates the file after the last batch. */
   async #truncate(): Promise<void> {
     await this.#file.truncate(this.#offset);
     this.#end = this.#offset;
-    this.#isCut = true;
+    this.#hasUnsyncedTruncation = true;
   }
 
-  /** Begins a segment with `batch` as its opening batch. If the batch has a `logStart`, the log starts over there. */
-  async #begin({ hardState, logStart, entries }: WriteBatch, onSize: SizeListener): Promise<void> {
+  /** Starts a segment with `batch` as its opening batch. If the batch has a `logStart`, the log restarts there. */
+  async #startSegment({ hardState, logStart, entries }: WriteBatch, onSize: SizeListener): Promise<void> {
     const base = logStart === null ? this.#last : logStart.last;
     const number = (this.#segments[this.#segments.length - 1]?.number ?? 0) + 1;
     const header: SegmentHeader = { directoryId: this.#directoryId, number, base, restart: logStart !== null };
-    // Old segments are deleted, so the new one must have term and vote.
+    // Old segments will be deleted, so the new one must contain the term and vote.
     const opening = { hardState: hardState ?? this.#hardState, entries };
-    // Only the newest segment may end in a torn batch or filling: truncated bytes must not reappear after a crash once this one is old.
+    // Only the newest segment may end in a torn batch or filler, so the truncation must be durable before the next
+    // segment exists.
     await this.trim();
-    if (this.#isCut) await this.#file.sync();
-    this.#isCut = false;
+    if (this.#hasUnsyncedTruncation) await this.#file.sync();
+    this.#hasUnsyncedTruncation = false;
     const records = await createSegment(this.#fileSystem, header, opening, this.#batch + 1, this.#checksum, onSize);
 
     const file = await this.#fileSystem.open(segmentName(number), { isUrgent: true });
@@ -306,13 +315,13 @@ export class Wal {
     this.#segments.push({ number, base });
     this.#records = records;
     this.#offset = this.#end = preambleBytes + records.length;
-    this.#hasWritten(records, lastOf(entries) ?? base, opening.hardState);
-    this.#rollWanted = false;
-    // Segments before a new start of the log are void.
+    this.#advance(records, lastOf(entries) ?? base, opening.hardState);
+    this.#isRollRequested = false;
+    // Segments before a restart of the log are obsolete.
     if (header.restart) await this.#removeOldest(this.#segments.length - 1);
   }
 
-  #hasWritten(records: RecordWriter, last: EntryId, hardState: HardState): void {
+  #advance(records: RecordWriter, last: EntryId, hardState: HardState): void {
     this.#checksum = records.checksum;
     this.#batch++;
     this.#last = last;
@@ -338,7 +347,9 @@ export async function writeLog(
   await createSegment(fileSystem, { directoryId, number, base, restart: true }, opening, batch, 0, () => {});
 }
 
-/** What the opening batch of a segment has: term and vote always, since the segments before it will be deleted. */
+/**
+ * The content of a segment's opening batch. It always has the term and vote, because earlier segments will be deleted.
+ */
 interface OpeningBatch {
   readonly hardState: HardState;
   readonly entries: readonly Entry[];
@@ -418,7 +429,7 @@ function appendBatch(
   records.append(recordTypes.commit, number, cbor.view());
 }
 
-/** Returns index and term of the last entry, or null. */
+/** Returns the index and term of the last entry, or null. */
 function lastOf(entries: readonly Entry[]): EntryId | null {
   const last = entries[entries.length - 1];
   return last === undefined ? null : { index: last.index, term: last.term };
@@ -430,7 +441,7 @@ export interface SegmentHeader {
   readonly directoryId: string;
   /** 1 for the first segment; consecutive. */
   readonly number: number;
-  /** The last entry of the log when the segment was begun. */
+  /** The last entry of the log when the segment was started. */
   readonly base: EntryId;
   /** Whether the log starts over after `base`. */
   readonly restart: boolean;
@@ -440,7 +451,7 @@ export interface SegmentHeader {
 export interface Commit {
   /** Offset of the batch in its file. */
   readonly start: number;
-  /** Records of the batch, without the commit record. */
+  /** Number of records in the batch, excluding the commit record. */
   readonly records: number;
   /** The last entry of the log after the batch. */
   readonly last: EntryId;
@@ -453,15 +464,14 @@ export function segmentName(number: number): string {
   return `wal-${String(number).padStart(12, "0")}.log`;
 }
 
-/** Returns the numbers of the segments among the names of files, ascending. */
+/** Returns the numbers of the segments among the file names, in ascending order. */
 export function segmentNumbers(names: readonly string[]): number[] {
   const numbers = names.flatMap((name) => /^wal-(\d{12})\.log$/.exec(name)?.[1] ?? []).map(Number);
   return numbers.sort((a, b) => a - b);
 }
 
 /**
- * Reads a whole segment, without the filling at its end. Throws for one larger than any can be before it allocates
- * memory.
+ * Reads a whole segment without its trailing filler. Throws before allocating memory if the file is impossibly large.
  */
 export async function readSegment(fileSystem: FileSystem, number: number): Promise<Uint8Array> {
   const name = segmentName(number);
@@ -474,14 +484,14 @@ export async function readSegment(fileSystem: FileSystem, number: number): Promi
     }
     const bytes = await file.read(0, size);
     let end = bytes.length;
-    while (bytes[end - 1] === fillingByte) end--;
+    while (bytes[end - 1] === fillerByte) end--;
     return bytes.subarray(0, end);
   } finally {
     file.close();
   }
 }
 
-/** Returns the file id of a segment. No other file has it, in this directory or another one. */
+/** Returns the file id of a segment, which is unique across files and directories. */
 export function segmentFileId(directoryId: string, number: number, previousChecksum: number): Uint8Array {
   return makeFileId(checksumOfText(`${directoryId} ${number} ${previousChecksum}`), number);
 }

@@ -1,10 +1,10 @@
 /**
- * Reads the log of a data directory on opening, by the rules in `wal.ts`, and checks it against the sync marker. Each segment is
- * scanned for batches, and what follows the last one is told apart: a write that a crash interrupted, or damage. Then the batches
- * are replayed, segment after segment.
+ * Reads the log of a data directory on open, by the rules in `wal.ts`, and checks it against the sync marker. Each
+ * segment is scanned for batches, and any bytes after the last batch are classified as either a torn write or damage.
+ * The batches are then replayed in segment order.
  *
- * Reading changes nothing; {@link settleTail} then cleans up the log's end after a crash, once all other files of the directory
- * have proved intact.
+ * Reading modifies no file. {@link repairTail} cleans up the end of the log after a crash, once all other files of the
+ * directory have proved intact.
  *
  * @module
  */
@@ -58,7 +58,7 @@ export interface TornTail {
   readonly reason: string;
 }
 
-/** The log on opening. */
+/** The log as read on open. */
 export interface RecoveredLog {
   /** The newest run of segments with consecutive numbers. */
   readonly segments: readonly SegmentInfo[];
@@ -68,17 +68,17 @@ export interface RecoveredLog {
   readonly image: LogImage;
   /** Its last entry. */
   readonly last: EntryId;
-  /** The hard state written last. */
+  /** The most recently written hard state. */
   readonly hardState: HardState;
   /** The end of the log. */
   readonly tail: LogTail;
   /** The last batch, if the sync marker does not confirm its fsync; else null. */
   readonly unproven: { readonly offset: number; readonly bytes: Uint8Array } | null;
-  /** What a crash left after the last batch, or null. */
+  /** The torn write after the last batch, or null. */
   readonly torn: TornTail | null;
 }
 
-/** Reads the log. `syncMarker` is the newest note, or null. Changes nothing. */
+/** Reads the log without modifying it. `syncMarker` is the newest note, or null. */
 export async function recoverLog(
   fileSystem: FileSystem,
   names: readonly string[],
@@ -144,10 +144,10 @@ function checkSyncMarker(
 }
 
 /**
- * Truncates a torn tail, writes an unproven last batch again, and makes the log durable as it was read: a crash of the process
- * alone may leave bytes in the page cache that were never fsynced.
+ * Truncates a torn tail, rewrites an unproven last batch, and makes the log durable as it was read: a process crash may
+ * leave bytes in the page cache that were never fsynced.
  */
-export async function settleTail(fileSystem: FileSystem, log: RecoveredLog): Promise<void> {
+export async function repairTail(fileSystem: FileSystem, log: RecoveredLog): Promise<void> {
   const newest = log.segments[log.segments.length - 1];
   if (newest === undefined) return;
   const file = await fileSystem.open(segmentName(newest.number));
@@ -160,7 +160,7 @@ export async function settleTail(fileSystem: FileSystem, log: RecoveredLog): Pro
   }
 }
 
-/** Replays segment after segment. */
+/** Replays segments in order. */
 class Replay {
   readonly segments: SegmentInfo[] = [];
   image = new LogImage(zeroEntryId);
@@ -195,9 +195,9 @@ class Replay {
     if (record === undefined || record.type !== recordTypes.segmentHeader) throw broken("it has no header");
     const header = this.#decode(file, opening.start, () => readSegmentHeader(record.payload));
     if (header.directoryId !== this.#directoryId) throw broken("it was written for another directory");
-    if (header.number !== number) throw broken(`it is segment ${header.number} under the name of another`);
+    if (header.number !== number) throw broken(`it is segment ${header.number}, which does not match its name`);
     const expectedId = segmentFileId(header.directoryId, number, record.previousChecksum);
-    if (!equalsAt(scanned.fileId, 0, expectedId)) throw broken("its file id is not its own");
+    if (!equalsAt(scanned.fileId, 0, expectedId)) throw broken("its file id does not match its header");
     if (this.segments.length > 0) {
       if (record.previousChecksum !== this.tail.checksum || record.sequence !== this.tail.batch + 1) {
         const end = `batch ${this.tail.batch} at offset ${this.tail.offset} of ${segmentName(number - 1)}`;
@@ -219,7 +219,7 @@ class Replay {
           case recordTypes.entries:
             return this.image.append(record.payload);
           default:
-            return `a record of type ${record.type}, which a log does not have`;
+            return `a record of type ${record.type}, which does not belong in a log`;
         }
       });
       if (broken !== null) throw corruptError(this.#directory, file, batch.start, broken);
@@ -267,18 +267,18 @@ export interface SizedEntry {
   readonly bytes: number;
 }
 
-/** How the log continues a snapshot. */
+/** How the log relates to a snapshot. */
 type Continuation =
   /** The log has the snapshot's last entry; `suffix` are the entries after it. */
   | { readonly kind: "continues"; readonly suffix: readonly SizedEntry[] }
-  /** The log ends before the snapshot or has another history: the snapshot replaces it. */
+  /** The log ends before the snapshot or conflicts with it: the snapshot replaces the log. */
   | { readonly kind: "replaced" }
   /** The log begins after the snapshot: entries are missing. */
   | { readonly kind: "gap" };
 
 /** The replayed log: consecutive entries after a base. */
 class LogImage {
-  /** The last entry before the log; its term is null when no kept segment has it. */
+  /** The last entry before the log; its term is null if no retained segment has it. */
   #base: { readonly index: LogIndex; readonly term: Term | null };
   #entries: SizedEntry[] = [];
 
@@ -305,7 +305,7 @@ class LogImage {
     this.#entries = [];
   }
 
-  /** Appends the entries of one record, replacing those that they overlap. Returns what is wrong with them, or null. */
+  /** Appends the entries of one record, replacing those that they overlap. Returns a validation error, or null. */
   append(payload: Uint8Array): string | null {
     // One copy for all entries of the record, so that they do not keep the whole segment's bytes alive.
     const bytes = payload.slice();
@@ -323,7 +323,7 @@ class LogImage {
     return null;
   }
 
-  /** Returns how the log continues a snapshot (paper, section 7: entries after the snapshot's last one are kept). */
+  /** Returns how the log relates to a snapshot (paper, section 7: entries after the snapshot's last one are kept). */
   continuationOf(snapshot: SnapshotMeta): Continuation {
     const { index, term } = snapshot.last;
     if (index < this.#base.index) return { kind: "gap" };

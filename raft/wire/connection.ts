@@ -1,12 +1,12 @@
 /**
- * A connection that carries frames. It cuts the stream into frames, enforces the timeouts, and sends and expects pings.
- * The {@link ConnectionHandler} interprets the frames.
+ * A connection that carries frames. It splits the stream into frames, enforces the timeouts, and sends and expects
+ * pings. The {@link ConnectionHandler} interprets the frames.
  *
- * {@link dial} is the connecting side of the handshake: it connects, sends a hello and checks the reply. The accepting side is
- * in `listener.ts`.
+ * {@link dial} is the connecting side of the handshake: it connects, sends a hello and checks the reply. The accepting
+ * side is in `listener.ts`.
  *
- * Time is counted in ticks of one slow timer for all connections instead of reading the clock for every chunk. That is cheaper,
- * and a process that was suspended for a minute does not conclude that all others are dead.
+ * Time is counted in ticks of one coarse timer shared by all connections, instead of by reading the clock for every
+ * chunk. This is cheaper, and a process that was suspended for a minute does not conclude that all its peers are dead.
  *
  * @module
  */
@@ -25,7 +25,7 @@ export interface ConnectionHandler {
    * during the call. Throwing a {@link CborError} closes the connection.
    */
   frame(item: Uint8Array, isOwn: boolean): void;
-  /** The connection has ended. Called exactly once; for `isFinished` see `SocketHandler.closed`. */
+  /** The connection has closed. Called exactly once; for `isFinished` see `SocketHandler.closed`. */
   closed(reason: string, isFinished?: boolean): void;
 }
 
@@ -39,7 +39,10 @@ export interface ConnectionTerms {
   readonly idleTimeoutMs: number;
   /** Milliseconds that one frame may take before the connection is closed. */
   readonly frameTimeoutMs: number;
-  /** A frame may take longer if it arrives at this pace, in bytes per millisecond; Infinity if it may not. */
+  /**
+   * A frame may take longer if it arrives at least at this rate, in bytes per millisecond; Infinity allows no extra
+   * time.
+   */
   readonly minBytesPerMs: number;
 }
 
@@ -54,7 +57,7 @@ export class Connection {
   #handler: ConnectionHandler;
   #isOpen = true;
   /** Set once {@link ConnectionHandler.closed} was called. */
-  #isToldClosed = false;
+  #hasNotifiedClosed = false;
   #closeReason = "";
   #isPaused = false;
   #receivedBytes = 0;
@@ -84,7 +87,7 @@ export class Connection {
     return this.#socket.remoteAddress;
   }
 
-  /** Whether the other side's certificate is one for clients only; undefined without TLS. See {@link Socket.isOnlyClient}. */
+  /** Whether the other side has a client-only certificate; undefined without TLS. See {@link Socket.isOnlyClient}. */
   get isOnlyClient(): boolean | undefined {
     return this.#socket.isOnlyClient;
   }
@@ -94,12 +97,12 @@ export class Connection {
     return this.#isOpen;
   }
 
-  /** Why the connection ended; empty while it is open. */
+  /** Why the connection closed; empty while it is open. */
   get closeReason(): string {
     return this.#closeReason;
   }
 
-  /** Bytes received so far: while they grow, the other side is alive, even in the middle of a long frame. */
+  /** Bytes received so far. While this grows, the other side is alive, even in the middle of a long frame. */
   get receivedBytes(): number {
     return this.#receivedBytes;
   }
@@ -109,20 +112,20 @@ export class Connection {
     return this.#socket.queuedBytes;
   }
 
-  /** Ends the handshake. From now on `terms` apply and frames go to `handler`. */
+  /** Completes the handshake. From now on `terms` apply and frames go to `handler`. */
   open(terms: ConnectionTerms, handler: ConnectionHandler): void {
     this.#handler = handler;
-    // The connection ended before this call, so only the handshake's handler was called.
-    if (this.#isToldClosed) queueMicrotask(() => handler.closed(this.#closeReason));
+    // The connection closed before this call, so only the handshake's handler was notified.
+    if (this.#hasNotifiedClosed) queueMicrotask(() => handler.closed(this.#closeReason));
     if (!this.#isOpen) return;
     this.#assembler.maxFrameBytes = terms.maxFrameBytes;
     this.#timer.cancel();
     const checkMs = terms.keepaliveMs / checksPerKeepalive;
-    // The sockets decide whether the process may end.
+    // The sockets keep the process alive, not this timer.
     this.#timer = SharedTimer.of(this.#clock, checkMs, "unref").add(() => this.#check(terms, checkMs));
   }
 
-  /** Lets the process end while the connection is open. Who waits for something that comes on it has a timer. */
+  /** Lets the process exit while the connection is open. A caller that waits for a frame must hold its own timer. */
   unref(): void {
     this.#socket.unref?.();
   }
@@ -159,7 +162,7 @@ export class Connection {
 
   #closed(reason: string, isFinished?: boolean): void {
     this.#stop(reason);
-    this.#isToldClosed = true;
+    this.#hasNotifiedClosed = true;
     this.#handler.closed(reason, isFinished);
   }
 
@@ -222,7 +225,7 @@ export type DialOutcome =
   /** The node refused the connection, or is not the intended one. `reply` is its reply, if it could be decoded. */
   | { readonly kind: "refused"; readonly reason: string; readonly reply?: HelloReply };
 
-/** Returns the terms for the side that dialled. It never closes an idle connection. */
+/** Returns the limits and timeouts for the dialling side, which never closes an idle connection. */
 export function diallerTerms(role: "peer" | "client", limits: WireLimits): ConnectionTerms {
   return role === "peer"
     ? {
@@ -262,7 +265,7 @@ export async function dial(network: Network, address: string, options: DialOptio
         reason: `Cannot send a token to ${address} without TLS: it could be read in transit`,
       };
     }
-    return await shakeHands(socket, address, options, attempt.signal);
+    return await handshake(socket, address, options, attempt.signal);
   } catch (error) {
     signal?.throwIfAborted();
     const reason = error instanceof Error ? error.message : String(error);
@@ -273,12 +276,12 @@ export async function dial(network: Network, address: string, options: DialOptio
   }
 }
 
-function shakeHands(socket: Socket, address: string, options: DialOptions, signal: AbortSignal): Promise<DialOutcome> {
+function handshake(socket: Socket, address: string, options: DialOptions, signal: AbortSignal): Promise<DialOutcome> {
   const { hello, clock, limits } = options;
   return new Promise((resolve) => {
     const connection = new Connection(socket, clock, limits, {
       frame(item) {
-        const outcome = judge(item, address, hello, connection);
+        const outcome = checkHelloReply(item, address, hello, connection);
         if (outcome.kind !== "connected") connection.close(outcome.reason);
         end(outcome);
       },
@@ -295,7 +298,7 @@ function shakeHands(socket: Socket, address: string, options: DialOptions, signa
   });
 }
 
-function judge(item: Uint8Array, address: string, hello: Hello, connection: Connection): DialOutcome {
+function checkHelloReply(item: Uint8Array, address: string, hello: Hello, connection: Connection): DialOutcome {
   const answer = decodeHelloReply(item);
   switch (answer.kind) {
     case "foreign":

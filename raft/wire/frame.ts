@@ -1,7 +1,7 @@
 /**
- * Frames separate the items of a byte stream. This page and the following describe the whole protocol, byte by byte:
- * `hello.ts` the handshake, `message_codec.ts` the messages between peers, `rpc.ts` requests and replies,
- * `encoding/cbor.ts` the encoding, `encoding/entry_codec.ts` the log entries.
+ * Frames delimit the items of a byte stream. This file and the following ones describe the whole protocol, byte by
+ * byte: `hello.ts` (the handshake), `message_codec.ts` (messages between peers), `rpc.ts` (requests and replies),
+ * `encoding/cbor.ts` (the encoding) and `encoding/entry_codec.ts` (log entries).
  *
  * ```text
  * stream = frame frame frame …                        in both directions of a TCP connection
@@ -17,28 +17,28 @@
  * After the handshake, each side sends a ping when it has sent nothing for the keepalive interval: 20 s with clients, 1.5 s
  * between peers. It closes a connection on which nothing has arrived for twice as long. A ping has no reply.
  *
- * After the handshake, every item but a ping ends in a checksum. TCP's own has 16 bits and is recomputed by every device that
- * rewrites packets. A flipped bit that it misses would become part of the replicated log.
+ * After the handshake, every item except a ping ends in a checksum. The TCP checksum has only 16 bits and is recomputed
+ * by every device that rewrites packets. A flipped bit that it misses would become part of the replicated log.
  *
- * There are no error frames after the handshake. A side that sends a frame that is too long, takes too long (30 s, and 1 s more for each 50 kB), is not of
- * the strict subset or is not allowed for its role is disconnected.
+ * There are no error frames after the handshake. A side is disconnected if it sends a frame that is too long, takes too
+ * long (30 s, plus 1 s per 50 kB), is outside the strict subset, or is not allowed for its role.
  *
- * The length is checked against the limit first. Memory is allocated for the bytes that have arrived, never for the declared
- * length.
+ * The length is checked against the limit first. Memory is allocated for the bytes that have arrived, never for the
+ * declared length.
  *
- * Between peers, short messages go ahead of long ones, which are sent in parts if the other side's hello has version
- * {@link partsVersion} or later:
+ * Between peers, short messages overtake long ones. Long messages are sent in parts if the other side's hello has
+ * version {@link partsVersion} or later:
  *
  * ```text
  * part          = [offset, length, bytes data, checksum]     one part of a message's item
  *   offset        unsigned: where `data` begins in that item
  *   length        unsigned: length of the whole item in bytes
- * numberedPing  = [number]                                   unsigned; the receiver sends the same item back at once
+ * numberedPing  = [number]                                   unsigned; the receiver echoes the item immediately
  * ```
  *
- * The parts of a message follow each other by offset, and other frames may come in between. A part that does not continue
- * the one before ends that message, which is then lost. The sender learns from the answers to its pings how much has arrived,
- * and how fast: see `outbox.ts`.
+ * The parts of a message are sent in offset order, and other frames may be interleaved with them. If a part does not
+ * continue the previous one, the incomplete message is dropped. The sender uses the replies to its pings to measure how
+ * much has arrived, and how fast: see `outbox.ts`.
  *
  * @module
  */
@@ -56,10 +56,10 @@ const firstPartBytes = 4096;
 /** Memory for frames that wait to be sent. */
 const framePool = new Pool();
 
-/** The frame that only shows that its sender is alive. */
+/** The keepalive frame. */
 export const pingFrame: Uint8Array = Uint8Array.of(0, 0, 0, 1, 0x80);
 
-/** Returns whether `item` is that of {@link pingFrame}. */
+/** Returns whether `item` is the item of {@link pingFrame}. */
 export function isPing(item: Uint8Array): boolean {
   return item.length === 1 && item[0] === 0x80;
 }
@@ -109,7 +109,7 @@ export function describeFrameProblem(problem: FrameProblem): string {
  */
 type FrameReceiver = (item: Uint8Array, isOwn: boolean) => void;
 
-/** Cuts a byte stream into frames. An item that lies within one chunk is not copied. */
+/** Splits a byte stream into frames. An item that lies within one chunk is not copied. */
 export class FrameAssembler {
   /** Longest item accepted. May be changed between frames, as after the handshake. */
   maxFrameBytes: number;
@@ -199,7 +199,9 @@ export class FrameAssembler {
     return end;
   }
 
-  /** Returns the buffer with room for `more` bytes. It doubles, so that a frame of n bytes copies at most 2 n bytes. */
+  /**
+   * Returns a buffer with space for `more` bytes. Its size doubles, so that a frame of n bytes copies at most 2n bytes.
+   */
   #grow(more: number): Uint8Array {
     const part = this.#part;
     const needed = this.#partBytes + more;
@@ -219,12 +221,12 @@ export class FrameAssembler {
   }
 }
 
-/** Writes the last element of the item that began at `start`: the checksum of all its bytes before. */
+/** Writes the last element of the item that starts at `start`: the checksum of all its preceding bytes. */
 export function writeChecksum(writer: CborWriter, start: number): void {
   writer.integer(crc32(writer.view().subarray(start)));
 }
 
-/** Reads the last element of `item` and compares it. Throws {@link CborError} when they differ. */
+/** Reads and verifies the checksum at the end of `item`. Throws {@link CborError} on a mismatch. */
 export function readChecksum(reader: CborReader, item: Uint8Array): void {
   const computed = crc32(item.subarray(0, reader.offset));
   if (reader.unsigned() !== computed) throw new CborError("wrong checksum: it was damaged in transit");
@@ -234,11 +236,11 @@ export function readChecksum(reader: CborReader, item: Uint8Array): void {
 /** Shared by all calls, which are synchronous. */
 const sharedWriter = new CborWriter(64 * 1024);
 
-/** First bytes of the arrays of one and of four elements. Every message has more. */
+/** The initial bytes of arrays of one and of four elements. Every Raft message has more elements. */
 const arrayOfOne = 0x81;
 const arrayOfFour = 0x84;
 
-/** Returns a ping with a number as a frame. */
+/** Encodes a numbered ping as a frame. */
 export function encodeNumberedPing(number: number): Uint8Array {
   startFrame(sharedWriter);
   sharedWriter.array(1);
@@ -256,7 +258,7 @@ export function numberOfPing(item: Uint8Array): number | null {
   return number;
 }
 
-/** Returns the bytes of `item` from `offset` to `end` as the frame of a part. */
+/** Encodes the bytes of `item` from `offset` to `end` as a part frame. */
 export function encodePart(item: Uint8Array, offset: number, end: number): Uint8Array {
   startFrame(sharedWriter);
   sharedWriter.array(4);
@@ -272,7 +274,7 @@ export function isPart(item: Uint8Array): boolean {
   return item[0] === arrayOfFour;
 }
 
-/** Joins the parts of messages. */
+/** Reassembles messages from their parts. */
 export class PartAssembler {
   readonly #maxBytes: number;
   /** Copies of the parts so far; #offset is the sum of their lengths. */
@@ -281,7 +283,7 @@ export class PartAssembler {
   /** Length of the message that they belong to. */
   #length = 0;
 
-  /** Refuses messages of more than `maxBytes`. */
+  /** Rejects messages of more than `maxBytes`. */
   constructor(maxBytes: number) {
     this.#maxBytes = maxBytes;
   }
@@ -298,9 +300,9 @@ export class PartAssembler {
       throw new CborError("a part that is not within its message");
     }
     if (length > this.#maxBytes) throw new CborError(`a message of ${length} bytes: ${this.#maxBytes} is the limit`);
-    if (offset === 0) this.#begin(length);
+    if (offset === 0) this.#reset(length);
     if (offset !== this.#offset || length !== this.#length) {
-      this.#begin(0);
+      this.#reset(0);
       return null;
     }
     this.#parts.push(data.slice());
@@ -308,15 +310,15 @@ export class PartAssembler {
     if (this.#offset < length) return null;
     const item = new Uint8Array(length);
     let at = 0;
-    for (const one of this.#parts) {
-      item.set(one, at);
-      at += one.length;
+    for (const stored of this.#parts) {
+      item.set(stored, at);
+      at += stored.length;
     }
-    this.#begin(0);
+    this.#reset(0);
     return item;
   }
 
-  #begin(length: number): void {
+  #reset(length: number): void {
     this.#parts = [];
     this.#offset = 0;
     this.#length = length;

@@ -1,6 +1,6 @@
 /**
- * The handshake. The side that connected sends a hello as its first frame, and the other side replies with a helloReply.
- * Frames of the connection's role follow after that.
+ * The handshake. The connecting side sends a hello as its first frame, and the other side answers with a helloReply.
+ * The frames that follow depend on the connection's role.
  *
  * ```text
  * hello      = [magic, version, clusterName, role, nodeId, targetNodeId, clusterId, run, address, token]
@@ -11,8 +11,8 @@
  *   nodeId       text, the sender's member id; "" if it has none, as a client
  *   targetNodeId text, the intended member; "" for any, which a peer must not send
  *   clusterId    text, the id of the sender's cluster; "" for none
- *   run          unsigned, random at each start of a process: tells apart two processes with one member id
- *   address      text, the sender's own address; "" if it gives none
+ *   run          unsigned, chosen at random when a process starts: distinguishes two processes with the same member id
+ *   address      text, the sender's address; "" if not provided
  *   token        text, grants the sender's permissions (`service/tokens.ts`); omitted if there is none
  *
  * helloReply = [magic, version, clusterName, nodeId, errorCode, message, clusterId, [address, …], origin]
@@ -20,17 +20,17 @@
  *   version      unsigned, the version that the replying node supports
  *   clusterName  text, the name of its cluster
  *   nodeId       text, its member id
- *   errorCode    text, "" when the connection is accepted, otherwise one of HelloErrorCode; the connection then ends
- *   message      text, the error in words, "" when accepted
- *   clusterId    text, the id of its cluster; "" while it is in none
+ *   errorCode    text, "" when the connection is accepted, otherwise a HelloErrorCode, and the connection is closed
+ *   message      text, the error message, "" when accepted
+ *   clusterId    text, the id of its cluster; "" until it has joined one
  *   address      for a client, the addresses of the cluster's members; otherwise none
- *   origin       the clusters that the node's own continues (`encoding/origin_codec.ts`); omitted if there are none. Nodes of the
+ *   origin       the predecessors of its cluster (`encoding/origin_codec.ts`); omitted if there are none. Nodes of the
  *                first release skip it
  * ```
  *
- * Both are frames of at most 4096 bytes. All fields keep their places in later versions, which may add others after them; those
- * are skipped. The newer side refuses a version that is too old for it. A first frame that does not begin with the magic gets no
- * reply: its sender does not speak this protocol.
+ * Both are frames of at most 4096 bytes. Later versions keep all fields in place and may append more, which older
+ * versions skip. The newer side rejects a version that is too old for it. A first frame that does not begin with the
+ * magic gets no reply, because its sender does not speak this protocol.
  *
  * @module
  */
@@ -57,7 +57,7 @@ const maxTextLength = 512;
 /** The purpose of a connection. */
 export type ConnectionRole = "peer" | "member" | "client";
 
-/** Identifies the node or client that connects, and the node that it wants. */
+/** Identifies the connecting node or client, and the node that it wants to reach. */
 export interface Hello {
   /** The version that the sender supports. */
   readonly version: number;
@@ -71,9 +71,9 @@ export interface Hello {
   readonly targetNodeId: NodeId;
   /** The id of the sender's cluster; "" for none. */
   readonly clusterId: string;
-  /** Random number of the sender's process, new at each start. */
+  /** A random number that the sender's process chooses at each start. */
   readonly run: number;
-  /** The sender's own address; "" if it gives none. */
+  /** The sender's address; "" if not provided. */
   readonly address: string;
   /** Grants the sender's permissions. A secret: {@link dial} sends it only over TLS or loopback. */
   readonly token?: string | undefined;
@@ -100,9 +100,10 @@ export const anonymousHello = {
 } as const satisfies Hello;
 
 /**
- * Why a hello was refused: a version that is too old; another cluster; not the intended member; a member that also runs in
- * another process; a node that must repair its log first; invalid fields; too many connections; a certificate that is
- * missing, not valid, or a client's where a node's is required.
+ * Why a hello was refused, in order: the version is too old; the cluster is a different one; the node is not the
+ * intended member; the member is also running in another process; the node must repair its log first; fields are
+ * invalid; there are too many connections; the certificate is missing, invalid, or a client certificate where a node
+ * certificate is required.
  */
 export type HelloErrorCode =
   | "version"
@@ -124,13 +125,13 @@ export interface HelloReply {
   readonly nodeId: NodeId;
   /** Empty when accepted. An unknown code is a refusal, too. */
   readonly errorCode: HelloErrorCode | "" | (string & Record<never, never>);
-  /** The error in words; empty when accepted. */
+  /** The error message; empty when accepted. */
   readonly message: string;
-  /** The id of the replying node's cluster; empty while it is in none. */
+  /** The id of the replying node's cluster; empty until it has joined one. */
   readonly clusterId: string;
   /** For a client, the addresses of the cluster's members. */
   readonly addresses: readonly string[];
-  /** The clusters that the node's own continues; left out if there are none. */
+  /** The predecessors of the replying node's cluster; omitted if there are none. */
   readonly origin?: ClusterOrigin | undefined;
 }
 
@@ -141,7 +142,7 @@ type HelloOutcome<Item> =
   | { readonly kind: "foreign" }
   /** A version of this protocol that is too old. */
   | { readonly kind: "version"; readonly version: number }
-  /** The supported version, but invalid. */
+  /** The version is supported, but the fields are invalid. */
   | { readonly kind: "malformed"; readonly problem: string };
 
 /** Returns a hello as a frame. */
@@ -220,8 +221,8 @@ function startHello(version: number, fields: number): CborWriter {
 
 function decode<Item>(
   item: Uint8Array,
-  least: number,
-  most: number,
+  minFields: number,
+  maxFields: number,
   readFields: (reader: CborReader, version: number, fields: number) => Item,
 ): HelloOutcome<Item> {
   const reader = new CborReader(item);
@@ -237,12 +238,12 @@ function decode<Item>(
   }
   if (version < firstVersion) return { kind: "version", version };
   try {
-    if (fields < least || (fields > most && version <= currentVersion)) {
-      const expected = least === most ? least : `${least} or ${most}`;
+    if (fields < minFields || (fields > maxFields && version <= currentVersion)) {
+      const expected = minFields === maxFields ? minFields : `${minFields} or ${maxFields}`;
       return { kind: "malformed", problem: `${expected} fields expected, found ${fields}` };
     }
     const hello = readFields(reader, version, fields);
-    for (let extra = most; extra < fields; extra++) reader.skip();
+    for (let extra = maxFields; extra < fields; extra++) reader.skip();
     reader.end();
     return { kind: "ok", hello };
   } catch (error) {
@@ -253,7 +254,7 @@ function decode<Item>(
 
 function readShortText(reader: CborReader, maxLength: number): string {
   const text = reader.text();
-  if (text.length > maxLength) throw new CborError(`a text of ${text.length} characters: ${maxLength} is the limit`);
+  if (text.length > maxLength) throw new CborError(`a string of ${text.length} characters: ${maxLength} is the limit`);
   return text;
 }
 

@@ -1,6 +1,6 @@
 /**
- * All limits of the wire protocol. A test asserts how they depend on each other. Those marked "(protocol)" bind every
- * implementation.
+ * All limits of the wire protocol. A test asserts the relations between them. Limits marked "(protocol)" are binding
+ * for every implementation.
  *
  * @module
  */
@@ -10,56 +10,67 @@ const mebibyte = 1024 * kibibyte;
 
 /** Limits that one side of a connection enforces on the other. Times in milliseconds, sizes in bytes. */
 export interface WireLimits {
-  /** Longest frame between peers (protocol). Holds a snapshot chunk or a full AppendEntries with room to spare. */
+  /** Longest frame between peers (protocol). Comfortably holds a snapshot chunk or a full AppendEntries. */
   readonly maxPeerFrameBytes: number;
   /** Longest frame from a client (protocol). Greater than the largest value that the store accepts. */
   readonly maxClientFrameBytes: number;
-  /** Longest reply to a client (protocol). At least maxClientFrameBytes; pages of a range are as long as peers' frames. */
+  /**
+   * Longest reply to a client (protocol). At least maxClientFrameBytes; a page of a range can be as long as a peer
+   * frame.
+   */
   readonly maxReplyFrameBytes: number;
   /** Longest frame of the handshake, when the sender is not known yet (protocol). */
   readonly maxHelloFrameBytes: number;
-  /** Longest time from the connection to the end of the handshake. */
+  /** Timeout for the handshake, counted from the moment of connecting. */
   readonly handshakeTimeoutMs: number;
   /** Longest time from the first to the last byte of a frame that arrives more slowly than `minBytesPerMs`. */
   readonly frameTimeoutMs: number;
-  /** A client's frame, or one to a client, may take as long as it needs at this pace, and frameTimeoutMs more. */
+  /** A frame from or to a client may take as long as it needs at this rate, plus frameTimeoutMs. */
   readonly minBytesPerMs: number;
   /**
-   * The same between peers. Short, because after a damaged length the following frames look like the rest of one long frame,
-   * and the link is deaf for this time. Enough for the longest frame at 1.4 MB/s.
+   * The frame timeout between peers. It is short because, after a corrupted length, the following frames look like the
+   * rest of one long frame, and the link delivers nothing until the timeout. It suffices for the longest frame at 1.4
+   * MB/s.
    */
   readonly peerFrameTimeoutMs: number;
   /** A client is disconnected after this time without a request. */
   readonly idleTimeoutMs: number;
   /** Clients and servers send a ping after this time without sending, and close after twice as long without receiving (protocol). */
   readonly keepaliveMs: number;
-  /** The same between peers, where a dead connection must be noticed soon after a partition has healed (protocol). */
+  /**
+   * The keepalive interval between peers, which must detect a dead connection soon after a partition heals (protocol).
+   */
   readonly peerKeepaliveMs: number;
-  /** Connections of one role from one address that is not loopback. */
+  /** Maximum connections per role from one non-loopback address. */
   readonly connectionsPerAddress: number;
-  /** Connections of clients; the same number again may be in the handshake. */
+  /** Maximum client connections. The same number of connections may additionally be in the handshake. */
   readonly maxConnections: number;
-  /** Connections of role "peer", and the same number again of role "member". They do not count as clients'. */
+  /** Maximum connections for each of the roles "peer" and "member". They do not count toward maxConnections. */
   readonly reservedConnections: number;
-  /** Requests of one connection that wait for their reply. At the limit, the server stops reading from it. */
+  /** Maximum requests in flight on one connection. At the limit, the server stops reading from it. */
   readonly maxInflightRequests: number;
-  /** Bytes of those requests. At the limit, the server stops reading. */
+  /** Maximum total size of those requests. At the limit, the server stops reading. */
   readonly maxInflightBytes: number;
-  /** Bytes of replies queued on one connection. Beyond that, replies wait unencoded and the server stops reading. */
+  /**
+   * Maximum bytes of replies queued on one connection. Beyond that, replies wait unencoded and the server stops
+   * reading.
+   */
   readonly maxQueuedReplyBytes: number;
   /** A client is disconnected after reading none of its queued replies for this time. */
   readonly stalledClientTimeoutMs: number;
   /** How often the server checks whether a slow client has caught up. */
   readonly drainPollMs: number;
-  /** Messages queued while a peer is dialled. Beyond that, the oldest is dropped. */
+  /** Maximum messages queued while a peer is being dialled. Beyond that, the oldest is dropped. */
   readonly maxQueuedPeerMessages: number;
-  /** Bytes queued to a peer. Beyond that, new messages are dropped while connected, and the oldest while dialling. */
+  /**
+   * Maximum bytes queued for a peer. Beyond that, the newest messages are dropped if connected, the oldest if dialling.
+   */
   readonly maxQueuedPeerBytes: number;
-  /** Longest time for dialling a peer. */
+  /** Timeout for dialling a peer. */
   readonly peerConnectTimeoutMs: number;
-  /** Pause after the first failed dial. It doubles with each further failure, and half of it is random. */
+  /** Backoff after the first failed dial. It doubles with each further failure, and half of it is random jitter. */
   readonly minReconnectMs: number;
-  /** The longest such pause. */
+  /** Maximum backoff between dials. */
   readonly maxReconnectMs: number;
 }
 

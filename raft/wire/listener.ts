@@ -25,7 +25,7 @@ import {
 import type { ClusterOrigin } from "../encoding/origin_codec.ts";
 import { type WireLimits, wireLimits } from "./limits.ts";
 
-/** What a {@link WireListener} needs to know of its node. */
+/** Options of a {@link WireListener}. */
 export interface WireListenerOptions {
   /** The name of this node's cluster. */
   readonly clusterName: string;
@@ -37,13 +37,15 @@ export interface WireListenerOptions {
   readonly clock: Clock;
   /** Limits that differ from {@link wireLimits}. */
   readonly limits?: Partial<WireLimits>;
-  /** Returns the id of this node's cluster; empty, as by default, if it is in none. */
+  /** Returns the id of this node's cluster, or "" (the default) if it has not joined one. */
   readonly clusterId?: () => string;
-  /** Returns the clusters that this node's own continues; undefined, as by default, if there are none. */
+  /** Returns the predecessors of this node's cluster, or undefined (the default) if there are none. */
   readonly origin?: () => ClusterOrigin | undefined;
-  /** Returns the addresses of the cluster's members, which clients are told. None by default. */
+  /** Returns the addresses of the cluster's members, which are sent to clients. None by default. */
   readonly addresses?: () => readonly string[];
-  /** Checks a hello for this cluster, before the intended member is checked. Returns null, as by default, to accept it. */
+  /**
+   * Authorizes a hello, after the cluster name is checked and before the target member is. Returns null to accept it.
+   */
   readonly judge?: (hello: Hello) => HelloRefusal | null;
   /** Takes a connection on which a member will send Raft messages. */
   readonly onPeer: (connection: AcceptedConnection, hello: Hello) => void;
@@ -51,7 +53,7 @@ export interface WireListenerOptions {
   readonly onMember?: (connection: AcceptedConnection, hello: Hello) => void;
   /** Takes the connection of a client. */
   readonly onClient: (connection: AcceptedConnection) => void;
-  /** Receives why a connection was refused or a handshake failed. */
+  /** Emits an event when a connection is refused or a handshake fails. */
   readonly tell?: Tell | undefined;
   /** Metrics of the node. */
   readonly metrics?: NodeMetrics;
@@ -59,9 +61,9 @@ export interface WireListenerOptions {
 
 /** Why a hello is refused. */
 export interface HelloRefusal {
-  /** The error for programs. */
+  /** The machine-readable error code. */
   readonly errorCode: HelloErrorCode;
-  /** The error in words. */
+  /** The error message. */
   readonly message: string;
 }
 
@@ -77,7 +79,7 @@ export class WireListener {
     this.#options = options;
     const limits = { ...wireLimits, ...options.limits };
     this.#limits = limits;
-    this.#slots = new ConnectionSlots(limits, (role) => this.#displaced(role));
+    this.#slots = new ConnectionSlots(limits, (role) => this.#reportDisplaced(role));
     options.metrics?.onRead(({ connections, maxConnections }) => {
       for (const role of ["peer", "member", "client"] as const) connections.set(this.#slots.count(role), { role });
       maxConnections.set(limits.maxConnections);
@@ -91,7 +93,7 @@ export class WireListener {
       address,
       (socket) => listener.#accept(socket),
       (remoteAddress, reason) => {
-        listener.#problem(remoteAddress, reason);
+        listener.#reportRefusal(remoteAddress, reason);
         return listener.#encodeReply({ errorCode: "certificate", message: reason, addresses: [] });
       },
     );
@@ -112,27 +114,27 @@ export class WireListener {
   close(): void {
     this.#isOpen = false;
     this.#listener?.close();
-    for (const connection of this.#slots.connections()) connection.close("the node stops");
+    for (const connection of this.#slots.connections()) connection.close("the node is stopping");
   }
 
   #accept(socket: Socket): void {
-    let hasSpoken = false;
+    let hasSentHello = false;
     const connection: Connection = new Connection(socket, this.#options.clock, this.#limits, {
       frame: (item) => {
-        if (hasSpoken) return connection.close("it did not wait for the reply to its hello");
-        hasSpoken = true;
+        if (hasSentHello) return connection.close("it did not wait for the reply to its hello");
+        hasSentHello = true;
         this.#receiveHello(slot, item);
       },
       closed: (reason) => {
         this.#slots.free(slot);
-        this.#problem(connection.remoteAddress, reason);
+        this.#reportRefusal(connection.remoteAddress, reason);
       },
     });
     const slot = this.#slots.take(connection, hostOf(socket.remoteAddress));
-    if (!this.#isOpen) connection.close("the node stops");
+    if (!this.#isOpen) connection.close("the node is stopping");
   }
 
-  #displaced(role: SlotRole): void {
+  #reportDisplaced(role: SlotRole): void {
     const { metrics, tell } = this.#options;
     if (role === "client") metrics?.instruments.displacedClients.add();
     tell?.(
@@ -164,13 +166,13 @@ export class WireListener {
             message: "a node's certificate must name its hosts; this one names none, so it is a client's",
           });
         }
-        return this.#welcome(slot, outcome.hello);
+        return this.#admit(slot, outcome.hello);
     }
   }
 
-  #welcome(slot: Slot, hello: Hello): void {
+  #admit(slot: Slot, hello: Hello): void {
     const { connection } = slot;
-    const refusal = this.#judge(hello) ?? (this.#slots.move(slot, hello.role) ? null : tooManyConnections);
+    const refusal = this.#checkHello(hello) ?? (this.#slots.move(slot, hello.role) ? null : tooManyConnections);
     if (refusal !== null) return this.#refuse(connection, refusal);
     const { onPeer, onMember, onClient, addresses } = this.#options;
     const isClient = hello.role === "client";
@@ -192,14 +194,14 @@ export class WireListener {
         return onPeer(accepted, hello);
       case "member":
         return onMember === undefined
-          ? connection.close("this node answers no requests about members")
+          ? connection.close("this node does not serve membership requests")
           : onMember(accepted, hello);
       case "client":
         return onClient(accepted);
     }
   }
 
-  #judge(hello: Hello): HelloRefusal | null {
+  #checkHello(hello: Hello): HelloRefusal | null {
     const { clusterName, nodeId, judge } = this.#options;
     if (hello.clusterName !== "" && hello.clusterName !== clusterName) {
       return { errorCode: "wrongCluster", message: `this is cluster "${clusterName}", not "${hello.clusterName}"` };
@@ -221,13 +223,17 @@ export class WireListener {
   #encodeReply(answer: Pick<HelloReply, "errorCode" | "message" | "addresses">): Uint8Array {
     const { version = currentVersion, clusterName, nodeId, clusterId, origin } = this.#options;
     return encodeHelloReply({
-      ...{ version, clusterName, nodeId, clusterId: clusterId?.() ?? "", origin: origin?.() },
+      version,
+      clusterName,
+      nodeId,
+      clusterId: clusterId?.() ?? "",
+      origin: origin?.(),
       ...answer,
     });
   }
 
-  /** Omits the port, so that repeated attempts of one host are reported only once a minute. */
-  #problem(remoteAddress: string, problem: string): void {
+  /** Omits the port, so that repeated attempts from one host are reported only once a minute. */
+  #reportRefusal(remoteAddress: string, problem: string): void {
     this.#options.tell?.("connectionRefused", `Refused a connection from ${hostOf(remoteAddress)}: ${problem}`);
   }
 }
@@ -246,7 +252,7 @@ function hostOf(remoteAddress: string): string {
   }
 }
 
-/** A connection after its handshake. Its new owner must call {@link start} in the same turn. */
+/** A connection after its handshake. Its new owner must call {@link start} in the same turn of the event loop. */
 export class AcceptedConnection {
   /** The connection, to send on and to close. */
   readonly connection: Connection;
@@ -298,7 +304,10 @@ interface Slot {
   readonly connection: Connection;
   /** The host at its other end. */
   readonly host: string;
-  /** The node's frame count when this connection last received one. The lowest has been idle the longest. */
+  /**
+   * The listener's frame counter when this connection last received a frame. The lowest value has been idle the
+   * longest.
+   */
   usedAt: number;
   /** Whether a request is being processed. Such a connection is not idle. */
   isBusy: () => boolean;
@@ -345,12 +354,12 @@ export class ConnectionSlots {
     return this.#enter(slot, role);
   }
 
-  /** Notes that a frame has arrived. */
+  /** Records that a frame has arrived. */
   used(slot: Slot): void {
     slot.usedAt = ++this.#frames;
   }
 
-  /** Removes a connection that has ended. */
+  /** Removes a connection that has closed. */
   free(slot: Slot): void {
     for (const slots of Object.values(this.#slots)) slots.delete(slot);
   }
@@ -360,16 +369,18 @@ export class ConnectionSlots {
     const { maxConnections, connectionsPerAddress, reservedConnections } = this.#limits;
     const limit = role === "client" || role === "new" ? maxConnections : reservedConnections;
     const fromHost = isLoopback(slot.host) ? [] : [...slots].filter(({ host }) => host === slot.host);
-    const rivals = fromHost.length >= connectionsPerAddress ? fromHost : slots.size >= limit ? [...slots] : null;
-    if (rivals !== null && !this.#displace(rivals, role)) return false;
+    const candidates = fromHost.length >= connectionsPerAddress ? fromHost : slots.size >= limit ? [...slots] : null;
+    if (candidates !== null && !this.#displace(candidates, role)) return false;
     slots.add(slot);
     return true;
   }
 
   /** Closes the connection that has been idle the longest. Returns false if none is idle. */
-  #displace(rivals: readonly Slot[], role: SlotRole): boolean {
+  #displace(candidates: readonly Slot[], role: SlotRole): boolean {
     let idlest: Slot | null = null;
-    for (const rival of rivals) if (rival.usedAt < (idlest?.usedAt ?? Infinity) && !rival.isBusy()) idlest = rival;
+    for (const candidate of candidates) {
+      if (candidate.usedAt < (idlest?.usedAt ?? Infinity) && !candidate.isBusy()) idlest = candidate;
+    }
     if (idlest === null) return false;
     this.free(idlest);
     idlest.connection.close("it was idle, and a new connection needed its slot");

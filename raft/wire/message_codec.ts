@@ -20,10 +20,10 @@
  * AcknowledgedIndex    [129, from, to, term, matchIndex, checksum]
  * ```
  *
- * Raft works without the messages with a number of 128 or above. A node skips such a message if it does not know the number.
- * So they can be added, or changed under a new number, without a new version of the protocol.
+ * Message types numbered 128 or above are optional: Raft works without them, and a node skips those that it does not
+ * know. So they can be added, or changed under a new number, without a new protocol version.
  *
- * `from` and `to` are texts of 1 to 64 characters: the member ids of sender and receiver. `term`,
+ * `from` and `to` are strings of 1 to 64 characters: the member ids of sender and receiver. `term`,
  * `leaderCommit`, `matchIndex` and `index` are unsigned and at most 2^52; `readRound`, `context` and offsets are unsigned
  * and at most 2^53 - 1; `digest` is unsigned and below 2^32. `dataChecksum` is the CRC-32 of `data`, as stored with
  * the snapshot; `checksum` is the CRC-32 (zlib's) of all bytes of the item before it, including its initial byte; both are
@@ -33,10 +33,11 @@
  * prevLog.index + 1 on. Their terms never decrease, and lie between prevLog.term and `term`. `core/message.ts` documents the
  * fields.
  *
- * Messages flow one way: A sends on the connection that A opened, and receives from B on the connection that B opened. The
- * other direction of each carries only the helloReply and pings, with numbers or without (`frame.ts`). Any frame may be lost, delayed or repeated without harm.
+ * Each connection carries messages in one direction: A sends on the connection that A opened, and receives from B on
+ * the connection that B opened. The reverse direction carries only the helloReply and pings, plain or numbered
+ * (`frame.ts`). Any frame may be lost, delayed or duplicated without harm.
  *
- * A frame that breaks any of this, or an unknown number below 128, ends the connection.
+ * A frame that violates any of these rules, or has an unknown type number below 128, closes the connection.
  *
  * @module
  */
@@ -129,11 +130,11 @@ export function decodeMessage(item: Uint8Array): PeerMessage | null {
   return message;
 }
 
-/** Memory for the commands of entries: neighbours in the log live equally long. */
+/** Memory for the commands of entries. Pooling works because adjacent entries have similar lifetimes. */
 const commandPool = new Pool();
 
 /**
- * Returns the message with copies in place of views. Most messages have none, so this is cheaper than copying every frame.
+ * Replaces the message's views into the frame with copies. Most messages have none, so this beats copying every frame.
  */
 export function withOwnBytes(message: PeerMessage): PeerMessage {
   switch (message.type) {
@@ -211,7 +212,7 @@ function writeAppendEntries(writer: CborWriter, message: AppendEntries): void {
   writer.raw(encodeEntries(message.entries));
 }
 
-/** Encodes entries as an array, valid until the next call. Reuses the result for the array of the last call. */
+/** Encodes entries as an array, valid until the next call. Reuses the previous result if given the same array. */
 function encodeEntries(entries: readonly Entry[]): Uint8Array {
   if (entries !== encodedEntries) {
     entriesWriter.reset();
@@ -242,7 +243,7 @@ function writeInstallSnapshot(writer: CborWriter, message: InstallSnapshot): voi
 function readBody(reader: CborReader, code: number, header: MessageHeader, fields: number): PeerMessage {
   const { from, to, term } = header;
   const expectFields = (count: number): void => {
-    if (fields !== count) throw cannot(`message ${code} has ${count} fields, found ${fields}`);
+    if (fields !== count) throw decodeError(`message ${code} has ${count} fields, found ${fields}`);
   };
   switch (code) {
     case codes.PreVote:
@@ -292,7 +293,7 @@ function readBody(reader: CborReader, code: number, header: MessageHeader, field
       expectFields(6);
       return { type: "AcknowledgedIndex", from, to, term, matchIndex: readPosition(reader) };
     default:
-      throw cannot(`message type ${code} is unknown`);
+      throw decodeError(`message type ${code} is unknown`);
   }
 }
 
@@ -313,18 +314,18 @@ function readAppendEntries(reader: CborReader, { from, to, term }: MessageHeader
 
 /** Reads entries and checks that a leader of `term` can have them after `prevLog`. */
 function readEntries(reader: CborReader, prevLog: EntryId, term: number): Entry[] {
-  if (prevLog.term > term) throw cannot(`prevLog of term ${prevLog.term} in a message of term ${term}`);
+  if (prevLog.term > term) throw decodeError(`prevLog of term ${prevLog.term} in a message of term ${term}`);
   const count = reader.array();
   const entries: Entry[] = [];
   let previous: EntryId = prevLog;
   for (let at = 0; at < count; at++) {
     const entry = readEntry(reader);
-    if (entry.index !== previous.index + 1) throw cannot(`entry ${entry.index} follows entry ${previous.index}`);
-    if (entry.term < previous.term) throw cannot(`entry ${entry.index}: its term falls from ${previous.term}`);
+    if (entry.index !== previous.index + 1) throw decodeError(`entry ${entry.index} follows entry ${previous.index}`);
+    if (entry.term < previous.term) throw decodeError(`entry ${entry.index}: its term falls from ${previous.term}`);
     previous = entry;
     entries.push(entry);
   }
-  if (previous.term > term) throw cannot(`entries of term ${previous.term} in a message of term ${term}`);
+  if (previous.term > term) throw decodeError(`entries of term ${previous.term} in a message of term ${term}`);
   return entries;
 }
 
@@ -342,9 +343,11 @@ function readInstallSnapshot(reader: CborReader, { from, to, term }: MessageHead
   const data = reader.bytes();
   const checksum = reader.unsigned();
   const done = reader.boolean();
-  if (checksum >= 2 ** 32) throw cannot("a checksum of more than 32 bits");
-  if (!Number.isSafeInteger(offset + data.length)) throw cannot("a snapshot chunk that ends beyond 2^53 - 1");
-  if (snapshot.last.term > term) throw cannot(`a snapshot of term ${snapshot.last.term} in a message of term ${term}`);
+  if (checksum >= 2 ** 32) throw decodeError("a checksum of more than 32 bits");
+  if (!Number.isSafeInteger(offset + data.length)) throw decodeError("a snapshot chunk that ends beyond 2^53 - 1");
+  if (snapshot.last.term > term) {
+    throw decodeError(`a snapshot of term ${snapshot.last.term} in a message of term ${term}`);
+  }
   return { type: "InstallSnapshot", from, to, term, snapshot, offset, data, checksum, done };
 }
 
@@ -362,10 +365,10 @@ function readStateDigest(reader: CborReader, { from, to, term }: MessageHeader):
   const version = reader.unsigned();
   const index = readPosition(reader);
   const digest = reader.unsigned();
-  if (digest >= 2 ** 32) throw cannot("a digest of more than 32 bits");
+  if (digest >= 2 ** 32) throw decodeError("a digest of more than 32 bits");
   return { type: "StateDigest", from, to, term, version, index, digest, isQuestion: reader.boolean() };
 }
 
-function cannot(problem: string): CborError {
+function decodeError(problem: string): CborError {
   return new CborError(`Cannot decode a message between peers: ${problem}`);
 }

@@ -1,23 +1,26 @@
 /**
- * What is on its way to one peer, so that heartbeats, votes and answers need not wait behind entries and snapshots.
+ * The send queue for one peer. It keeps heartbeats, votes and replies from waiting behind entries and snapshots.
  *
- * A leader that sends a value of 1 MB over 16 Mbit/s needs half a second for it. Heartbeats behind it would come too late, and
- * each follower would look for another leader. And what the operating system or a router has taken cannot be overtaken: they
- * store megabytes. So:
+ * A leader needs half a second to send a 1 MB value at 16 Mbit/s. Heartbeats queued behind it would arrive too late,
+ * and the followers would start an election. Bytes that the operating system or a router has accepted cannot be
+ * overtaken, and these buffers hold megabytes. So:
  *
- * - Only so much may be on the way that the line needs some {@link delayMs} for it: the *window*. The rest waits here.
- * - What waits is sent in parts, and short messages go in between.
+ * - The bytes in flight are limited to a *window* that the link can deliver in about {@link delayMs}. The rest is
+ *   queued here.
+ * - Queued messages are sent in parts, and short messages are interleaved with them.
  *
- * How fast the line is, the answers to numbered pings tell: what was on the way before a ping took as long as its answer. The
- * idea is that of congestion control by delay (RFC 6817, BBR). The window never falls below {@link minWindowBytes}, because a
- * busy process answers late, too.
+ * The link's speed is estimated from numbered pings: a ping's round-trip time is the time that the link needed to
+ * deliver the bytes in flight before it. This is delay-based congestion control (RFC 6817, BBR). The window never
+ * shrinks below {@link minWindowBytes}, because a busy process also replies late.
  *
- * On a long link most of the window is in transit, not queued. Sent at once after a pause, it would queue for a whole round trip,
- * which may exceed an election timeout. So such a link is paced, in bursts of {@link burstMs} with heartbeats in between.
+ * On a high-latency link most of the window is in transit, not queued. If the whole window were sent in one burst after
+ * a pause, it would queue for a full round trip, which may exceed an election timeout. So such a link is paced, in
+ * bursts of {@link burstMs} with heartbeats in between.
  *
- * **A heartbeat says two things**: "I lead", which may go ahead, and "my log was sent up to here", which may not: a follower
- * that lacks the entries before would refuse it, and they would be sent again. So while entries wait, a copy goes ahead that
- * names no entry, like the heartbeats during a snapshot, and the heartbeat itself stays behind the entries.
+ * **A heartbeat has two purposes.** It asserts leadership, which may overtake queued entries. It also states how far
+ * the log has been sent, which must not: a follower that lacks the preceding entries would reject the heartbeat, and
+ * the entries would be resent. So while entries are queued, a copy without a log position (like the heartbeats during a
+ * snapshot) is sent immediately, and the original heartbeat stays behind the entries.
  *
  * @module
  */
@@ -27,16 +30,17 @@ import type { Clock } from "../ports/clock.ts";
 import { encodeNumberedPing, encodePart, frameHeaderBytes } from "./frame.ts";
 import { encodeMessageFrame } from "./message_codec.ts";
 
-/** How long a short message may wait for what is on the way, in milliseconds: a sixth of the default election timeout. */
+/** Target queueing delay for a short message, in milliseconds: a sixth of the default election timeout. */
 const delayMs = 50;
 
-/** Least and most bytes on the way. The least take 130 ms at 1 Mbit/s. */
+/** Minimum and maximum bytes in flight. The minimum takes 130 ms at 1 Mbit/s. */
 const minWindowBytes = 16 * 1024;
 const maxWindowBytes = 8 * 1024 * 1024;
 
 /**
- * While nothing queues, the window grows in the time of an answer by what may then queue for this time, in milliseconds: a third of the
- * default election timeout. At most {@link maxChange} times; and it falls by no more.
+ * While there is no queueing delay, the window grows per round trip by the bytes that the link delivers in this time,
+ * in milliseconds: a third of the default election timeout. Each step grows or shrinks it by at most a factor of
+ * {@link maxChange}.
  */
 const growthMs = 100;
 const maxChange = 4;
@@ -46,27 +50,27 @@ const burstMs = 100;
 /** The pacing rate as a multiple of the link's estimated rate: above 1, so that the window can grow. */
 const pacingGain = 2;
 
-/** Windows have so many parts, and parts at least so many bytes. */
+/** Number of parts per window, and the minimum size of a part. */
 const partsPerWindow = 4;
 const minPartBytes = 4 * 1024;
 
-/** A ping whose answer has not come. */
+/** A ping that has not been answered yet. */
 interface Ping {
   readonly number: number;
   readonly atMs: number;
-  /** Bytes sent before it since the connection began, and how many of them were on the way. */
+  /** Bytes sent on the connection before this ping, and how many of them were in flight. */
   readonly sentBytes: number;
   readonly inFlightBytes: number;
-  /** Whether the window held back other bytes. Otherwise its answer does not show that more would fit. */
+  /** Whether the window was holding back bytes. If not, the reply does not show that a larger window would fit. */
   readonly isFull: boolean;
 }
 
-/** A message that waits. */
-interface Waiting {
+/** A queued message. */
+interface QueuedMessage {
   readonly frame: Uint8Array;
   /** Bytes of its item that were sent in parts. */
   sentBytes: number;
-  /** Says which chunk of which snapshot it is, or that it is a heartbeat; otherwise empty. */
+  /** The deduplication key, which identifies a snapshot chunk or a heartbeat; otherwise empty. */
   readonly key: string;
 }
 
@@ -76,23 +80,25 @@ const heartbeatKey = "heartbeat";
 export class Outbox {
   readonly #write: (frame: Uint8Array) => void;
   readonly #clock: Clock;
-  #waiting: Waiting[] = [];
-  /** Bytes of those messages. */
+  #waiting: QueuedMessage[] = [];
+  /** Total size of the queued messages. */
   #waitingBytes = 0;
-  /** The latest term of a message; 0 before the first. Frames from before the connection have unknown terms, and stay. */
+  /**
+   * The highest term of any message; 0 before the first. Frames queued while dialling have unknown terms, and are kept.
+   */
   #term = 0;
   #windowBytes = minWindowBytes;
-  /** Bytes written, and how many of them have arrived for certain. */
+  /** Bytes written, and how many of them are known to have arrived. */
   #sentBytes = 0;
   #arrivedBytes = 0;
   readonly #pings: Ping[] = [];
   #lastPing = 0;
-  /** The latest ping when the window last fell. Answers to earlier ones are about the larger window. */
-  #lastPingBeforeFall = 0;
+  /** The latest ping when the window last shrank. Replies to earlier pings reflect the larger window. */
+  #lastPingBeforeShrink = 0;
   /** #sentBytes at the last ping. */
   #pingedBytes = 0;
-  /** The shortest time of an answer: that of the line without what this side sends. */
-  #leastMs = Infinity;
+  /** The minimum round-trip time: the link's latency without queueing delay. */
+  #minRoundTripMs = Infinity;
   /** Bytes of the current burst that pacing has not yet released, as of #pacedAtMs (a leaky bucket). */
   #burstBytes = 0;
   #pacedAtMs = 0;
@@ -104,40 +110,40 @@ export class Outbox {
     this.#ping();
   }
 
-  /** Bytes that wait here. */
+  /** Number of queued bytes. */
   get queuedBytes(): number {
     return this.#waitingBytes;
   }
 
-  /** Sends a message, whose frame is `frame`, now or in its turn. */
+  /** Sends or queues a message. `frame` is its encoding. */
   send(message: PeerMessage, frame: Uint8Array): void {
-    // What a former leader had to say is of no use in a later term.
+    // Queued messages from an earlier term are obsolete.
     if (this.#term > 0 && message.term > this.#term) this.#clear();
     this.#term = Math.max(this.#term, message.term);
     const key = keyOf(message);
-    // A ping with each heartbeat, in case the one that would open the window was lost, or its answer.
+    // Send a ping with each heartbeat, in case the ping that would open the window was lost, or its reply was.
     const isPingDue = message.type === "AppendEntries" && message.entries.length === 0 && this.#waiting.length > 0;
     if (isPingDue) this.#ping();
     if (key === null) {
       this.#send(frame);
-      // Pacing has no timer: heartbeats and answers release the next burst.
+      // Pacing has no timer: heartbeats and ping replies release the next burst.
       return this.#fillWindow();
     }
     if (key === heartbeatKey && this.#waiting.length > 0) {
-      this.#send(encodeMessageFrame(aheadOfEntries(message as AppendEntries)));
+      this.#send(encodeMessageFrame(withoutLogPosition(message as AppendEntries)));
       if (this.#waiting.at(-1)?.key === heartbeatKey) this.#waitingBytes -= this.#waiting.pop()?.frame.length ?? 0;
     } else if (key !== "" && this.#waiting.some((waiting) => waiting.key === key)) return;
     this.enqueue(frame, key);
   }
 
-  /** Sends a frame behind all that waits. */
+  /** Queues a frame behind all others. */
   enqueue(frame: Uint8Array, key = ""): void {
     this.#waiting.push({ frame, key, sentBytes: 0 });
     this.#waitingBytes += frame.length;
     this.#fillWindow();
   }
 
-  /** Handles the answer to a numbered ping. */
+  /** Handles the reply to a numbered ping. */
   answered(number: number): void {
     const at = this.#pings.findIndex((ping) => ping.number === number);
     const ping = this.#pings[at];
@@ -145,15 +151,15 @@ export class Outbox {
     this.#pings.splice(0, at + 1);
     this.#arrivedBytes = ping.sentBytes;
     const tookMs = this.#clock.monotonicMs() - ping.atMs;
-    this.#leastMs = Math.min(this.#leastMs, tookMs);
-    const goalMs = this.#leastMs + delayMs;
+    this.#minRoundTripMs = Math.min(this.#minRoundTripMs, tookMs);
+    const goalMs = this.#minRoundTripMs + delayMs;
     if (tookMs > goalMs) {
-      if (number > this.#lastPingBeforeFall) {
+      if (number > this.#lastPingBeforeShrink) {
         this.#windowBytes = Math.max(minWindowBytes, this.#windowBytes * Math.max(1 / maxChange, goalMs / tookMs));
-        this.#lastPingBeforeFall = this.#lastPing;
+        this.#lastPingBeforeShrink = this.#lastPing;
       }
     } else if (ping.isFull) {
-      const fittingBytes = ping.inFlightBytes * Math.min(maxChange, (this.#leastMs + growthMs) / tookMs);
+      const fittingBytes = ping.inFlightBytes * Math.min(maxChange, (this.#minRoundTripMs + growthMs) / tookMs);
       this.#windowBytes = Math.min(maxWindowBytes, Math.max(this.#windowBytes, fittingBytes));
     }
     this.#fillWindow();
@@ -164,7 +170,7 @@ export class Outbox {
     this.#waitingBytes = 0;
   }
 
-  /** Sends what waits, as far as the window and pacing allow. */
+  /** Sends queued messages, as far as the window and pacing allow. */
   #fillWindow(): void {
     if (this.#waiting.length === 0) return;
     const maxBurstBytes = this.#pace();
@@ -186,15 +192,18 @@ export class Outbox {
     }
   }
 
-  /** Drains the current burst by the time that has passed. Returns the maximum bytes of a burst; Infinity on a short link. */
+  /**
+   * Drains the current burst by the elapsed time. Returns the maximum burst size in bytes; Infinity on a low-latency
+   * link.
+   */
   #pace(): number {
-    if (this.#leastMs <= burstMs || this.#leastMs === Infinity) {
+    if (this.#minRoundTripMs <= burstMs || this.#minRoundTripMs === Infinity) {
       this.#burstBytes = 0;
       return Infinity;
     }
     const nowMs = this.#clock.monotonicMs();
     // The window grows to at most what the link carries in this time.
-    const bytesPerMs = this.#windowBytes / (this.#leastMs + growthMs);
+    const bytesPerMs = this.#windowBytes / (this.#minRoundTripMs + growthMs);
     this.#burstBytes = Math.max(0, this.#burstBytes - pacingGain * bytesPerMs * (nowMs - this.#pacedAtMs));
     this.#pacedAtMs = nowMs;
     return Math.max(minWindowBytes, bytesPerMs * burstMs);
@@ -217,8 +226,8 @@ export class Outbox {
 }
 
 /**
- * Returns null for a message that may go ahead of others. For one that must stay in order, returns a text that is the same for
- * messages of which only one need be sent, or an empty one.
+ * Returns null for a message that may overtake others. For a message that must stay in order, returns its deduplication
+ * key: of the queued messages with the same non-empty key, only one needs to be sent.
  */
 function keyOf(message: PeerMessage): string | null {
   if (message.type === "InstallSnapshot") return `${message.snapshot.last.index} ${message.offset}`;
@@ -227,7 +236,7 @@ function keyOf(message: PeerMessage): string | null {
   return message.prevLog.index === 0 ? null : heartbeatKey;
 }
 
-/** Returns what a heartbeat says apart from the log. */
-function aheadOfEntries(heartbeat: AppendEntries): AppendEntries {
+/** Returns a copy of a heartbeat that does not refer to the log. */
+function withoutLogPosition(heartbeat: AppendEntries): AppendEntries {
   return { ...heartbeat, prevLog: zeroEntryId, leaderCommit: 0 };
 }

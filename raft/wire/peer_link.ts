@@ -4,13 +4,13 @@
  *
  * ```text
  * idle --send--> dialling --handshake done--> open
- *   ^              | failed                     | closed: dials again at once if it had lasted
+ *   ^              | failed                     | closed: redials immediately if the connection was long-lived
  *   |              v                            |
  *   +--timer--- waiting <-----------------------+        waiting --peer connects to us--> dialling (restarts a stale dial)
  * ```
  *
- * The peer may reach this node while this node cannot reach it. As long as its messages arrive, the pauses stay short: a leader
- * that gets no replies steps down.
+ * The peer may be able to reach this node while this node cannot reach it. As long as the peer's messages arrive, the
+ * backoff stays short, because a leader that gets no replies steps down.
  *
  * @module
  */
@@ -27,7 +27,7 @@ import type { WireLimits } from "./limits.ts";
 import { encodeMessageFrame } from "./message_codec.ts";
 import { Outbox } from "./outbox.ts";
 
-/** What a {@link PeerLink} needs to know. */
+/** Options of a {@link PeerLink}. */
 interface PeerLinkOptions {
   /** The member at the other end. */
   readonly peerId: NodeId;
@@ -37,13 +37,13 @@ interface PeerLinkOptions {
   readonly hello: (peerId: NodeId) => Hello;
   /** The network to dial on. */
   readonly network: Network;
-  /** For timeouts and pauses. */
+  /** For timeouts and backoff. */
   readonly clock: Clock;
-  /** Randomizes the pauses, so that nodes do not dial in step. */
+  /** Adds jitter to the backoff, so that nodes do not dial in lockstep. */
   readonly random: Random;
   /** Limits of the connection. */
   readonly limits: WireLimits;
-  /** Receives each new problem once. */
+  /** Emits one event for each new problem. */
   readonly tell?: Tell | undefined;
   /** Called with the reply of a node that refused this one or is not the intended member. */
   readonly onRefused?: (reply: HelloReply) => void;
@@ -56,7 +56,7 @@ type LinkState =
   | {
     readonly kind: "dialling";
     readonly attempt: AbortController;
-    /** When the attempt began, in monotonic milliseconds. */
+    /** When the attempt started, in monotonic milliseconds. */
     readonly sinceMs: number;
     readonly queue: Uint8Array[];
     queuedBytes: number;
@@ -65,13 +65,13 @@ type LinkState =
     readonly kind: "open";
     readonly connection: Connection;
     readonly sinceMs: number;
-    /** Null for a peer that does not know {@link partsVersion}. */
+    /** Null for a peer older than {@link partsVersion}. */
     readonly outbox: Outbox | null;
   }
   | {
     readonly kind: "waiting";
     readonly timer: Timer;
-    /** When the pause began, in monotonic milliseconds. */
+    /** When the backoff started, in monotonic milliseconds. */
     readonly sinceMs: number;
     /** The dialled address if nothing listens there, otherwise null. */
     readonly closedPort: string | null;
@@ -79,51 +79,51 @@ type LinkState =
   | { readonly kind: "stopped" };
 
 /**
- * An older attempt, in milliseconds, is restarted when the peer connects to us. Two nodes that dial each other at the same
- * time usually succeed sooner. On a link with high latency they could restart each other's attempts for ever, so each restart
- * doubles this time.
+ * A dial older than this, in milliseconds, is restarted when the peer connects to us. Two nodes that dial each other at
+ * the same time usually succeed sooner. On a high-latency link they could restart each other's dials forever, so each
+ * restart doubles this time.
  */
 const staleDialMs = 200;
 
 /**
- * Dials without a pause after a lost connection. A process that exits closes its connections just before its port. A dial in
- * between is accepted and closed at once.
+ * Number of redials without backoff after a lost connection. An exiting process closes its connections just before its
+ * port, so a dial in between is accepted and then closed immediately.
  */
-const hastyDials = 4;
+const immediateRedials = 4;
 
-/** Failures further apart than this, in milliseconds, are unrelated: a dial and its pause take at most 3 s. */
+/** Failures further apart than this, in milliseconds, are unrelated: a dial and its backoff take at most 3 s. */
 const idleMs = 5_000;
 
 /** Sends messages to one peer. */
 export class PeerLink {
   readonly #options: PeerLinkOptions;
   #state: LinkState = { kind: "idle" };
-  /** Between dials that failed or whose connection ended at once. */
-  readonly #pauses: Backoff;
-  /** Remaining dials of {@link hastyDials}. */
-  #hastyDials = 0;
+  /** The backoff after a dial that failed or whose connection closed immediately. */
+  readonly #backoff: Backoff;
+  /** How many of the {@link immediateRedials} are left. */
+  #immediateRedials = 0;
   /** Times of the first and last failure since the peer last connected to us, in monotonic milliseconds; null for none. */
   #failing: { readonly sinceMs: number; readonly lastMs: number } | null = null;
   /** How old a dial must be to be restarted. */
   readonly #staleness = new Backoff(staleDialMs);
   /** The latest problem at each address since the peer was last reached. */
   readonly #problems = new Map<string, string>();
-  /** Position of the current or last dialled address. */
-  #turn = 0;
+  /** Index of the current or most recently dialled address. */
+  #addressIndex = 0;
   /**
-   * Whether a dial may take twice as long. Changes after each one without an answer: a lost packet is best sent again soon, while
-   * a peer on another continent needs the time.
+   * Whether the next dial gets twice the timeout. Toggles after each unanswered dial: a lost packet calls for a quick
+   * retry, while a peer on another continent needs more time.
    */
-  #isPatient = false;
+  #usesLongTimeout = false;
 
-  /** Makes a link that dials at the first {@link send}. */
+  /** Creates a link that dials on the first {@link send}. */
   constructor(options: PeerLinkOptions) {
     const { limits, random } = options;
     this.#options = options;
-    this.#pauses = new Backoff(limits.minReconnectMs, limits.maxReconnectMs, random);
+    this.#backoff = new Backoff(limits.minReconnectMs, limits.maxReconnectMs, random);
   }
 
-  /** Whether the peer is connected, so that messages are sent at once. */
+  /** Whether the peer is connected, so that messages need not wait for a dial. */
   get isConnected(): boolean {
     return this.#state.kind === "open";
   }
@@ -136,10 +136,10 @@ export class PeerLink {
   /** The current or last dialled address. */
   get address(): string {
     const { addresses } = this.#options;
-    return addresses[this.#turn % addresses.length] ?? "";
+    return addresses[this.#addressIndex % addresses.length] ?? "";
   }
 
-  /** Milliseconds for which all dials have failed since the peer last connected to us. */
+  /** For how many milliseconds all dials have been failing, since the peer last connected to us. */
   get failingForMs(): number {
     return this.#failing === null ? 0 : this.#failing.lastMs - this.#failing.sinceMs;
   }
@@ -170,8 +170,8 @@ export class PeerLink {
   }
 
   /**
-   * Dials now, because the peer has connected to this node and can be reached again. Also restarts an old attempt: its packets
-   * may have been lost, and the operating system repeats them only after seconds.
+   * Dials now, because the peer has connected to this node and so is reachable again. Also restarts a stale dial: its
+   * packets may have been lost, and the operating system takes seconds to retransmit them.
    */
   noteAlive(): void {
     const state = this.#state;
@@ -188,7 +188,10 @@ export class PeerLink {
     }
   }
 
-  /** Ends a pause that has lasted for {@link WireLimits.minReconnectMs}, because a message of the peer has arrived. */
+  /**
+   * Called when a message from the peer arrives. Ends a backoff that has lasted at least
+   * {@link WireLimits.minReconnectMs}.
+   */
   noteHeard(): void {
     const state = this.#state;
     if (state.kind !== "waiting") return;
@@ -202,8 +205,8 @@ export class PeerLink {
   stop(): void {
     const state = this.#state;
     this.#state = { kind: "stopped" };
-    if (state.kind === "dialling") state.attempt.abort(new Error("the node stops"));
-    if (state.kind === "open") state.connection.close("the node stops");
+    if (state.kind === "dialling") state.attempt.abort(new Error("the node is stopping"));
+    if (state.kind === "open") state.connection.close("the node is stopping");
     if (state.kind === "waiting") state.timer.cancel();
   }
 
@@ -226,7 +229,7 @@ export class PeerLink {
     const { peerId, hello, network, clock, limits, onRefused } = this.#options;
     this.#state = { kind: "dialling", attempt, sinceMs: clock.monotonicMs(), queue, queuedBytes: 0 };
     for (const frame of waiting) this.#enqueue(queue, frame);
-    const timeoutMs = (this.#isPatient ? 2 : 1) * limits.peerConnectTimeoutMs;
+    const timeoutMs = (this.#usesLongTimeout ? 2 : 1) * limits.peerConnectTimeoutMs;
     dial(network, this.address, { hello: hello(peerId), clock, limits, timeoutMs, signal: attempt.signal }).then(
       (outcome) => {
         if (attempt.signal.aborted) {
@@ -236,10 +239,10 @@ export class PeerLink {
         } else {
           if (outcome.kind === "refused" && outcome.reply !== undefined) onRefused?.(outcome.reply);
           const isPortClosed = outcome.kind === "unreachable" && outcome.isPortClosed;
-          if (outcome.kind === "unreachable" && !isPortClosed) this.#isPatient = !this.#isPatient;
-          if (!isPortClosed && this.#hastyDials-- > 0) return this.#dial(queue);
+          if (outcome.kind === "unreachable" && !isPortClosed) this.#usesLongTimeout = !this.#usesLongTimeout;
+          if (!isPortClosed && this.#immediateRedials-- > 0) return this.#dial(queue);
           this.#fail(outcome.reason, isPortClosed ? this.address : null);
-          this.#turn++;
+          this.#addressIndex++;
         }
       },
       () => {
@@ -275,10 +278,10 @@ export class PeerLink {
     if (state.kind !== "open" || state.connection !== connection) return;
     const { clock, limits } = this.#options;
     const problem = `the connection ended: ${reason}`;
-    // Do not dial in a tight loop if the peer accepts and closes at once.
+    // Do not dial in a tight loop if the peer accepts and immediately closes.
     if (clock.monotonicMs() - state.sinceMs <= limits.maxReconnectMs) return this.#fail(problem, null);
-    this.#pauses.reset();
-    this.#hastyDials = hastyDials;
+    this.#backoff.reset();
+    this.#immediateRedials = immediateRedials;
     this.#report(problem);
     this.#dial([]);
   }
@@ -291,10 +294,10 @@ export class PeerLink {
     // There may have been no message to send, and so no dial, for a long time.
     const isNew = this.#failing === null || nowMs - this.#failing.lastMs > idleMs;
     this.#failing = { sinceMs: isNew ? nowMs : this.#failing?.sinceMs ?? nowMs, lastMs: nowMs };
-    const timer = clock.after(this.#pauses.next(), () => {
+    const timer = clock.after(this.#backoff.next(), () => {
       this.#state = { kind: "idle" };
     });
-    this.#hastyDials = 0;
+    this.#immediateRedials = 0;
     this.#state = { kind: "waiting", timer, sinceMs: nowMs, closedPort };
     this.#report(reason);
     if (closedPort !== null) this.#options.onPortClosed?.();

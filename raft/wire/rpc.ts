@@ -5,7 +5,7 @@
  * request = [correlationId, body, checksum]     client to server, an item of at most 1.5 MiB
  * reply   = [correlationId, body, checksum]     server to client, an item of at most 8 MiB
  *   correlationId  unsigned, at most 2^53 - 1: chosen by the client and repeated in the reply. It must not be used again
- *                  on the same connection. A request that repeats one of the last 256 is dropped as a copy made in transit.
+ *                  on the same connection. A request that repeats one of the last 256 is dropped as a duplicate.
  *   body           any item of the strict subset; for the key/value store see kv/protocol.ts
  *   checksum       the CRC-32 (zlib's) of all bytes of the item before it, including its initial byte (83)
  * ```
@@ -25,7 +25,7 @@ import { finishFrame, frameHeaderBytes, readChecksum, startFrame, writeChecksum 
 /** Shared by all calls, which are synchronous. */
 const sharedWriter = new CborWriter(64 * 1024);
 
-/** Writes a body, one item. Saves building a {@link CborValue} first. */
+/** Writes a body as one item, without building a {@link CborValue} first. */
 export type BodyWriter = (writer: CborWriter) => void;
 
 /** Encodes a request or a reply as a frame. Throws {@link CborError} if `body` cannot be encoded. */
@@ -41,7 +41,7 @@ export function encodeCall(correlationId: number, body: CborValue | BodyWriter):
 
 /** A request or a reply. */
 interface DecodedCall<Body> {
-  /** Identifies the request, also in its reply. */
+  /** Identifies the request and its reply. */
   readonly correlationId: number;
   /** The decoded body. */
   readonly body: Body;
@@ -64,7 +64,7 @@ export function readAnyBody(item: Uint8Array, offset: number, isOwn: boolean): B
   return { body: reader.value(), end: reader.offset };
 }
 
-/** Decodes a request or a reply, its body with the reader for its correlation id. Throws {@link CborError}. */
+/** Decodes a request or a reply. `readerOf` selects the body's reader by correlation id. Throws {@link CborError}. */
 export function decodeCall<Body>(
   item: Uint8Array,
   isOwn: boolean,

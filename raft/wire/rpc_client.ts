@@ -17,7 +17,7 @@ import { type BodyReader, type BodyWriter, decodeCall, encodeCall, readAnyBody }
 export type RpcOutcome<Body = CborValue> =
   /** The server answered. */
   | { readonly kind: "reply"; readonly body: Body }
-  /** The connection ended before the reply. The request may or may not have been executed. */
+  /** The connection closed before the reply. The request may or may not have been executed. */
   | { readonly kind: "lost"; readonly reason: string }
   /** The request was not sent, and so not executed. */
   | { readonly kind: "notSent"; readonly reason: string };
@@ -32,13 +32,13 @@ interface RpcClientOptions {
   readonly token?: string | undefined;
   /** The member id of a node that calls another one; "" by default. */
   readonly nodeId?: string | undefined;
-  /** For connecting and handshake together, in milliseconds. */
+  /** Timeout for connecting and the handshake together, in milliseconds. */
   readonly timeoutMs: number;
   /** Cancels connecting. */
   readonly signal?: AbortSignal | undefined;
   /** Limits that differ from {@link wireLimits}. */
   readonly limits?: Partial<WireLimits>;
-  /** Called once when the connection has ended, after the callbacks of all calls. */
+  /** Called once when the connection has closed, after the callbacks of all calls. */
   readonly onClosed?: (reason: string) => void;
 }
 
@@ -48,7 +48,7 @@ export class RpcConnectError extends Error {
   /** "refused" if the server answered and refused the connection; retrying soon does not help. */
   readonly kind: "unreachable" | "refused";
 
-  /** Made by {@link RpcClient.connect}. */
+  /** Used by {@link RpcClient.connect}. */
   constructor(kind: "unreachable" | "refused", message: string) {
     super(message);
     this.kind = kind;
@@ -61,7 +61,7 @@ interface PendingCall {
   readonly callback: (outcome: RpcOutcome<unknown>) => void;
 }
 
-/** The client side of a connection. Many calls can be in progress, each with a callback. */
+/** The client side of a connection. Many calls can be in flight, each with a callback. */
 export class RpcClient {
   /** The server's reply to the hello. */
   readonly server: HelloReply;
@@ -113,7 +113,7 @@ export class RpcClient {
     return this.#connection.receivedBytes;
   }
 
-  /** Number of calls sent that have no outcome yet. */
+  /** Number of calls in flight. */
   get pendingCalls(): number {
     return this.#calls.size;
   }
@@ -143,7 +143,7 @@ export class RpcClient {
         this.#calls.take(id);
       };
     }
-    // Not added to #calls: the end of the connection would report it as lost.
+    // Not added to #calls, because closing the connection would then report it as lost.
     let isCancelled = false;
     queueMicrotask(() => {
       if (!isCancelled) callback({ kind: "notSent", reason: problem });

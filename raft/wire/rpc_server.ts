@@ -21,11 +21,12 @@ import { type BodyReader, type BodyWriter, decodeCall, encodeCall } from "./rpc.
 export type { Caller } from "./hello.ts";
 
 /**
- * Handles a request and calls `respond` once, now or later. Further calls, or calls after the connection has ended, do
- * nothing. If the handler or the reply's writer throws, only this request fails; see {@link RpcServerOptions.onFailure}.
+ * Handles a request and calls `respond` once, now or later. Further calls, or calls after the connection has closed, do
+ * nothing. If the handler or the reply's writer throws, only this request fails; see
+ * {@link RpcServerOptions.onFailure}.
  *
- * Calling `hold` before `respond` tells that the request waits for an event. It then does not count among the requests in
- * progress, at whose limit the server stops reading.
+ * Calling `hold` before `respond` marks the request as waiting for an event. It then no longer counts toward the limit
+ * on requests in flight, at which the server stops reading.
  */
 export type RpcHandler<Request = CborValue> = (
   request: Request,
@@ -50,7 +51,7 @@ export interface RpcServerConnection {
 export interface RequestFailure<Request> {
   /** The request. */
   readonly request: Request;
-  /** The reason. It is short, and can be encoded. */
+  /** The reason, truncated and safe to encode. */
   readonly message: string;
   /** The version that the client supports; see `core/version.ts`. */
   readonly clientVersion: number;
@@ -60,7 +61,7 @@ export interface RequestFailure<Request> {
 export interface RpcServerOptions<Request> {
   /** For detecting clients that do not read. */
   readonly clock: Clock;
-  /** Returns the reply to a request that has failed. Without one the connection is closed. */
+  /** Returns the reply to a failed request. If there is no reply, the connection is closed. */
   readonly onFailure?: (failure: RequestFailure<Request>) => CborValue | undefined;
 }
 
@@ -111,12 +112,12 @@ export class RpcServer<Request = CborValue> {
   }
 
   /** Closes all connections. */
-  close(reason = "the node stops"): void {
+  close(reason = "the node is stopping"): void {
     for (const client of this.#clients) client.close(reason);
   }
 }
 
-/** A reply that waits as a value until the client has read earlier ones. */
+/** A reply that is queued unencoded until the client has read earlier ones. */
 interface WaitingReply<Request> {
   readonly correlationId: number;
   readonly request: Request;
@@ -129,13 +130,13 @@ const rememberedIds = 256;
 
 /** The correlation ids of a connection's latest requests. */
 class RecentIds {
-  /** A ring; the next id goes to #added modulo {@link rememberedIds}. */
+  /** A ring buffer; the next id goes to #added modulo {@link rememberedIds}. */
   readonly #ids: number[] = [];
   #added = 0;
-  /** At least each of #ids. Clients count upwards, so the ring is seldom searched. */
+  /** An upper bound on #ids. Clients use increasing ids, so the ring buffer is rarely searched. */
   #highest = -1;
 
-  /** Adds an id. Returns false if it is known already. */
+  /** Adds an id. Returns false for a duplicate. */
   add(id: number): boolean {
     if (id > this.#highest) this.#highest = id;
     else if (this.#ids.includes(id)) return false;
@@ -157,7 +158,7 @@ class ServedClient<Request> implements RpcServerConnection {
   #inflight = 0;
   /** Bytes of those requests. */
   #inflightBytes = 0;
-  /** Requests that wait for an event; not among those in progress. */
+  /** Requests that wait for an event; not included in #inflight. */
   #held = 0;
   #waiting: WaitingReply<Request>[] = [];
   readonly #recentIds = new RecentIds();
@@ -191,7 +192,7 @@ class ServedClient<Request> implements RpcServerConnection {
     return this.#connection.isOpen;
   }
 
-  /** Whether a request has no reply yet. */
+  /** Whether any request is still unanswered. */
   get isBusy(): boolean {
     return this.#inflight > 0 || this.#held > 0;
   }
@@ -200,7 +201,7 @@ class ServedClient<Request> implements RpcServerConnection {
     this.#connection.close(reason);
   }
 
-  /** Releases timer and replies after the connection has ended. */
+  /** Releases the timer and the queued replies after the connection has closed. */
   stop(): void {
     this.#drainTimer?.cancel();
     this.#drainTimer = null;
@@ -209,7 +210,7 @@ class ServedClient<Request> implements RpcServerConnection {
 
   receive(item: Uint8Array, isOwn: boolean): void {
     const { correlationId, body } = decodeCall(item, isOwn, this.#readerOf);
-    // Do not answer a copy made in transit: refusing it would claim "not executed" while the first is in progress.
+    // Do not answer a duplicate: rejecting it would claim "not executed" while the original is in flight.
     if (!this.#recentIds.add(correlationId)) return;
     const requestBytes = item.length;
     this.#count(1, requestBytes);
@@ -235,7 +236,7 @@ class ServedClient<Request> implements RpcServerConnection {
     }
   }
 
-  /** Adds to the requests in progress, or subtracts. */
+  /** Adjusts the number and size of the requests in flight. */
   #count(requests: number, bytes: number): void {
     this.#inflight += requests;
     this.#inflightBytes += bytes;
@@ -285,7 +286,7 @@ class ServedClient<Request> implements RpcServerConnection {
     this.#drainTimer = this.#clock.after(this.#limits.drainPollMs, () => this.#drain());
   }
 
-  /** Checks how far the client has read, and sends waiting replies while there is room. */
+  /** Checks how far the client has read, and sends waiting replies while the send queue has capacity. */
   #drain(): void {
     this.#drainTimer = null;
     if (!this.#connection.isOpen) return;

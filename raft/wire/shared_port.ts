@@ -13,7 +13,7 @@ import { frameHeaderBytes } from "./frame.ts";
 import { decodeHello } from "./hello.ts";
 import { wireLimits } from "./limits.ts";
 
-/** What a {@link SharedPort} works with. */
+/** Options of a {@link SharedPort}. */
 export interface SharedPortOptions {
   /** The network to listen and dial on. */
   readonly network: Network;
@@ -22,10 +22,10 @@ export interface SharedPortOptions {
 }
 
 /**
- * A port shared by several nodes of this process, each of another cluster. Open it first. Start each node with
+ * A port shared by several nodes of this process, each in a different cluster. Open it first. Start each node with
  * {@link networkOf} as its platform's network and {@link address} as its `listen` address. Close it last.
  *
- * @deprecated Let each node listen on a port of its own.
+ * @deprecated Give each node its own port.
  *
  * @example Two clusters of one node each behind one port
  * ```ts
@@ -88,7 +88,9 @@ export class SharedPort {
         }
         if (this.#accepts.has(clusterName)) {
           return Promise.reject(
-            new Error(`Cannot listen on ${address} for cluster ${clusterName}: another node of this cluster does`),
+            new Error(
+              `Cannot listen on ${address} for cluster ${clusterName}: another node of this cluster is already listening`,
+            ),
           );
         }
         this.#accepts.set(clusterName, accept);
@@ -122,9 +124,9 @@ export class SharedPort {
   }
 }
 
-/** Buffers a connection until its node is known, then passes everything on. */
+/** Buffers a connection until its node is known, then forwards everything. */
 class WaitingSocket implements Socket {
-  /** Called once, when the node is known or the connection has ended. */
+  /** Called once, when the node is known or the connection has closed. */
   onDecided: () => void = () => {};
   readonly #socket: Socket;
   readonly #acceptOf: (item: Uint8Array) => ((socket: Socket) => void) | null;
@@ -167,7 +169,7 @@ class WaitingSocket implements Socket {
     this.#owner = handler;
     const early = this.#early;
     this.#early = new Uint8Array(0);
-    // After the turn in which the socket is handed over, and before further bytes can arrive.
+    // Deliver after the turn in which the socket is handed over, but before more bytes can arrive.
     queueMicrotask(() => handler.data(early));
   }
 

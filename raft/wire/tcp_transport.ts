@@ -2,13 +2,14 @@
  * The {@link Transport} of a real node. It sends on one {@link PeerLink} to each member, and receives on the connections that
  * members opened.
  *
- * A node answers every member of its cluster, even one that it does not know yet: a majority may have added a new leader while
- * this node was away. It answers such a member at the address in the member's hello.
+ * A node replies to every member of its cluster, even one that it does not know yet: a majority may have added a new
+ * leader while this node was down. It reaches such a member at the address in the member's hello.
  *
- * A member's process is assumed dead when it has finished its connection to this node and nothing listens at its address. One
- * of the two is not enough: a node finishes connections for many reasons, and a proxy may refuse the connection. A firewall or
- * a lost route does not finish connections, but breaks them or goes silent. An unknown proxy can cause both. So a process that
- * comes back is never assumed dead again.
+ * A member's process is assumed dead when it has cleanly closed its connection to this node and nothing listens at its
+ * address. Neither condition suffices alone: a node closes connections for many reasons, and a proxy may refuse the
+ * connection. A firewall or a lost route does not close connections cleanly, but resets them or goes silent. A proxy
+ * that this node is unaware of can still cause both conditions, so a process that turns out to be alive is never
+ * assumed dead again.
  *
  * @module
  */
@@ -26,7 +27,7 @@ import { encodeNumberedPing, isPart, numberOfPing, PartAssembler } from "./frame
 import { PeerLink } from "./peer_link.ts";
 import type { Transport } from "./transport.ts";
 
-/** What a {@link TcpTransport} needs to know. */
+/** Options of a {@link TcpTransport}. */
 interface TcpTransportOptions {
   /** This node's member id. */
   readonly id: NodeId;
@@ -39,13 +40,13 @@ interface TcpTransportOptions {
   readonly addressesOf: (peerId: NodeId, announced: string) => readonly string[];
   /** The network to dial on. */
   readonly network: Network;
-  /** For timeouts and pauses. */
+  /** For timeouts and backoff. */
   readonly clock: Clock;
-  /** Randomizes the pauses between dials. */
+  /** Adds jitter to the backoff between dials. */
   readonly random: Random;
   /** Limits that differ from {@link wireLimits}. */
   readonly limits?: Partial<WireLimits>;
-  /** Receives each new problem once. */
+  /** Emits one event for each new problem. */
   readonly tell?: Tell | undefined;
   /** Called with the reply of a node that refused this one or is not the intended member. */
   readonly onRefused?: (peerId: NodeId, address: string, reply: HelloReply) => void;
@@ -73,7 +74,7 @@ export class TcpTransport implements Transport {
   readonly #links = new Map<NodeId, { readonly link: PeerLink; readonly addresses: readonly string[] }>();
   /** The newest connection from each member. */
   readonly #inbound = new Map<NodeId, Inbound>();
-  /** The hello of members that have finished their connection, until they open a new one. */
+  /** The hello of each member that has cleanly closed its connection, until it opens a new one. */
   readonly #finished = new Map<NodeId, Hello>();
   /** The `run` of each member's process that was last assumed dead. */
   readonly #dead = new Map<NodeId, number>();
@@ -81,7 +82,7 @@ export class TcpTransport implements Transport {
   #onGone: ((peer: NodeId) => void) | null = null;
   #isOpen = true;
 
-  /** Makes a transport that connects to a member at the first message to it. */
+  /** Creates a transport that connects to a member when it first sends a message to it. */
   constructor(options: TcpTransportOptions) {
     this.#options = options;
     this.#limits = { ...wireLimits, ...options.limits };
@@ -109,7 +110,7 @@ export class TcpTransport implements Transport {
   /** Takes over a connection that a member has opened. It replaces the member's older one. */
   accept(accepted: AcceptedConnection, hello: Hello): void {
     const { connection } = accepted;
-    if (!this.#isOpen) return connection.close("the node stops");
+    if (!this.#isOpen) return connection.close("the node is stopping");
     const { nodeId } = hello;
     this.#inbound.get(nodeId)?.connection.close(`${nodeId} has opened a new connection`);
     const parts = new PartAssembler(this.#limits.maxPeerFrameBytes);
@@ -141,7 +142,9 @@ export class TcpTransport implements Transport {
     return link?.isConnected === true ? link.address : null;
   }
 
-  /** Returns the milliseconds for which all dials to a member have failed since it last connected to this node. */
+  /**
+   * Returns for how many milliseconds all dials to a member have been failing, since it last connected to this node.
+   */
   failingForMs(id: NodeId): number {
     return this.#links.get(id)?.link.failingForMs ?? 0;
   }
@@ -152,7 +155,7 @@ export class TcpTransport implements Transport {
     this.#isOpen = false;
     this.#deliver = null;
     for (const { link } of this.#links.values()) link.stop();
-    for (const { connection } of this.#inbound.values()) connection.close("the node stops");
+    for (const { connection } of this.#inbound.values()) connection.close("the node is stopping");
   }
 
   #addressesOf(id: NodeId): readonly string[] {

@@ -6,11 +6,11 @@
 import type { PeerMessage } from "../core/message.ts";
 import type { NodeId } from "../core/types.ts";
 
-/** Carries messages between nodes. May lose, delay, repeat and reorder them; never blocks the sender. */
+/** Carries messages between nodes. May lose, delay, duplicate and reorder them; never blocks the sender. */
 export interface Transport extends AsyncDisposable {
   /**
-   * Starts delivering messages for this node. Called once. A transport that can detect the end of a peer's process calls
-   * `gone`; it may be wrong.
+   * Starts delivering messages for this node. Called once. A transport that can detect that a peer's process has exited
+   * calls `gone`; false positives are possible.
    */
   start(deliver: (message: PeerMessage) => void, gone?: (peer: NodeId) => void): void;
   /** Queues a message to `message.to`. Drops it if that node is unknown or unreachable, or if its queue is full. */

@@ -105,8 +105,8 @@ Deno.test("backups: what is no backup, or a damaged one, changes nothing and say
     ["changed", changed, /: it is damaged, or an incomplete copy; copy it again, or use another backup$/],
     ["cut", bytes.subarray(0, -1), /: it is damaged, or an incomplete copy/],
     ["short", bytes.subarray(0, 60), /: it is damaged, or an incomplete copy/],
-    ["empty", new Uint8Array(), /: it is not a backup of Balsa; make one with: balsa snapshot save FILE$/],
-    ["text", new TextEncoder().encode("Dear diary, today was long."), /: it is not a backup of Balsa/],
+    ["empty", new Uint8Array(), /: it is not a Balsa backup; create one with: balsa snapshot save FILE$/],
+    ["text", new TextEncoder().encode("Dear diary, today was long."), /: it is not a Balsa backup/],
   ];
   const target = machines.data("new");
   for (const [name, content, says] of cases) {

@@ -69,7 +69,7 @@ Deno.test("mapreduce command: what is impossible is reported, with an exit code 
     [[...run, "--input", "nothing/*.txt"], 1, 'no file matches "nothing/*.txt"'],
     [[...run, ...books, "--reduces", "0"], 2, "--reduces 0: it takes a whole number from 1 to 1024"],
     [[...run, ...books, "--parameter", "x"], 1, "write NAME=VALUE"],
-    [["worker", ...dead, ...access, "--give-up", "1"], 1, "Cannot reach a coordinator that leads"],
+    [["worker", ...dead, ...access, "--give-up", "1"], 1, "Cannot reach a coordinator leader"],
     [["worker", ...dead], 2, "name the directories"],
     [["status", ...dead, "--timeout", "500"], 1, `127.0.0.1:${port}`],
     [[], 2, "say mapreduce run, coordinator, worker or status"],

@@ -331,7 +331,7 @@ Deno.test("coordinator: a job is refused if its parameters and tasks do not fit 
     const submit = (changes: Partial<JobSpec>) =>
       server.client().execute({ kind: "submit", spec: { ...spec, ...changes } });
     for (const changes of [{ ...largest, parameters: parameters(9_000) }, { parameters: parameters(21_830) }]) {
-      await assertRejects(() => submit(changes), Error, "fit beside its tasks");
+      await assertRejects(() => submit(changes), Error, "fit alongside its tasks");
     }
     assertEquals(await submit({ parameters: parameters(21_000) }), { kind: "submitted" });
   });

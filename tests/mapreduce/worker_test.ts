@@ -112,7 +112,7 @@ Deno.test("worker: an unreachable cluster ends the worker, with the addresses in
   assertEquals(events.length, 1, "it reports once that no coordinator has answered yet");
   assertStringIncludes(
     events[0] ?? "",
-    "connection refused: nothing listens there); they are asked for 30 s altogether",
+    "connection refused: nothing listens there); retrying for 30 s in total",
   );
 });
 

@@ -117,7 +117,7 @@ Deno.test("a torn last batch is no hole; without a sync marker the tail is uncer
     const { repair, problems } = await examineDirectory(CrashFileSystem.of(files));
     assertEquals([repair?.missing, repair?.isTailUncertain], [[], true], what);
     const remedy = problems.find(({ file }) => file === first)?.remedy ?? "";
-    assertMatch(remedy, /nothing proves that no more was acknowledged/, what);
+    assertMatch(remedy, /later entries may have been acknowledged/, what);
   }
   assert(torn > 2_000, `${torn} torn`);
 });

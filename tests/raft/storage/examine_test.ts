@@ -90,7 +90,7 @@ Deno.test("a missing file, half a meta file and an empty directory have their ow
   for (const gone of ["meta", "sync-marker"]) {
     const rest = new Map([...files].filter(([name]) => name !== gone));
     const { problems } = await examineDirectory(CrashFileSystem.of(rest));
-    assert(problems.some(({ file, found }) => file === gone && found === "the file is gone"), JSON.stringify(problems));
+    assert(problems.some(({ file, found }) => file === gone && found === "the file is missing"), JSON.stringify(problems));
   }
   const meta = files.get("meta") ?? new Uint8Array(0);
   const halved = await examineDirectory(CrashFileSystem.of(new Map([...files, ["meta", meta.slice(0, 4096)]])));

@@ -105,17 +105,17 @@ Deno.test("hello: fields that make no sense are refused", () => {
     [peerFields.slice(0, -1), "9 or 10 fields expected, found 8"],
     [[...peerFields, "", ""], "9 or 10 fields expected, found 11"],
     [[...peerFields, 1], "a text string expected"],
-    [peerFields.with(0, "c".repeat(129)), "a text of 129 characters: 128 is the limit"],
+    [peerFields.with(0, "c".repeat(129)), "a string of 129 characters: 128 is the limit"],
     [peerFields.with(0, null), "a text string expected"],
     [peerFields.with(1, "admin"), "the role is neither"],
     [peerFields.with(2, ""), "a peer must name itself and the intended member"],
     [peerFields.with(2, "x".repeat(65)), "not a member id"],
     [peerFields.with(3, ""), "a peer must name itself and the intended member"],
     [peerFields.with(3, "x".repeat(65)), "not a member id"],
-    [peerFields.with(4, "x".repeat(513)), "a text of 513 characters: 512 is the limit"],
+    [peerFields.with(4, "x".repeat(513)), "a string of 513 characters: 512 is the limit"],
     [peerFields.with(5, -1), "an unsigned integer expected"],
     [peerFields.with(5, "1"), "an unsigned integer expected"],
-    [peerFields.with(6, "x".repeat(513)), "a text of 513 characters: 512 is the limit"],
+    [peerFields.with(6, "x".repeat(513)), "a string of 513 characters: 512 is the limit"],
     [peerFields.with(6, 1), "a text string expected"],
   ];
   for (const [fields, because] of cases) {
@@ -131,10 +131,10 @@ Deno.test("hello: a reply's fields that make no sense are refused", () => {
   const cases: readonly (readonly [fields: readonly CborValue[], because: string])[] = [
     [replyFields.slice(0, -1), "8 or 9 fields expected, found 7"],
     [replyFields.with(1, ""), "not a member id"],
-    [replyFields.with(4, "x".repeat(513)), "a text of 513 characters"],
+    [replyFields.with(4, "x".repeat(513)), "a string of 513 characters"],
     [replyFields.with(5, "a:1"), "an array expected"],
     [replyFields.with(5, [1]), "a text string expected"],
-    [replyFields.with(5, ["x".repeat(513)]), "a text of 513 characters"],
+    [replyFields.with(5, ["x".repeat(513)]), "a string of 513 characters"],
     [[...replyFields, [true, new Array(33).fill("")]], "33 former clusters"],
   ];
   for (const [fields, because] of cases) {

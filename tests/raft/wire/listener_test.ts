@@ -115,7 +115,7 @@ Deno.test("listener: another machine has its own limit, and gives way only to it
   listener.close();
   await microtasks();
   assertEquals(listener.connectionCount, 0);
-  assertEquals(come("10.0.0.9:1").closeReason, "the node stops");
+  assertEquals(come("10.0.0.9:1").closeReason, "the node is stopping");
 });
 
 Deno.test("listener: a hello must mean this very directory, by name of the cluster and by member id", async () => {
@@ -194,5 +194,5 @@ Deno.test("listener: a reply has the id of the cluster as it is now, and for a c
 
 Deno.test("listener: questions are refused where none are answered", async () => {
   const { greet } = await listenByHand();
-  assertEquals(greet({ role: "member" }).socket.closeReason, "this node answers no requests about members");
+  assertEquals(greet({ role: "member" }).socket.closeReason, "this node does not serve membership requests");
 });

@@ -451,7 +451,7 @@ Deno.test("peer link: stops in every state, and dials no more", async () => {
   open.send(1);
   const socket = await open.connect();
   open.link.stop();
-  assertEquals(socket.closeReason, "the node stops");
+  assertEquals(socket.closeReason, "the node is stopping");
 
   const waiting = new Fixture();
   waiting.send(1);

@@ -194,7 +194,7 @@ Deno.test("balsa disk verify: of several directories, it names the one with the 
       results,
       /n1 ends with entry 5 of term 2. Its entries from 3 on are not in .*n2: they were never committed/,
     );
-    assertMatch(results, /n3 ends with entry 2 of term 1, and has nothing besides/);
+    assertMatch(results, /n3 ends with entry 2 of term 1, and has no additional entries/);
     assertStringIncludes((await verify("n1", "n4")).results, "they are in different clusters");
   } finally {
     await Deno.remove(parent, { recursive: true });

@@ -38,7 +38,7 @@ export const replicationMutants: readonly Mutant[] = [
     name: "heartbeats-behind-entries",
     origin: "paper 5.6: broadcasts must take much less than an election timeout; Balsa's own",
     file: "raft/wire/outbox.ts",
-    find: "      this.#send(encodeMessageFrame(aheadOfEntries(message as AppendEntries)));\n",
+    find: "      this.#send(encodeMessageFrame(withoutLogPosition(message as AppendEntries)));\n",
     replace: "",
     whyItMatters: "while a large value is on a slow line, followers look for another leader again and again",
     focus: "lines",

@@ -156,7 +156,7 @@ export const storageMutants: readonly Mutant[] = [
     name: "cut-not-made-durable-before-a-new-segment",
     origin: "a truncation is in the page cache until an fsync; Balsa's own",
     file: wal,
-    find: "    if (this.#isCut) await this.#file.sync();\n",
+    find: "    if (this.#hasUnsyncedTruncation) await this.#file.sync();\n",
     replace: "",
     whyItMatters: "a power cut brings back what was cut off, in a segment that is not the newest any more",
     focus: "room",
