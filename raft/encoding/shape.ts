@@ -2,13 +2,13 @@
  * Defines the format of each command and reply in one place. One function visits all fields of an item; reading,
  * writing and validation all use that function.
  *
- * An item is a CBOR array: its code, below 24, then its fields in order ({@link OneOf}), or the fields alone ({@link record}).
+ * An item is a CBOR array: its code, then its fields in order ({@link OneOf}), or the fields alone ({@link record}).
  *
  * @module
  */
 import { Buffer } from "node:buffer";
 import type { CborReader } from "./cbor_reader.ts";
-import type { CborValue } from "./cbor_value.ts";
+import { CborError, type CborValue } from "./cbor_value.ts";
 import type { CborWriter } from "./cbor_writer.ts";
 import {
   type IntegerLimits,
@@ -72,7 +72,7 @@ export interface Fields {
 export interface Definition<Item extends { readonly kind: string }> {
   /** The kind. */
   readonly kind: Item["kind"];
-  /** Its number in the encoding: 0 to 23. Never reuse the code of a removed kind. */
+  /** Its number in the encoding: any integer >= 0. Never reuse the code of a removed kind. */
   readonly code: number;
   /** The first cluster version that supports this kind; by default all versions do. See `core/version.ts`. */
   readonly since?: number;
@@ -86,7 +86,9 @@ export type ItemOf<Table> = {
 }[keyof Table];
 
 interface Tagged<Item extends { readonly kind: string }> {
-  /** Code and number of fields; see `CborReader.tag`. */
+  /** The length of the array: the code and the fields. */
+  readonly length: number;
+  /** Length and code as one number (see `CborReader.tag`); -1 if either is above 23 and needs a longer CBOR head. */
   readonly tag: number;
   readonly definition: Definition<Item>;
   /** Whether the item has lists, and so may contain nested items. */
@@ -99,6 +101,7 @@ export class OneOf<Item extends { readonly kind: string }> implements Shape<Item
   readonly definitions: readonly Definition<Item>[];
   readonly #name: string;
   readonly #byTag: (Tagged<Item> | undefined)[] = new Array(24 * 24).fill(undefined);
+  readonly #byCode = new Map<number, Tagged<Item>>();
   readonly #byKind = new Map<string, Tagged<Item>>();
   /** Caches the kind of the last item, since consecutive items usually have the same kind. */
   #latest: Tagged<Item> | undefined;
@@ -110,24 +113,31 @@ export class OneOf<Item extends { readonly kind: string }> implements Shape<Item
     for (const definition of definitions) {
       const inspector = new Looking();
       definition.fields(inspector, unknown as Item);
-      const tagged = { tag: (inspector.count + 1) * 24 + definition.code, definition, hasLists: inspector.hasLists };
-      if (this.#byTag.some((other) => other?.definition.code === definition.code)) {
-        throw new Error(`two ${name}s have code ${definition.code}`);
-      }
-      this.#byTag[tagged.tag] = tagged;
+      const { code } = definition;
+      const length = inspector.count + 1;
+      const tag = length < 24 && code < 24 ? length * 24 + code : -1;
+      const tagged = { length, tag, definition, hasLists: inspector.hasLists };
+      if (this.#byCode.has(code)) throw new Error(`two ${name}s have code ${code}; use a code that was never used`);
+      if (tag >= 0) this.#byTag[tag] = tagged;
+      this.#byCode.set(code, tagged);
       this.#byKind.set(definition.kind, tagged);
     }
   }
 
   write(to: CborWriter, item: Item): void {
-    const { tag, definition } = this.#of(item);
-    to.tag(tag);
+    const { length, tag, definition } = this.#of(item);
+    if (tag >= 0) to.tag(tag);
+    else {
+      to.array(length);
+      to.integer(definition.code);
+    }
     writing.to = to;
     definition.fields(writing, item);
   }
 
   read(from: CborReader): Item {
-    const tagged = this.#byTag[from.tag()];
+    const tag = from.tag();
+    const tagged = tag >= 0 ? this.#byTag[tag] : this.#readLongHead(from);
     if (tagged === undefined) throw new ShapeError(`this ${this.#name} is unknown, or has the wrong number of fields`);
     reading.from = from;
     return tagged.definition.fields(reading, unknown as Item);
@@ -154,6 +164,18 @@ export class OneOf<Item extends { readonly kind: string }> implements Shape<Item
     const inspector = new Looking();
     this.walk(inspector, item);
     return inspector;
+  }
+
+  /** Reads the length and code of an item that has no tag. Returns undefined if no definition matches them. */
+  #readLongHead(from: CborReader): Tagged<Item> | undefined {
+    try {
+      const length = from.array();
+      const tagged = length === 0 ? undefined : this.#byCode.get(from.unsigned());
+      return tagged?.length === length ? tagged : undefined;
+    } catch (error) {
+      if (error instanceof CborError) return undefined;
+      throw error;
+    }
   }
 
   #of(item: Item): Tagged<Item> {

@@ -153,6 +153,18 @@ Deno.test("one of: a kind or code that is unknown is refused, and so is another 
   }
 });
 
+Deno.test("one of: a code may be above 23", () => {
+  for (const code of [24, 255, 256, 70_000]) {
+    const shape = new OneOf<Small>("thing", [stone, { ...coin, code }]);
+    const item: Coin = { kind: "coin", name: "c" };
+    assertEquals(bytesOf(shape, item).toHex(), encodeCbor([code, "c"]).toHex());
+    assertEquals(itemFrom(shape, encodeCbor([code, "c"])), item);
+    for (const other of [[code], [code, "c", 1], [code + 1, "c"]]) {
+      assertThrows(() => itemFrom(shape, encodeCbor(other)), ShapeError, "this thing is unknown");
+    }
+  }
+});
+
 Deno.test("one of: two kinds cannot have one code", () => {
   const again = { ...stone, kind: "pebble" } as unknown as Definition<Thing>;
   assertThrows(() => new OneOf<Thing>("thing", [...things.definitions, again]), Error, "two things have code 23");
