@@ -36,7 +36,8 @@
  * | the key has this version, 0 if it is missing | `[1, key, version]` |
  * | the key is there and has this value | `[2, key, value]` |
  *
- * A result is the number that the command returns, or a failure. A command that fails changes nothing.
+ * A result is the number that the command returns, or a failure. A command that fails changes nothing. The form
+ * `[9, value, version]` is reserved for commands that return a value.
  *
  * | failure | bytes |
  * |---|---|
@@ -77,7 +78,7 @@
  */
 import { type Outcome, outcomeShape } from "./state/store.ts";
 import { answerShape, type KvAnswer } from "./operations/answers.ts";
-import { type Operation, operations } from "./operations/mod.ts";
+import { type Operation, operations, returnsValue, scopeOfOperation } from "./operations/mod.ts";
 import { isQuery, type KvQuery, queries } from "./operations/queries.ts";
 import type { Protocol } from "../raft/service/served_machine.ts";
 import type { ServiceStatus } from "../raft/service/status.ts";
@@ -88,8 +89,9 @@ export const kvProtocol: Protocol<Operation, Outcome, KvQuery, KvAnswer> = {
   result: outcomeShape,
   query: queries,
   answer: answerShape,
-  // Deleting 1,000 keys takes a millisecond.
-  isLong: ({ kind }) => kind === "deletePrefix",
+  // Deleting 1,000 keys takes a millisecond. A value can fill a reply, and the client would then have to resend the rest of
+  // the batch to get its results.
+  isLong: (operation) => operation.kind === "deletePrefix" || returnsValue(operation),
   scopeOf,
   sinceOf: (operation) => operations.sinceOf(operation),
   // Other servers may remember more changes.
@@ -98,11 +100,9 @@ export const kvProtocol: Protocol<Operation, Outcome, KvQuery, KvAnswer> = {
 
 /** Returns the keys and prefixes that a token must cover; none for leases, since revoking one deletes keys of any name. */
 function scopeOf(item: Operation | KvQuery): readonly string[] {
-  if (item.kind === "deletePrefix" || item.kind === "range" || item.kind === "count" || item.kind === "sizes") {
-    return [item.prefix];
-  }
-  if (item.kind === "watch") return [item.key];
-  return isQuery(item) ? queries.keysOf(item) : operations.keysOf(item);
+  if (!isQuery(item)) return scopeOfOperation(item);
+  if (item.kind === "range" || item.kind === "count" || item.kind === "sizes") return [item.prefix];
+  return item.kind === "watch" ? [item.key] : queries.keysOf(item);
 }
 
 // The status of a server of the key/value store.

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { OperationFailure, WriteFailure } from "../state/store.ts";
+import type { Outcome, WriteFailure } from "../state/store.ts";
 import { type Operation, operationText } from "../operations/mod.ts";
 import { isQuery, type KvQuery, queryText } from "../operations/queries.ts";
 import type { CallError } from "../../raft/service/client/call_error.ts";
@@ -92,7 +92,7 @@ const failureTexts: Readonly<Record<WriteFailure, string>> = {
 };
 
 /** Returns the error for an operation that the store could not do. */
-export function operationError(failure: OperationFailure, operation: Operation): ClerkError {
+export function operationError(failure: Exclude<Outcome, number>, operation: Operation): ClerkError {
   const attempt = `Cannot ${operationText(operation)}`;
   switch (failure.kind) {
     case "failed":

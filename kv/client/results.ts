@@ -7,7 +7,7 @@ import { ClerkError, operationError } from "./errors.ts";
 import type { AcquireResult, PutIfVersionResult } from "./options.ts";
 import type { Outcome, ReadResult } from "../state/store.ts";
 import type { KvAnswer } from "../operations/answers.ts";
-import type { Operation } from "../operations/mod.ts";
+import { type Operation, operationText } from "../operations/mod.ts";
 
 /** Converts an operation's outcome to the caller's result, or throws. `isRepeated` if it was sent more than once. */
 export type ToResult<Result> = (outcome: Outcome, operation: Operation, isRepeated: boolean) => Result;
@@ -21,6 +21,15 @@ export function done(outcome: Outcome, operation: Operation): void {
 export function numberOf(outcome: Outcome, operation: Operation): number {
   if (typeof outcome === "number") return outcome;
   throw operationError(outcome, operation);
+}
+
+/** For writes that return a value. */
+export function valueOf(outcome: Outcome, operation: Operation): ReadResult {
+  if (typeof outcome === "number") {
+    throw new ClerkError("invalid", `Cannot ${operationText(operation)}: the server returned a number, not a value`);
+  }
+  if (outcome.kind !== "value") throw operationError(outcome, operation);
+  return { value: outcome.value, version: outcome.version };
 }
 
 /** For writes that return 1 for true and 0 for false. */

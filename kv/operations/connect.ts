@@ -62,6 +62,9 @@ interface ConnectWrite extends Omit<AtomicWrite, "enqueues"> {
 export const connectWrite: OperationDefinition<ConnectWrite> = {
   kind: "connectWrite",
   code: 18,
+  since: 0,
+  scope: "store",
+  maxResultBytes: 0,
   verb: "write for Deno.openKv",
   fields: (io, it) => ({
     kind: "connectWrite",

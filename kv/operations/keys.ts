@@ -4,7 +4,7 @@
  * @module
  */
 import { largestNumber, maxDeletedKeys } from "../limits.ts";
-import type { Outcome } from "../state/store.ts";
+import type { NumericOutcome } from "../state/store.ts";
 import { key, type KvState, lease, type OperationDefinition, prefix, value, version } from "./operation.ts";
 import type { Value } from "../values.ts";
 import type { IntegerLimits, TextLimits } from "../../raft/encoding/fields.ts";
@@ -27,6 +27,9 @@ export interface Put {
 export const put: OperationDefinition<Put> = {
   kind: "put",
   code: 1,
+  since: 0,
+  scope: "keys",
+  maxResultBytes: 0,
   fields: (io, it) => ({ kind: "put", key: io.text(it.key, key), value: io.value(it.value, value) }),
   apply: (state, it) => tied(state, it.key, 0, state.store.put(it.key, it.value)),
 };
@@ -45,6 +48,9 @@ export interface Append {
 export const append: OperationDefinition<Append> = {
   kind: "append",
   code: 2,
+  since: 0,
+  scope: "keys",
+  maxResultBytes: 0,
   fields: (io, it) => ({ kind: "append", key: io.text(it.key, key), value: io.value(it.value, value) }),
   apply: ({ store }, it) => store.append(it.key, it.value),
 };
@@ -63,6 +69,9 @@ interface PutIfVersion {
 export const putIfVersion: OperationDefinition<PutIfVersion> = {
   kind: "putIfVersion",
   code: 3,
+  since: 0,
+  scope: "keys",
+  maxResultBytes: 0,
   fields: (io, it) => ({
     kind: "putIfVersion",
     key: io.text(it.key, key),
@@ -84,6 +93,9 @@ export interface Delete {
 export const deleteKey: OperationDefinition<Delete> = {
   kind: "delete",
   code: 4,
+  since: 0,
+  scope: "keys",
+  maxResultBytes: 0,
   fields: (io, it) => ({ kind: "delete", key: io.text(it.key, key) }),
   apply: (state, it) => tied(state, it.key, 0, state.store.delete(it.key)),
 };
@@ -101,6 +113,9 @@ interface DeletePrefix {
 export const deletePrefix: OperationDefinition<DeletePrefix> = {
   kind: "deletePrefix",
   code: 7,
+  since: 0,
+  scope: "prefix",
+  maxResultBytes: 0,
   verb: "delete the keys with prefix",
   names: "prefix",
   fields: (io, it) => ({
@@ -125,6 +140,9 @@ export interface Increment {
 export const increment: OperationDefinition<Increment> = {
   kind: "increment",
   code: 8,
+  since: 0,
+  scope: "keys",
+  maxResultBytes: 0,
   fields: (io, it) => ({ kind: "increment", key: io.text(it.key, key), by: io.integer(it.by, by) }),
   apply: ({ store }, it) => store.increment(it.key, it.by),
 };
@@ -145,6 +163,9 @@ export interface PutWithLease {
 export const putWithLease: OperationDefinition<PutWithLease> = {
   kind: "putWithLease",
   code: 15,
+  since: 0,
+  scope: "keys",
+  maxResultBytes: 0,
   verb: "put",
   fields: (io, it) => ({
     kind: "putWithLease",
@@ -172,6 +193,9 @@ interface Rename {
 export const rename: OperationDefinition<Rename> = {
   kind: "rename",
   code: 16,
+  since: 0,
+  scope: "keys",
+  maxResultBytes: 0,
   fields: (io, it) => ({ kind: "rename", key: io.text(it.key, key), to: io.text(it.to, newKey) }),
   apply(state, it) {
     const { store, leases } = state;
@@ -189,7 +213,7 @@ export const rename: OperationDefinition<Rename> = {
 };
 
 /** If the write succeeded, ties the key to a lease, 0 for none. Returns the write's outcome. */
-function tied({ leases }: KvState, written: string, leaseId: number, outcome: Outcome): Outcome {
+function tied({ leases }: KvState, written: string, leaseId: number, outcome: NumericOutcome): NumericOutcome {
   if (typeof outcome === "number" && (leaseId !== 0 || leases.keyCount > 0)) leases.tie(written, leaseId);
   return outcome;
 }

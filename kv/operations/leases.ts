@@ -4,13 +4,13 @@
  * @module
  */
 import { maxTtlMs, minTtlMs } from "../limits.ts";
-import type { Outcome } from "../state/store.ts";
+import type { NumericOutcome } from "../state/store.ts";
 import { type KvState, lease, type OperationDefinition } from "./operation.ts";
 import type { IntegerLimits } from "../../raft/encoding/fields.ts";
 
 const ttlMs: IntegerLimits = { name: "ttlMs", least: minTtlMs, most: maxTtlMs };
 
-const unknownLease: Outcome = { kind: "failed", reason: "unknownLease" };
+const unknownLease: NumericOutcome = { kind: "failed", reason: "unknownLease" };
 
 /** Grants a lease. Returns its id. */
 interface GrantLease {
@@ -23,6 +23,9 @@ interface GrantLease {
 export const grantLease: OperationDefinition<GrantLease> = {
   kind: "grantLease",
   code: 12,
+  since: 0,
+  scope: "store",
+  maxResultBytes: 0,
   verb: "grant a lease",
   fields: (io, it) => ({ kind: "grantLease", ttlMs: io.integer(it.ttlMs, ttlMs) }),
   apply: ({ leases }, it, { sequence, clusterTimeMs }) =>
@@ -39,6 +42,9 @@ interface KeepLeaseAlive {
 export const keepLeaseAlive: OperationDefinition<KeepLeaseAlive> = {
   kind: "keepLeaseAlive",
   code: 13,
+  since: 0,
+  scope: "store",
+  maxResultBytes: 0,
   verb: "keep alive lease",
   names: "lease",
   fields: (io, it) => ({ kind: "keepLeaseAlive", lease: io.integer(it.lease, lease) }),
@@ -55,6 +61,9 @@ interface RevokeLease {
 export const revokeLease: OperationDefinition<RevokeLease> = {
   kind: "revokeLease",
   code: 14,
+  since: 0,
+  scope: "store",
+  maxResultBytes: 0,
   verb: "revoke lease",
   names: "lease",
   fields: (io, it) => ({ kind: "revokeLease", lease: io.integer(it.lease, lease) }),
@@ -76,6 +85,9 @@ interface ExpireLeases {
 export const expireLeases: OperationDefinition<ExpireLeases> = {
   kind: "expireLeases",
   code: 17,
+  since: 0,
+  scope: "store",
+  maxResultBytes: 0,
   verb: "end leases",
   fields: () => ({ kind: "expireLeases" }),
   apply(state, _it, { clusterTimeMs }) {
@@ -85,7 +97,7 @@ export const expireLeases: OperationDefinition<ExpireLeases> = {
   },
 };
 
-function deleteAll({ store }: KvState, keys: readonly string[]): Outcome {
+function deleteAll({ store }: KvState, keys: readonly string[]): NumericOutcome {
   for (const key of keys) store.delete(key);
   return keys.length;
 }

@@ -21,6 +21,9 @@ interface AcquireLock {
 export const acquireLock: OperationDefinition<AcquireLock> = {
   kind: "acquireLock",
   code: 9,
+  since: 0,
+  scope: "keys",
+  maxResultBytes: 0,
   verb: "acquire lock",
   names: "name",
   fields: (io, it) => ({
@@ -43,6 +46,9 @@ interface RenewLock {
 export const renewLock: OperationDefinition<RenewLock> = {
   kind: "renewLock",
   code: 10,
+  since: 0,
+  scope: "keys",
+  maxResultBytes: 0,
   verb: "renew lock",
   names: "name",
   fields: (io, it) => ({
@@ -65,6 +71,9 @@ interface ReleaseLock {
 export const releaseLock: OperationDefinition<ReleaseLock> = {
   kind: "releaseLock",
   code: 11,
+  since: 0,
+  scope: "keys",
+  maxResultBytes: 0,
   verb: "release lock",
   names: "name",
   fields: (io, it) => ({

@@ -1,5 +1,8 @@
 /**
- * All operations. To add one, define it, add it to the table at the end of this file, and add a method to the Clerk.
+ * The table of all operations. The guide for contributors explains how to add one.
+ *
+ * Operation codes are independent of the codes of shard group commands (`kv/shards/commands.ts`): an operation is always
+ * nested inside a command.
  *
  * @module
  */
@@ -40,17 +43,32 @@ const all = {
 /** An operation with its arguments. */
 export type Operation = ItemOf<typeof all>;
 
-const definitions = Object.values(all) as readonly OperationDefinition<Operation>[];
-const byKind = new Map(definitions.map((definition) => [definition.kind, definition]));
+/** The definitions of all operations. */
+export const operationDefinitions = Object.values(all) as readonly OperationDefinition<Operation, Outcome>[];
+const byKind = new Map(operationDefinitions.map((definition) => [definition.kind, definition]));
 
 /** The encoding of operations, the checks of their arguments, and their keys. */
-export const operations: OneOf<Operation> = new OneOf<Operation>("operation", definitions);
+export const operations: OneOf<Operation> = new OneOf<Operation>("operation", operationDefinitions);
 
 /** Executes an operation; returns its outcome. */
 export function execute(state: KvState, operation: Operation, context: CommandContext): Outcome {
   const definition = byKind.get(operation.kind);
   if (definition === undefined) throw new Error(`no operation is called ${operation.kind}`);
   return definition.apply(state, operation, context);
+}
+
+/** Returns the keys and prefixes that an access token must cover; empty if only an unrestricted token allows the operation. */
+export function scopeOfOperation(operation: Operation): readonly string[] {
+  const scope = byKind.get(operation.kind)?.scope;
+  if (scope === "keys") return operations.keysOf(operation);
+  return scope === "prefix" && "prefix" in operation ? [operation.prefix, ...operations.keysOf(operation)] : [];
+}
+
+const returningValues = new Set(operationDefinitions.filter((one) => one.maxResultBytes > 0).map(({ kind }) => kind));
+
+/** Returns whether the result of an operation can be a value. */
+export function returnsValue({ kind }: Operation): boolean {
+  return returningValues.has(kind);
 }
 
 /** Returns why a client's request is refused; null if it is not. Clients must not do what leaders do by themselves. */

@@ -9,7 +9,7 @@ import type { ConnectTable } from "../state/open_kv/table.ts";
 import { maxKeyBytes, maxValueBytes } from "../limits.ts";
 import type { LeaseTable } from "../state/leases.ts";
 import type { LockTable } from "../state/locks.ts";
-import type { Outcome, Store } from "../state/store.ts";
+import type { NumericOutcome, Outcome, Store, ValueResult } from "../state/store.ts";
 import type { Definition } from "../../raft/encoding/shape.ts";
 import { type IntegerLimits, maxCounter, type TextLimits } from "../../raft/encoding/fields.ts";
 import type { CommandContext } from "../../raft/service/served_machine.ts";
@@ -42,12 +42,33 @@ export function describe({ verb, names = "key" }: Described, item: { readonly ki
   return typeof named === "number" ? `${text} ${named}` : text;
 }
 
-/** The definition of an operation. */
-export interface OperationDefinition<Item extends { readonly kind: string }> extends Definition<Item>, Described {
-  /** Whether only leaders may propose it, by themselves (`kv/server/leader_tasks.ts`); false by default. */
+/**
+ * The definition of an operation. One that returns a value, not a number, has the type `OperationDefinition<Item, Outcome>`.
+ * `tests/kv/operations/definitions_test.ts` checks what the types cannot.
+ */
+export interface OperationDefinition<Item extends { readonly kind: string }, Result extends Outcome = NumericOutcome>
+  extends Definition<Item>, Described {
+  /**
+   * The first cluster version that has the operation; 0 for those of the first release. A new operation needs a new version
+   * (`raft/core/version.ts`), or it would reach replicas that cannot decode it.
+   */
+  readonly since: number;
+  /**
+   * The data that it reads or writes. This decides which access tokens allow it, and how a sharded store routes it.
+   * - "keys": only the keys and locks in its fields with the limits {@link key} or {@link lockName}. They select the shard.
+   * - "prefix": the keys that begin with its `prefix`, which are in all shards.
+   * - "store": anything else. Tokens that are restricted to a prefix do not allow it.
+   */
+  readonly scope: "keys" | "store" | (Item extends { readonly prefix: string } ? "prefix" : never);
+  /** The maximum size of the value that it returns, in bytes, at most `maxValueBytes`; 0 if it returns a number. */
+  readonly maxResultBytes: ValueResult extends Result ? number : 0;
+  /** Whether only the leader may propose it (`kv/server/leader_tasks.ts`), not clients; false by default. */
   readonly leaderOnly?: true;
-  /** Executes the operation; returns its outcome. */
-  apply(state: KvState, item: Item, context: CommandContext): Outcome;
+  /**
+   * Executes the operation and returns its outcome. It must be deterministic, must not throw, and must change nothing if it
+   * fails. After deleting a key it must detach the key from its lease with `leases.tie(key, 0)`.
+   */
+  apply(state: KvState, item: Item, context: CommandContext): Result;
 }
 
 /** A key; decides the shard. */

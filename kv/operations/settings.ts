@@ -20,6 +20,9 @@ interface SetQuota {
 export const setQuota: OperationDefinition<SetQuota> = {
   kind: "setQuota",
   code: 19,
+  since: 0,
+  scope: "store",
+  maxResultBytes: 0,
   leaderOnly: true,
   verb: "set the quota",
   fields: (io, it) => ({ kind: "setQuota", bytes: io.integer(it.bytes, bytes) }),
@@ -42,8 +45,10 @@ interface KeepVersions {
 export const keepVersions: OperationDefinition<KeepVersions> = {
   kind: "keepVersions",
   code: 20,
-  leaderOnly: true,
   since: keepVersionsSince,
+  scope: "store",
+  maxResultBytes: 0,
+  leaderOnly: true,
   verb: "keep versions",
   fields: (io, it) => ({ kind: "keepVersions", above: io.integer(it.above, above) }),
   apply({ store }, it) {

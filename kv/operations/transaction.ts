@@ -4,7 +4,7 @@
  * @module
  */
 import { maxTransactionOperations } from "../limits.ts";
-import type { Outcome, Store, StoreChanges, StoreEntry } from "../state/store.ts";
+import type { NumericOutcome, Store, StoreChanges, StoreEntry } from "../state/store.ts";
 import {
   type Append,
   append,
@@ -83,6 +83,9 @@ const elseLimits = list("else", "operation");
 export const transaction: OperationDefinition<Transaction> = {
   kind: "transaction",
   code: 5,
+  since: 0,
+  scope: "keys",
+  maxResultBytes: 0,
   verb: "run the transaction",
   fields(io, it) {
     const comparisons = io.list(it.comparisons, comparisonShape, compareLimits);
@@ -99,7 +102,7 @@ export const transaction: OperationDefinition<Transaction> = {
 };
 
 /** If a write fails, undoes those before it in reverse order, so that the transaction changes nothing. */
-function transact(state: KvState, it: Transaction, context: CommandContext): Outcome {
+function transact(state: KvState, it: Transaction, context: CommandContext): NumericOutcome {
   const { store, leases } = state;
   const { deletedVersion } = store;
   const holds = it.comparisons.every((comparison) => isTrue(store, comparison));

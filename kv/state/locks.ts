@@ -11,7 +11,7 @@
  * @module
  */
 import { maxLocks } from "../limits.ts";
-import type { Outcome } from "./store.ts";
+import type { NumericOutcome } from "./store.ts";
 import { OrderedMap, type OrderedMapView } from "../../raft/collections/ordered_map.ts";
 import { defineThresholds } from "../../raft/ports/thresholds.ts";
 
@@ -38,8 +38,8 @@ export interface LockEntry {
   readonly expiresAtMs: number;
 }
 
-const notHeld: Outcome = { kind: "lockNotHeld" };
-const full: Outcome = { kind: "failed", reason: "storeFull" };
+const notHeld: NumericOutcome = { kind: "lockNotHeld" };
+const full: NumericOutcome = { kind: "failed", reason: "storeFull" };
 
 /** The locks that are held. */
 export class LockTable {
@@ -66,7 +66,7 @@ export class LockTable {
   }
 
   /** Acquires the lock if it is free. `token` must be greater than all before. */
-  acquire(name: string, leaseMs: number, token: number, nowMs: number): Outcome {
+  acquire(name: string, leaseMs: number, token: number, nowMs: number): NumericOutcome {
     const holder = this.held(name, nowMs);
     if (holder !== null) return { kind: "lockHeld", remainingMs: holder.expiresAtMs - nowMs };
     const isCrowded = this.#locks.size >= Math.min(this.#sweepAt, this.#maxLocks);
@@ -77,7 +77,7 @@ export class LockTable {
   }
 
   /** Renews the lease if the lock is held under this token. */
-  renew(name: string, token: number, nowMs: number): Outcome {
+  renew(name: string, token: number, nowMs: number): NumericOutcome {
     const lock = this.held(name, nowMs);
     if (lock?.token !== token) return notHeld;
     this.#locks.set(name, { ...lock, expiresAtMs: nowMs + lock.leaseMs });
@@ -85,7 +85,7 @@ export class LockTable {
   }
 
   /** Releases the lock if it is held under this token. */
-  release(name: string, token: number, nowMs: number): Outcome {
+  release(name: string, token: number, nowMs: number): NumericOutcome {
     if (this.held(name, nowMs)?.token !== token) return notHeld;
     this.#locks.delete(name);
     return 0;

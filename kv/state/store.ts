@@ -67,8 +67,25 @@ export type OperationFailure =
   /** An atomic write for `Deno.openKv` is impossible; the message is for the program. */
   | { readonly kind: "refused"; readonly message: string };
 
-/** A number if the operation was done; each operation documents its meaning. */
-export type Outcome = number | OperationFailure;
+/** A number if the operation succeeded; each operation documents its meaning. */
+export type NumericOutcome = number | OperationFailure;
+
+/** The result of an operation that returns a value. Create it with {@link valueResult}. */
+export interface ValueResult extends ReadResult {
+  /** Distinguishes it from failures. */
+  readonly kind: "value";
+}
+
+/** The outcome of any operation. */
+export type Outcome = NumericOutcome | ValueResult;
+
+/**
+ * Returns a value and its version as an outcome. Drops all other properties: replicas compare digests of outcomes, so an
+ * outcome must equal the copy that is decoded from a snapshot.
+ */
+export function valueResult({ value, version }: ReadResult): ValueResult {
+  return { kind: "value", value, version };
+}
 
 /** A key's value. Immutable, so that views of the store may share it. */
 export interface StoreEntry {
@@ -100,7 +117,7 @@ export interface ReadResult {
   readonly version: number;
 }
 
-const noKey: Outcome = { kind: "noKey" };
+const noKey: NumericOutcome = { kind: "noKey" };
 const wrongType = failure("wrongType");
 const valueTooLarge = failure("valueTooLarge");
 const storeFull = failure("storeFull");
@@ -108,7 +125,7 @@ const notANumber = failure("notANumber");
 const outOfRange = failure("outOfRange");
 const missing: ReadResult = { value: "", version: 0 };
 
-function failure(reason: WriteFailure): Outcome {
+function failure(reason: WriteFailure): NumericOutcome {
   return { kind: "failed", reason };
 }
 
@@ -203,7 +220,7 @@ export class Store {
   }
 
   /** Replaces the value of a key. Returns its new version, as {@link putIfVersion} and {@link append} do. */
-  put(key: string, value: Value): Outcome {
+  put(key: string, value: Value): NumericOutcome {
     const previous = this.#entries.get(key);
     const { bytes, hash } = measure(emptyHash, value);
     if (bytes > maxValueBytes) return valueTooLarge;
@@ -213,14 +230,14 @@ export class Store {
   }
 
   /** Replaces the value of a key if its version is `version`; 0 means a missing key. */
-  putIfVersion(key: string, value: Value, version: number): Outcome {
+  putIfVersion(key: string, value: Value, version: number): NumericOutcome {
     const current = this.read(key).version;
     if (current === version) return this.put(key, value);
     return current === 0 ? noKey : { kind: "versionMismatch", version: current };
   }
 
   /** Appends to a key's value; a missing key counts as empty. */
-  append(key: string, suffix: Value): Outcome {
+  append(key: string, suffix: Value): NumericOutcome {
     const previous = this.#entries.get(key);
     if (previous === undefined) return this.put(key, suffix);
     const { value } = previous;
@@ -243,7 +260,7 @@ export class Store {
   }
 
   /** Adds to the number that a key holds as text; a missing key and an empty text count as 0. Returns the sum. */
-  increment(key: string, by: number): Outcome {
+  increment(key: string, by: number): NumericOutcome {
     const previous = this.#entries.get(key);
     const text = previous === undefined || previous.value === "" ? "0" : previous.value;
     if (typeof text !== "string" || !wholeNumber.test(text)) return notANumber;
@@ -254,7 +271,7 @@ export class Store {
   }
 
   /** Deletes a key. Returns 1 if it existed, otherwise 0. */
-  delete(key: string): Outcome {
+  delete(key: string): NumericOutcome {
     const entry = this.#entries.delete(key);
     if (entry === undefined) return 0;
     this.deletedVersion = Math.max(this.deletedVersion, entry.version);
@@ -265,7 +282,7 @@ export class Store {
   }
 
   /** Deletes the first keys that begin with `prefix`, at most `limit`, and calls back for each. Returns their number. */
-  deletePrefix(prefix: string, limit: number, onDeleted: (key: string) => void = () => {}): Outcome {
+  deletePrefix(prefix: string, limit: number, onDeleted: (key: string) => void = () => {}): NumericOutcome {
     const keys: string[] = [];
     for (const [key] of this.#entries.range(prefix, endOfPrefix(prefix))) {
       if (keys.length === limit) break;
@@ -345,7 +362,7 @@ export class Store {
     return mixWord(this.#hashHigh, this.#hashLow);
   }
 
-  #replace(key: string, previous: StoreEntry | undefined, value: Value, bytes: number, hash: number): Outcome {
+  #replace(key: string, previous: StoreEntry | undefined, value: Value, bytes: number, hash: number): NumericOutcome {
     const added = bytes - (previous === undefined ? -utf8Bytes(key) - keyOverheadBytes : previous.bytes);
     if (added > 0 && this.#bytes + added > this.quotaBytes) return storeFull;
     const version = 1 + (previous?.version ?? (this.#keepsVersions ? this.deletedVersion : 0));
@@ -395,7 +412,8 @@ function extendBytes(value: Uint8Array, suffix: Uint8Array): Uint8Array {
 
 // The encoding of outcomes.
 
-type Of<Kind extends OperationFailure["kind"]> = Definition<Extract<OperationFailure, { readonly kind: Kind }>>;
+type TaggedOutcome = Exclude<Outcome, number>;
+type Of<Kind extends TaggedOutcome["kind"]> = Definition<Extract<TaggedOutcome, { readonly kind: Kind }>>;
 
 const positive = (name: string): IntegerLimits => ({ name, least: 1, most: maxCounter });
 const position: IntegerLimits = { name: "position", least: 0, most: maxTransactionOperations };
@@ -437,14 +455,26 @@ const refused: Of<"refused"> = {
   }),
 };
 
-const all = [failed, operationFailed, versionMismatch, noSuchKey, lockHeld, lockNotHeld, checkFailed, refused];
-const failures: OneOf<OperationFailure> = new OneOf<OperationFailure>("failure", all);
+const value: Of<"value"> = {
+  kind: "value",
+  code: 9,
+  fields: (io, it) => ({
+    kind: "value",
+    value: io.value(it.value, { name: "the value", least: 0, most: maxValueBytes }),
+    version: io.integer(it.version, { name: "version", least: 0, most: maxCounter }),
+  }),
+};
 
-/** The encoding of outcomes: a number as it is, a failure as `[code, …]`. */
+const all = [failed, operationFailed, versionMismatch, noSuchKey, lockHeld, lockNotHeld, checkFailed, refused, value];
+const tagged: OneOf<TaggedOutcome> = new OneOf<TaggedOutcome>("failure", all);
+
+/** The encoding of outcomes: a plain integer for a number, `[code, …]` for a value or a failure. */
 export const outcomeShape: Shape<Outcome> = {
   write(to, outcome) {
     if (typeof outcome === "number") to.integer(outcome);
-    else failures.write(to, outcome);
+    else tagged.write(to, outcome);
   },
-  read: (from) => from.isAtArray() ? failures.read(from) : from.integer(),
+  read: (from) => from.isAtArray() ? tagged.read(from) : from.integer(),
+  // Limits the size of a reply and of the session table. Replicated: replicas expire sessions by it, so it must never change.
+  bytesOf: (outcome) => typeof outcome === "object" && outcome.kind === "value" ? outcome.value.length : 0,
 };

@@ -9,28 +9,43 @@ import { type Edit, patched } from "../simulation/mutants/mutant.ts";
 
 const root = new URL("../../", import.meta.url);
 
+/** Sets a key to "hello" and returns its previous value. Its code needs a longer CBOR head than those of today's operations. */
 const operation = `
+import { maxValueBytes } from "../limits.ts";
+import { type Outcome, valueResult } from "../state/store.ts";
 import { key, type OperationDefinition } from "./operation.ts";
 
 export interface Greet { readonly kind: "greet"; readonly key: string }
 
-export const greet: OperationDefinition<Greet> = {
-  ...{ kind: "greet", code: 23, since: ${currentVersion + 1} },
+export const greet: OperationDefinition<Greet, Outcome> = {
+  kind: "greet",
+  code: 1000,
+  since: ${currentVersion + 1},
+  scope: "keys",
+  maxResultBytes: maxValueBytes,
   fields: (io, it) => ({ kind: "greet", key: io.text(it.key, key) }),
-  apply: ({ store }, it) => store.put(it.key, "hello"),
+  apply({ store }, it) {
+    const previous = valueResult(store.read(it.key));
+    const outcome = store.put(it.key, "hello");
+    return typeof outcome === "number" ? previous : outcome;
+  },
 };
 `;
 
-/** Greets the key and the nodes that it is given. */
+const method = `
+  greet(key: string, options: CallOptions = {}): Promise<ReadResult> {
+    return this.execute({ kind: "greet", key }, options, results.valueOf);
+  }
+`;
+
+/** Calls the new operation with a key and the addresses of nodes. */
 const program = `
-import { ServiceClient } from "./raft/service/client.ts";
-import { realPlatform } from "./raft/open.ts";
-import { kvProtocol } from "./kv/protocol.ts";
+import { Clerk } from "./kv/mod.ts";
 
 const [key = "", ...servers] = Deno.args;
-await using client = new ServiceClient(servers, kvProtocol, realPlatform);
+await using clerk = new Clerk(servers);
 try {
-  console.log(await client.execute({ kind: "greet", key }));
+  console.log(JSON.stringify(await clerk.greet(key)));
 } catch (error) {
   console.log(String(error));
 }
@@ -49,6 +64,11 @@ const nextEdits: readonly Edit[] = [
     find: "const all = {",
     replace: 'import { greet } from "./greet.ts";\n\nconst all = {\n  greet,',
   },
+  {
+    file: "kv/client/key_calls.ts",
+    find: "export abstract class KeyCalls {",
+    replace: `import * as results from "./results.ts";\n\nexport abstract class KeyCalls {${method}`,
+  },
 ];
 
 /** A copy of the sources with changes. */
@@ -66,7 +86,7 @@ export class OtherRelease implements AsyncDisposable {
     const release = new OtherRelease(await Deno.makeTempDir({ prefix: "balsa-previous-" }));
     await release.copySources([
       versionEdit(keepVersionsSince - 1),
-      { file: "kv/operations/mod.ts", find: "  keepVersions,\n};", replace: "};" },
+      { file: "kv/operations/mod.ts", find: "\n  keepVersions,\n", replace: "\n" },
     ]);
     return release;
   }

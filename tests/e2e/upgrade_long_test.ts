@@ -100,7 +100,7 @@ Deno.test("three nodes are upgraded under load, and one goes back: no call fails
   for (const id of ["n2", "n3"]) await replace(id);
   const [older, newer] = [currentVersion, currentVersion + 1];
   assertEquals(await versionsOf(nodes), nodes.ids.map(() => [newer, older]));
-  assertEquals(await greet("greeted"), "1");
+  assertEquals(await greet("greeted"), JSON.stringify({ value: "", version: 0 }));
   assertEquals(await versionsOf(nodes), nodes.ids.map(() => [newer, newer]));
 
   // Too late to go back: the others do without it.

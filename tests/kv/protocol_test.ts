@@ -2,7 +2,7 @@
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import type { OperationFailure, Outcome } from "../../kv/state/store.ts";
 import type { KvAnswer } from "../../kv/operations/answers.ts";
-import { type Operation, operations } from "../../kv/operations/mod.ts";
+import { type Operation, operationDefinitions, operations } from "../../kv/operations/mod.ts";
 import { type KvQuery, queries } from "../../kv/operations/queries.ts";
 import { kvProtocol } from "../../kv/protocol.ts";
 import { CborError, type CborValue, decodeCbor, encodeCbor } from "../../raft/encoding/cbor.ts";
@@ -73,7 +73,11 @@ const failureTable: Table<OperationFailure> = [
   [{ kind: "checkFailed" }, [7]],
   [{ kind: "refused", message: "no" }, [8, "no"]],
 ];
-const outcomeTable: Table<Outcome> = [...failureTable, [0, 0], [-most, -most], [most, most]];
+const outcomeTable: Table<Outcome> = [...failureTable, [0, 0], [-most, -most], [most, most], [{
+  kind: "value",
+  value: "",
+  version: 0,
+}, [9, "", 0]], [{ kind: "value", value: bytes, version: most }, [9, bytes, most]]];
 
 const queryTable: Table<KvQuery> = [
   [{ kind: "get", key: "k" }, [1, "k"]],
@@ -140,8 +144,16 @@ Deno.test("protocol: every item has the documented bytes, and decodes to the sam
   assertTable(kvProtocol.query, queryTable);
   assertTable(kvProtocol.answer, answerTable);
   const kindsOf = (items: readonly { readonly kind: string }[]): Set<string> => new Set(items.map(({ kind }) => kind));
-  assertEquals(kindsOf(operations.definitions), kindsOf(operationTable.map(([operation]) => operation)));
-  assertEquals(kindsOf(queries.definitions), kindsOf(queryTable.map(([query]) => query)));
+  assertEquals(
+    kindsOf(operations.definitions),
+    kindsOf(operationTable.map(([operation]) => operation)),
+    "add an example of the operation and its encoding to operationTable in this file",
+  );
+  assertEquals(
+    kindsOf(queries.definitions),
+    kindsOf(queryTable.map(([query]) => query)),
+    "add an example of the query and its encoding to queryTable in this file",
+  );
 });
 
 Deno.test("protocol: the page names every operation, query and answer with its code", async () => {
@@ -149,7 +161,7 @@ Deno.test("protocol: the page names every operation, query and answer with its c
   const rows = [...operations.definitions, ...queries.definitions];
   for (const { kind, code } of rows) {
     const row = page.split("\n").find((line) => line.startsWith(` * | ${kind} | \`[${code}`));
-    assert(row !== undefined, `${kind}, ${code}`);
+    assert(row !== undefined, `add a row for ${kind}, code ${code}, to the table at the top of kv/protocol.ts`);
   }
 });
 
@@ -274,30 +286,17 @@ Deno.test("protocol: answers estimate their size, so that a reply with many of t
 });
 
 Deno.test("protocol: the keys of an operation decide its shard; a transaction has several", () => {
-  const keysOf = operationTable.map(([operation]) => operations.keysOf(operation).join(" "));
-  const expected = [
-    "color",
-    "é",
-    "k",
-    "k",
-    "",
-    "a b c d e f g",
-    "",
-    "k",
-    "l",
-    "l",
-    "l",
-    "",
-    "",
-    "",
-    "k",
-    "k l",
-    "",
-    "",
-    "",
-    "",
-  ];
-  assertEquals(keysOf, expected);
+  const keysOf = (kind: Operation["kind"]): string[] =>
+    operationTable.filter(([operation]) => operation.kind === kind).map(([one]) => operations.keysOf(one).join(" "));
+  assertEquals(keysOf("put"), ["color"]);
+  assertEquals(keysOf("append"), ["é"]);
+  assertEquals(keysOf("rename"), ["k l"]);
+  assertEquals(keysOf("transaction"), ["", "a b c d e f g"]);
+  for (const kind of ["putIfVersion", "delete", "increment", "putWithLease"] as const) {
+    assertEquals(keysOf(kind), ["k"]);
+  }
+  for (const kind of ["acquireLock", "renewLock", "releaseLock"] as const) assertEquals(keysOf(kind), ["l"]);
+  for (const { kind, scope } of operationDefinitions) if (scope !== "keys") assertEquals(keysOf(kind), [""], kind);
   assertEquals(queryTable.map(([query]) => queries.keysOf(query).join(" ")), [
     "k",
     "",

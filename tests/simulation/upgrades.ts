@@ -30,7 +30,7 @@ export function withNewestOperations(): Disposable {
   for (const definition of newest) Object.assign(definition, { since: releases.newer });
   return {
     [Symbol.dispose]() {
-      for (const definition of newest) Reflect.deleteProperty(definition, "since");
+      for (const definition of newest) Object.assign(definition, { since: 0 });
     },
   };
 }

@@ -9,10 +9,22 @@ Deno.test("operations scenario: every public method has a generator", () => {
   const generated = Object.entries(methodGenerators).flatMap(([owner, table]) =>
     Object.keys(table).map((method) => `${owner}.${method}`)
   );
-  assertEquals(generated.sort(), publicMethods().map(({ name }) => name).sort());
+  assertEquals(
+    generated.sort(),
+    publicMethods().map(({ name }) => name).sort(),
+    "add the method to methodGenerators in generators.ts; a write belongs in clerkWrites in writes.ts",
+  );
 });
 
 Deno.test("operations scenario: every kind of operation and query has a generator", () => {
-  assertEquals(Object.keys(operationGenerators).sort(), operations.definitions.map(({ kind }) => kind).sort());
-  assertEquals(Object.keys(queryGenerators).sort(), queries.definitions.map(({ kind }) => kind).sort());
+  assertEquals(
+    Object.keys(operationGenerators).sort(),
+    operations.definitions.map(({ kind }) => kind).sort(),
+    "add the operation to operationGenerators in generators.ts; a write to keys belongs in protocolWrites in writes.ts, and needs a case in model.ts",
+  );
+  assertEquals(
+    Object.keys(queryGenerators).sort(),
+    queries.definitions.map(({ kind }) => kind).sort(),
+    "add the query to queryGenerators in generators.ts",
+  );
 });

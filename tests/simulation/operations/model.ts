@@ -19,8 +19,8 @@ export type KeyOperation = Extract<
   { readonly key: string } | { readonly kind: "transaction" | "deletePrefix" | "revokeLease" }
 >;
 
-/** An operation's number, or the name of its failure. */
-export type Result = number | string;
+/** The number or value that an operation returns, or the name of its failure. */
+export type Result = number | string | { readonly value: Value };
 
 interface Entry {
   readonly value: Value;
@@ -163,6 +163,10 @@ export class Model {
           if (typeof result === "string") return result;
         }
         return Number(holds);
+      }
+      default: {
+        const { kind } = operation satisfies never as Operation;
+        throw new Error(`add a case for ${kind} to Model in tests/simulation/operations/model.ts`);
       }
     }
   }

@@ -12,7 +12,8 @@ import type { KeyOperation, Result } from "./model.ts";
 
 /** Returns the number of an outcome, or the name of its failure. */
 export function resultOf(outcome: Outcome): Result {
-  return typeof outcome === "number" ? outcome : "reason" in outcome ? outcome.reason : outcome.kind;
+  if (typeof outcome === "number") return outcome;
+  return outcome.kind === "value" ? { value: outcome.value } : "reason" in outcome ? outcome.reason : outcome.kind;
 }
 
 /** Executes an operation through the protocol. */

@@ -1,0 +1,125 @@
+/** The rules that every operation must follow, including future ones. Each failure message says what to change. */
+import { assert, assertEquals } from "@std/assert";
+import { KeyCalls } from "../../../kv/client/key_calls.ts";
+import { maxValueBytes } from "../../../kv/limits.ts";
+import { KvMachine } from "../../../kv/machine/machine.ts";
+import { type Operation, operationDefinitions, operations } from "../../../kv/operations/mod.ts";
+import { lease as leaseLimits, prefix as prefixLimits } from "../../../kv/operations/operation.ts";
+import { isQuery } from "../../../kv/operations/queries.ts";
+import { kvProtocol } from "../../../kv/protocol.ts";
+import { ShardClerk } from "../../../kv/shards/client/clerk.ts";
+import type { Outcome } from "../../../kv/state/store.ts";
+import { currentVersion } from "../../../raft/core/version.ts";
+import { type IntegerLimits, type TextLimits, utf8Bytes } from "../../../raft/encoding/fields.ts";
+import { type Fields, Looking } from "../../../raft/encoding/shape.ts";
+import { SeededRandom } from "../../../raft/testing/seeded_random.ts";
+import { bytesOf, itemFrom, randomBytesOf } from "../../raft/encoding/random_items.ts";
+
+type Definition = typeof operationDefinitions[number];
+
+/** The codes that were assigned up to cluster version 7, including the retired code 6. Their `since` is fixed. */
+const lastOriginalCode = 20;
+
+/** Returns the limits of the string and integer fields of an operation, without those inside lists. */
+function limitsOf({ fields }: Definition): { readonly strings: TextLimits[]; readonly integers: IntegerLimits[] } {
+  const strings: TextLimits[] = [];
+  const integers: IntegerLimits[] = [];
+  const io: Fields = new Looking();
+  io.text = io.textOrNull = (_text, limits) => String(strings.push(limits));
+  io.integer = (_number, limits) => integers.push(limits);
+  fields(io, {} as Operation);
+  return { strings, integers };
+}
+
+Deno.test("operations: a new operation has a new code and a new, documented cluster version", async () => {
+  const page = await Deno.readTextFile(new URL("../../../docs/upgrades.md", import.meta.url));
+  for (const { kind, code, since } of operationDefinitions) {
+    assert(!isQuery({ kind }), `a query is also called ${kind}; choose another kind`);
+    assert(code !== 0 && code !== 6, `code ${code} is reserved; give ${kind} one more than the highest code`);
+    if (code <= lastOriginalCode) {
+      assertEquals(since, kind === "keepVersions" ? 6 : 0, `the cluster version of ${kind} must not change`);
+      continue;
+    }
+    assert(
+      since > 7 && since <= currentVersion,
+      `add 1 to currentVersion in raft/core/version.ts, and write that number as the \`since\` of ${kind}`,
+    );
+    const row = page.split("\n").find((line) => line.startsWith(`| ${since} `));
+    assert(row?.includes(kind), `name ${kind} in a row for version ${since} of the table in docs/upgrades.md`);
+  }
+});
+
+Deno.test("operations: access tokens cover every key and prefix that an operation names", () => {
+  for (const definition of operationDefinitions) {
+    const { kind, scope } = definition;
+    if (scope === "store") continue;
+    const { strings } = limitsOf(definition);
+    const unchecked = strings.filter((limits) => !limits.isKey && !(scope === "prefix" && limits === prefixLimits));
+    assertEquals(
+      unchecked.map(({ name }) => name),
+      [],
+      `tokens and shard routing ignore these fields of ${kind}; use the limits \`key\` for a key and io.value for data`,
+    );
+    assert(strings.length > 0 || kind === "transaction", `${kind} names no key; set its scope to "store"`);
+  }
+});
+
+Deno.test("operations: the ShardClerk can route every operation that it offers", () => {
+  for (const definition of operationDefinitions) {
+    const { kind, scope } = definition;
+    assert(
+      scope === "keys" || !(kind in KeyCalls.prototype) || Object.hasOwn(ShardClerk.prototype, kind),
+      `${kind} has no key that selects a shard; override its method in ShardClerk, or move it from KeyCalls to StoreCalls`,
+    );
+    assert(
+      scope !== "keys" || !limitsOf(definition).integers.includes(leaseLimits) || kind === "putWithLease",
+      `lease ids differ between shards; handle ${kind} in leasesOf and withLeases of the ShardClerk, then exempt it here`,
+    );
+  }
+});
+
+/** Executes a random operation. Its keys exist, hold `value` and are attached to a lease. */
+function executeRandom(
+  definition: Definition,
+  random: SeededRandom,
+  value: string,
+): { readonly machine: KvMachine; readonly outcome: Outcome; readonly isChanged: boolean } {
+  const operation = itemFrom(operations, randomBytesOf(definition, random));
+  const machine = new KvMachine();
+  let sequence = 0;
+  const apply = (one: Operation): Outcome => machine.apply(one, { sequence: ++sequence, clusterTimeMs: 1 });
+  const lease = Number(apply({ kind: "grantLease", ttlMs: 1_000 }));
+  for (const key of kvProtocol.scopeOf?.(operation) ?? []) {
+    if (key !== "") apply({ kind: "putWithLease", key, value, lease });
+  }
+  const hash = machine.state.store.hash();
+  const outcome = apply(operation);
+  return { machine, outcome, isChanged: machine.state.store.hash() !== hash };
+}
+
+Deno.test("operations: outcomes fit their declared size, failures change nothing, and the state stays restorable", () => {
+  const random = new SeededRandom("definitions");
+  const largest = "x".repeat(maxValueBytes);
+  for (const definition of operationDefinitions) {
+    const { kind, maxResultBytes } = definition;
+    assert(maxResultBytes <= maxValueBytes, `${kind} may return at most maxValueBytes; return less per operation`);
+    for (let round = 0; round < 20; round++) {
+      const { machine, outcome, isChanged } = executeRandom(definition, random, round === 0 ? largest : "1");
+      const decoded = itemFrom(kvProtocol.result, bytesOf(kvProtocol.result, outcome));
+      assertEquals(Object.keys(outcome).sort(), Object.keys(decoded).sort(), `${kind} must return valueResult(…)`);
+      if (typeof outcome === "object" && outcome.kind === "value") {
+        const bytes = typeof outcome.value === "string" ? utf8Bytes(outcome.value) : outcome.value.length;
+        assert(bytes <= maxResultBytes, `${kind} returned ${bytes} bytes; raise its maxResultBytes`);
+      } else if (typeof outcome === "object") {
+        assert(!isChanged, `${kind} changed keys and then failed; check its conditions before the first write`);
+      }
+      const { store, leases } = machine.state;
+      for (const [key] of leases.freeze().byKey.range()) {
+        assert(store.entry(key) !== undefined, `${kind} left a deleted key in its lease; call leases.tie(key, 0)`);
+      }
+      const restoring = new KvMachine().restoring();
+      for (const slice of machine.snapshot()) restoring.push(slice);
+      restoring.end();
+    }
+  }
+});
