@@ -1,5 +1,5 @@
 /**
- * A leader tells a follower what it has acknowledged, so that the follower notices lost entries.
+ * A leader reports to a follower which index it has acknowledged, so that the follower can detect lost entries.
  *
  * @module
  */
@@ -8,10 +8,16 @@ import type { AcknowledgedIndex, AppendEntriesReply, Message } from "../../../ra
 import type { LogIndex, Term } from "../../../raft/core/types.ts";
 import { acknowledge, answer, entryOf, makeLeader, startNode } from "./single.ts";
 
-function refusal(term: Term, rejectedIndex: LogIndex, hint: LogIndex): AppendEntriesReply {
+function rejection(term: Term, rejectedIndex: LogIndex, hint: LogIndex): AppendEntriesReply {
   return {
-    ...{ type: "AppendEntriesReply", from: "b", to: "a", term, success: false, matchIndex: rejectedIndex },
-    ...{ hint: { index: hint, term: 1 }, readRound: 0 },
+    type: "AppendEntriesReply",
+    from: "b",
+    to: "a",
+    term,
+    success: false,
+    matchIndex: rejectedIndex,
+    hint: { index: hint, term: 1 },
+    readRound: 0,
   };
 }
 
@@ -23,35 +29,35 @@ function acknowledgedIndexes(messages: readonly Message[]): LogIndex[] {
   return messages.flatMap((message) => message.type === "AcknowledgedIndex" ? [message.matchIndex] : []);
 }
 
-Deno.test("a leader tells a follower that refuses acknowledged entries which ones it has acknowledged", () => {
+Deno.test("a leader sends AcknowledgedIndex to a follower that rejects acknowledged entries", () => {
   const node = startNode({ currentTerm: 1, log: [1, 1, 1] });
   makeLeader(node);
   acknowledge(node, "b", 4);
-  assertEquals(acknowledgedIndexes(answer(node, refusal(2, 4, 2))), [4]);
-  assertEquals(acknowledgedIndexes(answer(node, refusal(2, 3, 2))), [4]);
+  assertEquals(acknowledgedIndexes(answer(node, rejection(2, 4, 2))), [4]);
+  assertEquals(acknowledgedIndexes(answer(node, rejection(2, 3, 2))), [4]);
 });
 
-Deno.test("a refused probe beyond the acknowledged entries is answered with another probe", () => {
+Deno.test("a rejected probe beyond the acknowledged entries is answered with another probe", () => {
   const node = startNode({ currentTerm: 1, log: [1, 1, 1] });
   makeLeader(node);
-  assertEquals(answer(node, refusal(2, 3, 2)).map((message) => message.type), ["AppendEntries"]);
+  assertEquals(answer(node, rejection(2, 3, 2)).map((message) => message.type), ["AppendEntries"]);
   acknowledge(node, "b", 2);
-  assertEquals(answer(node, refusal(2, 4, 3)).map((message) => message.type), ["AppendEntries"]);
+  assertEquals(answer(node, rejection(2, 4, 3)).map((message) => message.type), ["AppendEntries"]);
 });
 
 Deno.test("a follower that has acknowledged nothing in a term gets no AcknowledgedIndex", () => {
   const node = startNode({ currentTerm: 1, log: [1, 1, 1] });
   makeLeader(node);
-  assertEquals(answer(node, refusal(2, 0, 0)), []);
+  assertEquals(answer(node, rejection(2, 0, 0)), []);
 });
 
-Deno.test("a follower whose log is shorter than what it has acknowledged has lost entries", () => {
+Deno.test("a follower whose log ends before its acknowledged index reports lost entries", () => {
   const node = startNode({ currentTerm: 2, log: [1, 1, 2] });
   node.step({ type: "message", message: acknowledgedIndex(2, 4) });
   assertEquals(node.raft.takeReady().lostEntries, { leader: "b", matchIndex: 4, last: 3 });
 });
 
-Deno.test("a follower that has all it has acknowledged has lost nothing: its refusal was delayed", () => {
+Deno.test("a follower that still has all acknowledged entries reports no loss: its rejection was only delayed", () => {
   const node = startNode({ currentTerm: 2, log: [1, 1, 2] });
   for (const matchIndex of [1, 3]) {
     node.step({ type: "message", message: acknowledgedIndex(2, matchIndex) });

@@ -35,14 +35,14 @@ export function testConfig(id: NodeId, overrides: Partial<RaftConfig> = {}): Raf
 export class TestNode {
   readonly config: RaftConfig;
   raft: Raft;
-  /** What a crash would leave. */
+  /** The durable state, which survives a crash. */
   hardState: HardState = { currentTerm: 0, votedFor: null };
   stored: Entry[] = [];
   snapshot: SnapshotMeta;
   /** Commands applied, in order. */
   applied: Entry[] = [];
   readStates: ReadState[] = [];
-  /** A write that was started and not finished. */
+  /** The write in flight. */
   writing: PersistBatch | null = null;
 
   constructor(config: RaftConfig, initial: InitialState) {
@@ -53,17 +53,17 @@ export class TestNode {
     this.raft = this.#start(initial);
   }
 
-  /** Steps an event and checks every invariant around it. */
+  /** Steps an event and checks all invariants. */
   step(event: RaftEvent): void {
     this.#checked(() => this.raft.step(event));
   }
 
-  /** Proposes commands, and checks every invariant around each. */
+  /** Proposes commands, and checks all invariants after each. */
   propose(commands: readonly Uint8Array[], clusterTimeMs = 0): void {
     for (const command of commands) this.#checked(() => this.raft.propose(command, clusterTimeMs));
   }
 
-  /** Asks for a change of members, and checks every invariant around it. */
+  /** Proposes a membership change and checks all invariants. */
   changeConfiguration(membership: Membership): void {
     this.#checked(() => this.raft.changeConfiguration(membership, 0));
   }
@@ -75,7 +75,7 @@ export class TestNode {
     if (problems.length > 0) throw new Error(problems.join("\n"));
   }
 
-  /** Honours a Ready except its writes and messages, which are the caller's to decide about. */
+  /** Carries out a Ready, except for its write and its messages, which the caller controls. */
   takeReady(): Ready {
     const ready = this.raft.takeReady();
     this.readStates.push(...ready.readStates);
@@ -104,13 +104,15 @@ export class TestNode {
     return batch.messagesAfterPersist;
   }
 
-  /** Stores a received snapshot, which is durable before the core hears of it. */
+  /** Stores a received snapshot durably, then notifies the core. */
   receiveSnapshot(from: NodeId, snapshot: SnapshotMeta): void {
     if (snapshot.last.index > this.snapshot.last.index) this.snapshot = snapshot;
     this.step({ type: "snapshotReceived", from, snapshot });
   }
 
-  /** Loses everything that was not written; entries that do not connect to the newest snapshot are of no use. */
+  /**
+   * Simulates a crash: loses all volatile state, and discards entries that are not contiguous with the newest snapshot.
+   */
   restart(): void {
     this.writing = null;
     this.applied = [];
@@ -122,14 +124,14 @@ export class TestNode {
     this.raft = this.#start({ hardState, snapshot, entries: this.stored });
   }
 
-  /** A core that has run for an election timeout: before, it would not vote. */
+  /** Creates a core that acts as if it had run for an election timeout, so that it votes immediately. */
   #start(initial: InitialState): Raft {
     const raft = new Raft(this.config, initial);
     raft.state.ticksSinceLeader = raft.state.ticksSincePromise = this.config.electionTimeoutTicks;
     return raft;
   }
 
-  /** Takes a snapshot of all that was applied. */
+  /** Takes a snapshot at the last applied entry. */
   compact(): void {
     const { log } = this.raft.state;
     const index = log.lastApplied;
@@ -146,7 +148,7 @@ export interface TestClusterOptions {
   readonly config?: Partial<RaftConfig>;
 }
 
-/** Some cores and the messages between them. */
+/** Several cores and the messages between them. */
 export class TestCluster {
   readonly nodes: Map<NodeId, TestNode> = new Map();
   /** Messages sent and not delivered yet, oldest first. */
@@ -178,7 +180,7 @@ export class TestCluster {
     return node;
   }
 
-  /** Cuts a node off, or connects it again. */
+  /** Disconnects a node from all others, or reconnects it. */
   setConnected(id: NodeId, connected: boolean): void {
     for (const other of this.nodes.keys()) {
       if (other === id) continue;
@@ -196,7 +198,7 @@ export class TestCluster {
     }
   }
 
-  /** Collects what a node wants done; finishes its writes at once unless told not to. */
+  /** Carries out all of a node's effects. Its writes complete immediately unless `finishWrites` is false. */
   drain(id: NodeId, finishWrites = true): void {
     const node = this.node(id);
     while (node.raft.hasReady() || (finishWrites && node.writing !== null)) {
@@ -240,12 +242,12 @@ export class TestCluster {
     if (this.node(id).raft.status().role !== "leader") throw new Error(`${id} did not become leader`);
   }
 
-  propose(id: NodeId, ...texts: string[]): void {
-    this.node(id).propose(texts.map((text) => new TextEncoder().encode(text)));
+  propose(id: NodeId, ...commands: string[]): void {
+    this.node(id).propose(commands.map((text) => new TextEncoder().encode(text)));
     this.drain(id);
   }
 
-  /** Texts of the commands applied at `id`. */
+  /** The commands applied at `id`, as strings. */
   appliedTexts(id: NodeId): string[] {
     return this.node(id).applied.flatMap((entry) =>
       entry.kind === "command" ? [new TextDecoder().decode(entry.data)] : []

@@ -31,7 +31,7 @@ function preCandidate(): TestNode {
 }
 
 /** Returns whether the node grants a PreVote for the next term, and its role afterwards. */
-function ask(node: TestNode, from: NodeId, lastLog: EntryId): [boolean, string] {
+function requestPreVote(node: TestNode, from: NodeId, lastLog: EntryId): [boolean, string] {
   const [reply] = answer(node, { type: "PreVote", from, to: "a", term: node.raft.currentTerm + 1, lastLog });
   return [reply?.type === "PreVoteReply" && reply.voteGranted, node.raft.role];
 }
@@ -41,27 +41,27 @@ function grantPreVote(node: TestNode, from: NodeId): void {
 }
 
 Deno.test("of two pre-candidates with equal logs, the one with the greater id yields", () => {
-  assertEquals(ask(preCandidate(), "b", ownLast), [true, "preCandidate"]);
+  assertEquals(requestPreVote(preCandidate(), "b", ownLast), [true, "preCandidate"]);
   const node = preCandidate();
-  assertEquals(ask(node, earlier, ownLast), [true, "follower"]);
+  assertEquals(requestPreVote(node, earlier, ownLast), [true, "follower"]);
   grantPreVote(node, earlier);
   assertEquals([node.raft.role, node.raft.currentTerm, node.raft.votedFor], ["follower", 1, null]);
 });
 
-Deno.test("of two pre-candidates with different logs, the one that is behind yields, whatever its id", () => {
-  assertEquals(ask(preCandidate(), "b", { index: 3, term: 1 }), [true, "follower"]);
-  assertEquals(ask(preCandidate(), earlier, { index: 1, term: 1 }), [false, "preCandidate"]);
+Deno.test("of two pre-candidates with different logs, the one with the older log yields, regardless of its id", () => {
+  assertEquals(requestPreVote(preCandidate(), "b", { index: 3, term: 1 }), [true, "follower"]);
+  assertEquals(requestPreVote(preCandidate(), earlier, { index: 1, term: 1 }), [false, "preCandidate"]);
 });
 
-Deno.test("a pre-candidate yields once a term, so a rival without a quorum does not block it", () => {
+Deno.test("a pre-candidate yields once per term, so a rival without a quorum does not block it", () => {
   const node = preCandidate();
-  assertEquals(ask(node, earlier, ownLast), [true, "follower"]);
+  assertEquals(requestPreVote(node, earlier, ownLast), [true, "follower"]);
   timeOut(node);
-  assertEquals(ask(node, earlier, ownLast), [true, "preCandidate"]);
+  assertEquals(requestPreVote(node, earlier, ownLast), [true, "preCandidate"]);
   grantPreVote(node, "b");
   assertEquals([node.raft.role, node.raft.currentTerm], ["candidate", 2]);
   timeOut(node);
-  assertEquals(ask(node, earlier, ownLast), [true, "follower"], "the next term");
+  assertEquals(requestPreVote(node, earlier, ownLast), [true, "follower"], "the next term");
 });
 
 for (const { near, far } of [{ near: [], far: "c" }, { near: ["b"], far: "e" }]) {

@@ -20,7 +20,7 @@ function randomOf(seed: number): () => number {
   };
 }
 
-/** What no cluster may ever contradict, gathered over its whole life. */
+/** Checks election safety and state machine safety over the whole life of a cluster. */
 class History {
   readonly leaders = new Map<number, NodeId>();
   readonly committed = new Map<number, string>();
@@ -39,12 +39,12 @@ class History {
   #applied(id: NodeId, entry: Entry): void {
     const content = `${entry.term}:${entry.kind === "command" ? entry.data.join() : entry.kind}`;
     const known = this.committed.get(entry.index) ?? content;
-    assertEquals(content, known, `${id} applied something else at ${entry.index}`);
+    assertEquals(content, known, `${id} applied a different entry at ${entry.index}`);
     this.committed.set(entry.index, known);
   }
 }
 
-/** Lets one of the things happen that can happen to a cluster. */
+/** Performs one random action on the cluster. */
 function act(cluster: TestCluster, random: () => number, ids: readonly NodeId[], counts: Record<string, number>): void {
   const id = ids[Math.floor(random() * ids.length)] ?? "";
   const node = cluster.node(id);
@@ -75,7 +75,7 @@ function act(cluster: TestCluster, random: () => number, ids: readonly NodeId[],
   } else if (dice < 0.935) node.step({ type: "transferLeader", to: ids[Math.floor(random() * ids.length)] ?? "" });
   else if (dice < 0.94) {
     const voters = ids.filter(() => random() < 0.6);
-    if (voters.length > 0 && node.raft.status().role === "leader") note("configuration changes asked for");
+    if (voters.length > 0 && node.raft.status().role === "leader") note("configuration changes proposed");
     if (voters.length > 0) {
       node.changeConfiguration(simpleConfiguration(voters, ids));
     }
@@ -83,7 +83,7 @@ function act(cluster: TestCluster, random: () => number, ids: readonly NodeId[],
   cluster.drain(id, random() < 0.5);
 }
 
-Deno.test("random schedules keep every safety property, and heal", () => {
+Deno.test("random schedules preserve every safety property, and the cluster recovers afterwards", () => {
   const counts: Record<string, number> = {};
   let committed = 0;
   for (let seed = 1; seed <= 150; seed++) {
@@ -121,7 +121,7 @@ Deno.test("random schedules keep every safety property, and heal", () => {
     }
   }
   assert(committed > 10_000, `only ${committed} entries were committed`);
-  for (const what of ["lost", "duplicated", "restarted", "compacted", "configuration changes asked for"]) {
+  for (const what of ["lost", "duplicated", "restarted", "compacted", "configuration changes proposed"]) {
     assert((counts[what] ?? 0) > 100, `${what}: only ${counts[what]} times`);
   }
 });

@@ -1,6 +1,6 @@
 /**
- * Reads by lease (thesis section 6.4.1): when a leader may answer a read without a message, and why no other node can have
- * been elected by then. In these cores a lease lasts (10 - 3) ticks * 10 ms / 2 = 35 ms.
+ * Lease reads (thesis section 6.4.1): when a leader may serve a read locally, and why no other node can have been
+ * elected by then. In these tests a lease lasts (10 - 3) ticks * 10 ms / 2 = 35 ms.
  *
  * @module
  */
@@ -17,7 +17,7 @@ import { acknowledge, answer, appendFrom, collect, makeLeader, startNode, type S
 
 const leaseMs = leaseDurationMs(testConfig("a"));
 
-/** Node `a` leads term 1, its no-op is committed, and it reads by lease. */
+/** Returns node `a` as leader of term 1, with its no-op committed and a lease requested. */
 function leader(options: StartOptions = {}): TestNode {
   const node = startNode(options);
   makeLeader(node);
@@ -26,11 +26,11 @@ function leader(options: StartOptions = {}): TestNode {
   return node;
 }
 
-/** A tick at which a round of heartbeats begins; returns its number. */
+/** Ticks once to start a heartbeat round; returns the round's number. */
 function beat(node: TestNode, nowMs: number): number {
   node.step({ type: "tick", nowMs });
   const heartbeat = collect(node).find((message): message is AppendEntries => message.type === "AppendEntries");
-  assert(heartbeat !== undefined, "it leads");
+  assert(heartbeat !== undefined, "the node is the leader");
   return heartbeat.readRound;
 }
 
@@ -51,7 +51,7 @@ function changeVoters(node: TestNode, voters: readonly NodeId[]): void {
   node.changeConfiguration(simpleConfiguration(voters));
 }
 
-Deno.test("thesis 6.4.1: a lease begins when a round is sent, whenever a quorum has answered it, and lasts for its time", () => {
+Deno.test("thesis 6.4.1: a lease counts from when a round was sent, regardless of when a quorum replies", () => {
   const node = leader();
   assertEquals(node.raft.leaseIndex(0), null, "no follower has answered a round yet");
   const round = beat(node, 1000);
@@ -60,45 +60,45 @@ Deno.test("thesis 6.4.1: a lease begins when a round is sent, whenever a quorum 
   reply(node, "b", round);
   assertEquals(node.raft.leaseIndex(1030), 1, "up to commitIndex");
   assertEquals(node.raft.leaseIndex(1000 + leaseMs - 0.001), 1);
-  assertEquals(node.raft.leaseIndex(1000 + leaseMs), null, "it counts from the round, not from the answer");
+  assertEquals(node.raft.leaseIndex(1000 + leaseMs), null, "the lease counts from the round, not from the reply");
   reply(node, "c", round);
-  assertEquals(node.raft.leaseIndex(1000 + leaseMs), null, "a second answer to the same round extends nothing");
+  assertEquals(node.raft.leaseIndex(1000 + leaseMs), null, "a second reply to the same round extends nothing");
   reply(node, "c", beat(node, 1040));
   assertEquals(node.raft.leaseIndex(1040 + leaseMs - 0.001), 1);
 });
 
-Deno.test("thesis 6.4.1: only rounds that began after the first read by lease count, as only these ask for silence", () => {
+Deno.test("thesis 6.4.1: only rounds that started after the first lease read count, because only they set usesLease", () => {
   const node = startNode();
   makeLeader(node);
   acknowledge(node, "b", 1);
-  const asks = (): boolean[] => {
+  const usesLeaseFlags = (): boolean[] => {
     node.step({ type: "tick", nowMs: 100 });
     return collect(node).flatMap((message) => message.type === "AppendEntries" ? [message.usesLease] : []);
   };
-  assertEquals(asks(), [false, false]);
+  assertEquals(usesLeaseFlags(), [false, false]);
   const lastRound = (): number => node.raft.state.leadership?.reads.lastRound ?? 0;
   const before = lastRound();
   assertEquals(node.raft.leaseIndex(100), null);
   reply(node, "b", before);
-  assertEquals(node.raft.leaseIndex(100), null, "b was not asked for silence, and may vote for c");
-  assertEquals(asks(), [true, true]);
+  assertEquals(node.raft.leaseIndex(100), null, "b has not seen usesLease, and may vote for c");
+  assertEquals(usesLeaseFlags(), [true, true]);
   reply(node, "b", lastRound());
   assertEquals(node.raft.leaseIndex(100), 1);
-  // 10 s without such a read: silence costs time when the leader dies.
+  // After 10 s without a lease read the leader stops renewing, because a lease delays failover.
   for (let tick = 0; tick < 1_000; tick++) {
     node.step({ type: "tick", nowMs: 100 });
     reply(node, "b", lastRound());
   }
   assertEquals(
-    [asks(), node.raft.leaseIndex(100)],
+    [usesLeaseFlags(), node.raft.leaseIndex(100)],
     [[false, false], 1],
-    "the silence lasts for the whole time",
+    "the last lease stays valid for its full duration",
   );
   reply(node, "b", lastRound());
   assertEquals(node.raft.leaseIndex(100 + leaseMs), null);
 });
 
-Deno.test("thesis 6.4.1: an answer that refuses entries extends the lease as well; one that repeats an old round does not", () => {
+Deno.test("thesis 6.4.1: a reply that rejects entries also extends the lease; a reply to an old round does not", () => {
   const node = leader();
   const first = beat(node, 100);
   const second = beat(node, 120);
@@ -106,11 +106,11 @@ Deno.test("thesis 6.4.1: an answer that refuses entries extends the lease as wel
   assertEquals(node.raft.leaseIndex(120 + leaseMs - 1), 1);
   reply(node, "b", first);
   reply(node, "c", first);
-  assertEquals(node.raft.leaseIndex(120 + leaseMs - 1), 1, "it does not shorten it either");
+  assertEquals(node.raft.leaseIndex(120 + leaseMs - 1), 1, "an old reply does not shorten the lease either");
   assertEquals(node.raft.leaseIndex(120 + leaseMs), null);
 });
 
-Deno.test("thesis 6.4.1: a round of reads that begins between two ticks counts from the tick before it", () => {
+Deno.test("thesis 6.4.1: a read round that starts between two ticks counts from the earlier tick", () => {
   const node = leader();
   beat(node, 100);
   node.step({ type: "readIndex", context: 1 });
@@ -119,11 +119,12 @@ Deno.test("thesis 6.4.1: a round of reads that begins between two ticks counts f
   assertEquals([node.raft.leaseIndex(100 + leaseMs - 1), node.raft.leaseIndex(100 + leaseMs)], [1, null]);
 });
 
-Deno.test("thesis 6.4.1: a leader that was suspended reads its clock, not its ticks, and has no lease", () => {
+Deno.test("thesis 6.4.1: a suspended leader has no lease afterwards, because it checks its clock, not its ticks", () => {
   const node = leader();
   reply(node, "b", beat(node, 100));
   assertEquals(node.raft.leaseIndex(101), 1);
-  // SIGSTOP for a minute: no tick has passed, and the answers that wait in the sockets are of the round before it.
+  // SIGSTOP for a minute: no tick has passed, and the replies queued in the sockets belong to the round before the
+  // pause.
   reply(node, "c", node.raft.state.leadership?.reads.lastRound ?? 0);
   assertEquals(node.raft.leaseIndex(60_101), null);
 });
@@ -134,12 +135,12 @@ Deno.test("thesis 6.4.1 and 6.4, step 1: there is no lease before the no-op of t
   assertEquals(node.raft.leaseIndex(100), null);
   reply(node, "b", beat(node, 100), { matchIndex: 2 });
   reply(node, "c", node.raft.state.leadership?.reads.lastRound ?? 0, { matchIndex: 2 });
-  assertEquals(node.raft.leaseIndex(101), null, "entry 2 may be committed, which it cannot know");
+  assertEquals(node.raft.leaseIndex(101), null, "the leader cannot know yet whether entry 2 is committed");
   acknowledge(node, "b", 3);
   assertEquals(node.raft.leaseIndex(101), 3);
 });
 
-Deno.test("thesis 6.4.1: a majority must have answered, in a joint configuration one of each set of voters (4.3)", () => {
+Deno.test("thesis 6.4.1: a lease needs replies from a majority, and in a joint configuration from both majorities (4.3)", () => {
   const five = leader({ others: ["b", "c", "d", "e"] });
   const round = beat(five, 100);
   reply(five, "b", round);
@@ -159,13 +160,13 @@ Deno.test("thesis 6.4.1: a majority must have answered, in a joint configuration
   );
   const joint = beat(node, 110);
   reply(node, "d", joint);
-  assertEquals(node.raft.leaseIndex(111), 1, "b's lease of the old voters, d's of the new ones");
+  assertEquals(node.raft.leaseIndex(111), 1, "b completes the old majority, d the new one");
   assertEquals(node.raft.leaseIndex(100 + leaseMs), null, "the shorter of the two");
   reply(node, "c", joint);
   assertEquals(node.raft.leaseIndex(100 + leaseMs), 1);
 });
 
-Deno.test("thesis 6.4.1 and 4.2.2: a leader outside the configuration has no lease, even if its only voter has just heard it", () => {
+Deno.test("thesis 6.4.1 and 4.2.2: a leader outside the configuration has no lease, even if its only voter has just replied", () => {
   const node = leader({ others: ["b"] });
   changeVoters(node, ["b"]);
   collect(node);
@@ -175,7 +176,7 @@ Deno.test("thesis 6.4.1 and 4.2.2: a leader outside the configuration has no lea
   assertEquals([node.raft.status().role, node.raft.leaseIndex(101)], ["leader", null]);
 });
 
-Deno.test("thesis 6.4.1: the only voter of a cluster always has a lease; a node that does not lead never has", () => {
+Deno.test("thesis 6.4.1: the only voter of a cluster always has a lease; a follower never does", () => {
   const alone = leader({ others: [] });
   assertEquals(alone.raft.leaseIndex(1e12), alone.raft.status().commitIndex);
   const follower = startNode({ currentTerm: 1 });
@@ -183,7 +184,7 @@ Deno.test("thesis 6.4.1: the only voter of a cluster always has a lease; a node 
   assertEquals(follower.raft.leaseIndex(0), null);
 });
 
-Deno.test("thesis 6.4.1 and 3.10: TimeoutNow ends the lease for the rest of the term, for it may arrive late", () => {
+Deno.test("thesis 6.4.1 and 3.10: TimeoutNow revokes the lease for the rest of the term, because it may arrive late", () => {
   const node = leader();
   reply(node, "b", beat(node, 100));
   node.step({ type: "transferLeader", to: "c" });
@@ -193,11 +194,11 @@ Deno.test("thesis 6.4.1 and 3.10: TimeoutNow ends the lease for the rest of the 
     const round = beat(node, 100 + 10 * tick);
     for (const from of ["b", "c"]) reply(node, from, round);
   }
-  assertEquals(node.raft.status().transferTarget, null, "given up");
+  assertEquals(node.raft.status().transferTarget, null, "the transfer has timed out");
   assertEquals(node.raft.leaseIndex(201), null);
 });
 
-Deno.test("thesis 6.4.1 and 3.10: a leadership transfer does not end the lease before TimeoutNow is sent", () => {
+Deno.test("thesis 6.4.1 and 3.10: a leadership transfer does not revoke the lease before TimeoutNow is sent", () => {
   const node = leader();
   reply(node, "b", beat(node, 100));
   node.propose([new Uint8Array(1)]);
@@ -206,7 +207,7 @@ Deno.test("thesis 6.4.1 and 3.10: a leadership transfer does not end the lease b
   assertEquals(node.raft.leaseIndex(101), 1);
 });
 
-/** Asks `a` for its vote in both ways; returns whether it would have voted, and whether it has. */
+/** Sends `a` a PreVote and a RequestVote; returns whether each was granted. */
 function askForVotes(node: TestNode, term: number, changes: Partial<RequestVote> = {}): boolean[] {
   const request = { from: "c", to: "a", term, lastLog: { index: 9, term: term - 1 } };
   const preVote: PreVote = { ...request, type: "PreVote" };
@@ -220,27 +221,27 @@ Deno.test("thesis 6.4.1 and 4.2.3: within an election timeout of hearing from a 
   const node = startNode({ currentTerm: 1 });
   answer(node, appendFrom(1));
   assertEquals(askForVotes(node, 2), [false, false]);
-  // A later term reaches it by some other way; b, of term 1, counts on it all the same.
+  // The node learns a later term from another message; b, the leader of term 1, still relies on its promise.
   answer(node, { type: "AppendEntriesReply", from: "c", to: "a", term: 5, ...refusal });
   assertEquals(node.raft.status().currentTerm, 5);
-  assertEquals(askForVotes(node, 5), [false, false], "of its own term");
+  assertEquals(askForVotes(node, 5), [false, false], "a request of the current term");
   for (let tick = 1; tick < 10; tick++) node.step({ type: "tick", nowMs: 0 });
-  assertEquals(askForVotes(node, 6), [false, false], "of a later term");
+  assertEquals(askForVotes(node, 6), [false, false], "a request of a later term");
   node.step({ type: "tick", nowMs: 0 });
   assertEquals(askForVotes(node, 7), [true, true]);
 });
 
 const refusal = { success: false, matchIndex: 0, hint: { index: 0, term: 0 }, readRound: 0 };
 
-Deno.test("thesis 6.4.1 and 3.10: it votes at once for a successor that the leader has chosen", () => {
+Deno.test("thesis 6.4.1 and 3.10: a node votes immediately for the target of a leadership transfer", () => {
   const node = startNode({ currentTerm: 1 });
   answer(node, appendFrom(1));
   assertEquals(askForVotes(node, 2, { leadershipTransfer: true }), [false, true]);
 });
 
-Deno.test("thesis 6.4.1: a node that has just started has forgotten which leader it heard from, and does not vote either", () => {
+Deno.test("thesis 6.4.1: a node that has just started does not vote, because it may have promised a lease before the restart", () => {
   const node = startNode({ currentTerm: 1 });
-  // As it starts in truth; `startNode` begins an election timeout later.
+  // Use a freshly started core; `startNode` skips the first election timeout.
   node.raft = new Raft(node.config, { hardState: node.hardState, snapshot: node.snapshot, entries: [] });
   assertEquals(askForVotes(node, 2), [false, false]);
   for (let tick = 1; tick < 10; tick++) node.step({ type: "tick", nowMs: 0 });
@@ -249,7 +250,7 @@ Deno.test("thesis 6.4.1: a node that has just started has forgotten which leader
   assertEquals(askForVotes(node, 4), [true, true]);
 });
 
-Deno.test("round times: rounds of one time count as one, and old ones are dropped", () => {
+Deno.test("round times: rounds with the same start time share a record, and old records are dropped", () => {
   const times = new RoundTimes(2);
   assertEquals(times.of(1), -Infinity);
   times.note(1, 10);
@@ -260,7 +261,7 @@ Deno.test("round times: rounds of one time count as one, and old ones are droppe
   assertEquals([4, 5, 6].map((round) => times.of(round)), [-Infinity, 20, 30]);
 });
 
-Deno.test("a lease is shorter by the clock drift bound and by the ticks that may come at once; invalid bounds are refused", () => {
+Deno.test("a lease is shortened by the clock drift bound and by the tick slack; invalid bounds are refused", () => {
   const config: RaftConfig = testConfig("a", { electionTimeoutTicks: 12, tickMs: 25, clockDriftBound: 1 });
   assertEquals(leaseDurationMs(config), 225);
   assertEquals(leaseDurationMs({ ...config, clockDriftBound: 2 }), 112.5);

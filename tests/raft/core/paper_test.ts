@@ -1,6 +1,6 @@
 /**
- * A test for each sentence of the paper that binds a server ("In Search of an Understandable Consensus Algorithm", extended
- * version). Each names its section and the sentence it checks.
+ * A test for each sentence of the paper that prescribes a server's behaviour ("In Search of an Understandable Consensus
+ * Algorithm", extended version). Each test names the section and the sentence that it checks.
  *
  * @module
  */
@@ -52,8 +52,8 @@ Deno.test("5.1: if a server receives a request with a stale term number, it reje
   assertEquals([reply?.success, reply?.term], [false, 3]);
   assertEquals(node.raft.status().last, { index: 2, term: 3 });
   const lastLog = { index: 9, term: 2 };
-  const [vote] = answer(node, { type: "RequestVote", from: "b", to: "a", term: 2, lastLog, leadershipTransfer: false });
-  assertEquals([vote?.type, vote?.term], ["RequestVoteReply", 3]);
+  const votes = answer(node, { type: "RequestVote", from: "b", to: "a", term: 2, lastLog, leadershipTransfer: false });
+  assertEquals(only(votes, "RequestVoteReply").map(({ voteGranted, term }) => [voteGranted, term]), [[false, 3]]);
 });
 
 Deno.test("5.2: when servers start up, they begin as followers", () => {
@@ -70,7 +70,7 @@ Deno.test("5.2: a server remains a follower as long as it receives valid RPCs fr
   }
 });
 
-Deno.test("5.2: over the election timeout it begins an election; thesis 9.6: after a PreVote, its term unchanged", () => {
+Deno.test("5.2: after an election timeout a follower campaigns; thesis 9.6: it starts with a PreVote and keeps its term", () => {
   const node = startNode({ currentTerm: 1, log: [1, 1] });
   for (let tick = 0; tick < 10; tick++) node.step({ type: "tick", nowMs: 0 });
   const asked = collect(node);
@@ -99,7 +99,7 @@ Deno.test("5.2: to begin an election, a follower increments its current term, vo
   assertEquals(node.hardState, { currentTerm: 2, votedFor: "a" });
 });
 
-Deno.test("5.2: no candidacy leaves before term and vote are durable", () => {
+Deno.test("5.2: no RequestVote is sent before term and vote are durable", () => {
   const node = startNode();
   for (let tick = 0; tick < 10; tick++) node.step({ type: "tick", nowMs: 0 });
   node.takeReady();
@@ -131,7 +131,7 @@ Deno.test("5.2: a candidate wins an election if it receives votes from a majorit
   }
 });
 
-Deno.test("5.2: a repeated vote counts once, and one of a node that is not a member does not count", () => {
+Deno.test("5.2: a duplicate vote counts once, and a vote from a non-member does not count", () => {
   const node = startNode({ others: ["b", "c", "d", "e"] });
   makeCandidate(node);
   for (const from of ["b", "b", "z"]) {
@@ -164,7 +164,7 @@ Deno.test("5.2: a candidate that hears from a leader of its term or a later one 
   }
 });
 
-Deno.test("5.2: election timeouts are chosen randomly from a fixed interval, anew for each election", () => {
+Deno.test("5.2: election timeouts are chosen randomly from a fixed interval, afresh for each election", () => {
   const seen = new Set<number>();
   let draw = 0;
   const node = startNode({ config: { random: () => (draw++ % 10) / 10 } });
@@ -183,19 +183,18 @@ Deno.test("5.3: the leader appends the command to its log, then issues AppendEnt
   for (const from of ["b", "c"]) acknowledge(node, from, 1);
   node.propose([new Uint8Array([1])], 5);
   const ready = node.takeReady();
-  assertEquals(ready.messages.map((message) => message.to), ["b", "c"], "sent while the own write is still to come");
+  assertEquals(
+    ready.messages.map((message) => message.to),
+    ["b", "c"],
+    "sent before the leader's own write is durable",
+  );
   assertEquals(only(ready.messages, "AppendEntries")[0]?.prevLog, { index: 1, term: 1 });
   assertEquals(ready.persist?.entries.map((entry) => entry.index), [2]);
 });
 
 Deno.test("5.3: an entry is committed once the leader has replicated it on a majority of the servers", () => {
-  for (
-    const [others, acks, committed] of [[2, 0, false], [2, 1, true], [4, 1, false], [4, 2, true], [
-      3,
-      1,
-      false,
-    ]] as const
-  ) {
+  const cases = [[2, 0, false], [2, 1, true], [4, 1, false], [4, 2, true], [3, 1, false]] as const;
+  for (const [others, acks, committed] of cases) {
     const names = ["b", "c", "d", "e"].slice(0, others);
     const node = startNode({ others: names });
     makeLeader(node);
@@ -267,21 +266,21 @@ Deno.test("5.3: conflicting entries in follower logs will be overwritten with en
   }
 });
 
-Deno.test("5.3: a delayed AppendEntries deletes nothing that a later one brought (akka 151)", () => {
+Deno.test("5.3: a delayed AppendEntries does not delete entries that a later one appended (akka 151)", () => {
   const node = startNode({ currentTerm: 1 });
   answer(node, appendFrom(1, { entries: logOf(1, 1, 1) }));
   answer(node, appendFrom(1, { entries: logOf(1) }));
   assertEquals(node.raft.status().last.index, 3);
 });
 
-Deno.test("5.3: an acknowledgement leaves only after the entries are durable", () => {
+Deno.test("5.3: an acknowledgement is sent only after the entries are durable", () => {
   const node = startNode({ currentTerm: 1 });
   node.step({ type: "message", message: appendFrom(1, { entries: logOf(1) }) });
   assertEquals(node.takeReady().messages, []);
   assertEquals(only(node.finishWrite(), "AppendEntriesReply").map((reply) => reply.matchIndex), [1]);
 });
 
-Deno.test("5.3: the answer to a heartbeat does not wait for a write and claims only what is durable", () => {
+Deno.test("5.3: the reply to a heartbeat does not wait for a write, and acknowledges only durable entries", () => {
   const node = startNode({ currentTerm: 1 });
   node.step({ type: "message", message: appendFrom(1, { entries: logOf(1) }) });
   node.takeReady();
@@ -328,7 +327,7 @@ Deno.test("5.5: a server that receives an AppendEntries again ignores the entrie
   assertEquals(node.applied.length, 1);
 });
 
-/** A leader a that has compacted what its follower c, just back, has missed: 2 and 3. */
+/** Returns a cluster whose leader a has compacted entries 2 and 3, which the just reconnected follower c has missed. */
 function clusterWithCompactedLog(): TestCluster {
   const cluster = new TestCluster(["a", "b", "c"]);
   cluster.elect("a");
@@ -340,7 +339,7 @@ function clusterWithCompactedLog(): TestCluster {
   return cluster;
 }
 
-Deno.test("7: when the next entry to send is compacted away, the leader sends a snapshot", () => {
+Deno.test("7: when the next entry to send has been compacted, the leader sends a snapshot", () => {
   const cluster = clusterWithCompactedLog();
   cluster.tick(3);
   assertEquals(cluster.sent.filter((message) => message.type === "InstallSnapshot").length, 1);
@@ -348,10 +347,12 @@ Deno.test("7: when the next entry to send is compacted away, the leader sends a 
   cluster.propose("a", "z");
   cluster.settle();
   cluster.tick(1);
-  assertEquals(cluster.appliedTexts("c"), ["z"], "the log goes on behind the snapshot");
+  assertEquals(cluster.appliedTexts("c"), ["z"], "the log continues after the snapshot");
 });
 
-/** A leader a whose follower c was just found to need the snapshot at 3, of which nothing has come; then 4 is compacted. */
+/**
+ * Returns a cluster whose leader a has sent c the snapshot at index 3, which was lost, and has then compacted entry 4.
+ */
 function clusterWithLateFollower(): TestCluster {
   const cluster = clusterWithCompactedLog();
   cluster.step("a", { type: "tick", nowMs: 0 });
@@ -367,7 +368,7 @@ function snapshotsSent(cluster: TestCluster): number[] {
   return cluster.sent.flatMap((message) => message.type === "InstallSnapshot" ? [message.snapshot.last.index] : []);
 }
 
-Deno.test("7: a follower that is away and has nothing of a snapshot yet is sent the latest one", () => {
+Deno.test("7: an unreachable follower that has not stored any chunk is sent the latest snapshot", () => {
   const cluster = clusterWithLateFollower();
   assertEquals(snapshotsSent(cluster), [3]);
   cluster.setConnected("c", false);
@@ -378,7 +379,7 @@ Deno.test("7: a follower that is away and has nothing of a snapshot yet is sent 
   assertEquals(cluster.node("c").raft.status().snapshot.last, { index: 4, term: 1 });
 });
 
-Deno.test("7: a follower that answers is sent the same snapshot again: on a slow link no first chunk would ever arrive otherwise", () => {
+Deno.test("7: a responsive follower is resent the same snapshot, or the first chunk might never complete on a slow link", () => {
   const cluster = clusterWithLateFollower();
   cluster.setConnected("c", true);
   for (let tick = 0; tick < 60; tick++) {
@@ -399,7 +400,7 @@ Deno.test("7: a snapshot that describes only a prefix of the log leaves the entr
   assertEquals([node.raft.status().last.index, node.raft.status().commitIndex], [3, 2]);
 });
 
-Deno.test("8: a leader commits a blank no-op entry at the start of its term, and serves no read before", () => {
+Deno.test("8: a leader commits a blank no-op entry at the start of its term, and serves no read until then", () => {
   const node = startNode();
   const sent = only(makeLeader(node), "AppendEntries");
   assertEquals(sent[0]?.entries.map((entry) => entry.kind), ["noop"]);
@@ -407,7 +408,7 @@ Deno.test("8: a leader commits a blank no-op entry at the start of its term, and
   assertEquals(only(collect(node), "AppendEntries").length, 0, "no round is started yet");
   const rounds = only(acknowledge(node, "b", 1), "AppendEntries");
   assertEquals(rounds.map((message) => message.readRound), [1, 1]);
-  assertEquals(node.readStates, [], "and it is confirmed by a quorum first");
+  assertEquals(node.readStates, [], "a quorum must confirm the read first");
   const reply = {
     type: "AppendEntriesReply",
     from: "b",
@@ -418,7 +419,7 @@ Deno.test("8: a leader commits a blank no-op entry at the start of its term, and
     hint: { index: 0, term: 0 },
   } as const;
   answer(node, { ...reply, readRound: 0 });
-  assertEquals(node.readStates, [], "an answer sent before the read came says nothing");
+  assertEquals(node.readStates, [], "a reply sent before the read arrived does not confirm it");
   answer(node, { ...reply, readRound: 1 });
   assertEquals(node.readStates, [{ kind: "ready", context: 1, index: 1 }]);
 });
@@ -451,7 +452,7 @@ Deno.test("thesis 4.2.3: a server that hears from a leader ignores candidates an
   assertEquals(node.raft.status().votedFor, "c", "unless the leader itself asked for the election (thesis 3.10)");
 });
 
-Deno.test("thesis 3.10: leadership passes to a caught-up follower at once, by TimeoutNow", () => {
+Deno.test("thesis 3.10: leadership passes to a caught-up follower immediately, by TimeoutNow", () => {
   const cluster = new TestCluster(["a", "b", "c"]);
   cluster.elect("a");
   cluster.propose("a", "x");
@@ -462,7 +463,7 @@ Deno.test("thesis 3.10: leadership passes to a caught-up follower at once, by Ti
   assertEquals(cluster.node("a").raft.status().leader, "c");
 });
 
-Deno.test("etcd 8243: a candidate that is terms behind catches up instead of asking forever", () => {
+Deno.test("etcd 8243: a candidate with a stale term catches up instead of retrying forever", () => {
   const node = startNode({ currentTerm: 5 });
   const [reply] = answer(node, { type: "PreVote", from: "b", to: "a", term: 2, lastLog: { index: 9, term: 1 } });
   assertEquals([reply?.type, reply?.term], ["PreVoteReply", 5]);

@@ -5,19 +5,19 @@
  * Commands, with `N` a node:
  *
  *     cluster N...              a new cluster of these voters
- *     start N...                the same, the first of them leading already
+ *     start N...                the same, with the first node already elected
  *     tick N [count]            advances the node's clock; its messages stay in flight
- *     settle                    delivers all messages in flight and their answers, oldest first
- *     deliver N N               delivers the messages in flight from the first to the second, without answers
+ *     settle                    delivers all messages in flight and their replies, oldest first
+ *     deliver N N               delivers the messages in flight from the first to the second, but not the replies
  *     lose N N                  drops these messages
- *     gone N N                  tells the first that the second's process has ended
+ *     gone N N                  notifies the first that the second's process has exited
  *     cut N / connect N         takes the node off the network / puts it back
  *     propose N text...         proposes commands
  *     read N context            asks for a linearizable read
  *     transfer N N              hands leadership to the second
  *     change N voters...        changes the voters
- *     compact N                 takes a snapshot of all that was applied
- *     restart N                 loses what was not written
+ *     compact N                 takes a snapshot at the last applied entry
+ *     restart N                 loses all volatile state
  *     status                    shows every node
  *
  * @module
@@ -76,17 +76,17 @@ function describeFields(message: Message, showsRounds: boolean): string {
   }
 }
 
-/** One line that says what a message says. */
+/** Formats a message as one line. */
 function describeMessage(message: Message, showsRounds: boolean): string {
   const { from, to, type, term } = message;
   return `${from} -> ${to} ${type} term ${term} ${describeFields(message, showsRounds)}`.trimEnd();
 }
 
-/** The cluster of a scenario, and what was shown of it so far. */
-class Stage {
+/** The cluster of a scenario, and how much of its activity has been printed. */
+class ScenarioRunner {
   #cluster = new TestCluster(["a"]);
   #shownMessages = 0;
-  /** Every heartbeat begins a round; they matter only when there are reads. */
+  /** Every heartbeat starts a round, but rounds are printed only in scenarios with reads. */
   #showsRounds = false;
   readonly #shownRoles: Map<NodeId, string> = new Map();
   readonly #shownApplied: Map<NodeId, number> = new Map();
@@ -95,7 +95,7 @@ class Stage {
   run(line: string): string[] {
     const [command = "", ...words] = line.split(" ");
     this.#act(command, words);
-    return command === "status" ? this.#status() : this.#news();
+    return command === "status" ? this.#status() : this.#changes();
   }
 
   #act(command: string, words: string[]): void {
@@ -110,7 +110,7 @@ class Stage {
         this.#cluster = new TestCluster(words);
         this.#cluster.elect(first);
         this.#cluster.tick(1, [first]);
-        this.#news();
+        this.#changes();
         return;
       case "tick":
         for (let tick = 0; tick < Number(second || 1); tick++) cluster.step(first, { type: "tick", nowMs: 0 });
@@ -153,7 +153,7 @@ class Stage {
   }
 
   /** Messages sent, roles changed, entries applied and reads answered since the last command. */
-  #news(): string[] {
+  #changes(): string[] {
     const lines = this.#cluster.sent.slice(this.#shownMessages).map((message) =>
       describeMessage(message, this.#showsRounds)
     );
@@ -183,19 +183,21 @@ class Stage {
   }
 }
 
-/** Each line once, with how often it came. */
-function withoutRepeats(said: readonly string[]): string[] {
+/** Collapses repeated lines into one line with a count. */
+function withoutRepeats(lines: readonly string[]): string[] {
   const counts = new Map<string, number>();
-  for (const line of said) counts.set(line, (counts.get(line) ?? 0) + 1);
+  for (const line of lines) counts.set(line, (counts.get(line) ?? 0) + 1);
   return [...counts].map(([line, count]) => `  ${line}${count > 1 ? ` (${count} times)` : ""}`);
 }
 
-/** The scenario with what the commands really do below each of them; remarks (`#`) and empty lines stay. */
+/**
+ * Runs a scenario, and returns it with the actual output below each command. Comments (`#`) and empty lines are kept.
+ */
 export function playScenario(text: string): string {
-  const stage = new Stage();
+  const runner = new ScenarioRunner();
   const lines: string[] = [];
   for (const line of text.split("\n")) {
-    if (line.startsWith("$ ")) lines.push(line, ...withoutRepeats(stage.run(line.slice(2))));
+    if (line.startsWith("$ ")) lines.push(line, ...withoutRepeats(runner.run(line.slice(2))));
     else if (line === "" || line.startsWith("#")) lines.push(line);
   }
   return lines.join("\n");

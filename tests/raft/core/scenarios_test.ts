@@ -1,6 +1,6 @@
 /**
- * The golden traces in `scenarios/`. After a deliberate change of the core: `deno run -RW tests/raft/core/scenarios_test.ts`
- * rewrites them; review the difference.
+ * Checks the golden traces in `scenarios/`. After a deliberate change to the core, regenerate them with `deno run -RW
+ * tests/raft/core/scenarios_test.ts` and review the diff.
  *
  * @module
  */

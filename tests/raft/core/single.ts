@@ -1,5 +1,5 @@
 /**
- * One core alone, for tests that send it messages one by one and check its answers.
+ * Helpers for tests that send a single core one message at a time and check its replies.
  *
  * @module
  */
@@ -19,7 +19,7 @@ export function logOf(...terms: Term[]): Entry[] {
   return terms.map((term, position) => entryOf(position + 1, term));
 }
 
-/** What {@link startNode} starts from. */
+/** The initial state for {@link startNode}. */
 export interface StartOptions {
   /** Members other than `a`; b and c by default. */
   readonly others?: readonly NodeId[];
@@ -40,7 +40,7 @@ export function startNode(options: StartOptions = {}): TestNode {
   });
 }
 
-/** Everything the node says until it has nothing more to do, its writes finished at once. */
+/** Runs the node until it is idle, completing its writes immediately. Returns the messages that it sent. */
 export function collect(node: TestNode): Message[] {
   const messages: Message[] = [];
   while (node.raft.hasReady() || node.writing !== null) {
@@ -50,7 +50,7 @@ export function collect(node: TestNode): Message[] {
   return messages;
 }
 
-/** Gives the node a message and returns what it says to that. */
+/** Delivers a message to the node and returns the messages that it sends in response. */
 export function answer(node: TestNode, message: Message): Message[] {
   node.step({ type: "message", message });
   return collect(node);
@@ -77,12 +77,12 @@ export function makeCandidate(node: TestNode): Message[] {
   for (let tick = 0; tick < 2 * node.config.electionTimeoutTicks && node.raft.status().role === "follower"; tick++) {
     node.step({ type: "tick", nowMs: 0 });
   }
-  const asked = collect(node);
-  const said: Message[] = [...asked];
-  for (const { to, term } of asked) {
-    said.push(...answer(node, { type: "PreVoteReply", from: to, to: "a", term, voteGranted: true }));
+  const preVotes = collect(node);
+  const sent: Message[] = [...preVotes];
+  for (const { to, term } of preVotes) {
+    sent.push(...answer(node, { type: "PreVoteReply", from: to, to: "a", term, voteGranted: true }));
   }
-  return said.filter((message) => message.type === "RequestVote");
+  return sent.filter((message) => message.type === "RequestVote");
 }
 
 /** Makes `a` leader with all votes. Returns its first messages as leader. */
@@ -92,7 +92,7 @@ export function makeLeader(node: TestNode): Message[] {
   );
 }
 
-/** Acknowledges the whole log in the name of `from`. */
+/** Acknowledges the log up to `matchIndex` on behalf of `from`. */
 export function acknowledge(node: TestNode, from: NodeId, matchIndex: number): Message[] {
   return answer(node, {
     type: "AppendEntriesReply",

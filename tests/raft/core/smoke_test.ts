@@ -17,16 +17,17 @@ Deno.test("a cluster of three elects, replicates, fails over, snapshots and read
   cluster.node(leader).compact();
   cluster.setConnected("a", true);
   cluster.tick(30);
-  assertEquals(cluster.node("a").raft.status().snapshot.last.index, 5 - 0);
+  assertEquals(cluster.node("a").raft.status().snapshot.last.index, 5);
   cluster.step(leader, { type: "readIndex", context: 7 });
   cluster.settle();
   assertEquals(cluster.node(leader).readStates.map((read) => read.kind), ["ready"]);
 });
-Deno.test("a cluster of one", () => {
+
+Deno.test("a cluster of one elects itself, commits and reads", () => {
   const cluster = new TestCluster(["a"]);
   cluster.elect("a");
   cluster.propose("a", "x");
   assertEquals(cluster.appliedTexts("a"), ["x"]);
   cluster.step("a", { type: "readIndex", context: 7 });
-  assertEquals(cluster.node("a").readStates.length, 1);
+  assertEquals(cluster.node("a").readStates, [{ kind: "ready", context: 7, index: 2 }]);
 });

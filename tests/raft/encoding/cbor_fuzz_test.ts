@@ -1,10 +1,12 @@
-/** Hostile bytes: nothing but {@link CborError}, within bounded memory, and never a second encoding of one value. */
+/**
+ * Hostile input: the decoder throws only {@link CborError}, uses bounded memory, and accepts only canonical encodings.
+ */
 import { assert, assertEquals, assertLess, assertThrows } from "@std/assert";
 import { CborError, type CborValue, decodeCbor, encodeCbor } from "../../../raft/encoding/cbor.ts";
 import { SeededRandom } from "../../../raft/testing/seeded_random.ts";
 import { mutate, randomBytes, randomValue } from "./random_values.ts";
 
-/** The value, or null when the bytes are refused. Any error but a CborError is the test's failure. */
+/** Returns the decoded value, or null if the bytes are refused. Any error other than a CborError fails the test. */
 function tryDecode(bytes: Uint8Array): { readonly value: CborValue } | null {
   try {
     return { value: decodeCbor(bytes) };
@@ -14,7 +16,7 @@ function tryDecode(bytes: Uint8Array): { readonly value: CborValue } | null {
   }
 }
 
-Deno.test("cbor fuzz: damaged values are refused or are the encoding of what they decode to", () => {
+Deno.test("cbor fuzz: corrupted encodings are either refused or canonical", () => {
   const random = new SeededRandom("mutants");
   let accepted = 0;
   for (let round = 0; round < 100_000; round++) {
@@ -27,7 +29,7 @@ Deno.test("cbor fuzz: damaged values are refused or are the encoding of what the
   assert(accepted > 5_000, `only ${accepted} mutants were accepted`);
 });
 
-Deno.test("cbor fuzz: random bytes are refused or are the encoding of what they decode to", () => {
+Deno.test("cbor fuzz: random bytes are either refused or canonical", () => {
   const random = new SeededRandom("noise");
   for (let round = 0; round < 100_000; round++) {
     const bytes = randomBytes(random, 24);
@@ -36,7 +38,7 @@ Deno.test("cbor fuzz: random bytes are refused or are the encoding of what they 
   }
 });
 
-Deno.test("cbor fuzz: every input of one or two bytes, and every head with zeros behind it", () => {
+Deno.test("cbor fuzz: every input of one or two bytes, and every head followed by zeros", () => {
   for (let first = 0; first < 256; first++) {
     tryDecode(Uint8Array.of(first));
     const padded = new Uint8Array(64);
@@ -50,7 +52,7 @@ Deno.test("cbor fuzz: every input of one or two bytes, and every head with zeros
   }
 });
 
-Deno.test("cbor fuzz: a small frame cannot make a large heap", () => {
+Deno.test("cbor fuzz: a small frame cannot cause a large allocation", () => {
   const bombs = [
     "9affffffff",
     "9a00ffffff",
@@ -66,12 +68,13 @@ Deno.test("cbor fuzz: a small frame cannot make a large heap", () => {
     for (const bomb of bombs) assertThrows(() => decodeCbor(bomb), CborError);
   }
   const after = Deno.memoryUsage();
-  // 70,000 refusals: mostly the errors themselves, which are garbage. A pre-allocated array each would take 10^11 bytes.
+  // 70,000 refusals allocate mostly the errors themselves, which are garbage. Preallocating each array would take 10^11
+  // bytes.
   assertLess(after.heapUsed + after.external - before.heapUsed - before.external, 256 * 2 ** 20);
   assertLess(performance.now() - start, 20_000);
 });
 
-Deno.test("cbor fuzz: the largest frame of the smallest items is refused, not unfolded", () => {
+Deno.test("cbor fuzz: a maximum-size frame of one-byte items is refused before it is expanded", () => {
   const bytes = new Uint8Array(4 * 2 ** 20).fill(0x80);
   // 64 arrays of 65,536 empty arrays each, which would become some 170 MB.
   bytes.set([0x98, 64]);

@@ -1,4 +1,4 @@
-/** The codec against two independent implementations: `cborg` and `cbor2`, which are used nowhere else. */
+/** Checks the codec against two independent implementations, `cborg` and `cbor2`, which are used nowhere else. */
 import { assert, assertEquals } from "@std/assert";
 import * as cbor2 from "npm:cbor2@^2.0.0";
 import * as cborg from "npm:cborg@^4.2.0";
@@ -6,7 +6,7 @@ import { CborError, type CborValue, decodeCbor, encodeCbor } from "../../../raft
 import { SeededRandom } from "../../../raft/testing/seeded_random.ts";
 import { randomValue } from "./random_values.ts";
 
-Deno.test("cbor oracle: cborg reads what we write, as we mean it", () => {
+Deno.test("cbor oracle: cborg decodes our encoding to the original value", () => {
   const random = new SeededRandom("cborg reads");
   for (let round = 0; round < 2_000; round++) {
     const value = randomValue(random);
@@ -23,7 +23,7 @@ Deno.test("cbor oracle: cborg writes the same bytes, floats as float64", () => {
   }
 });
 
-Deno.test("cbor oracle: cbor2 reads what we write, as we mean it", () => {
+Deno.test("cbor oracle: cbor2 decodes our encoding to the original value", () => {
   const random = new SeededRandom("cbor2 reads");
   for (let round = 0; round < 1_000; round++) {
     const value = randomValue(random);
@@ -31,7 +31,7 @@ Deno.test("cbor oracle: cbor2 reads what we write, as we mean it", () => {
   }
 });
 
-Deno.test("cbor oracle: cborg reads damaged bytes that we accept as the same value", () => {
+Deno.test("cbor oracle: when we accept corrupted bytes, cborg decodes them to the same value", () => {
   const random = new SeededRandom("damaged");
   let accepted = 0;
   for (let round = 0; round < 20_000; round++) {

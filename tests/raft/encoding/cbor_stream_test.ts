@@ -4,7 +4,7 @@ import { CborError, encodeCbor } from "../../../raft/encoding/cbor.ts";
 import { CborReader } from "../../../raft/encoding/cbor_reader.ts";
 import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
 
-Deno.test("cbor stream: items come back in their order", () => {
+Deno.test("cbor stream: items are read in the order in which they were written", () => {
   const writer = new CborWriter(1);
   writer.array(9);
   writer.integer(-7);
@@ -31,7 +31,7 @@ Deno.test("cbor stream: items come back in their order", () => {
   reader.end();
 });
 
-Deno.test("cbor stream: another type than the one asked for is refused", () => {
+Deno.test("cbor stream: an item of an unexpected type is refused", () => {
   const refuse = (hex: string, read: (reader: CborReader) => unknown): void => {
     assertThrows(() => read(new CborReader(Uint8Array.fromHex(hex))), CborError);
   };
@@ -48,7 +48,7 @@ Deno.test("cbor stream: another type than the one asked for is refused", () => {
   refuse("00", (reader) => reader.end());
 });
 
-Deno.test("cbor stream: a count is checked where it is read", () => {
+Deno.test("cbor stream: a count is checked when it is read", () => {
   assertThrows(
     () => new CborReader(Uint8Array.fromHex("9a0001000000")).array(),
     CborError,
@@ -59,7 +59,7 @@ Deno.test("cbor stream: a count is checked where it is read", () => {
   assertThrows(() => new CborReader(bytes).array(), CborError, "65536 is the limit");
 });
 
-Deno.test("cbor stream: the writer refuses counts that no reader takes", () => {
+Deno.test("cbor stream: the writer refuses counts that no reader accepts", () => {
   assertThrows(() => new CborWriter().array(65_537), CborError);
   assertThrows(() => new CborWriter().map(32_769), CborError);
   assertThrows(() => new CborWriter().array(-1), CborError);
@@ -80,7 +80,7 @@ Deno.test("cbor stream: finish copies, view does not, reset starts over", () => 
   assertEquals(writer.length, 4);
 });
 
-Deno.test("cbor stream: byte strings are views, or copies when the input will not last", () => {
+Deno.test("cbor stream: byte strings are views, or copies with copyBytes", () => {
   const bytes = encodeCbor(Uint8Array.of(1, 2, 3));
   assertStrictEquals(new CborReader(bytes).bytes().buffer, bytes.buffer);
   const copy = new CborReader(bytes, 0, { copyBytes: true }).bytes();
@@ -88,7 +88,7 @@ Deno.test("cbor stream: byte strings are views, or copies when the input will no
   assertEquals(copy, Uint8Array.of(1, 2, 3));
 });
 
-Deno.test("cbor stream: reading may begin anywhere", () => {
+Deno.test("cbor stream: reading may start at any offset", () => {
   const reader = new CborReader(Uint8Array.fromHex("ffff6161"), 2);
   assertEquals(reader.text(), "a");
   reader.end();

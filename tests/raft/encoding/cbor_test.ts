@@ -1,10 +1,10 @@
-/** The strict subset of CBOR: what it has, and that it has nothing else. */
+/** The strict subset of CBOR: everything in it round-trips, and everything else is refused. */
 import { assert, assertEquals, assertStrictEquals, assertThrows } from "@std/assert";
 import { CborError, type CborValue, decodeCbor, encodeCbor, maxDepth, maxItems } from "../../../raft/encoding/cbor.ts";
 import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
 import { acceptedVectors, refusedVectors } from "./rfc8949_vectors.ts";
 
-/** Maps come back without a prototype; for comparing they get one. */
+/** Decoded maps have no prototype; this gives them one, so that they compare equal to object literals. */
 function plain(value: CborValue): CborValue {
   return structuredClone(value);
 }
@@ -20,18 +20,18 @@ function nested(depth: number, innermost: CborValue = 0): CborValue {
   return value;
 }
 
-Deno.test("cbor: RFC 8949 appendix A, the rows of the subset, both ways", () => {
+Deno.test("cbor: RFC 8949 appendix A, rows within the subset round-trip", () => {
   for (const { hex, value } of acceptedVectors) {
     assertEquals(plain(decodeCbor(Uint8Array.fromHex(hex))), value);
     assertEquals(encodeCbor(value).toHex(), hex);
   }
 });
 
-Deno.test("cbor: RFC 8949 appendix A, the rows beyond the subset", () => {
+Deno.test("cbor: RFC 8949 appendix A, rows outside the subset are refused", () => {
   for (const { hex, because } of refusedVectors) assertRefused(hex, because);
 });
 
-Deno.test("cbor: integers at every change of length, both ways", () => {
+Deno.test("cbor: integers round-trip at every length boundary", () => {
   const edges = [23, 24, 255, 256, 65_535, 65_536, 2 ** 32 - 1, 2 ** 32, 2 ** 52, Number.MAX_SAFE_INTEGER];
   for (const edge of edges) {
     for (const value of [edge, -edge, -edge - 1].filter(Number.isSafeInteger)) {
@@ -90,7 +90,7 @@ Deno.test("cbor: simple values other than false, true and null are refused", () 
   }
 });
 
-Deno.test("cbor: bytes cut anywhere are refused", () => {
+Deno.test("cbor: input truncated at any point is refused", () => {
   const whole = encodeCbor(["put", "color", { a: [1.5, 300, 70_000, 2 ** 40], b: null }, new Uint8Array(300), true]);
   for (let cut = 0; cut < whole.length; cut++) assertThrows(() => decodeCbor(whole.subarray(0, cut)), CborError);
 });
@@ -106,7 +106,7 @@ Deno.test("cbor: strings longer than the input are refused", () => {
   assertRefused("7b001fffffffffffff61", /truncated/);
 });
 
-Deno.test("cbor: counts are compared with what remains", () => {
+Deno.test("cbor: counts are compared with the remaining bytes", () => {
   assertRefused("9a0200000000", /33554432 items do not fit into the remaining bytes/);
   assertRefused("9b001fffffffffffff", /do not fit into the remaining bytes/);
   assertRefused("bb001fffffffffffff", /do not fit into the remaining bytes/);
@@ -114,9 +114,9 @@ Deno.test("cbor: counts are compared with what remains", () => {
 });
 
 Deno.test("cbor: at most 65,536 items", () => {
-  const most = new Array<number>(maxItems).fill(0);
-  assertEquals(decodeCbor(encodeCbor(most)), most);
-  assertThrows(() => encodeCbor([...most, 0]), CborError, "65537 items");
+  const largest = new Array<number>(maxItems).fill(0);
+  assertEquals(decodeCbor(encodeCbor(largest)), largest);
+  assertThrows(() => encodeCbor([...largest, 0]), CborError, "65537 items");
   const bytes = new Uint8Array(5 + maxItems + 1);
   bytes.set([0x9a, 0, 1, 0, 1]);
   assertThrows(() => decodeCbor(bytes), CborError, "65536 is the limit");
@@ -131,7 +131,7 @@ Deno.test("cbor: items are counted over the whole value", () => {
   assertThrows(() => decodeCbor(writer.finish()), CborError, "more than 65536 items");
 });
 
-Deno.test("cbor: nesting is limited, both ways", () => {
+Deno.test("cbor: nesting is limited when encoding and when decoding", () => {
   assertEquals(decodeCbor(encodeCbor(nested(maxDepth))), nested(maxDepth));
   assertThrows(() => encodeCbor(nested(maxDepth + 1)), CborError, "nested more than 16 deep");
   assertRefused("81".repeat(maxDepth) + "8100", /nested more than 16 deep/);
@@ -141,23 +141,23 @@ Deno.test("cbor: nesting is limited, both ways", () => {
 
 Deno.test("cbor: map keys ascend by their encodings, shorter ones first", () => {
   const value = { b: 1, aa: 2, a: 3, "": 4, "\u00fc": 5, zz: 6 };
-  // "" a b aa zz ü: two characters of ASCII are as long as one of two bytes, and the bytes decide.
+  // "" a b aa zz ü: two ASCII characters are as long as one two-byte character, so the bytes decide.
   assertEquals(encodeCbor(value).toHex(), "a6600461610361620162616102627a7a0662c3bc05");
   assertEquals(plain(decodeCbor(encodeCbor(value))), value);
-  // UTF-16 would put U+1F600 (D83D DE00) before U+FFFD; UTF-8 is compared.
+  // UTF-16 order would put U+1F600 (D83D DE00) before U+FFFD, but keys are compared as UTF-8.
   assertEquals(Object.keys(plain(decodeCbor(encodeCbor({ "\u{1f600}": 1, "a\ufffd": 2 }))) ?? {}), [
     "a\ufffd",
     "\u{1f600}",
   ]);
 });
 
-Deno.test("cbor: map keys out of order or twice are refused", () => {
+Deno.test("cbor: unsorted or duplicate map keys are refused", () => {
   assertRefused("a2616200616100", /keys must ascend/);
   assertRefused("a2616100616100", /without duplicates/);
   assertRefused("a262616100616200", /keys must ascend/);
 });
 
-Deno.test("cbor: keys are only ever data", () => {
+Deno.test("cbor: keys such as __proto__ are plain data", () => {
   const hostile = Uint8Array.fromHex("a3695f5f70726f746f5f5fa161780168746f537472696e67006b636f6e7374727563746f7200");
   assertThrows(() => decodeCbor(hostile), CborError, "keys must ascend");
   const writer = new CborWriter();
@@ -173,12 +173,13 @@ Deno.test("cbor: keys are only ever data", () => {
   assertEquals(encodeCbor(decoded), writer.finish());
 });
 
-Deno.test("cbor: keys must be texts", () => {
+Deno.test("cbor: keys must be strings", () => {
   for (const key of ["01", "4161", "f6", "80"]) assertRefused(`a1${key}00`, /a text string expected/);
 });
 
-Deno.test("cbor: UTF-8 is fatal", () => {
-  // A stray continuation, an overlong slash, a surrogate, beyond U+10FFFF, a character cut short; in long text too.
+Deno.test("cbor: invalid UTF-8 is refused", () => {
+  // A stray continuation byte, an overlong slash, a surrogate, beyond U+10FFFF, a truncated character; in long strings
+  // too.
   for (const bad of ["80", "c0af", "eda080", "f4908080", "e282"]) {
     assertRefused((0x60 + bad.length / 2).toString(16) + bad, /not valid UTF-8/);
     const long = "61".repeat(100) + bad;
@@ -186,7 +187,7 @@ Deno.test("cbor: UTF-8 is fatal", () => {
   }
 });
 
-Deno.test("cbor: texts of any length are decoded as they were encoded", () => {
+Deno.test("cbor: strings of any length round-trip", () => {
   for (const character of ["a", "\u00fc", "\u6c34", "\u{10151}", "\ufeff", "\u0000"]) {
     for (const count of [1, 8, 15, 16, 23, 24, 85, 86, 255, 256, 21_845, 65_536]) {
       const text = character.repeat(count);
@@ -202,13 +203,13 @@ Deno.test("cbor: lone surrogates cannot be encoded", () => {
   }
 });
 
-Deno.test("cbor: what has no encoding is refused", () => {
+Deno.test("cbor: values without an encoding are refused", () => {
   const values: unknown[] = [undefined, 1n, Symbol("s"), () => 1, NaN, Infinity, -Infinity];
   values.push(new Date(0), new Map(), new Set(), new Float64Array(1), new ArrayBuffer(1), /x/, [1, , 2], {
     a: undefined,
   });
   for (const value of values) {
-    // The types forbid these; callers in JavaScript do not know that.
+    // The types forbid these values, but JavaScript callers can pass them.
     assertThrows(() => Reflect.apply(encodeCbor, null, [value]), CborError, "Cannot encode");
   }
 });

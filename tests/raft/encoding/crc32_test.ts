@@ -1,9 +1,9 @@
-/** CRC-32 against its published check value and against the definition, bit by bit. */
+/** Checks CRC-32 against its published check value and against a bitwise reference implementation. */
 import { assertEquals } from "@std/assert";
 import { crc32 } from "../../../raft/encoding/checksums.ts";
 import { SeededRandom } from "../../../raft/testing/seeded_random.ts";
 
-Deno.test("crc32: the usual check value", () => {
+Deno.test("crc32: the standard check value", () => {
   assertEquals(crc32(new TextEncoder().encode("123456789")), 0xcbf43926);
   assertEquals(crc32(new Uint8Array(0)), 0);
 });

@@ -1,4 +1,4 @@
-/** Entries, configurations and snapshot metadata: their exact bytes, and what is refused. */
+/** Entries, configurations and snapshot metadata: their exact encoding, and which inputs are refused. */
 import { assertEquals, assertLess, assertThrows } from "@std/assert";
 import { emptyConfiguration, simpleConfiguration } from "../../../raft/core/configuration.ts";
 import type { Configuration, Entry } from "../../../raft/core/types.ts";
@@ -25,7 +25,7 @@ const joint: Configuration = {
   version: 3,
 };
 
-/** The array that {@link joint} is. */
+/** The encoding of {@link joint}, as a CBOR value. */
 const jointFields: CborValue = [
   [["n1", "a:1", 3], ["n2", "[::1]:2", 1], ["n3", "", 2], ["n4", "d:4", 0]],
   ["z:9", "a:9"],
@@ -56,7 +56,7 @@ function readConfigurationOf(value: CborValue): Configuration {
   return configuration;
 }
 
-Deno.test("entry codec: entries come back", () => {
+Deno.test("entry codec: entries round-trip", () => {
   for (const entry of entries) {
     const reader = new CborReader(written((writer) => writeEntry(writer, entry)));
     assertEquals(readEntry(reader), entry);
@@ -64,7 +64,7 @@ Deno.test("entry codec: entries come back", () => {
   }
 });
 
-Deno.test("entry codec: the bytes are those of the format", () => {
+Deno.test("entry codec: the bytes match the documented format", () => {
   const golden: readonly CborValue[] = [
     [5, 2, 0, 1_790_000_000_000, Uint8Array.of(1, 2, 3)],
     [2 ** 52, 2 ** 52, 0, 0, new Uint8Array(0)],
@@ -77,7 +77,7 @@ Deno.test("entry codec: the bytes are those of the format", () => {
   }
 });
 
-Deno.test("entry codec: identities, configurations and snapshots come back", () => {
+Deno.test("entry codec: entry ids, configurations and snapshot metadata round-trip", () => {
   const id = { index: 9, term: 4 };
   assertEquals(readEntryId(new CborReader(written((writer) => writeEntryId(writer, id)))), id);
   assertEquals(readConfiguration(new CborReader(written((writer) => writeConfiguration(writer, joint)))), joint);
@@ -118,7 +118,7 @@ Deno.test("entry codec: a configuration has the same bytes for any order of its 
   };
   const bytes = written((writer) => writeConfiguration(writer, one));
   assertEquals(written((writer) => writeConfiguration(writer, other)), bytes);
-  // By UTF-16 units, in which the surrogates of U+1F600 come before U+FFFF.
+  // Sorted by UTF-16 code units, in which the surrogates of U+1F600 come before U+FFFF.
   const rows = [["N1", "h:2", 1], ["n10#b", "h:0", 1], ["n2#a", "h:1", 1], ["\u{1f600}", "h:3", 0], [
     "\uffff",
     "h:4",
@@ -134,7 +134,7 @@ Deno.test("entry codec: a member without an address has an empty one", () => {
   assertEquals(readConfiguration(new CborReader(bytes)).addresses, new Map([["n1", ""]]));
 });
 
-Deno.test("entry codec: each value of a member's votes has its meaning", () => {
+Deno.test("entry codec: each value of a member's votes field decodes to the right roles", () => {
   const fields: CborValue = [[["a", "", 0], ["b", "", 1], ["c", "", 2], ["d", "", 3], ["e", "", 4]], []];
   const configuration = readConfigurationOf(fields);
   const { voters, outgoing, learners } = configuration;
@@ -176,7 +176,7 @@ Deno.test("entry codec: invalid configurations are refused", () => {
   assertEquals([...addresses.values(), ...formerAddresses], [longest, longest]);
 });
 
-Deno.test("entry codec: a configuration says its version unless it is the first", () => {
+Deno.test("entry codec: a configuration includes its version unless that is 3", () => {
   const configuration = simpleConfiguration(["n1"]);
   for (const [version, fields] of [[3, []], [4, [4]]] as const) {
     const bytes = written((writer) => writeConfiguration(writer, { ...configuration, version }));
@@ -185,7 +185,7 @@ Deno.test("entry codec: a configuration says its version unless it is the first"
   }
 });
 
-Deno.test("entry codec: there is no entry with the configuration of an empty log", () => {
+Deno.test("entry codec: the empty configuration cannot be decoded", () => {
   const bytes = written((writer) => writeConfiguration(writer, emptyConfiguration));
   assertThrows(() => readConfiguration(new CborReader(bytes)), CborError, "it has no voters");
 });
@@ -196,6 +196,6 @@ Deno.test("entry codec: a frame full of members is decoded quickly", () => {
   const configuration = simpleConfiguration(ids);
   const bytes = written((writer) => writeConfiguration(writer, configuration));
   assertEquals(readConfiguration(new CborReader(bytes)).voters.length, ids.length);
-  // 0.1 s; comparing each member with all others takes many seconds.
+  // Takes 0.1 s; a quadratic comparison of the members would take many seconds.
   assertLess(performance.now() - startMs, 2_000);
 });

@@ -1,8 +1,8 @@
-/** Copies that share memory but nothing else. */
+/** Pooled copies share a buffer but never overlap. */
 import { assertEquals, assertNotStrictEquals, assertStrictEquals } from "@std/assert";
 import { Pool } from "../../../raft/encoding/cbor_writer.ts";
 
-Deno.test("pool: copies share memory and do not overlap, across pieces of memory too", () => {
+Deno.test("pool: copies share memory and do not overlap, even across chunks", () => {
   const pool = new Pool();
   const copies: Uint8Array[] = [];
   for (let round = 0; round < 1000; round++) {
@@ -14,7 +14,7 @@ Deno.test("pool: copies share memory and do not overlap, across pieces of memory
   assertStrictEquals(copies[1]?.buffer, copies[2]?.buffer);
 });
 
-Deno.test("pool: large arrays have memory of their own, and pools share nothing", () => {
+Deno.test("pool: large arrays are allocated separately, and pools share nothing", () => {
   const pool = new Pool();
   const bytes = new Uint8Array(100_000).fill(7);
   assertEquals(pool.copy(bytes, 10, 99_000).buffer.byteLength, 98_990);

@@ -1,5 +1,5 @@
 /**
- * Random things of any definition, so that a property can be shown for all kinds of them, also those that are yet to come.
+ * Generates random items from any definition, so that property tests cover every kind of item, including future kinds.
  *
  * @module
  */
@@ -20,8 +20,8 @@ import type { SeededRandom } from "../../../raft/testing/seeded_random.ts";
 
 const letters = [..."abc01\0\u00e4\u6c34\ufffd\uffff\u{1f600}"];
 
-/** Writes a random field in place of each that it is shown, most often one that is short, now and then one at a limit. */
-class RandomWriting implements Fields {
+/** Writes a random value for each visited field: usually a short one, occasionally one at its limit. */
+class RandomFieldWriter implements Fields {
   readonly to = new CborWriter();
   readonly #random: SeededRandom;
 
@@ -88,10 +88,10 @@ class RandomWriting implements Fields {
     return new Array(count);
   }
 
-  thing<Item extends { readonly kind: string }>({ code, fields }: Definition<Item>): void {
-    const looking = new Looking();
-    fields(looking, {} as Item);
-    this.to.array(looking.count + 1);
+  tagged<Item extends { readonly kind: string }>({ code, fields }: Definition<Item>): void {
+    const inspector = new Looking();
+    fields(inspector, {} as Item);
+    this.to.array(inspector.count + 1);
     this.to.integer(code);
     fields(this, {} as Item);
   }
@@ -112,21 +112,21 @@ class RandomWriting implements Fields {
   }
 
   #item<Item>(of: Shape<Item>): void {
-    if (of instanceof OneOf) return this.thing(this.#random.pick(of.definitions));
-    const looking = new Looking();
-    of.walk?.(looking, {} as Item);
-    this.to.array(looking.count);
+    if (of instanceof OneOf) return this.tagged(this.#random.pick(of.definitions));
+    const inspector = new Looking();
+    of.walk?.(inspector, {} as Item);
+    this.to.array(inspector.count);
     of.walk?.(this, {} as Item);
   }
 }
 
-/** Returns the bytes of a random thing of this definition. */
+/** Returns the encoding of a random item of this definition. */
 export function randomBytesOf<Item extends { readonly kind: string }>(
   definition: Definition<Item>,
   random: SeededRandom,
 ): Uint8Array {
-  const writing = new RandomWriting(random);
-  writing.thing(definition);
+  const writing = new RandomFieldWriter(random);
+  writing.tagged(definition);
   return writing.to.finish();
 }
 
@@ -137,7 +137,7 @@ export function bytesOf<Item>(shape: Shape<Item>, item: Item): Uint8Array {
   return writer.finish();
 }
 
-/** Returns the item that all of these bytes are. */
+/** Decodes an item, which must use all of the bytes. */
 export function itemFrom<Item>(shape: Shape<Item>, bytes: Uint8Array): Item {
   const reader = new CborReader(bytes);
   const item = shape.read(reader);
@@ -145,7 +145,10 @@ export function itemFrom<Item>(shape: Shape<Item>, bytes: Uint8Array): Item {
   return item;
 }
 
-/** Checks that bytes are refused as they should be, or mean what they say. Returns whether they were taken. */
+/**
+ * Asserts that the bytes are either refused with a proper error or round-trip exactly. Returns whether they were
+ * accepted.
+ */
 export function isTaken<Item>(shape: Shape<Item>, bytes: Uint8Array): boolean {
   let item: Item;
   try {

@@ -33,16 +33,16 @@ export function randomValue(random: SeededRandom, depth = 4): CborValue {
   }
 }
 
-/** Up to `most` random bytes. */
-export function randomBytes(random: SeededRandom, most: number): Uint8Array {
-  return Uint8Array.from({ length: random.integer(most + 1) }, () => random.integer(256));
+/** Up to `maxLength` random bytes. */
+export function randomBytes(random: SeededRandom, maxLength: number): Uint8Array {
+  return Uint8Array.from({ length: random.integer(maxLength + 1) }, () => random.integer(256));
 }
 
 function randomText(random: SeededRandom): string {
   return Array.from({ length: random.integer(random.chance(0.1) ? 100 : 12) }, () => random.pick(alphabet)).join("");
 }
 
-/** A damaged copy: bytes changed, cut out, put in or doubled. */
+/** Returns a corrupted copy, with bytes changed, removed, inserted or duplicated. */
 export function mutate(random: SeededRandom, bytes: Uint8Array): Uint8Array {
   let mutant = bytes.slice();
   for (let times = 1 + random.integer(3); times > 0; times--) {
@@ -58,7 +58,7 @@ export function mutate(random: SeededRandom, bytes: Uint8Array): Uint8Array {
         mutant = mutant.slice(0, at);
         break;
       case 3: {
-        // Initial bytes with long arguments are what hurts a careless decoder.
+        // Initial bytes with long arguments are the most likely to break a careless decoder.
         const head = random.pick([0x9a, 0x9b, 0xba, 0xbb, 0x5a, 0x5b, 0x7b, 0x1b, 0x9f, 0xc2, 0xf8, 0xfb]);
         mutant = Uint8Array.of(...mutant.subarray(0, at), head, ...mutant.subarray(at));
         break;

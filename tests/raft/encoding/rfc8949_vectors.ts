@@ -1,31 +1,31 @@
 /**
- * The examples of RFC 8949, appendix A, sorted by whether the strict subset has them.
+ * The examples of RFC 8949, appendix A, grouped by whether they are in the strict subset.
  *
  * @module
  */
 import type { CborValue } from "../../../raft/encoding/cbor.ts";
 
-/** An encoding of the table that the strict subset has, with its value. */
+/** An example that is in the strict subset, with its value. */
 export interface AcceptedVector {
   /** The encoding. */
   readonly hex: string;
-  /** What it means. */
+  /** The decoded value. */
   readonly value: CborValue;
 }
 
-/** An encoding of the table that the strict subset leaves out. */
+/** An example that is outside the strict subset. */
 export interface RefusedVector {
   /** The encoding. */
   readonly hex: string;
   /** Its diagnostic notation in the table. */
   readonly diagnostic: string;
-  /** What the error must say. */
+  /** The expected error message. */
   readonly because: RegExp;
 }
 
 const oneToTwentyFive = Array.from({ length: 25 }, (_, at) => at + 1);
 
-/** Rows that decode, and that the value encodes to. */
+/** Examples that must round-trip. */
 export const acceptedVectors: readonly AcceptedVector[] = [
   { hex: "00", value: 0 },
   { hex: "01", value: 1 },

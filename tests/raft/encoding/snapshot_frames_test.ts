@@ -8,22 +8,22 @@ import { SeededRandom } from "../../../raft/testing/seeded_random.ts";
 const writer = new CborWriter();
 const frame = (item: CborValue): Uint8Array => frameOf(writer, () => writer.value(item));
 
-function join(...pieces: readonly Uint8Array[]): Uint8Array {
+function join(...parts: readonly Uint8Array[]): Uint8Array {
   writer.reset();
-  for (const piece of pieces) writer.raw(piece);
+  for (const part of parts) writer.raw(part);
   return writer.finish();
 }
 
-/** Reads bytes in cuts of these sizes, each of which is overwritten as soon as it was taken. */
+/** Reads bytes in chunks of the given sizes, and overwrites each chunk as soon as it has been pushed. */
 function read(bytes: Uint8Array, size: () => number): { items: string[]; rest: string; hasEnded: boolean } {
   const items: string[] = [];
   let rest = "";
   const reader = new FrameReader((item) => items.push(JSON.stringify(item)), (more) => rest += more.toHex());
   for (let at = 0; at < bytes.length;) {
-    const cut = bytes.slice(at, at + size());
-    at += cut.length;
-    reader.push(cut);
-    cut.fill(0xff);
+    const chunk = bytes.slice(at, at + size());
+    at += chunk.length;
+    reader.push(chunk);
+    chunk.fill(0xff);
   }
   return { items, rest, hasEnded: reader.hasEnded };
 }
@@ -64,7 +64,7 @@ Deno.test("frames: invalid frames are refused", () => {
   assertThrows(() => reader.push(Uint8Array.of(0)), ShapeError, "there are bytes after the last frame");
 });
 
-Deno.test("frames: an empty chunk after the end does not begin another format", () => {
+Deno.test("frames: an empty chunk after the end does not count as trailing bytes", () => {
   const reader = new FrameReader(() => {});
   for (const chunk of [frame(7), endFrame, new Uint8Array()]) reader.push(chunk);
   assert(reader.hasEnded);

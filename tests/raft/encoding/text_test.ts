@@ -4,14 +4,14 @@ import { decodeText, readLines, readText, TextError, type TextOptions } from "..
 
 const encode = (text: string): Uint8Array => new TextEncoder().encode(text);
 
-/** UTF-16, little-endian unless told otherwise, without a mark. */
+/** Encodes UTF-16 without a BOM, little-endian by default. */
 function utf16(text: string, isLittle = true): Uint8Array {
   const view = new DataView(new ArrayBuffer(2 * text.length));
   for (let at = 0; at < text.length; at++) view.setUint16(2 * at, text.charCodeAt(at), isLittle);
   return new Uint8Array(view.buffer);
 }
 
-/** Yields the bytes in blocks of this size, each time in the same memory. */
+/** Yields the bytes in blocks of this size, reusing one buffer. */
 async function* blocksOf(bytes: Uint8Array, size: number): AsyncGenerator<Uint8Array> {
   const block = new Uint8Array(size);
   for (let at = 0; at < bytes.length; at += size) {
@@ -29,17 +29,17 @@ const lines = ["grün", "", "日本 👍🏽", "\ufeffsecond mark", "end"];
 const written: Readonly<Record<string, Uint8Array>> = {
   "UTF-8": encode(lines.join("\n")),
   "a line feed at the end": encode(`${lines.join("\n")}\n`),
-  "the line ends of Windows": encode(`${lines.join("\r\n")}\r\n`),
-  "the line ends of old Macs": encode(`${lines.join("\r")}\r`),
+  "CRLF line endings": encode(`${lines.join("\r\n")}\r\n`),
+  "CR line endings": encode(`${lines.join("\r")}\r`),
   "a byte-order mark": encode(`\ufeff${lines.join("\n")}`),
   "UTF-16": utf16(`\ufeff${lines.join("\r\n")}`),
   "big-endian UTF-16": utf16(`\ufeff${lines.join("\n")}`, false),
-  "UTF-16 without a mark": utf16(`${lines.join("\n")}`),
-  "big-endian UTF-16 without a mark": utf16(`${lines.join("\n")}`, false),
+  "UTF-16 without a BOM": utf16(`${lines.join("\n")}`),
+  "big-endian UTF-16 without a BOM": utf16(`${lines.join("\n")}`, false),
 };
 
 for (const [form, bytes] of Object.entries(written)) {
-  Deno.test(`text: ${form} has the same lines, in blocks of any size`, async () => {
+  Deno.test(`text: input with ${form} yields the same lines, in blocks of any size`, async () => {
     for (const size of [1, 2, 3, 4, 5, 7, bytes.length]) assertEquals(await linesIn(bytes, size), lines, `${size}`);
     const text = await readText(blocksOf(bytes, 3));
     assertEquals(text.replace(/\r\n?/g, "\n").replace(/\n$/, ""), lines.join("\n"));
@@ -55,7 +55,7 @@ Deno.test("text: a command is not held back to see whether more follows", async 
   assertEquals((await readLines(pipe()).next()).value, ["?"]);
 });
 
-Deno.test("text: what is not UTF-8 is refused with line, byte and remedy", async () => {
+Deno.test("text: invalid UTF-8 is refused with line, byte and remedy", async () => {
   const bytes = new Uint8Array([...encode("first\nsecond Caf"), 0xe9, ...encode("\nthird")]);
   for (const size of [1, 4, 100]) {
     const error = await assertRejects(() => linesIn(bytes, size), TextError);
@@ -74,7 +74,7 @@ Deno.test("text: invalid bytes can be counted instead", async () => {
   assertEquals(count, 1);
 });
 
-Deno.test("text: a line has a limit, wherever the blocks end", async () => {
+Deno.test("text: the line length limit applies regardless of block boundaries", async () => {
   for (const size of [1, 3, 100]) {
     assertEquals(await linesIn(encode("12345\n12345"), size, { maxLineBytes: 5 }), ["12345", "12345"]);
     await assertRejects(

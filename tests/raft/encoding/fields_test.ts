@@ -12,7 +12,7 @@ import { SeededRandom } from "../../../raft/testing/seeded_random.ts";
 
 const encoder = new TextEncoder();
 
-Deno.test("limits: a text is accepted exactly when its UTF-8 is within the limit, with any characters", () => {
+Deno.test("fields: a string is accepted exactly when its UTF-8 size is within the limits", () => {
   const random = new SeededRandom("texts");
   for (let round = 0; round < 20_000; round++) {
     const letters = random.pick(["a", "a\u00e4", "a\u00e4\u6c34\uffff", "\u{1f600}a\u6c34"]);
@@ -30,19 +30,25 @@ Deno.test("limits: a text is accepted exactly when its UTF-8 is within the limit
   assertMatch(textProblem("a\udc00b", key) ?? "", /^the key contains a lone surrogate/);
 });
 
-Deno.test("limits: a number is taken when it is whole and within its bounds", () => {
+Deno.test("fields: a number is accepted if it is an integer within the bounds", () => {
   const limits = { name: "limit", least: -2, most: 9 };
   for (const number of [-2, 0, 9]) assertEquals(integerProblem(number, limits), null);
   for (const wrong of [-3, 10, 0.5, NaN, Infinity, "3", null, undefined, {}, 3n]) {
     assertEquals(integerProblem(wrong, limits), `limit is ${numberText(wrong)}; use a whole number from -2 to 9`);
   }
-  assertEquals(integerProblem(10, { ...limits, advice: "count anew" }), "limit is 10; count anew");
+  assertEquals(integerProblem(10, { ...limits, advice: "use a smaller limit" }), "limit is 10; use a smaller limit");
 });
 
-Deno.test("limits: a wrong value is reported by its type", () => {
+Deno.test("fields: an invalid value is reported by its type", () => {
   const named: readonly (readonly [unknown, string])[] = [
-    ...[[null, "null"], [undefined, "undefined"], [[1], "an array"], [{}, "an object"]] as const,
-    ...[[7, "a number"], [1n, "a bigint"], [Symbol("s"), "a symbol"], [() => {}, "a function"]] as const,
+    [null, "null"],
+    [undefined, "undefined"],
+    [[1], "an array"],
+    [{}, "an object"],
+    [7, "a number"],
+    [1n, "a bigint"],
+    [Symbol("s"), "a symbol"],
+    [() => {}, "a function"],
   ];
   for (const [value, name] of named) assertEquals(typeText(value), name);
   assertEquals([numberText(NaN), numberText("1")], ["NaN", "a string"]);

@@ -1,5 +1,5 @@
 /**
- * How a log begins: with the entry that all first members of a cluster have, or with a leader's entries.
+ * Bootstrapping a log: from the entry that all initial members of a cluster share, or from a leader's entries.
  *
  * @module
  */
@@ -11,7 +11,10 @@ import { TestCluster, testConfig, TestNode } from "./cluster.ts";
 import { answer, appendFrom, collect, entryOf, logOf } from "./single.ts";
 
 const first: ConfigurationEntry = {
-  ...{ kind: "configuration", index: 1, term: 1, clusterTimeMs: 0 },
+  kind: "configuration",
+  index: 1,
+  term: 1,
+  clusterTimeMs: 0,
   configuration: simpleConfiguration(["a", "b", "c"]),
 };
 
@@ -44,7 +47,7 @@ Deno.test("a log with entries ignores the first entry of the cluster", () => {
   assertEquals([node.raft.status().last, node.raft.status().currentTerm], [{ index: 2, term: 4 }, 4]);
 });
 
-Deno.test("a node that is made a cluster of one continues its old log, and leads alone", () => {
+Deno.test("a node recovered into a single-node cluster continues its old log and becomes leader", () => {
   const alone: ConfigurationEntry = { ...first, index: 4, term: 8, configuration: simpleConfiguration(["a"]) };
   const node = newNode("a", [first, ...logOf(1, 7, 7).slice(1)]);
   node.step({ type: "begin", entry: alone });
@@ -57,7 +60,7 @@ Deno.test("a node that is made a cluster of one continues its old log, and leads
   assertEquals([role, currentTerm, commitIndex], ["leader", 9, 5]);
 });
 
-Deno.test("members that begin with the same entry need not send it, and the first leader's term is 2", () => {
+Deno.test("members that bootstrap with the same entry need not send it, and the first leader's term is 2", () => {
   const cluster = new TestCluster(["a", "b", "c"]);
   for (const [position, id] of ["a", "b", "c"].entries()) {
     const node = newNode(id, [], { random: () => position / 10 });
@@ -74,14 +77,14 @@ Deno.test("members that begin with the same entry need not send it, and the firs
   assertEquals(sent.filter(({ index }) => index === 1), []);
 });
 
-Deno.test("a node without a configuration never campaigns or sends a message by itself", () => {
+Deno.test("a node without a configuration never campaigns or initiates a message", () => {
   const node = newNode();
   for (let tick = 0; tick < 100; tick++) node.step({ type: "tick", nowMs: 0 });
   assertEquals(collect(node), []);
   assertEquals([node.raft.status().role, node.raft.status().currentTerm], ["follower", 0]);
 });
 
-Deno.test("a node without a configuration accepts a leader's entries, and votes: the candidate knows whether the vote counts", () => {
+Deno.test("a node without a configuration accepts a leader's entries and grants votes: the candidate decides whether a vote counts", () => {
   const node = newNode();
   const lastLog = { index: 5, term: 3 };
   const request = { type: "RequestVote", from: "c", to: "a", term: 4, lastLog, leadershipTransfer: false } as const;
