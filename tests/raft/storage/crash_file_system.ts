@@ -1,13 +1,13 @@
 /**
- * A directory of a simulated disk without simulated time: for tests that open thousands of damaged or half-written copies of
- * a directory.
+ * A directory on a simulated disk, without simulated time, for tests that open thousands of damaged or half-written
+ * copies of a directory.
  *
  * @module
  */
 import type { DirectoryLock, FileOptions, FileSystem, StorageFile } from "../../../raft/ports/file_system.ts";
 import { DiskDirectory, type DiskFile, type Survives } from "../../../raft/testing/disk_directory.ts";
 
-/** An operation that a test can observe or let fail. */
+/** An operation that a test can observe or make fail. */
 export type FileOperation = "write" | "sync" | "syncDirectory" | "rename" | "remove" | "open" | "truncate";
 
 /** Called before each operation. Throwing makes it fail. */
@@ -27,7 +27,7 @@ export class CrashFileSystem implements FileSystem {
     return fileSystem;
   }
 
-  /** Returns copies of all files, as the end of the process alone would leave them. */
+  /** Returns copies of all files, as a process crash would leave them. */
   snapshot(): Map<string, Uint8Array> {
     return new Map(this.#content.image());
   }

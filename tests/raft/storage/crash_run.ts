@@ -1,6 +1,7 @@
 /**
- * Loses power before every single file operation of a run of everything storage does, keeps nothing, everything, a prefix or
- * any subset of what was not synced, and opens what is left; and loses power once more while that is being put right.
+ * Simulates a power failure before each file operation of a workload that covers all of storage. Nothing, everything, a
+ * prefix or a random subset of the unsynced data survives, and the result is opened. Power then fails a second time,
+ * during recovery.
  *
  * @module
  */
@@ -10,26 +11,26 @@ import { found, openTiny, runWorkload } from "./full_run.ts";
 
 type Files = Map<string, Uint8Array>;
 
-/** What became of the crash states. */
+/** The results of opening the crash states. */
 export interface CrashTally {
   /** File operations before which power was lost. */
   readonly points: number;
   /** States that were opened. */
   readonly states: number;
-  /** Those of them that power was lost in once more, while they were being put right. */
+  /** How many of those states result from a second power failure during recovery. */
   readonly again: number;
-  /** The states in which something acknowledged was missing, or that did not open; the first few. */
+  /** The first few states that lost acknowledged data or failed to open. */
   readonly violations: readonly string[];
 }
 
-const mostViolations = 5;
+const maxViolations = 5;
 
-/** Opens the directory, and throws unless the state is one of the right ones. */
-export async function checkState(fileSystem: CrashFileSystem, right: readonly string[], at: string): Promise<void> {
+/** Opens the directory, and throws unless its state is one of the allowed states. */
+export async function checkState(fileSystem: CrashFileSystem, allowed: readonly string[], at: string): Promise<void> {
   try {
     await using storage = await openTiny(fileSystem);
     const state = await found(storage);
-    if (!right.includes(state)) throw new Error(`found ${state}, right would be ${right.join(" or ")}`);
+    if (!allowed.includes(state)) throw new Error(`found ${state}, expected ${allowed.join(" or ")}`);
   } catch (error) {
     throw new Error(`${at}: ${error instanceof Error ? error.message : error}`, { cause: error });
   }
@@ -68,44 +69,44 @@ export function waysToLosePower(
 }
 
 /**
- * Opens a share of the crash states: of those that a crash before operation `index`, `index + count` and so on leaves. Each
- * point is tried with four fixed and `2 * random` random ways of losing power.
+ * Opens one share of the crash states: those left by a crash before operation `index`, `index + count` and so on. Each
+ * crash point is tried with four fixed and `2 * random` random kinds of power failure.
  */
 export async function runCrashStates(
   share: { readonly index: number; readonly count: number },
   random: number,
 ): Promise<CrashTally> {
   const fileSystem = new CrashFileSystem();
-  const crashes: { readonly files: Files; readonly right: readonly string[]; readonly at: string }[] = [];
+  const crashes: { readonly files: Files; readonly allowed: readonly string[]; readonly at: string }[] = [];
   let points = 0;
-  await runWorkload(fileSystem, (right, operation, file) => {
+  await runWorkload(fileSystem, (allowed, operation, file) => {
     if (points++ % share.count !== share.index) return;
     for (const { name, survives } of waysToLosePower(points, random)) {
       const at = `crash ${points}, before ${operation} of ${file}, ${name}`;
-      crashes.push({ files: fileSystem.afterPowerFailure(survives), right, at });
+      crashes.push({ files: fileSystem.afterPowerFailure(survives), allowed, at });
     }
   });
   const violations: string[] = [];
-  const check = async (files: CrashFileSystem, right: readonly string[], at: string): Promise<void> => {
+  const check = async (files: CrashFileSystem, allowed: readonly string[], at: string): Promise<void> => {
     try {
-      await checkState(files, right, at);
+      await checkState(files, allowed, at);
     } catch (error) {
-      if (violations.length < mostViolations) violations.push(error instanceof Error ? error.message : String(error));
+      if (violations.length < maxViolations) violations.push(error instanceof Error ? error.message : String(error));
     }
   };
   let again = 0;
-  for (const [slot, { files, right, at }] of crashes.entries()) {
+  for (const [slot, { files, allowed, at }] of crashes.entries()) {
     const copy = CrashFileSystem.of(files);
     const second: Files[] = [];
-    // Power is lost once more at one point of every recovery, each time at another.
+    // Power fails again during every recovery, each time at a different point.
     let until = slot % 17;
     copy.before = () => {
       if (until-- !== 0) return;
       second.push(...waysToLosePower(slot, random).map(({ survives }) => copy.afterPowerFailure(survives)));
     };
-    await check(copy, right, at);
+    await check(copy, allowed, at);
     again += second.length;
-    for (const files of second) await check(CrashFileSystem.of(files), right, `${at}, and again in recovery`);
+    for (const files of second) await check(CrashFileSystem.of(files), allowed, `${at}, and again in recovery`);
   }
   return { points, states: crashes.length + again, again, violations };
 }

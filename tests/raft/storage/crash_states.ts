@@ -1,7 +1,8 @@
 /**
- * `deno task crash-states`: power is lost at every I/O operation of a workload, and of the recovery after it, with all,
- * none, a prefix or a random subset of unsynced writes and renames surviving: on one node's directory, and on all nodes of a
- * cluster at once. Prints the counts, and exits with 1 when anything acknowledged is missing or anything does not open.
+ * `deno task crash-states`: simulates a power failure at every I/O operation of a workload and of the following
+ * recovery. All, none, a prefix or a random subset of the unsynced writes and renames survive. It runs on a single
+ * node's directory, and on all nodes of a cluster simultaneously. Prints the counts, and exits with 1 if acknowledged
+ * data is missing or a directory fails to open.
  *
  * @module
  */
@@ -9,7 +10,7 @@ import type { ClusterCrashTally } from "../members/cluster_crashes.ts";
 import { runCrashStates } from "./crash_run.ts";
 import { printTable } from "./print_table.ts";
 
-/** Runs the whole-cluster part on a thread of its own. */
+/** Runs the whole-cluster part in a separate thread. */
 function crashClusters(): Promise<ClusterCrashTally[]> {
   const worker = new Worker(new URL("./crash_worker.ts", import.meta.url), { type: "module" });
   const { promise, resolve, reject } = Promise.withResolvers<ClusterCrashTally[]>();

@@ -1,5 +1,5 @@
 /**
- * A thread of `crash_states.ts`: clusters whose nodes all lose power at once.
+ * A worker thread of `crash_states.ts`: tests clusters whose nodes all lose power simultaneously.
  *
  * @module
  */
@@ -13,7 +13,7 @@ interface WorkerScope {
 
 async function crashAll(): Promise<ClusterCrashTally[]> {
   return [
-    // While they start, and while their logs are put right; then while they serve; then while they take snapshots.
+    // Crashes during startup and log recovery; then while serving; then while taking snapshots.
     await runClusterCrashes(400, { seed: 1, from: 1, step: 1, most: 400 }),
     await runClusterCrashes(400, { seed: 2, from: 100, step: 7, most: 2_800 }),
     await runClusterCrashes(400, { seed: 3, from: 300, step: 11, most: 1_200 }),

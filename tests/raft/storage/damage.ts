@@ -1,8 +1,8 @@
 /**
- * Damages data directories in every way there is, one place at a time, and judges what opening them makes of it.
+ * Damages data directories, one location at a time, and classifies the result of opening them.
  *
- * What is allowed: the same state, a refusal that names the file, and, behind everything that was acknowledged, the loss of
- * a write that never finished. What is not: any other state, and any other error.
+ * Allowed results: the same state, an error that names the damaged file, or the loss of an unfinished write that was
+ * never acknowledged. Any other state or error is a violation.
  *
  * @module
  */
@@ -16,15 +16,15 @@ import { batch, collect, command, configuration, inChunks, owner, pattern, snaps
 /** Names and bytes of all files of a directory. */
 export type Files = ReadonlyMap<string, Uint8Array>;
 
-/** Bytes of a sector: what a disk loses or writes as one. */
+/** The sector size: the unit in which a disk writes or loses data. */
 export const sectorBytes = 512;
 
-/** A directory, and what may be found in it. */
+/** A sample directory, and the states that opening it may recover. */
 export interface Shape {
   readonly files: Files;
-  /** States that hold everything acknowledged, each as {@link stateOf} writes it. */
+  /** The states that hold all acknowledged data, formatted by {@link stateOf}. */
   readonly allowed: ReadonlySet<string>;
-  /** When its log's segments end. */
+  /** The segment sizes of its log. */
   readonly walLimits: { readonly segmentBytes: number; readonly minimumSegmentBytes: number };
 }
 
@@ -32,32 +32,32 @@ export interface Shape {
 export interface TornShape extends Shape {
   /** The file with that write. */
   readonly log: string;
-  /** Where in it the write begins, in bytes. */
+  /** The byte offset at which the write starts. */
   readonly start: number;
 }
 
 /** One damaged copy of one or more files. */
 export interface Damage {
-  /** What was done, for messages. */
+  /** A description of the damage, for messages. */
   readonly what: string;
-  /** The files as they are now; those not named are unchanged. */
+  /** The damaged files; all others are unchanged. */
   readonly changed: Files;
 }
 
-/** What opening made of a damaged directory. */
+/** The result of opening a damaged directory. */
 export type Verdict =
-  /** Everything is there. */
+  /** The whole state was recovered. */
   | { readonly kind: "whole" }
-  /** The directory needs repair, and says where. */
+  /** Opening failed with an error that locates the damage. */
   | { readonly kind: "refused" }
-  /** A write that was never acknowledged is gone, and the report says so. */
+  /** An unacknowledged write was dropped, and this was reported. */
   | { readonly kind: "dropped" }
-  /** It opened with something else: the worst that can happen. */
+  /** Opening succeeded with a wrong state: the worst possible outcome. */
   | { readonly kind: "silent"; readonly found: string }
-  /** An error that tells an operator nothing. */
+  /** Opening failed with an error that does not help an operator. */
   | { readonly kind: "crash"; readonly error: string };
 
-/** How large a shape is. */
+/** The size of a shape. */
 export interface ShapeSize {
   /** Commands written before the last two batches; at least 8. */
   readonly commands: number;
@@ -71,14 +71,14 @@ export interface ShapeSize {
 
 /** A directory of a few kilobytes, for tests. */
 export const smallSize: ShapeSize = { commands: 8, commandBytes: 12, snapshotBytes: 40, segmentBytes: 600 };
-/** A directory as a node has it after some time, scaled down: about 16 kB. */
+/** A scaled-down directory of a long-running node: about 16 kB. */
 export const realisticSize: ShapeSize = { commands: 64, commandBytes: 90, snapshotBytes: 2800, segmentBytes: 3500 };
 
 function open(fileSystem: CrashFileSystem, walLimits: Shape["walLimits"]): Promise<FileStorage> {
   return FileStorage.open({ ...owner, fileSystem, walLimits });
 }
 
-/** A state as text: meta, hard state, snapshot and its bytes, and every entry with the checksum of its data. */
+/** Formats a state: meta, hard state, the snapshot and its checksum, and every entry with the checksum of its data. */
 async function stateOf(storage: FileStorage): Promise<string> {
   const { hardState, snapshot, entries }: StoredState = storage.initial;
   const bytes = await collect(storage.readSnapshot());
@@ -92,7 +92,7 @@ async function stateOf(storage: FileStorage): Promise<string> {
   return `${parts.join(" ")} ${crc32(bytes)} ${log.join(" ")}`;
 }
 
-/** Two snapshots and a log in several segments that reaches back to the older one; everything is acknowledged. */
+/** Builds two snapshots and a multi-segment log that reaches back to the older one; everything is acknowledged. */
 export async function buildShape(size: ShapeSize): Promise<Shape> {
   const fileSystem = new CrashFileSystem();
   const walLimits = { segmentBytes: size.segmentBytes, minimumSegmentBytes: Math.ceil(size.segmentBytes / 4) };
@@ -127,7 +127,7 @@ export async function buildShape(size: ShapeSize): Promise<Shape> {
   return { files, allowed, walLimits };
 }
 
-/** The shape with one more batch, which may or may not be found: no note of it is in the sync marker. */
+/** Adds a batch that recovery may keep or drop, because the sync marker does not record it. */
 export async function withUnacknowledged(shape: Shape): Promise<TornShape> {
   const fileSystem = CrashFileSystem.of(shape.files);
   const last = 1_000_000;
@@ -150,14 +150,14 @@ export async function withUnacknowledged(shape: Shape): Promise<TornShape> {
 }
 
 /** Opens a damaged copy and returns the result. */
-export async function judge(shape: Shape, damage: Damage): Promise<Verdict> {
+export async function classify(shape: Shape, damage: Damage): Promise<Verdict> {
   const copy = CrashFileSystem.of(new Map([...shape.files, ...damage.changed]));
   let storage: FileStorage;
   try {
     storage = await open(copy, shape.walLimits);
   } catch (error) {
     if (!(error instanceof StorageError)) return crash(error);
-    // A file that refers to another may say so first: a log that does not go on names the segment behind it.
+    // The error may name a related file: if a segment is cut short, it names the next segment.
     const names = [...damage.changed.keys()].map((name) => name.startsWith("wal-") ? "wal-" : name);
     const isNamed = names.some((name) => error.message.includes(name));
     return error.code === "corrupt" && isNamed ? { kind: "refused" } : crash(error);

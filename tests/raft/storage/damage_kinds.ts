@@ -1,5 +1,5 @@
 /**
- * The ways to damage a directory, each a sequence of damages: at every offset, at every bit, in every sector.
+ * The kinds of damage to a directory. Each kind yields a sequence of cases: one per offset, bit or sector.
  *
  * @module
  */
@@ -7,9 +7,9 @@ import { type Damage, type Files, sectorBytes, type TornShape } from "./damage.t
 
 /** A way to damage a directory. */
 export interface DamageKind {
-  /** For the table. */
+  /** The name in the result table. */
   readonly name: string;
-  /** Every damage of this kind. Lazily: there are many. */
+  /** Yields every case of this kind, lazily because there are many. */
   readonly damages: (files: Files) => Iterable<Damage>;
 }
 
@@ -20,7 +20,7 @@ interface Sector {
   readonly bytes: Uint8Array;
 }
 
-/** The files that can be damaged: a lock has no content. */
+/** The files that can be damaged: all but the lock, which holds no data. */
 function damageable(files: Files): [string, Uint8Array][] {
   return [...files].filter(([name]) => name !== "lock");
 }
@@ -34,7 +34,7 @@ function sectorsOf(files: Files): Sector[] {
   );
 }
 
-/** The offsets worth trying: of a sector that holds nothing but zeros, the first one stands for all. */
+/** Yields the offsets worth testing. For an all-zero sector, the first offset represents all. */
 export function* offsets(bytes: Uint8Array): Generator<number> {
   for (let sector = 0; sector < bytes.length; sector += sectorBytes) {
     const end = Math.min(sector + sectorBytes, bytes.length);
@@ -127,12 +127,12 @@ export const damageKinds: readonly DamageKind[] = [
   { name: "file emptied", damages: lostFiles },
 ];
 
-/** What a crash, and damage afterwards, may leave of a write that was never acknowledged. */
+/** Yields what a crash, or later damage, may leave of an unacknowledged write. */
 export function* tornTails({ files, log, start }: TornShape): Generator<Damage> {
   const bytes = files.get(log) ?? new Uint8Array(0);
   for (let length = start; length <= bytes.length; length++) {
     yield { what: `${log} cut at ${length}`, changed: new Map([[log, bytes.slice(0, length)]]) };
-    // FE is what the log writes ahead.
+    // FE is the filler that the log preallocates.
     for (const filler of [0x00, 0xaa, 0xfe, 0xff]) {
       const filled = bytes.slice().fill(filler, length);
       yield { what: `${log} filled with ${filler} from ${length}`, changed: new Map([[log, filled]]) };
@@ -144,7 +144,7 @@ export function* tornTails({ files, log, start }: TornShape): Generator<Damage> 
   for (let bit = start * 8; bit < bytes.length * 8; bit++) yield flippedAt(log, bytes, bit);
 }
 
-/** Every flip of what was acknowledged before a write that was not. */
+/** Yields every bit flip in the acknowledged data that precedes an unacknowledged write. */
 export function* flipsBeforeTail({ files, log, start }: TornShape): Generator<Damage> {
   const bytes = files.get(log) ?? new Uint8Array(0);
   for (let bit = 0; bit < start * 8; bit++) yield flippedAt(log, bytes, bit);

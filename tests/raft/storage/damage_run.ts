@@ -1,40 +1,40 @@
 /**
- * Judges a share of all damages to a directory and counts how they ended. Shares are taken in turn, so that several
- * threads are done at about the same time.
+ * Runs one share of all damage cases and counts the results. Cases are assigned round-robin, so that several threads
+ * finish at about the same time.
  *
  * @module
  */
-import { buildShape, type Damage, judge, type Shape, type ShapeSize, withUnacknowledged } from "./damage.ts";
+import { buildShape, classify, type Damage, type Shape, type ShapeSize, withUnacknowledged } from "./damage.ts";
 import { damageKinds, flipsBeforeTail, tornTails } from "./damage_kinds.ts";
 
-/** How the damages of one kind ended. Every count is at least 0, and they add up to `cases`. */
+/** The results for one kind of damage. The counts are non-negative and add up to `cases`. */
 export interface DamageTally {
   /** The kind. */
   readonly name: string;
   cases: number;
-  /** Opened with everything. */
+  /** Opened with the whole state. */
   whole: number;
-  /** Refused, with the place. */
+  /** Refused, with the location of the damage. */
   refused: number;
   /** Opened without a write that was never acknowledged. */
   dropped: number;
-  /** Opened with something else. */
+  /** Opened with a wrong state. */
   silent: number;
   /** Failed with an error that does not name the damage. */
   crashes: number;
-  /** The first violations, for people. */
+  /** The first few violations, as messages. */
   readonly violations: string[];
 }
 
-/** Which part of the cases is to be judged: those whose number leaves `index` when divided by `count`. */
+/** The cases to run: those whose number modulo `count` is `index`. */
 export interface Share {
   readonly index: number;
   readonly count: number;
 }
 
-const mostViolationsShown = 5;
+const maxViolationsShown = 5;
 
-/** What must not happen in a kind besides silence and crashes. */
+/** Results that some kinds of damage must not have, in addition to "silent" and "crash". */
 type Forbidden = "dropped" | "refused";
 
 async function run(
@@ -57,14 +57,14 @@ async function run(
   let at = 0;
   for (const damage of damages) {
     if (at++ % share.count !== share.index) continue;
-    const verdict = await judge(shape, damage);
+    const verdict = await classify(shape, damage);
     tally.cases++;
     const isForbidden = forbidden.some((kind) => kind === verdict.kind);
     if (verdict.kind === "silent" || isForbidden) tally.silent++;
     else if (verdict.kind === "crash") tally.crashes++;
     else tally[verdict.kind]++;
     if (!isForbidden && verdict.kind !== "silent" && verdict.kind !== "crash") continue;
-    if (tally.violations.length < mostViolationsShown) {
+    if (tally.violations.length < maxViolationsShown) {
       tally.violations.push(`${damage.what}: ${JSON.stringify(verdict)}`);
     }
   }
@@ -72,8 +72,8 @@ async function run(
 }
 
 /**
- * Damages a directory of the given size in every way. Where everything is acknowledged, nothing may be dropped; where the
- * last write is not, a torn one must open without an operator, and damage before it must not.
+ * Damages a directory of the given size in every way. If everything is acknowledged, nothing may be dropped. If the
+ * last write is unacknowledged, tearing it must not require an operator, but damage before it must be refused.
  */
 export async function runDamage(size: ShapeSize, share: Share): Promise<DamageTally[]> {
   const shape = await buildShape(size);
@@ -88,7 +88,7 @@ export async function runDamage(size: ShapeSize, share: Share): Promise<DamageTa
   return tallies;
 }
 
-/** Adds up what several shares found. */
+/** Adds up the results of several shares. */
 export function addTallies(shares: readonly (readonly DamageTally[])[]): DamageTally[] {
   const [first = [], ...others] = shares;
   return first.map((tally, kind) => {

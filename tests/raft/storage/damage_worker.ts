@@ -1,5 +1,5 @@
 /**
- * A thread of `disk_damage.ts`: judges the share it is told, and answers with the counts.
+ * A worker thread of `disk_damage.ts`: runs the share that it receives, and replies with the counts.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * What is read from a damaged log is true, and what is missing is named; the patched log takes its place at once or not at
- * all.
+ * Salvaging a damaged log: everything read is correct, all missing entries are identified, and the patched log replaces
+ * the damaged one atomically.
  *
  * @module
  */
@@ -21,13 +21,13 @@ type Files = ReadonlyMap<string, Uint8Array>;
 
 const noBytes = new Uint8Array(0);
 
-/** What is true: every entry that ever was, where the log ends, and the hard state. */
+/** The undamaged log: its entries and its hard state. */
 interface Truth {
   readonly entries: readonly Entry[];
   readonly hardState: HardState;
 }
 
-/** A log in which a leader of term 3 has replaced what one of term 1 had written, in several segments. */
+/** Builds a multi-segment log in which a leader of term 3 has overwritten entries of term 1. */
 async function replacedLog(): Promise<{ files: Files; truth: Truth }> {
   const fileSystem = new CrashFileSystem();
   await using storage = await openTiny(fileSystem);
@@ -47,8 +47,8 @@ async function replacedLog(): Promise<{ files: Files; truth: Truth }> {
   return { files: fileSystem.snapshot(), truth: { entries, hardState } };
 }
 
-/** Fails if anything that was read is not so. */
-function checkTrue({ log, entries, last, hardState }: DamagedLog, truth: Truth, what: string): void {
+/** Asserts that everything salvaged matches the undamaged log. */
+function assertMatchesTruth({ log, entries, last, hardState }: DamagedLog, truth: Truth, what: string): void {
   for (const [index, term] of log.terms) {
     assertEquals(truth.entries[index - 1]?.term, term, `${what}: entry ${index}`);
     const found = entries.find({ index, term });
@@ -58,26 +58,26 @@ function checkTrue({ log, entries, last, hardState }: DamagedLog, truth: Truth, 
   assertEquals([last, hardState], [{ index, term }, truth.hardState], what);
 }
 
-Deno.test("in a damaged log all that is read is true, and all missing entries are named", async () => {
+Deno.test("everything salvaged from a damaged log is correct, and all missing entries are identified", async () => {
   const { files, truth } = await replacedLog();
   const logs = new Map([...files].filter(([name]) => name.startsWith("wal-")));
   let readable = 0;
-  let hopeless = 0;
-  let whole = 0;
+  let unrepairable = 0;
+  let complete = 0;
   for (const { name, damages } of damageKinds) {
     for (const { what, changed } of damages(logs) as Iterable<Damage>) {
       const found = await readDamagedLog(CrashFileSystem.of(new Map([...files, ...changed])));
-      if (found === null) hopeless++;
+      if (found === null) unrepairable++;
       else {
-        checkTrue(found, truth, `${name}: ${what}`);
+        assertMatchesTruth(found, truth, `${name}: ${what}`);
         readable++;
-        if (missingEntries(found).length === 0) whole++;
+        if (missingEntries(found).length === 0) complete++;
       }
     }
   }
-  console.log(`${readable} can be read, ${whole} of them whole, ${hopeless} without an end`);
-  assert(readable > 15_000 && whole > 2_000, `${readable} ${whole}`);
-  assert(hopeless < readable / 20, `${hopeless} of ${readable} are hopeless`);
+  console.log(`${readable} readable, ${complete} of them complete, ${unrepairable} with an unknown last entry`);
+  assert(readable > 15_000 && complete > 2_000, `${readable} ${complete}`);
+  assert(unrepairable < readable / 20, `${unrepairable} of ${readable} are unrepairable`);
 });
 
 Deno.test("a directory whose files were all set aside has no log to repair", async () => {
@@ -87,14 +87,14 @@ Deno.test("a directory whose files were all set aside has no log to repair", asy
   assertEquals(await readDamagedLog(fileSystem), null);
 });
 
-Deno.test("a torn last batch is no hole; without a sync marker the tail is uncertain", async () => {
+Deno.test("a torn last batch is not a hole; without a sync marker the tail is uncertain", async () => {
   const shape = await withUnacknowledged(await buildShape(smallSize));
   const bytes = shape.files.get(shape.log) ?? new Uint8Array(0);
   const [first = ""] = [...shape.files.keys()].filter((name) => name.startsWith("wal-"));
   let torn = 0;
   for (const { what, changed } of tornTails(shape)) {
     const log = changed.get(shape.log) ?? bytes;
-    // What is whole is no torn batch, and where nothing follows the batch before it, there is none.
+    // Skip the cases without a torn batch: the batch is intact, or only filler follows the previous batch.
     const isUnchanged = log.length === bytes.length && log.every((byte, at) => byte === bytes[at]);
     if (isUnchanged || log.subarray(shape.start).every((byte) => byte === 0xfe)) continue;
     torn++;
@@ -112,7 +112,7 @@ Deno.test("a torn last batch is no hole; without a sync marker the tail is uncer
     assertEquals(error.code, "uncertain", what);
     if (torn % 20 !== 0) continue;
     assertEquals((await examineDirectory(CrashFileSystem.of(files))).isConfirmed, false, what);
-    // Damage that the log can do without, in its first preamble, hides nothing of that.
+    // Harmless damage to the first preamble must not hide that the tail is uncertain.
     files.set(first, (files.get(first) ?? noBytes).with(3, 0));
     const { repair, problems } = await examineDirectory(CrashFileSystem.of(files));
     assertEquals([repair?.missing, repair?.isTailUncertain], [[], true], what);
@@ -122,7 +122,7 @@ Deno.test("a torn last batch is no hole; without a sync marker the tail is uncer
   assert(torn > 2_000, `${torn} torn`);
 });
 
-/** The damaged directory with what is missing filled in from the truth. */
+/** Reads the damaged directory, and fills in the missing entries from the undamaged log. */
 async function filled(fileSystem: CrashFileSystem, truth: Truth): Promise<DamagedLog> {
   const found = await readDamagedLog(fileSystem);
   assert(found !== null);
@@ -171,7 +171,7 @@ Deno.test("a crash before any operation of the patch leaves the damaged log or t
   assert(outcomes.damaged > 6 && outcomes.patched > 6, JSON.stringify(outcomes));
 });
 
-Deno.test("logs agree as far as one term's entries reach in both, and no further", () => {
+Deno.test("two logs agree up to the last index that both have in a common term, and no further", () => {
   const one = [{ term: 1, first: 1, last: 4 }, { term: 3, first: 5, last: 9 }];
   assertEquals(agreement(one, [{ term: 1, first: 1, last: 6 }]), 4);
   assertEquals(agreement(one, [{ term: 3, first: 7, last: 7 }]), 7);
@@ -181,11 +181,11 @@ Deno.test("logs agree as far as one term's entries reach in both, and no further
   const other = KnownLog.of([{ term: 1, first: 1, last: 3 }, { term: 2, first: 4, last: 5 }], 5);
   learnFromEachOther([own, other]);
   assertEquals([...own.terms.keys()].sort(), [1, 2, 5]);
-  // A third log bridges what neither of two can tell.
+  // A third log supplies the terms that neither of the two could determine.
   const bridge = KnownLog.of([{ term: 1, first: 1, last: 4 }, { term: 3, first: 5, last: 6 }], 5);
   learnFromEachOther([own, bridge]);
   assertEquals([...own.terms].sort(([a], [b]) => a - b), [[1, 1], [2, 1], [3, 1], [4, 1], [5, 3]]);
-  // A log that contradicts a certain entry is ignored.
-  const liar = KnownLog.of([{ term: 2, first: 1, last: 4 }, { term: 3, first: 5, last: 5 }], 5);
-  assertEquals(own.learn(liar), false);
+  // A log that contradicts a known entry is ignored.
+  const contradicting = KnownLog.of([{ term: 2, first: 1, last: 4 }, { term: 3, first: 5, last: 5 }], 5);
+  assertEquals(own.learn(contradicting), false);
 });

@@ -1,14 +1,14 @@
 /**
- * `deno task disk-damage`: damages a realistic small directory (log, two snapshots, sync marker, meta) at every byte, bit and
- * sector, and prints what opening made of it. Exits with 1 at any state that was accepted silently and at any error that
- * does not say what is damaged.
+ * `deno task disk-damage`: damages a small but realistic directory (log, two snapshots, sync marker, meta) at every
+ * byte, bit and sector, and prints the results of opening it. Exits with 1 if a wrong state was silently accepted, or
+ * if an error does not identify the damage.
  *
  * @module
  */
 import { addTallies, type DamageTally } from "./damage_run.ts";
 import { printTable } from "./print_table.ts";
 
-function judgeShare(index: number, count: number): Promise<DamageTally[]> {
+function runShare(index: number, count: number): Promise<DamageTally[]> {
   const worker = new Worker(new URL("./damage_worker.ts", import.meta.url), { type: "module" });
   const { promise, resolve, reject } = Promise.withResolvers<DamageTally[]>();
   worker.onmessage = ({ data }) => resolve(data);
@@ -30,13 +30,18 @@ function sum(tallies: readonly DamageTally[]): DamageTally {
 if (import.meta.main) {
   const started = performance.now();
   const threads = Math.max(1, Math.min(8, navigator.hardwareConcurrency));
-  const tallies = addTallies(await Promise.all(Array.from({ length: threads }, (_, at) => judgeShare(at, threads))));
+  const tallies = addTallies(await Promise.all(Array.from({ length: threads }, (_, at) => runShare(at, threads))));
   const total = sum(tallies);
   printTable(
     ["kind", "cases", "needs repair", "opened with everything", "torn tail dropped", "silent acceptance", "crashes"],
     [...tallies, total].map((tally) => [
       tally.name,
-      ...[tally.cases, tally.refused, tally.whole, tally.dropped, tally.silent, tally.crashes],
+      tally.cases,
+      tally.refused,
+      tally.whole,
+      tally.dropped,
+      tally.silent,
+      tally.crashes,
     ]),
   );
   for (const violation of total.violations) console.log(`VIOLATION ${violation}`);

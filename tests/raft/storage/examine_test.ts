@@ -1,5 +1,5 @@
 /**
- * `balsa disk verify` finds all damage that a start refuses, with file and offset, and changes nothing.
+ * `balsa disk verify` reports all damage that makes startup fail, with file and offset, and modifies no file.
  *
  * @module
  */
@@ -31,7 +31,7 @@ async function build(): Promise<Files> {
   return fileSystem.snapshot();
 }
 
-Deno.test("a sound directory is described, and stays as it is", async () => {
+Deno.test("an intact directory is described and left unchanged", async () => {
   const files = await build();
   const fileSystem = CrashFileSystem.of(files);
   const report = await examineDirectory(fileSystem);
@@ -47,7 +47,7 @@ Deno.test("a sound directory is described, and stays as it is", async () => {
   assertEquals(fileSystem.snapshot(), files);
 });
 
-Deno.test("every flipped bit that a start refuses is named with its file, and nothing is changed", async () => {
+Deno.test("every flipped bit that makes startup fail is reported with its file, and nothing is changed", async () => {
   const files = await build();
   let refused = 0;
   for (const [name, bytes] of files) {
@@ -85,12 +85,15 @@ Deno.test("a write that a crash interrupted is not damage", async () => {
   assertEquals([report.torn?.file, report.torn?.offset, report.isConfirmed], [log, bytes.length, true]);
 });
 
-Deno.test("a missing file, half a meta file and an empty directory have their own messages", async () => {
+Deno.test("a missing file, a truncated meta file and an empty directory each have a specific message", async () => {
   const files = await build();
   for (const gone of ["meta", "sync-marker"]) {
     const rest = new Map([...files].filter(([name]) => name !== gone));
     const { problems } = await examineDirectory(CrashFileSystem.of(rest));
-    assert(problems.some(({ file, found }) => file === gone && found === "the file is missing"), JSON.stringify(problems));
+    assert(
+      problems.some(({ file, found }) => file === gone && found === "the file is missing"),
+      JSON.stringify(problems),
+    );
   }
   const meta = files.get("meta") ?? new Uint8Array(0);
   const halved = await examineDirectory(CrashFileSystem.of(new Map([...files, ["meta", meta.slice(0, 4096)]])));

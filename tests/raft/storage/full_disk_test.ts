@@ -1,5 +1,5 @@
 /**
- * No room on the disk: at every file operation there is, and with a part of a batch written.
+ * A full disk: at every file operation, and in the middle of a batch.
  *
  * @module
  */
@@ -14,37 +14,37 @@ import { checkState } from "./crash_run.ts";
 import { runWorkload } from "./full_run.ts";
 import { batch, command, commands, inChunks, owner, pattern, snapshotAt } from "./samples.ts";
 
-const noRoom = "No space left on device (os error 28)";
+const noSpace = "No space left on device (os error 28)";
 
-Deno.test("no room for any one file operation: a write is repeated, anything else is final, nothing acknowledged is lost", async () => {
+Deno.test("ENOSPC at any file operation: a write is retried, anything else is fatal, and no acknowledged data is lost", async () => {
   const survived = new Set<string>();
-  const final = new Set<string>();
+  const fatal = new Set<string>();
   const outside = new Set<string>();
   for (let failing = 0;; failing++) {
     const fileSystem = new CrashFileSystem();
     let operations = 0;
     let hit = "";
-    let right: readonly string[] = [];
+    let allowed: readonly string[] = [];
     let set = survived;
     try {
-      right = await runWorkload(fileSystem, (states, operation, file) => {
-        right = states;
+      allowed = await runWorkload(fileSystem, (states, operation, file) => {
+        allowed = states;
         if (operations++ !== failing) return;
         hit = `${operation} ${file.replace(/\d+/g, "N")}`;
-        throw new Error(noRoom);
+        throw new Error(noSpace);
       });
-      if (right.length > 1) set = final;
+      if (allowed.length > 1) set = fatal;
     } catch (error) {
-      // Opening, or closing.
-      assert(error instanceof Error && error.message.includes(noRoom), String(error));
+      // Opening or closing failed.
+      assert(error instanceof Error && error.message.includes(noSpace), String(error));
       set = outside;
     }
     if (hit === "") break;
     set.add(hit);
     fileSystem.before = () => {};
-    await checkState(fileSystem, right, `no room at operation ${failing}, ${hit}`);
+    await checkState(fileSystem, allowed, `disk full at operation ${failing}, ${hit}`);
   }
-  const always = [...survived].filter((hit) => !final.has(hit));
+  const always = [...survived].filter((hit) => !fatal.has(hit));
   assertEquals(always.sort(), [
     "open wal-N.tmp",
     "write snapshot-receiving.tmp",
@@ -52,20 +52,22 @@ Deno.test("no room for any one file operation: a write is repeated, anything els
     "write wal-N.log",
     "write wal-N.tmp",
   ]);
-  for (const hit of survived) assert(!hit.startsWith("sync"), `${hit} was repeated`);
+  for (const hit of survived) assert(!hit.startsWith("sync"), `${hit} was retried`);
 });
 
-Deno.test("no room is told from other trouble in the words of Deno, Node and Bun", () => {
-  const isNoRoom = (message: string): boolean => writeFailure("data", new Error(message)) instanceof DiskFullError;
-  for (const message of [noRoom, "ENOSPC: no space left on device, write", "Unknown system error -122, write"]) {
-    assert(isNoRoom(message), message);
+Deno.test("a full disk is recognized in the error messages of Deno, Node and Bun", () => {
+  const isDiskFull = (message: string): boolean => writeFailure("data", new Error(message)) instanceof DiskFullError;
+  for (const message of [noSpace, "ENOSPC: no space left on device, write", "Unknown system error -122, write"]) {
+    assert(isDiskFull(message), message);
   }
   for (const message of ["Input/output error (os error 5)", "EIO: i/o error, write"]) {
-    assert(!isNoRoom(message), message);
+    assert(!isDiskFull(message), message);
   }
 });
 
-/** Storage on a simulated disk, in `run`, and again after the process or the power was gone. */
+/**
+ * Calls `run` with storage on a simulated disk, kills the process or cuts the power, and calls `check` after reopening.
+ */
 async function withStorage(
   kill: { kind: "process" } | { kind: "power"; disk: CrashPolicy },
   run: (storage: FileStorage, simulation: Simulation) => Promise<void>,
@@ -99,7 +101,7 @@ for (
     { kind: "power", disk: "random" },
   ] as const
 ) {
-  Deno.test(`an interrupted batch, then a new segment, then ${JSON.stringify(kill)}: the old segment ends where it did`, async () => {
+  Deno.test(`an interrupted batch, then a new segment, then ${JSON.stringify(kill)}: the old segment stays truncated`, async () => {
     await withStorage(kill, async (storage, simulation) => {
       const { disk } = simulation.process("n1");
       await storage.write(batch(commands(1, 20, 1), { hardState: { currentTerm: 1, votedFor: null } }));
@@ -115,7 +117,7 @@ for (
   });
 }
 
-Deno.test("an fsync that finds no room is final", async () => {
+Deno.test("ENOSPC from an fsync is fatal", async () => {
   await withStorage({ kind: "process" }, async (storage, simulation) => {
     simulation.process("n1").disk.inject({ operation: "sync", effect: "error", code: "ENOSPC", name: /^wal-/ });
     const one = batch([command(1, 1)], { hardState: { currentTerm: 1, votedFor: null } });

@@ -1,5 +1,5 @@
 /**
- * One run of everything storage does, with a model that says after each step what must be found.
+ * A workload that covers all storage operations, with a model of the state that must be recovered after each step.
  *
  * @module
  */
@@ -12,23 +12,23 @@ import { DiskFullError } from "../../../raft/storage/storage.ts";
 import type { CrashFileSystem, FileOperation } from "./crash_file_system.ts";
 import { batch, collect, command, commands, inChunks, owner, pattern, sendChunk, snapshotAt } from "./samples.ts";
 
-/** What must be found. */
+/** The expected state. */
 interface Model {
   term: number;
   entries: Entry[];
-  /** Index up to which a snapshot stands for the entries. */
+  /** Index of the last entry that the snapshot covers. */
   snapshot: number;
 }
 
-/** One step, and what it makes of the model. */
+/** One step, and its effect on the model. */
 interface Step {
   readonly change: (model: Model) => void;
   readonly run: (storage: FileStorage) => Promise<unknown>;
-  /** How many steps before it must be taken again, too, when there was no room; 0 unless given. */
+  /** How many earlier steps must also be retried after a full disk; default 0. */
   readonly stepsBack?: number;
 }
 
-/** Opens storage whose segments are tiny, so that a short run begins and deletes several. */
+/** Opens storage with tiny segments, so that a short run creates and deletes several. */
 export function openTiny(fileSystem: CrashFileSystem, options: Partial<OpenOptions> = {}): Promise<FileStorage> {
   return FileStorage.open({
     ...owner,
@@ -38,7 +38,7 @@ export function openTiny(fileSystem: CrashFileSystem, options: Partial<OpenOptio
   });
 }
 
-/** Entries of one term; `bytes` makes each so large that its batch spans several sectors. */
+/** Appends entries of one term. A large `bytes` makes the batch span several sectors. */
 function append(from: number, to: number, term: number, bytes = 20): Step {
   const entries = commands(from, to, term).map(({ index }) => command(index, term, pattern(bytes, index * term)));
   return {
@@ -57,7 +57,7 @@ function save(index: number, term: number): Step {
   };
 }
 
-/** Receives a snapshot ahead of the log and starts the log over after it. */
+/** Receives a snapshot that is newer than the log, and restarts the log after it. */
 export function install(index: number, term: number): Step[] {
   const bytes = snapshotBytes(index);
   const snapshot = snapshotAt(index, term);
@@ -100,12 +100,12 @@ function name(entry: Entry): string {
   return `${entry.index}@${entry.term}${entry.kind === "command" ? `#${entry.data.length}` : ""}`;
 }
 
-/** What a model says, as {@link found} writes it. */
+/** Formats a model in the same way as {@link found}. */
 function expected({ term, entries, snapshot }: Model): string {
   return `term ${term}, snapshot ${snapshot}, ${entries.filter(({ index }) => index > snapshot).map(name).join(" ")}`;
 }
 
-/** The state of storage just opened, its bytes checked. */
+/** Formats the state of freshly opened storage, after verifying its bytes. */
 export async function found(storage: FileStorage): Promise<string> {
   const { hardState, snapshot, entries } = storage.initial;
   const { index } = snapshot.last;
@@ -118,24 +118,24 @@ export async function found(storage: FileStorage): Promise<string> {
 }
 
 /**
- * Runs the workload, and tells before each file operation which states would be right after a crash there: everything
- * acknowledged, with or without the step under way. Where there was no room it tries again; ends at the first other
- * refusal, having checked that it is final.
+ * Runs the workload. Before each file operation, calls `before` with the states allowed after a crash at that point:
+ * all acknowledged steps, with or without the step in progress. Retries after a full disk. Stops at the first other
+ * failure, after checking that it is permanent.
  */
 export async function runWorkload(
   fileSystem: CrashFileSystem,
-  before: (right: readonly string[], operation: FileOperation, file: string) => void,
+  before: (allowed: readonly string[], operation: FileOperation, file: string) => void,
 ): Promise<readonly string[]> {
   const model: Model = { term: 0, entries: [], snapshot: 0 };
-  let right = [expected(model)];
-  fileSystem.before = (operation, file) => before(right, operation, file);
+  let allowed = [expected(model)];
+  fileSystem.before = (operation, file) => before(allowed, operation, file);
   await using storage = await openTiny(fileSystem);
   for (let next = 0; next < workload.length; next++) {
     const step = workload[next];
     assert(step !== undefined);
     const acknowledged = expected(model);
     step.change(model);
-    right = [acknowledged, expected(model)];
+    allowed = [acknowledged, expected(model)];
     try {
       await step.run(storage);
     } catch (error) {
@@ -147,9 +147,9 @@ export async function runWorkload(
       await assertRejects(() => storage.write(batch([command(1, 99)])), StorageError, "cannot be retried");
       await assertRejects(() => storage.saveSnapshot(snapshotAt(99, 99), inChunks(pattern(1), 1)), StorageError);
       await assertRejects(() => collect(storage.readSnapshot()), StorageError);
-      return right;
+      return allowed;
     }
-    right = [expected(model)];
+    allowed = [expected(model)];
   }
-  return right;
+  return allowed;
 }

@@ -1,12 +1,12 @@
 /**
- * The account of the log's bytes.
+ * The accounting of the log's size.
  *
  * @module
  */
 import { assertEquals, assertThrows } from "@std/assert";
 import { LogSizes } from "../../../raft/storage/file_storage.ts";
 
-Deno.test("sizes follow appends, replaced suffixes, snapshots and new starts", () => {
+Deno.test("log sizes track appends, replaced suffixes, snapshots and restarts", () => {
   const sizes = new LogSizes(0);
   for (let index = 1; index <= 10; index++) sizes.append(index, index);
   assertEquals([sizes.bytes, sizes.lastIndex], [55, 10]);

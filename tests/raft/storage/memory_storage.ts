@@ -99,7 +99,7 @@ export class MemoryStorage implements Storage {
     if (newest !== undefined && newest.bytes.length > 0) yield newest.bytes;
   }
 
-  /** Reads a part of a snapshot; null when it is not kept any more. */
+  /** Reads a chunk of a snapshot; null if the snapshot is no longer retained. */
   readSnapshotChunk(snapshot: EntryId, offset: number, maxBytes: number): Promise<SnapshotChunk | null> {
     const kept = this.#kept.find((one) => isSameEntry(one.snapshot.last, snapshot));
     if (kept === undefined) return Promise.resolve(null);
@@ -119,7 +119,7 @@ export class MemoryStorage implements Storage {
     return Promise.resolve(this.#receive(snapshot, offset, data, checksum, done, source));
   }
 
-  /** Returns figures for `status`; there are no fsyncs. */
+  /** Returns statistics for `status`; there are no fsyncs. */
   status(): StorageStatus {
     const logBytes = hardStateBytes(this.#hardState) + this.#sizes.bytes;
     return { logBytes, snapshotBytes: this.#kept[0]?.bytes.length ?? 0, syncMs: 0, sync: noLatency };

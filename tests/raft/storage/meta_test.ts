@@ -1,5 +1,5 @@
 /**
- * The file `meta`: what damage and crashes leave of it, and how a copy of a directory is told from the directory itself.
+ * The `meta` file: damage, crashes, and the detection of copied directories.
  *
  * @module
  */
@@ -19,12 +19,15 @@ import { configuration, owner } from "./samples.ts";
 
 const self = owner.newMemberId;
 
-/** The files of a directory that has entered a cluster with this number of former addresses. */
+/** Returns the files of a directory that has joined a cluster with the given number of former addresses. */
 async function directoryOf(formerAddresses: number): Promise<{ files: Map<string, Uint8Array>; meta: Meta }> {
   const fileSystem = new CrashFileSystem();
   const former = Array.from({ length: formerAddresses }, (_, at) => `host-${at}.example:8001`);
   const firstEntry: ConfigurationEntry = {
-    ...{ kind: "configuration", index: 1, term: 1, clusterTimeMs: 0 },
+    kind: "configuration",
+    index: 1,
+    term: 1,
+    clusterTimeMs: 0,
     configuration: { ...configuration, formerAddresses: former },
   };
   await using storage = await openTiny(fileSystem);
@@ -37,7 +40,7 @@ function withMeta(files: ReadonlyMap<string, Uint8Array>, bytes: Uint8Array): Cr
   return CrashFileSystem.of(new Map([...files, ["meta", bytes]]));
 }
 
-/** Between `start` and `end`, a half's beginning and its last byte: every `step`th byte changed, and every sector zeroed. */
+/** Yields damaged copies: between `start` and `end`, a bit flipped in every `step`th byte, and each sector zeroed. */
 function* damagesOf(bytes: Uint8Array, start: number, end: number, step: number): Generator<Uint8Array> {
   for (let at = start; at < end; at += step) yield bytes.with(at, (bytes[at] ?? 0) ^ (1 << (at & 7)));
   for (let at = start; at < end; at += sectorBytes) yield bytes.slice().fill(0, at, at + sectorBytes);
@@ -49,7 +52,7 @@ for (
     { halfBytes: 8192, formerAddresses: 200, step: 37 },
   ]
 ) {
-  Deno.test(`damage to one half of meta does no harm and is put right at the next start: ${halfBytes} bytes`, async () => {
+  Deno.test(`damage to one half of meta is harmless and is repaired on the next open: ${halfBytes} bytes`, async () => {
     const { files, meta } = await directoryOf(formerAddresses);
     const bytes = files.get("meta") ?? new Uint8Array(0);
     const half = bytes.length / 2;
@@ -84,7 +87,7 @@ Deno.test("a meta file with damage in both halves is refused, and nothing is cha
   }
 });
 
-Deno.test("an update of meta gets the result of the one before it", async () => {
+Deno.test("each update of meta sees the result of the previous one", async () => {
   const fileSystem = new CrashFileSystem();
   await using storage = await openTiny(fileSystem);
   const steps: string[] = [];
@@ -102,7 +105,7 @@ Deno.test("an update of meta gets the result of the one before it", async () => 
   assertEquals((await readMeta(fileSystem)).meta, storage.meta.meta);
 });
 
-Deno.test("a change of meta that fails changes nothing, and the next one is made", async () => {
+Deno.test("a failed update of meta changes nothing, and the next update succeeds", async () => {
   const fileSystem = new CrashFileSystem();
   await using storage = await openTiny(fileSystem);
   fileSystem.before = (operation) => {
@@ -141,14 +144,14 @@ async function copyDirectory(from: string, to: string): Promise<void> {
   await Deno.mkdir(to);
   for await (const { name } of Deno.readDir(from)) await Deno.copyFile(`${from}/${name}`, `${to}/${name}`);
   const madeAt = async (directory: string) => (await Deno.stat(`${directory}/meta`)).birthtime?.getTime();
-  // A file system's clock may go in steps of some milliseconds.
+  // A file system's clock may have a resolution of several milliseconds.
   while (await madeAt(to) !== undefined && await madeAt(to) === await madeAt(from)) {
     await Deno.remove(`${to}/meta`);
     await Deno.copyFile(`${from}/meta`, `${to}/meta`);
   }
 }
 
-/** Makes a directory, gives `run` a copy of it and the directory itself under another name. */
+/** Creates a directory, and calls `run` with a copy of it and with the renamed original. */
 async function withCopy(changes: Partial<Meta>, run: (copy: string, moved: string) => Promise<void>): Promise<void> {
   const parent = await Deno.makeTempDir();
   try {
@@ -173,7 +176,7 @@ async function metaOf(directory: string, options: Partial<OpenOptions> = {}): Pr
   return storage.meta.meta;
 }
 
-Deno.test("a copied directory is refused until an operator accepts it; one that was moved is no copy", () =>
+Deno.test("a copied directory is refused until an operator accepts it; a moved directory is not a copy", () =>
   withCopy({ clusterId: "k3" }, async (copy, moved) => {
     const before = await Deno.readFile(`${copy}/meta`);
     const error = await assertRejects(() => open(copy), StorageError, `balsa disk adopt ${copy}`);
@@ -184,7 +187,7 @@ Deno.test("a copied directory is refused until an operator accepts it; one that 
     assertEquals((await metaOf(moved)).clusterId, "k3");
   }));
 
-Deno.test("a copy of a directory that never entered a cluster is a new directory", () =>
+Deno.test("a copy of a directory that never joined a cluster becomes a new directory", () =>
   withCopy({ promised: { number: 3, founder: self } }, async (copy, moved) => {
     const options = { newMemberId: "n1#another" };
     const { memberId, promised } = await metaOf(copy, options);

@@ -1,5 +1,5 @@
 /**
- * Parts of two histories of one directory, mixed: each file intact, and still not the truth.
+ * Files and records from two histories of one directory, mixed: each is intact, but the combination must be detected.
  *
  * @module
  */
@@ -19,7 +19,7 @@ const firstLog = "wal-000000000001.log";
 const secondLog = "wal-000000000002.log";
 const noBytes = new Uint8Array(0);
 
-/** A directory whose second batch says `what`, and whose log goes on in a second segment. */
+/** Builds a directory whose first command is `what`, and whose log continues in a second segment. */
 async function history(what: string): Promise<Files> {
   const fileSystem = new CrashFileSystem();
   await using storage = await openTiny(fileSystem);
@@ -36,7 +36,7 @@ async function refusal(files: Files): Promise<StorageError> {
   return error;
 }
 
-Deno.test("a segment of another history does not continue this one, with any sync marker", async () => {
+Deno.test("a segment from another history is refused, whichever sync marker is present", async () => {
   const one = await history("one");
   const other = await history("two");
   for (const syncMarker of [one.get("sync-marker"), other.get("sync-marker"), null]) {
@@ -47,7 +47,7 @@ Deno.test("a segment of another history does not continue this one, with any syn
   }
 });
 
-Deno.test("a log of another history is refused by the sync marker, though it has the acknowledged number of batches", async () => {
+Deno.test("the sync marker exposes a log from another history, even with the same number of batches", async () => {
   const histories: Files[] = [];
   for (const what of ["one", "two"]) {
     const fileSystem = new CrashFileSystem();
@@ -61,7 +61,7 @@ Deno.test("a log of another history is refused by the sync marker, though it has
   assert((await refusal(mixed)).message.includes("is not the one that was acknowledged"));
 });
 
-Deno.test("a log of another directory is refused, also without a sync marker", async () => {
+Deno.test("a log from another directory is refused, even without a sync marker", async () => {
   const own = await history("one");
   const fileSystem = new CrashFileSystem();
   await (await openTiny(fileSystem, { newMemberId: "n1#other" }))[Symbol.asyncDispose]();
@@ -99,7 +99,7 @@ Deno.test("a log that begins after all snapshots is refused", async () => {
   assert(/the log begins after entry \d+, and there is no snapshot/.test(error.message), error.message);
 });
 
-Deno.test("the newest segment cannot vanish, even if power was lost right after it was begun", async () => {
+Deno.test("the loss of the newest segment is detected, even if power failed right after it was created", async () => {
   const fileSystem = new CrashFileSystem();
   await using storage = await openTiny(fileSystem);
   await storage.write(batch([command(1, 1, pattern(400))]));
@@ -129,7 +129,7 @@ Deno.test("a snapshot whose last block comes from another version of it is damag
   assertEquals(storage.initial.entries, commands(1, 2, 1));
 });
 
-/** A segment of two batches, the second of which is cut into its records. */
+/** Builds a segment of two batches, and returns the offset of the second batch's commit record. */
 function segment(term: number, sequence: number, commitStart = 0): { bytes: Uint8Array; commitAt: number } {
   const records = new RecordWriter(segmentFileId("d", 1, 0));
   const cbor = new CborWriter();
@@ -153,7 +153,7 @@ function segment(term: number, sequence: number, commitStart = 0): { bytes: Uint
   return { bytes: new Uint8Array([...encodePreamble(magics.log), ...records.view()]), commitAt };
 }
 
-Deno.test("a commit record of another write of the same batch does not complete this one", () => {
+Deno.test("a commit record from another write of the same batch does not complete the batch", () => {
   const one = segment(5, 2);
   const other = segment(6, 2);
   assertEquals(scanSegment(one.bytes, "d", "f").batches.length, 2);
@@ -165,7 +165,7 @@ Deno.test("a commit record of another write of the same batch does not complete 
   assertEquals(scanned.tornReason, "a record does not continue the one before it");
 });
 
-Deno.test("a batch out of sequence, or a commit record that is not of its batch, is none", () => {
+Deno.test("a batch that is out of sequence, or whose commit record does not match, is not accepted", () => {
   assertEquals(scanSegment(segment(5, 1).bytes, "d", "f").batches.length, 1);
   assertEquals(scanSegment(segment(5, 2, 8).bytes, "d", "f").batches.length, 1);
 });

@@ -1,5 +1,5 @@
 /**
- * Prints a table: texts to the left, numbers to the right.
+ * Prints a table with strings aligned left and numbers aligned right.
  *
  * @module
  */

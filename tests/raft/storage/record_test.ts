@@ -45,7 +45,7 @@ Deno.test("records are read as they were written, one after another", () => {
   assertEquals(offset, bytes.length);
 });
 
-Deno.test("every flipped bit and every cut of a record shows", () => {
+Deno.test("every bit flip and every truncation of a record is detected", () => {
   const bytes = write([pattern(21)]);
   for (let bit = 0; bit < bytes.length * 8; bit++) {
     const flipped = bytes.slice();
@@ -57,14 +57,14 @@ Deno.test("every flipped bit and every cut of a record shows", () => {
   }
 });
 
-Deno.test("a record of another file, or for another offset, is not taken", () => {
+Deno.test("a record from another file or another offset is rejected", () => {
   const bytes = write([pattern(21)]);
   assertEquals(readRecord(bytes, 0, 16, fileId).kind, "record");
   assertEquals(readRecord(bytes, 0, 24, fileId).kind, "bad");
   assertEquals(readRecord(bytes, 0, 16, makeFileId(7, 10)).kind, "bad");
 });
 
-Deno.test("zeros are no record, and a monstrous length is refused before anything else", () => {
+Deno.test("zeros are not a record, and a huge length is rejected before any other check", () => {
   assertEquals(readRecord(new Uint8Array(64), 0, 0, null).kind, "bad");
   const bytes = write([pattern(21)]);
   new DataView(bytes.buffer).setUint32(4, 0xffffffff);
@@ -73,7 +73,7 @@ Deno.test("zeros are no record, and a monstrous length is refused before anythin
   assertThrows(() => write([new Uint8Array(maxPayloadBytes + 1)]), Error, "exceeds");
 });
 
-Deno.test("a preamble names kind and version", () => {
+Deno.test("a preamble identifies the kind of file", () => {
   const preamble = encodePreamble(magics.log);
   assert(hasPreamble(preamble, magics.log, "d", "f"));
   assert(!hasPreamble(preamble, magics.meta, "d", "f"));

@@ -1,5 +1,5 @@
 /**
- * Torn tails, damaged snapshots, and files that do not belong where they are: what opening makes of them.
+ * Opening a directory with torn tails, damaged snapshots or misplaced files.
  *
  * @module
  */
@@ -12,7 +12,7 @@ import { CrashFileSystem } from "./crash_file_system.ts";
 import { install, openTiny } from "./full_run.ts";
 import { batch, command, commands, describe, inChunks, pattern, snapshotAt } from "./samples.ts";
 
-Deno.test("a torn tail is dropped, reported, and never comes back", async () => {
+Deno.test("a torn tail is dropped and reported, and never reappears", async () => {
   const fileSystem = new CrashFileSystem();
   {
     await using storage = await openTiny(fileSystem);
@@ -27,7 +27,7 @@ Deno.test("a torn tail is dropped, reported, and never comes back", async () => 
   const log = "wal-000000000001.log";
   const bytes = torn.get(log) ?? new Uint8Array(0);
   const start = before.get(log)?.length ?? 0;
-  // The first sector is lost; the rest, with an intact commit record, is there.
+  // The first sector is lost; the rest survives, including an intact commit record.
   torn.set(log, bytes.fill(0, start, start + 512));
   torn.set("sync-marker", before.get("sync-marker") ?? new Uint8Array(0));
 
@@ -45,7 +45,7 @@ Deno.test("a torn tail is dropped, reported, and never comes back", async () => 
   assertEquals(storage.initial.entries, [...commands(1, 2, 1), command(3, 2, "short")]);
 });
 
-Deno.test("a last batch that no sync marker confirms is written once more before it is trusted", async () => {
+Deno.test("a last batch that the sync marker does not confirm is rewritten before it is trusted", async () => {
   const fileSystem = new CrashFileSystem();
   {
     await using storage = await openTiny(fileSystem);
@@ -61,7 +61,7 @@ Deno.test("a last batch that no sync marker confirms is written once more before
   assertEquals(storage.initial.entries, commands(1, 2, 1));
 });
 
-Deno.test("a batch costs one write and one fsync, and a note without an fsync", async () => {
+Deno.test("a batch costs one write and one fsync, plus an unsynced write to the sync marker", async () => {
   const fileSystem = new CrashFileSystem();
   await using storage = await openTiny(fileSystem, { walLimits: {} });
   await storage.write(batch(commands(1, 1, 1)));
@@ -72,11 +72,11 @@ Deno.test("a batch costs one write and one fsync, and a note without an fsync", 
   assert(operations.slice(2).every((operation) => operation === "write sync-marker"), operations.join(", "));
 });
 
-Deno.test("few batches make the log's file longer, and it ends with the last one when it is closed or another one follows", async () => {
+Deno.test("preallocation makes the log file grow rarely, and the filler is truncated on close and on rollover", async () => {
   const fileSystem = new CrashFileSystem();
   const log = (number: number): Uint8Array =>
     fileSystem.snapshot().get(`wal-00000000000${number}.log`) ?? new Uint8Array(0);
-  const hasFilling = (number: number): boolean => log(number).at(-1) === 0xfe;
+  const hasFiller = (number: number): boolean => log(number).at(-1) === 0xfe;
   const written = commands(1, 1000, 1);
   const lengths = new Set<number>();
   {
@@ -97,9 +97,9 @@ Deno.test("few batches make the log's file longer, and it ends with the last one
 
     await storage.saveSnapshot(snapshotAt(1, 1), inChunks(pattern(10), 10));
     for (const entry of commands(1001, 1200, 1)) await storage.write(batch([entry]));
-    assertEquals([hasFilling(1), hasFilling(2)], [false, true]);
+    assertEquals([hasFiller(1), hasFiller(2)], [false, true]);
   }
-  assertEquals(hasFilling(2), false);
+  assertEquals(hasFiller(2), false);
   await using storage = await openTiny(fileSystem, { walLimits: {} });
   assertEquals(storage.initial.entries.length, 1199);
 });
@@ -113,7 +113,7 @@ Deno.test("segments are deleted once the older of the two snapshots covers them"
   const all = await segments();
   assert(all > 8, `${all} segments`);
   await storage.saveSnapshot(snapshotAt(39, 1), inChunks(pattern(10), 10));
-  assertEquals(await segments(), all, "damage to the only snapshot must not cost the state");
+  assertEquals(await segments(), all, "damage to the only snapshot must not lose the state");
   await storage.write(batch(commands(41, 41, 1)));
   await storage.saveSnapshot(snapshotAt(41, 1), inChunks(pattern(10), 10));
   assert(await segments() <= 3, `${await segments()} segments are left`);
@@ -170,7 +170,7 @@ Deno.test("a directory of another cluster or node is refused, naming both", asyn
   }
 });
 
-/** A directory with files of every kind. */
+/** Builds a directory with files of every kind. */
 async function everyKind(newMemberId: string): Promise<Map<string, Uint8Array>> {
   const fileSystem = new CrashFileSystem();
   await using storage = await openTiny(fileSystem, { newMemberId });
@@ -213,14 +213,14 @@ for (
 Deno.test("a file of another directory of the same node is refused", async () => {
   const files = await everyKind("n1#one");
   const foreign = await everyKind("n1#other");
-  const right = describe((await openTiny(CrashFileSystem.of(files))).initial);
+  const expected = describe((await openTiny(CrashFileSystem.of(files))).initial);
   for (const [file, bytes] of foreign) {
     const mixed = CrashFileSystem.of(new Map([...files, [file, bytes]]));
     try {
       const { initial, recovery } = await openTiny(mixed);
-      // The sync marker says less than the log, and the log still has all that the only snapshot holds.
-      assert(file === "sync-marker" || recovery.damagedSnapshots.includes(file), `${file} was taken`);
-      if (file === "sync-marker") assertEquals(describe(initial), right);
+      // Two files are dispensable: the log has everything that the sync marker and the only snapshot hold.
+      assert(file === "sync-marker" || recovery.damagedSnapshots.includes(file), `${file} was accepted`);
+      if (file === "sync-marker") assertEquals(describe(initial), expected);
       else assertEquals(initial.entries, commands(1, 10, 1));
     } catch (error) {
       assert(error instanceof StorageError && error.code === "corrupt", String(error));

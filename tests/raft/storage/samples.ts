@@ -21,7 +21,7 @@ export const stillClock: Clock = {
   after: () => ({ cancel: () => {} }),
 };
 
-/** Whose directories the tests open. */
+/** The owner of the directories that the tests open. */
 export const owner = { clusterName: "c", newMemberId: "n1#one", clock: stillClock };
 
 export function command(index: number, term: number, data: Uint8Array | string = `command ${index}`): Entry {
@@ -42,7 +42,7 @@ export function snapshotAt(index: number, term: number): SnapshotMeta {
   return { last: { index, term }, configuration };
 }
 
-/** `length` bytes that differ from place to place. */
+/** Returns `length` pseudo-random bytes. */
 export function pattern(length: number, seed = 1): Uint8Array {
   const bytes = new Uint8Array(length);
   let state = seed;
@@ -53,7 +53,7 @@ export function pattern(length: number, seed = 1): Uint8Array {
   return bytes;
 }
 
-/** The bytes in slices of at most `size`. */
+/** Yields the bytes in chunks of at most `size`. */
 export async function* inChunks(bytes: Uint8Array, size: number): AsyncGenerator<Uint8Array> {
   for (let at = 0; at < bytes.length; at += size) {
     await Promise.resolve();
@@ -61,7 +61,7 @@ export async function* inChunks(bytes: Uint8Array, size: number): AsyncGenerator
   }
 }
 
-/** The chunks put together. */
+/** Concatenates chunks. */
 export async function collect(
   chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
 ): Promise<Uint8Array<ArrayBuffer>> {
@@ -70,7 +70,7 @@ export async function collect(
   return new Uint8Array(await new Blob(parts).arrayBuffer());
 }
 
-/** Sends one chunk with its proper checksum. */
+/** Sends one chunk with its correct checksum. */
 export function sendChunk(
   storage: Storage,
   snapshot: SnapshotMeta,
@@ -84,7 +84,7 @@ export function sendChunk(
     : storage.receiveSnapshotChunk(snapshot, offset, data, crc32(data), done, transfer);
 }
 
-/** A state as text, to compare and to show. */
+/** Formats a state for comparisons and messages. */
 export function describe(state: StoredState): string {
   const { hardState, snapshot, entries } = state;
   const log = entries.map((entry) => {

@@ -1,5 +1,5 @@
 /**
- * What every {@link Storage} must do.
+ * The contract suite for every {@link Storage} implementation.
  *
  * @module
  */
@@ -26,7 +26,7 @@ import {
 export interface StorageFixture extends AsyncDisposable {
   /** Opens the storage. */
   open(): Promise<Storage>;
-  /** Whether what was written is there when it is opened again. */
+  /** Whether written data survives reopening. */
   readonly durable: boolean;
 }
 
@@ -44,7 +44,7 @@ function hardStateSize(hardState: HardState): number {
 
 const zeroSize = hardStateSize({ currentTerm: 0, votedFor: null });
 
-/** Registers the suite under `name`; `create` makes a fixture without content. */
+/** Registers the suite under `name`; `create` returns an empty fixture. */
 export function storageContract(name: string, create: () => Promise<StorageFixture>): void {
   const test = (what: string, run: (fixture: StorageFixture) => Promise<void>): void => {
     Deno.test(`${name}: ${what}`, async () => {
@@ -72,7 +72,7 @@ function stateTests(test: Register): void {
     assertEquals(storage.status().snapshotBytes, 0);
   });
 
-  test("what was written is found again, entries of every kind", async (fixture) => {
+  test("entries of every kind survive reopening", async (fixture) => {
     const hardState = { currentTerm: 7, votedFor: "n2" };
     const entries: Entry[] = [
       { index: 1, term: 5, kind: "noop", clusterTimeMs: 12 },
@@ -106,7 +106,7 @@ function stateTests(test: Register): void {
     assertEquals(storage.initial.entries, entries);
   });
 
-  test("an empty batch is no write, and the initial state is gone with the first write", async (fixture) => {
+  test("an empty batch is a no-op, and the first write releases the initial state", async (fixture) => {
     await using storage = await fixture.open();
     await storage.write(batch([]));
     assertEquals(storage.initial.entries, []);
@@ -114,12 +114,12 @@ function stateTests(test: Register): void {
     assertThrows(() => storage.initial, Error, "before the first write");
   });
 
-  test("entries that would leave a gap are a broken invariant", async (fixture) => {
+  test("entries that would leave a gap violate an invariant", async (fixture) => {
     await using storage = await fixture.open();
     await assertRejects(() => storage.write(batch(commands(2, 3, 1))), Error, "gap");
   });
 
-  test("logStart: the log begins behind the snapshot, and nothing before or after remains", async (fixture) => {
+  test("logStart discards the whole log and restarts it after the snapshot", async (fixture) => {
     {
       await using storage = await fixture.open();
       await storage.write(batch(commands(1, 20, 1)));
@@ -135,7 +135,7 @@ function stateTests(test: Register): void {
     assertEquals(storage.initial.hardState.currentTerm, 3);
   });
 
-  test("everything is refused after closing", async (fixture) => {
+  test("a write is rejected after closing", async (fixture) => {
     const storage = await fixture.open();
     await storage[Symbol.asyncDispose]();
     await assertRejects(() => storage.write(batch(commands(1, 1, 1))), Error, "closed");
@@ -163,7 +163,7 @@ function snapshotTests(test: Register): void {
     }
   });
 
-  test("the newest two snapshots are kept, and the log behind the newest", async (fixture) => {
+  test("the newest two snapshots are retained, and the log after the newest", async (fixture) => {
     {
       await using storage = await fixture.open();
       await storage.write(batch(commands(1, 9, 1)));
@@ -187,7 +187,7 @@ function snapshotTests(test: Register): void {
 }
 
 function savingTests(test: Register): void {
-  test("an older snapshot than the newest changes nothing", async (fixture) => {
+  test("saving a snapshot older than the newest changes nothing", async (fixture) => {
     await using storage = await fixture.open();
     await storage.write(batch(commands(1, 9, 1)));
     await storage.saveSnapshot(snapshotAt(5, 1), inChunks(pattern(50, 5), 30));
@@ -195,7 +195,7 @@ function savingTests(test: Register): void {
     assertEquals(await collect(storage.readSnapshot()), pattern(50, 5));
   });
 
-  test("a source that fails leaves no snapshot, and storage that still works", async (fixture) => {
+  test("a failing snapshot source leaves no snapshot, and the storage keeps working", async (fixture) => {
     await using storage = await fixture.open();
     await storage.write(batch(commands(1, 9, 1)));
     async function* failing(): AsyncGenerator<Uint8Array> {
@@ -216,7 +216,7 @@ function savingTests(test: Register): void {
     const parts: Uint8Array[] = [];
     for await (const chunk of storage.readSnapshot()) {
       parts.push(chunk);
-      // Only the first of each has an effect: after them the one that is read is the third newest.
+      // Only the first iteration has an effect: after it, the snapshot being read is the third newest.
       await storage.saveSnapshot(snapshotAt(2, 1), inChunks(pattern(3), 3));
       await storage.saveSnapshot(snapshotAt(3, 1), inChunks(pattern(3), 3));
     }
@@ -243,7 +243,7 @@ const bytes = pattern(150_000);
 const snapshot = snapshotAt(50, 4);
 
 function receiveTests(test: Register): void {
-  test("a snapshot arrives in chunks; gaps, repeats and damage change nothing", async (fixture) => {
+  test("a snapshot arrives in chunks; gaps, duplicates and damaged chunks change nothing", async (fixture) => {
     {
       await using storage = await fixture.open();
       const send = (from: number, to: number) =>
@@ -258,7 +258,7 @@ function receiveTests(test: Register): void {
       assertEquals(await send(40_000, 90_000), { kind: "partial", nextOffset: 90_000 });
       assertEquals(await collect(storage.readSnapshot()), new Uint8Array(0));
       assertEquals(await send(90_000, bytes.length), { kind: "complete" });
-      assertEquals(await send(90_000, bytes.length), { kind: "complete" }, "a repeat of the last chunk");
+      assertEquals(await send(90_000, bytes.length), { kind: "complete" }, "a duplicate of the last chunk");
       assertEquals(await collect(storage.readSnapshot()), bytes);
       await storage.write(batch(commands(51, 52, 4), { logStart: snapshot }));
     }
@@ -269,7 +269,7 @@ function receiveTests(test: Register): void {
     assertEquals(await collect(storage.readSnapshot()), bytes);
   });
 
-  test("chunks of another snapshot, or of another source of the same one, start over", async (fixture) => {
+  test("a chunk of another snapshot, or from another source, restarts the transfer", async (fixture) => {
     await using storage = await fixture.open();
     const other = snapshotAt(60, 4);
     assertEquals(await sendChunk(storage, snapshot, 0, bytes.slice(0, 10), false, "n1 4"), {
@@ -290,7 +290,7 @@ function receiveTests(test: Register): void {
 }
 
 function installTests(test: Register): void {
-  test("a snapshot ahead of the log replaces it, also when the log could not start over", async (fixture) => {
+  test("a snapshot newer than the log replaces it, even if the log was not restarted before closing", async (fixture) => {
     {
       await using storage = await fixture.open();
       await storage.write(batch(commands(1, 9, 1), { hardState: { currentTerm: 4, votedFor: "n3" } }));
@@ -310,7 +310,7 @@ function installTests(test: Register): void {
     assertEquals(storage.initial.entries, commands(51, 53, 4));
   });
 
-  test("entries behind a received snapshot are kept if the log has its last entry (paper, section 7)", async (fixture) => {
+  test("entries after a received snapshot are kept if the log has its last entry (paper, section 7)", async (fixture) => {
     {
       await using storage = await fixture.open();
       await storage.write(batch(commands(1, 60, 4)));
@@ -322,7 +322,7 @@ function installTests(test: Register): void {
     assertEquals(storage.initial.entries, commands(51, 60, 4));
   });
 
-  test("entries behind a received snapshot are dropped if the log has another entry there", async (fixture) => {
+  test("entries after a received snapshot are dropped if the log conflicts with its last entry", async (fixture) => {
     {
       await using storage = await fixture.open();
       await storage.write(batch(commands(1, 60, 3)));

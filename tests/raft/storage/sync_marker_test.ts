@@ -1,5 +1,5 @@
 /**
- * The sync marker by itself: what it knows after a loss of power, and when it is flushed.
+ * The sync marker in isolation: its content after a power failure, and when it is flushed.
  *
  * @module
  */
@@ -29,12 +29,12 @@ async function open(fileSystem: CrashFileSystem, first: SyncNote, clock = stillC
   return await SyncMarker.open(fileSystem, await fileSystem.list(), "directory", first, clock, fail);
 }
 
-/** Lets every write that was begun come to its end. */
+/** Waits for all pending writes to complete. */
 async function settled(): Promise<void> {
   await new Promise((resolve) => setTimeout(resolve, 0));
 }
 
-Deno.test("a new sync marker is durable with its first note, and an opened one with the note it was opened with", async () => {
+Deno.test("opening a new or existing sync marker makes the given note durable", async () => {
   const fileSystem = new CrashFileSystem();
   await (await open(fileSystem, note(1))).close(false);
   assertEquals(await newestIn(fileSystem.afterPowerFailure(() => false)), note(1));
@@ -42,7 +42,7 @@ Deno.test("a new sync marker is durable with its first note, and an opened one w
   assertEquals(await newestIn(fileSystem.afterPowerFailure(() => false)), note(4));
 });
 
-Deno.test("a note survives a killed process at once", async () => {
+Deno.test("a note survives a process crash without a flush", async () => {
   const fileSystem = new CrashFileSystem();
   const syncMarker = await open(fileSystem, note(1));
   for (let batch = 2; batch <= 9; batch++) {
@@ -53,14 +53,14 @@ Deno.test("a note survives a killed process at once", async () => {
   await syncMarker.close(false);
 });
 
-Deno.test("the note flushed last survives any power failure", async () => {
+Deno.test("the most recently flushed note survives any power failure", async () => {
   const fileSystem = new CrashFileSystem();
   const syncMarker = await open(fileSystem, note(1));
   let flushed = 1;
   for (let batch = 2; batch <= 40; batch++) {
     syncMarker.note(note(batch));
     await settled();
-    // The sectors of all unflushed notes turn into garbage: a torn write at its worst.
+    // The sectors of all unflushed notes turn into garbage: the worst case of a torn write.
     const durable = fileSystem.afterPowerFailure(() => false).get("sync-marker") ?? new Uint8Array(0);
     const torn = (fileSystem.afterPowerFailure(() => true).get("sync-marker") ?? new Uint8Array(0)).map((byte, at) =>
       byte === durable[at] ? byte : byte ^ 0x5a
@@ -75,7 +75,7 @@ Deno.test("the note flushed last survives any power failure", async () => {
   assertEquals(await newestIn(fileSystem.afterPowerFailure(() => false)), note(40));
 });
 
-Deno.test("the first unflushed note starts the timer, which flushes those that came until then", async () => {
+Deno.test("the first unflushed note starts the timer, which flushes all notes written by then", async () => {
   const timers: { readonly delayMs: number; readonly callback: () => void }[] = [];
   const clock: Clock = {
     ...stillClock,
