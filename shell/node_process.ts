@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { KvServer, ShardServer } from "../kv/mod.ts";
+import { KvServer, ShardServer } from "../mod.ts";
 import { fromArguments } from "./process/node_settings.ts";
 import { runAsChild } from "./process/run_server.ts";
 

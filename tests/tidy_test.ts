@@ -123,6 +123,7 @@ const mayImport: ImportRules = {
   // Simulated clocks, networks and disks: production code does not import them.
   "raft/testing/": ["raft/"],
   "raft/mod.ts": ["raft/", "!raft/testing/"],
+  "raft/internal.ts": ["raft/", "!raft/testing/"],
 
   "kv/": [
     "raft/mod.ts",
@@ -163,16 +164,10 @@ const mayImport: ImportRules = {
     "raft/service/served_machine.ts",
   ],
   "mapreduce/": ["raft/embed/open.ts", "raft/node/state_machine.ts", "raft/service/", "raft/encoding/", "raft/ports/"],
-  "shell/": [
-    "kv/mod.ts",
-    "raft/mod.ts",
-    "mapreduce/mod.ts",
-    "mod.ts",
-    "raft/encoding/text.ts",
-    "raft/encoding/truncate.ts",
-  ],
+  // The shell uses the stable API, and the internal entry points for everything else.
+  "shell/": ["mod.ts", "raft/internal.ts", "kv/internal.ts", "mapreduce/mod.ts"],
   // --version prints the version in deno.json.
-  "shell/program.ts": ["shell/", "kv/mod.ts", "raft/mod.ts", "mapreduce/mod.ts", "mod.ts", "deno.json"],
+  "shell/program.ts": ["shell/", "deno.json"],
 
   // Builds for Node, Bun and web pages.
   "tools/": ["web/tape.ts", "package.json"],
@@ -335,7 +330,9 @@ const plantedImports: [path: string, line: string, allowed: boolean][] = [
   ["kv/state/store.ts", 'import { Clerk } from "../client/clerk.ts";', false],
   ["kv/shards/client/controller.ts", 'import { Store } from "../../state/store.ts";', true],
   ["mapreduce/worker.ts", 'import { Clerk } from "../kv/mod.ts";', false],
-  ["shell/main.ts", 'import { Clerk } from "../kv/mod.ts";', true],
+  ["shell/main.ts", 'import { Clerk } from "../mod.ts";', true],
+  ["shell/main.ts", 'import { shardOf } from "../kv/internal.ts";', true],
+  ["shell/main.ts", 'import { shardOf } from "../kv/mod.ts";', false],
   ["shell/main.ts", 'import { Clerk } from "../kv/client/clerk.ts";', false],
   ["mod.ts", 'export * from "./shell/main.ts";', false],
   ["kv/mod.ts", 'import "../without_jsr/std_cli/mod.ts";', false],

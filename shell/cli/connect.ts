@@ -7,7 +7,7 @@
  *
  * @module
  */
-import { ConnectDoor } from "../../kv/mod.ts";
+import { ConnectDoor } from "../../kv/internal.ts";
 import { readServers, splitAddress } from "../common/addresses.ts";
 import { CommandFailed, exitOk, UsageError } from "../common/failure.ts";
 import type { Command, Flags } from "../common/command.ts";

@@ -12,7 +12,7 @@ import {
   inspectDataDirectory,
   nameOf,
   recoverDataDirectory,
-} from "../../raft/mod.ts";
+} from "../../raft/internal.ts";
 import { type Command, type Flags, jsonOption } from "../common/command.ts";
 import { CommandFailed, exitFailed, exitOk, exitUsage } from "../common/failure.ts";
 import type { Output } from "../common/output.ts";

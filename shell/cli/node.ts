@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { KvServer } from "../../kv/mod.ts";
-import { checkNode } from "../../raft/mod.ts";
+import { KvServer } from "../../mod.ts";
+import { checkNode } from "../../raft/internal.ts";
 import type { Command, Flags } from "../common/command.ts";
 import { exitOk, UsageError } from "../common/failure.ts";
 import {

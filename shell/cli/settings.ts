@@ -17,7 +17,7 @@
  * @module
  */
 import type { Command as Parser } from "jsr:@cliffy/command@^1.2.0";
-import { decodeText } from "../../raft/encoding/text.ts";
+import { decodeText } from "../../raft/internal.ts";
 import type { Option } from "../common/command.ts";
 import { clusterCommands } from "../commands/table.ts";
 import { type CommandLine, findCommand } from "../repl/parser.ts";

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { ShardClerk, ShardController, ShardServer } from "../../kv/mod.ts";
+import { ShardClerk, ShardController, ShardServer } from "../../mod.ts";
 import { readServers } from "../common/addresses.ts";
 import { type Command, type Flags, jsonOption, type Option } from "../common/command.ts";
 import { keyCommands } from "../commands/table.ts";

@@ -4,17 +4,16 @@
  *
  * @module
  */
+import { ShardController, type TlsOptions } from "../../mod.ts";
 import {
   type FoundStore,
   type GroupReport,
   type GroupWait,
   type ShardChange,
   type ShardConfiguration,
-  ShardController,
   type ShardLoss,
   waitsOf,
-} from "../../kv/mod.ts";
-import type { TlsOptions } from "../../raft/mod.ts";
+} from "../../kv/internal.ts";
 import { CommandFailed, exitFailed, exitOk, exitUsage, UsageError } from "../common/failure.ts";
 import type { Output } from "../common/output.ts";
 import { lossText, palette, renderShards, waitingText } from "../common/render.ts";

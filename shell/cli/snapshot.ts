@@ -3,6 +3,7 @@
  *
  * @module
  */
+import type { RangeEntry } from "../../mod.ts";
 import {
   type BackupContents,
   contentsOf,
@@ -12,13 +13,12 @@ import {
   isOfShards,
   type OpenKvEntry,
   openShardsBackup,
-  type RangeEntry,
   restoreShardsBackup,
   saveShardsBackup,
   type ShardsBackup,
   type SnapshotOptions,
-} from "../../kv/mod.ts";
-import { type Backup, type BackupInfo, openBackup, restoreBackup, saveBackup } from "../../raft/mod.ts";
+} from "../../kv/internal.ts";
+import { type Backup, type BackupInfo, openBackup, restoreBackup, saveBackup } from "../../raft/internal.ts";
 import { readPeers, readServers } from "../common/addresses.ts";
 import { type Command, type Flags, jsonOption, type Option } from "../common/command.ts";
 import { CommandFailed, UsageError } from "../common/failure.ts";

@@ -15,9 +15,10 @@
  *
  * @module
  */
-import type { OpenKvEntry, RangeEntry } from "../../kv/mod.ts";
+import type { RangeEntry } from "../../mod.ts";
+import type { OpenKvEntry } from "../../kv/internal.ts";
+import { truncate } from "../../raft/internal.ts";
 import { CommandFailed, didYouMean } from "../common/failure.ts";
-import { truncate } from "../../raft/encoding/truncate.ts";
 
 /** Files that are no text, by their first bytes, and what to do with them. */
 const notText: readonly (readonly [start: RegExp, what: string])[] = [

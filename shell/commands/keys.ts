@@ -3,14 +3,8 @@
  *
  * @module
  */
-import {
-  type Consistency,
-  maxValueBytes,
-  type Page,
-  type RangeEntry,
-  type RangeOptions,
-  type Value,
-} from "../../kv/mod.ts";
+import type { Consistency, RangeEntry, RangeOptions, Value } from "../../mod.ts";
+import { maxValueBytes, type Page } from "../../kv/internal.ts";
 import { type Flags, inputWord, jsonOption, wideOption } from "../common/command.ts";
 import { CommandFailed, exitUnknown, UsageError } from "../common/failure.ts";
 import {

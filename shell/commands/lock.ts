@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { Lock } from "../../kv/mod.ts";
+import { Lock } from "../../mod.ts";
 import { CommandFailed, UsageError } from "../common/failure.ts";
 import { type Flags, milliseconds } from "../common/command.ts";
 import { runProgram } from "../process/run_guarded.ts";

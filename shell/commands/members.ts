@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { MemberList } from "../../raft/mod.ts";
+import type { MemberList } from "../../raft/internal.ts";
 import { readAddress } from "../common/addresses.ts";
 import { type Flags, jsonOption, wideOption } from "../common/command.ts";
 import { CommandFailed, exitUnknown, UsageError } from "../common/failure.ts";

@@ -3,7 +3,8 @@
  *
  * @module
  */
-import { type Token, tokenProblem } from "../../raft/mod.ts";
+import type { Token } from "../../mod.ts";
+import { tokenProblem } from "../../raft/internal.ts";
 import { UsageError } from "../common/failure.ts";
 import { type Flags, jsonOption } from "../common/command.ts";
 import { palette, renderTable } from "../common/render.ts";

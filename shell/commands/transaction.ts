@@ -3,7 +3,8 @@
  *
  * @module
  */
-import type { KeyWrite, Transaction, TransactionComparison } from "../../kv/mod.ts";
+import type { Transaction } from "../../mod.ts";
+import type { KeyWrite, TransactionComparison } from "../../kv/internal.ts";
 import { jsonOption } from "../common/command.ts";
 import { didYouMean, UsageError } from "../common/failure.ts";
 import { call, type ShellCommand } from "../common/session.ts";

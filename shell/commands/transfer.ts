@@ -4,14 +4,14 @@
  *
  * @module
  */
-import { Clerk, type OpenKvEntry, type Page, type RangeEntry } from "../../kv/mod.ts";
+import { Clerk, type RangeEntry } from "../../mod.ts";
+import type { OpenKvEntry, Page } from "../../kv/internal.ts";
+import { eachLine, TextError, truncate } from "../../raft/internal.ts";
 import { type ImportedEntry, type ImportReader, keyLine, openKvLine, readerFor, textBytes } from "./import_formats.ts";
 import { CommandFailed, UsageError } from "../common/failure.ts";
 import { type Flags, inputWord } from "../common/command.ts";
 import { renderBar } from "../common/render.ts";
-import { eachLine, TextError } from "../../raft/encoding/text.ts";
 import { call, type CallOptions, type ShellCommand, type ShellContext } from "../common/session.ts";
-import { truncate } from "../../raft/encoding/truncate.ts";
 
 /** The commands. */
 export const transferCommands: readonly ShellCommand[] = [

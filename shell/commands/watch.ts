@@ -6,7 +6,8 @@
  *
  * @module
  */
-import type { RangeEntry, WatchEvent, WatchOptions, WatchTarget } from "../../kv/mod.ts";
+import type { RangeEntry, WatchEvent, WatchOptions } from "../../mod.ts";
+import type { WatchTarget } from "../../kv/internal.ts";
 import { UsageError } from "../common/failure.ts";
 import type { Flags } from "../common/command.ts";
 import { palette, renderField, renderForTerminal, renderPair, renderValue } from "../common/render.ts";

@@ -5,7 +5,7 @@
  * @module
  */
 import { UsageError } from "./failure.ts";
-import { truncate } from "../../raft/encoding/truncate.ts";
+import { truncate } from "../../raft/internal.ts";
 
 /** The two parts of `HOST:PORT`. */
 interface HostAndPort {

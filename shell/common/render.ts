@@ -3,17 +3,17 @@
  *
  * @module
  */
+import type { KvStatus } from "../../mod.ts";
 import {
   type GroupReport,
   type GroupWait,
-  type KvStatus,
   type ShardConfiguration,
   type ShardLoss,
   type ShardStatus,
   waitsOf,
   waitText,
-} from "../../kv/mod.ts";
-import { truncate } from "../../raft/encoding/truncate.ts";
+} from "../../kv/internal.ts";
+import { truncate } from "../../raft/internal.ts";
 
 /** Colours by meaning. */
 export interface Palette {

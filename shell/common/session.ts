@@ -7,20 +7,17 @@ import {
   Clerk,
   ClerkError,
   type ClerkOptions,
-  type ClientWaiting,
   type Consistency,
-  type ReadResult,
-  ShardClerk,
-  ShardTokens,
-  type Value,
-} from "../../kv/mod.ts";
-import {
   MembersClient,
-  type MembersClientOptions,
+  type ReadResult,
   realPlatform,
+  ShardClerk,
   type TlsOptions,
   TokensClient,
-} from "../../raft/mod.ts";
+  type Value,
+} from "../../mod.ts";
+import { type ClientWaiting, ShardTokens } from "../../kv/internal.ts";
+import type { MembersClientOptions } from "../../raft/internal.ts";
 import type { Command, Flags } from "./command.ts";
 import { CommandFailed, exitFailed, exitUnknown } from "./failure.ts";
 import type { Output } from "./output.ts";

@@ -3,7 +3,8 @@
  *
  * @module
  */
-import { exposureProblem, type TlsOptions } from "../../raft/mod.ts";
+import type { TlsOptions } from "../../mod.ts";
+import { exposureProblem } from "../../raft/internal.ts";
 import { readServers } from "./addresses.ts";
 import { UsageError } from "./failure.ts";
 import { type Flags, milliseconds, type Option } from "./command.ts";

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { ClientWaiting } from "../../kv/mod.ts";
+import type { ClientWaiting } from "../../kv/internal.ts";
 import type { Output } from "./output.ts";
 import { findLeader, palette, type ServerReport } from "./render.ts";
 

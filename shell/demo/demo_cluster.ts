@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { Clerk, KvServer, type KvStatus } from "../../kv/mod.ts";
+import { Clerk, KvServer, type KvStatus } from "../../mod.ts";
 import { choosePorts } from "../process/local_cluster.ts";
 
 /**

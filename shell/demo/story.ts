@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { type Clerk, ClerkError } from "../../kv/mod.ts";
+import { type Clerk, ClerkError } from "../../mod.ts";
 import { type DemoCluster, timeUntil } from "./demo_cluster.ts";
 import type { Output } from "../common/output.ts";
 import { type Palette, palette, renderBytes, renderDuration, renderTable } from "../common/render.ts";

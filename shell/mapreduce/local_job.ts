@@ -17,7 +17,7 @@ import {
   type MapReduceStatus,
   submitJob,
 } from "../../mapreduce/mod.ts";
-import type { TlsOptions } from "../../raft/mod.ts";
+import type { TlsOptions } from "../../mod.ts";
 import { checkOutput, checkTexts, findInputs, makeWorkDirectory, moduleUrl } from "./job_files.ts";
 import { LocalCoordinators, LocalWorkers } from "./local_processes.ts";
 import {

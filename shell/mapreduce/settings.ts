@@ -7,7 +7,7 @@
  */
 import { fileURLToPath } from "node:url";
 import { JobError } from "../../mapreduce/mod.ts";
-import type { TlsOptions } from "../../raft/mod.ts";
+import type { TlsOptions } from "../../mod.ts";
 import { netPermission, type NodeSettings, toArguments } from "../process/node_settings.ts";
 import { runScript, threadSources } from "../scripts.ts";
 

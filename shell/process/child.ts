@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { eachLine } from "../../raft/encoding/text.ts";
+import { eachLine } from "../../raft/internal.ts";
 import { CommandFailed } from "../common/failure.ts";
 
 /** Milliseconds that a process has to stop before it is killed. Acknowledged writes are on disk either way. */

@@ -4,8 +4,8 @@
  *
  * @module
  */
-import { type ShardConfiguration, ShardController } from "../../kv/mod.ts";
-import type { TlsOptions } from "../../raft/mod.ts";
+import { ShardController, type TlsOptions } from "../../mod.ts";
+import type { ShardConfiguration } from "../../kv/internal.ts";
 import { Child } from "./child.ts";
 import { CommandFailed } from "../common/failure.ts";
 import { defaultClusterName, nodeCommandLine, type NodeSettings, type ShardSettings } from "./node_settings.ts";

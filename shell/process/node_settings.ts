@@ -4,8 +4,9 @@
  * @module
  */
 import { parseArgs } from "node:util";
-import type { BackupSchedule } from "../../kv/mod.ts";
-import { type ConsoleLogOptions, eventLevels, type TlsOptions } from "../../raft/mod.ts";
+import type { TlsOptions } from "../../mod.ts";
+import type { BackupSchedule } from "../../kv/internal.ts";
+import { type ConsoleLogOptions, eventLevels } from "../../raft/internal.ts";
 import { readAddress, readPeers, readServers } from "../common/addresses.ts";
 import { UsageError } from "../common/failure.ts";
 import { bytes, dashed, Flags, milliseconds, type Option } from "../common/command.ts";

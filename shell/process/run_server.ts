@@ -4,8 +4,8 @@
  *
  * @module
  */
-import type { KvServerOptions } from "../../kv/mod.ts";
-import { consoleLog, EventLog, realClock, type Tell } from "../../raft/mod.ts";
+import type { KvServerOptions } from "../../mod.ts";
+import { consoleLog, EventLog, realClock, type Tell } from "../../raft/internal.ts";
 import { describeFailure, exitFailed, exitOk } from "../common/failure.ts";
 import { fromArguments, type NodeSettings, untilInputEndsFlag } from "./node_settings.ts";
 

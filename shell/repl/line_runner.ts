@@ -7,7 +7,7 @@
 import { Command } from "jsr:@cliffy/command@^1.2.0";
 import { promptCommands, usageOf } from "../commands/table.ts";
 import { addCommands, explain, findCommand, hideWord, markValues } from "./parser.ts";
-import { eachLine, TextError } from "../../raft/encoding/text.ts";
+import { eachLine, TextError } from "../../raft/internal.ts";
 import { CommandFailed, exitFailed, exitOk, exitUnknown, exitUsage } from "../common/failure.ts";
 import { meantWords, suggestionFor, unknownCommand } from "../common/suggestions.ts";
 import { palette, wrap } from "../common/render.ts";

@@ -1,0 +1,41 @@
+/**
+ * Internal entry point: the names of this layer that the shell needs and the root module does not export.
+ *
+ * Unstable: it is not among the package's exports and may change in any release. If the shell needs another name, export it here
+ * from the file that declares it, instead of publishing it in `mod.ts`.
+ *
+ * @module
+ */
+export {
+  type BackupContents,
+  type BackupSchedule,
+  type ClientWaiting,
+  ConnectDoor,
+  contentsOf,
+  contentsOfShards,
+  entriesOf,
+  entriesOfShards,
+  type FoundStore,
+  type GroupReport,
+  type GroupWait,
+  isOfShards,
+  type KeyWrite,
+  type LeaseState,
+  maxValueBytes,
+  type OpenKvEntry,
+  openShardsBackup,
+  type Page,
+  restoreShardsBackup,
+  saveShardsBackup,
+  type ShardChange,
+  type ShardConfiguration,
+  type ShardLoss,
+  type ShardsBackup,
+  type ShardStatus,
+  ShardTokens,
+  type SnapshotOptions,
+  type TransactionComparison,
+  waitsOf,
+  waitText,
+  type WatchTarget,
+} from "./mod.ts";

@@ -1,0 +1,36 @@
+/**
+ * Internal entry point: the names of this layer that the shell needs and the root module does not export. `consoleLog` is here too,
+ * so that the MapReduce processes need not load the key/value store.
+ *
+ * Unstable: it is not among the package's exports and may change in any release. If the shell needs another name, export it here
+ * from the file that declares it, instead of publishing it in `mod.ts`.
+ *
+ * @module
+ */
+export {
+  adoptDataDirectory,
+  type Backup,
+  type BackupInfo,
+  checkNode,
+  chooseDirectory,
+  consoleLog,
+  type ConsoleLogOptions,
+  type DecidedDirectory,
+  type DirectoryReport,
+  eventLevels,
+  EventLog,
+  exposureProblem,
+  inspectDataDirectory,
+  type MemberList,
+  type MembersClientOptions,
+  nameOf,
+  openBackup,
+  realClock,
+  recoverDataDirectory,
+  restoreBackup,
+  saveBackup,
+  type Tell,
+  tokenProblem,
+} from "./mod.ts";
+export { decodeText, eachLine, TextError } from "./encoding/text.ts";
+export { truncate } from "./encoding/truncate.ts";
