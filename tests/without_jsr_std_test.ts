@@ -24,7 +24,8 @@ import {
   fail,
   unreachable,
 } from "@std/assert";
-import { decodeBase64, encodeBase64 } from "@std/encoding/base64";
+import { unicodeWidth } from "@std/cli/unicode-width";
+import { decodeBase64 } from "@std/encoding/base64";
 import { decodeHex, encodeHex } from "@std/encoding/hex";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, it } from "@std/testing/bdd";
 
@@ -125,17 +126,33 @@ Deno.test("@std/assert: assertRejects fails where it should", async () => {
   await assertRejects(ofOtherClass, AssertionError, 'to be instance of "Odd", but was "Error"');
 });
 
-Deno.test("@std/encoding: hex and base64, there and back", () => {
+Deno.test("@std/encoding: hex and base64", () => {
   const bytes = new Uint8Array([0, 1, 127, 128, 255]);
   assertEquals(encodeHex(bytes), "00017f80ff");
   assertEquals(decodeHex("00017F80ff"), bytes);
   assertEquals(encodeHex("é"), "c3a9");
-  assertEquals(encodeBase64(bytes), "AAF/gP8=");
   assertEquals(decodeBase64("AAF/gP8="), bytes);
-  assertEquals(encodeBase64(""), "");
-  assertThrows(() => decodeHex("0g"));
-  assertThrows(() => decodeHex("012"));
-  assertThrows(() => decodeBase64("*"));
+  for (const text of ["QQ", "QQ=", "QQ=="]) assertEquals(decodeBase64(text), Uint8Array.of(65));
+  assertThrows(() => decodeHex("0g"), TypeError);
+  assertThrows(() => decodeHex("012"), RangeError);
+  assertThrows(() => decodeBase64("QUJDQ"), RangeError);
+  assertThrows(() => decodeBase64("QU\nJ"), TypeError);
+});
+
+Deno.test("@std/cli: unicodeWidth", () => {
+  const widths = {
+    "": 0,
+    "key": 3,
+    "颜色": 4,
+    "ｱ": 1,
+    "한": 2,
+    "e\u0301": 1,
+    "\u00ad": 1,
+    "\t\n": 0,
+    "👩\u200d🔬": 4,
+    "…": 1,
+  };
+  for (const [text, width] of Object.entries(widths)) assertEquals(unicodeWidth(text), width, JSON.stringify(text));
 });
 
 const order: string[] = [];

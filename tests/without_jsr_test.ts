@@ -376,7 +376,9 @@ const version = {
   manifest: {
     "/mod.ts": { size: 10, checksum: "sha256-2e29cd9a98755c46896f7a2d56524db2d6d96b248e36db46de14c30bf47c8d05" },
   },
-  exports: { ".": "./mod.ts", "./help": "./mod.ts", "./completions": "./mod.ts" },
+  exports: Object.fromEntries(
+    [".", "./help", "./completions", "./unicode-width", "./base64", "./hex"].map((path) => [path, "./mod.ts"]),
+  ),
 };
 
 /** A registry that has the package, as far as anyone asks. */
@@ -417,6 +419,8 @@ Deno.test("config.ts: where JSR is out of reach but its packages are cached, it 
   const server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, registryAnswer);
   const registry = `http://127.0.0.1:${server.addr.port}`;
   const names = ["", "/help", "/completions"].map((path) => `import "jsr:@cliffy/command@^1.2.0${path}";`);
+  names.push('import "jsr:@std/cli@^1.0.0/unicode-width";');
+  names.push(...["base64", "hex"].map((path) => `import "jsr:@std/encoding@^1.0.0/${path}";`));
   const args = ["run", "-q", "--no-config", "--no-lock", `data:text/javascript,${names.join("")}`];
   const env = { JSR_URL: registry, DENO_DIR: cacheDir };
   const { success } = await new Deno.Command(Deno.execPath(), { args, env, stderr: "inherit" }).output();

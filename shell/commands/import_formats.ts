@@ -15,6 +15,8 @@
  *
  * @module
  */
+import { decodeBase64 } from "jsr:@std/encoding@^1.0.0/base64";
+import { decodeHex, encodeHex } from "jsr:@std/encoding@^1.0.0/hex";
 import type { RangeEntry } from "../../mod.ts";
 import type { OpenKvEntry } from "../../kv/internal.ts";
 import { truncate } from "../../raft/internal.ts";
@@ -190,12 +192,11 @@ const foreignForms: readonly ForeignForm[] = [
 /** Returns text if the bytes are UTF-8, otherwise the bytes; null if `text` is not base64. */
 function fromBase64(text: unknown): string | Uint8Array | null {
   if (typeof text !== "string") return null;
-  let bytes: Uint8Array;
-  try {
-    bytes = Uint8Array.fromBase64(text);
-  } catch {
-    return null;
-  }
+  // `decodeBase64` rejects the line breaks that encoders insert, and accepts wrong padding, a sign of a truncated value.
+  const digits = text.replace(/[\t\n\f\r ]/g, "");
+  const isComplete = digits.endsWith("=") ? digits.length % 4 === 0 : digits.length % 4 !== 1;
+  if (!isComplete || !/^[A-Za-z\d+/]*={0,2}$/.test(digits)) return null;
+  const bytes = decodeBase64(digits);
   try {
     return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
   } catch {
@@ -343,20 +344,25 @@ function ownEntry(members: Members, { text, line }: Found): ImportedEntry {
   if (typeof value === "number" || typeof value === "boolean") {
     return { key, value: String(withNumbersAsWritten(text)["value"]) };
   }
-  if (typeof bytes === "string" && /^(?:[\da-f]{2})*$/.test(bytes)) return { key, value: Uint8Array.fromHex(bytes) };
+  if (isHex(bytes)) return { key, value: decodeHex(bytes) };
   throw refusal(line, ownForm);
+}
+
+/** Returns whether `text` is lower-case hex, as `export` writes it. */
+function isHex(text: unknown): text is string {
+  return typeof text === "string" && text.length % 2 === 0 && !/[^\da-f]/.test(text);
 }
 
 /** Returns a line for `export`. */
 export function keyLine({ key, value }: Pick<RangeEntry, "key" | "value">): string {
-  return JSON.stringify(typeof value === "string" ? { key, value } : { key, bytes: value.toHex() });
+  return JSON.stringify(typeof value === "string" ? { key, value } : { key, bytes: encodeHex(value) });
 }
 
 // Keys of `Deno.openKv` have types, as their values have. So both are kept as Deno encodes them.
 
 /** The same for one of those. */
 export function openKvLine({ key, data, encoding, expiresAtMs }: OpenKvEntry): string {
-  return JSON.stringify({ openKv: key, [encoding]: data.toHex(), ...(expiresAtMs === 0 ? {} : { expiresAtMs }) });
+  return JSON.stringify({ openKv: key, [encoding]: encodeHex(data), ...(expiresAtMs === 0 ? {} : { expiresAtMs }) });
 }
 
 function openKvEntry(members: Members, line: number): OpenKvEntry {
@@ -365,11 +371,11 @@ function openKvEntry(members: Members, line: number): OpenKvEntry {
   const [encoding, ...others] = (["v8", "le64", "bytes"] as const).filter((name) => name in members);
   const hex = encoding && members[encoding];
   const isKey = typeof key === "string" && /^[\0-\xff]+$/.test(key);
-  const isValue = typeof hex === "string" && /^(?:[\da-f]{2})*$/.test(hex) && others.length === 0;
+  const isValue = isHex(hex) && others.length === 0;
   if (encoding === undefined || !isKey || !isValue || typeof expiresAtMs !== "number") {
     throw refusal(line, "it is not a key of Deno.openKv as balsa export writes it");
   }
-  return { key, data: Uint8Array.fromHex(hex), encoding, expiresAtMs };
+  return { key, data: decodeHex(hex), encoding, expiresAtMs };
 }
 
 /** Reads two columns of CSV. */

@@ -14,7 +14,7 @@ import { watchCommand } from "./watch.ts";
 import { CommandFailed, UsageError } from "../common/failure.ts";
 import { type Flags, wideOption } from "../common/command.ts";
 import { suggestionFor } from "../common/suggestions.ts";
-import { palette, renderTable, wrap } from "../common/render.ts";
+import { palette, renderTable, width, wrap } from "../common/render.ts";
 import { columnsFor, type ShellCommand, type ShellContext } from "../common/session.ts";
 
 /** The commands on keys. */
@@ -120,10 +120,10 @@ function columnsOf(
   room: number,
   paint = (text: string): string => text,
 ): string[] {
-  const indent = Math.max(...rows.map(([left]) => left.length)) + 2;
+  const indent = Math.max(...rows.map(([left]) => width(left))) + 2;
   return rows.flatMap(([left, right]) =>
     wrap(right, room - indent - 2).map((text, at) =>
-      (at === 0 ? paint(left) + " ".repeat(indent - left.length) : " ".repeat(indent)) + text
+      (at === 0 ? paint(left) + " ".repeat(indent - width(left)) : " ".repeat(indent)) + text
     )
   );
 }

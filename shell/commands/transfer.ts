@@ -6,11 +6,11 @@
  */
 import { Clerk, type RangeEntry } from "../../mod.ts";
 import type { OpenKvEntry, Page } from "../../kv/internal.ts";
-import { eachLine, TextError, truncate } from "../../raft/internal.ts";
+import { eachLine, TextError } from "../../raft/internal.ts";
 import { type ImportedEntry, type ImportReader, keyLine, openKvLine, readerFor, textBytes } from "./import_formats.ts";
 import { CommandFailed, UsageError } from "../common/failure.ts";
 import { type Flags, inputWord } from "../common/command.ts";
-import { renderBar } from "../common/render.ts";
+import { clip, renderBar } from "../common/render.ts";
 import { call, type CallOptions, type ShellCommand, type ShellContext } from "../common/session.ts";
 
 /** The commands. */
@@ -224,7 +224,7 @@ const clearLine = "\r\x1b[K";
 
 function showProgress({ output }: ShellContext, share: number, text: string): void {
   // Only the current line can be cleared.
-  output.control(clearLine + truncate(renderBar(share, text), output.columns - 1));
+  output.control(clearLine + clip(renderBar(share, text), output.columns - 1));
 }
 
 /** Shows the progress of an import on a terminal: a bar if the size of the input is known. */

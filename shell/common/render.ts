@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { unicodeWidth } from "jsr:@std/cli@^1.0.0/unicode-width";
 import type { KvStatus } from "../../mod.ts";
 import {
   type GroupReport,
@@ -13,7 +14,6 @@ import {
   waitsOf,
   waitText,
 } from "../../kv/internal.ts";
-import { truncate } from "../../raft/internal.ts";
 
 /** Colours by meaning. */
 export interface Palette {
@@ -34,19 +34,22 @@ export function palette(colors: boolean): Palette {
   return { good: paint(32, 39), bad: paint(31, 39), strong: paint(1, 22), faint: paint(2, 22) };
 }
 
-/** Returns the width of text on the screen, without colour sequences. */
-function width(text: string): number {
-  return text.replace(/\p{Cc}\[\d+m/gu, "").length;
+/** Returns the width of `text` in terminal columns. A CJK character takes two; colour sequences take none. */
+export function width(text: string): number {
+  return unicodeWidth(text.replace(/\p{Cc}\[\d+m/gu, ""));
 }
 
 /** Formats rows as columns, two spaces apart. Columns whose header begins with ">" are right-aligned. */
 export function renderTable(headers: readonly string[], rows: readonly (readonly string[])[], colors: Palette): string {
   const alignRight = headers.map((header) => header.startsWith(">"));
   const titles = headers.map((header) => colors.faint(header.replace(/^>/, "")));
-  const widths = titles.map((title, column) => Math.max(width(title), ...rows.map((row) => width(row[column] ?? ""))));
+  // A left-aligned last column needs no padding. It is not measured, because it may hold large values.
+  const padded = titles.slice(0, alignRight.at(-1) ? undefined : -1);
+  const widths = padded.map((title, column) => Math.max(width(title), ...rows.map((row) => width(row[column] ?? ""))));
   const renderRow = (row: readonly string[]): string =>
     row.map((cell, column) => {
-      const padding = " ".repeat((widths[column] ?? 0) - width(cell));
+      const columns = widths[column];
+      const padding = columns === undefined ? "" : " ".repeat(columns - width(cell));
       return alignRight[column] ? padding + cell : cell + padding;
     }).join("  ").trimEnd();
   return [titles, ...rows].map(renderRow).join("\n");
@@ -144,9 +147,23 @@ export function renderStatus(reports: readonly ServerReport[], colors: Palette, 
   return [...up.length === 0 ? [] : [isTooWide ? table(true) : full], ...down, ...problems].join("\n");
 }
 
-/** Cuts a line without colours to this width, and shows that it did. */
+/** Returns the longest prefix of an uncoloured line that fits in `columns`. Only that prefix is measured. */
+export function clip(line: string, columns: number): string {
+  // No character is wider than two columns.
+  if (2 * line.length <= columns) return line;
+  let used = 0;
+  let end = 0;
+  for (const character of line) {
+    used += unicodeWidth(character);
+    if (used > columns) break;
+    end += character.length;
+  }
+  return line.slice(0, end);
+}
+
+/** Truncates an uncoloured line to `columns`, with an ellipsis if it does not fit. */
 export function cut(line: string, columns: number): string {
-  return line.length <= columns ? line : `${truncate(line, columns - 1)}…`;
+  return clip(line, columns) === line ? line : `${clip(line, columns - 1)}…`;
 }
 
 /** Divides a text into lines of at most `columns` characters, where it has spaces. */
@@ -155,7 +172,7 @@ export function wrap(text: string, columns: number): string[] {
   for (const word of text.split(" ")) {
     const line = lines.at(-1) ?? "";
     if (line === "") lines[lines.length - 1] = word;
-    else if (line.length + 1 + word.length <= columns) lines[lines.length - 1] = `${line} ${word}`;
+    else if (width(line) + 1 + width(word) <= columns) lines[lines.length - 1] = `${line} ${word}`;
     else lines.push(word);
   }
   return lines;

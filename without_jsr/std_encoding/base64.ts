@@ -1,12 +1,15 @@
-/** Bytes, or the UTF-8 bytes of a text, as base64. */
-export function encodeBase64(
-  source: string | Uint8Array | ArrayBuffer,
-): string {
-  const bytes = typeof source === "string" ? new TextEncoder().encode(source) : new Uint8Array(source);
-  return bytes.toBase64();
-}
-
-/** The bytes that base64 stands for; throws where it stands for none. */
-export function decodeBase64(source: string): Uint8Array<ArrayBuffer> {
-  return Uint8Array.fromBase64(source);
+/**
+ * Decodes base64. Padding is optional and its length is not checked.
+ *
+ * @throws {RangeError} If no encoding has that length.
+ * @throws {TypeError} For a character outside the alphabet, including whitespace.
+ */
+export function decodeBase64(b64: string): Uint8Array<ArrayBuffer> {
+  const digits = b64.slice(0, b64.length - (b64.endsWith("==") ? 2 : b64.endsWith("=") ? 1 : 0));
+  if (digits.length % 4 === 1) {
+    throw new RangeError(`Cannot decode input as base64: Length (${digits.length}) is invalid`);
+  }
+  const [invalid] = /[^A-Za-z\d+/]/.exec(digits) ?? [];
+  if (invalid !== undefined) throw new TypeError(`Cannot decode input as base64: Invalid character (${invalid})`);
+  return Uint8Array.fromBase64(digits);
 }

@@ -1,7 +1,7 @@
 /**
- * Stands in for `@std/encoding` where JSR cannot be reached: hex and base64, over what `Uint8Array` has built in.
+ * Stands in for `@std/encoding` where JSR cannot be reached: hex and base64, using the methods of `Uint8Array`.
  *
  * @module
  */
 export { decodeHex, encodeHex } from "./hex.ts";
-export { decodeBase64, encodeBase64 } from "./base64.ts";
+export { decodeBase64 } from "./base64.ts";

@@ -188,3 +188,18 @@ Deno.test("export and import keep what was written through Deno.openKv, with its
   await Deno.remove(path);
   await Deno.remove(dataDir, { recursive: true });
 });
+
+Deno.test("import accepts base64 with line breaks or without padding, and rejects wrong padding", async () => {
+  const file = (value: string): string => JSON.stringify({ key: "color", flags: 0, value });
+  for (const value of ["Ymx1\r\nZQ==\n", "Ymx1ZQ"]) assertEquals((await imported(file(value))).keys, ["color=blue"]);
+  for (const value of ["Ymx1ZQ=", "Ymx1=", "Ymx1Z", "Ym=1", "Ym-_"]) {
+    assertStringIncludes((await imported(file(value))).notes, "is not base64", value);
+  }
+});
+
+Deno.test("import decodes a large value from hex and from base64", async () => {
+  const bytes = new Uint8Array(1_000_000).fill(0xfe);
+  for (const entry of [{ key: "k", bytes: bytes.toHex() }, { key: "k", flags: 0, value: bytes.toBase64() }]) {
+    assertEquals((await imported(JSON.stringify(entry))).keys, [`k=0x${bytes.toHex()}`]);
+  }
+});

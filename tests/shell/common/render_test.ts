@@ -1,5 +1,6 @@
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import {
+  cut,
   findLeader,
   palette,
   renderBytes,
@@ -7,6 +8,7 @@ import {
   renderForTerminal,
   renderStatus,
   renderTable,
+  wrap,
 } from "../../../shell/common/render.ts";
 import type { ReachableServer } from "../../../shell/common/render.ts";
 import { someLeader, someReports } from "../fakes.ts";
@@ -123,4 +125,20 @@ Deno.test("renderForTerminal shows control characters instead of obeying them", 
 Deno.test("palette without colors leaves text as it is", () => {
   assertEquals(plain.bad("x"), "x");
   assertEquals(palette(true).good("x"), "\x1b[32mx\x1b[39m");
+});
+
+Deno.test("renderTable aligns wide characters and combining marks by their width on a terminal", () => {
+  const rows = [["颜色", "1", "蓝"], ["cafe\u0301", "20", "x"], ["colour", "3", "red"]];
+  assertEquals(renderTable(["key", ">version", "value"], rows, plain).split("\n"), [
+    "key     version  value",
+    "颜色          1  蓝",
+    "cafe\u0301         20  x",
+    "colour        3  red",
+  ]);
+});
+
+Deno.test("cut and wrap count terminal columns", () => {
+  assertEquals([6, 5, 4, Infinity].map((columns) => cut("一二三", columns)), ["一二三", "一二…", "一…", "一二三"]);
+  assertEquals(cut("😀".repeat(1_000_000), 4), "😀…");
+  assertEquals(wrap("一二 三 四", 7), ["一二 三", "四"]);
 });

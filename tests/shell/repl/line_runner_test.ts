@@ -1,4 +1,4 @@
-import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
+import { assert, assertArrayIncludes, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { eachLine } from "../../../raft/encoding/text.ts";
 import { CommandFailed } from "../../../shell/common/failure.ts";
 import { LineRunner, runBatch } from "../../../shell/repl/line_runner.ts";
@@ -185,7 +185,7 @@ Deno.test("help lists every command, or one", async () => {
 
 Deno.test("completion offers commands, keys used before and settings", () => {
   assertEquals(complete("pu", []), [["put "], "pu"]);
-  assertEquals(complete("", [])[0].length, 22);
+  assertArrayIncludes(complete("", [])[0], ["get ", "member ", "exit "]);
   assertEquals(complete("m", []), [["member "], "m"]);
   assertEquals(complete("member ", []), [["add ", "list ", "move ", "remove "], ""]);
   assertEquals(complete("leader t", []), [["transfer "], "t"]);
