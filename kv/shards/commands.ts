@@ -1,5 +1,5 @@
 /**
- * The commands of a shard group, and their encoding in its log: CBOR arrays that begin with a number.
+ * The commands of a shard group, and their encoding in its log: CBOR arrays that start with a numeric code.
  *
  * | command | bytes |
  * |---|---|
@@ -12,7 +12,7 @@
  * | open | `[22, term, quotaBytes]` |
  * | versions | `[23, above]`; since cluster version 6 |
  * | close | `[24]`; since cluster version 6 |
- * | configure, scoped | `[25, configuration]`: new shards begin at a time-based sequence number; since cluster version 7 |
+ * | configure, scoped | `[25, configuration]`: new shards start at a time-based sequence number; since cluster version 7 |
  *
  * An invalid command stops the node.
  *
@@ -68,13 +68,13 @@ export function isReplacement({ since, frozenAt }: CopySource): boolean {
   return since > frozenAt;
 }
 
-/** A piece of a copy. */
+/** A chunk of a copy. */
 export interface CopyChunk extends CopyName {
   /** Its position in the copy, in bytes. */
   readonly offset: number;
   /** The bytes: a part of the shard's snapshot. */
   readonly bytes: Uint8Array;
-  /** Whether it is the last piece. */
+  /** Whether it is the last chunk. */
   readonly isLast: boolean;
 }
 
@@ -89,11 +89,13 @@ interface ShardCommand {
 /** A command of a group. */
 export type GroupCommand =
   | ShardCommand
-  /** The next configuration. With `isScoped`, new shards begin at a time-based number: invariant 4 of `store_identity.ts`. */
+  /** The next configuration. With `isScoped`, new shards start at a time-based sequence number: invariant 4 of `store_identity.ts`. */
   | { readonly kind: "configure"; readonly configuration: ShardConfiguration; readonly isScoped?: boolean }
-  /** A piece of a shard that the group gains. */
-  | { readonly kind: "install"; readonly piece: CopyChunk }
-  /** The new owner has the shard, so this group drops its copy. `since` is that of the new owner's {@link CopySource}. */
+  /** A chunk of a shard that the group is gaining. */
+  | { readonly kind: "install"; readonly chunk: CopyChunk }
+  /**
+   * The new owner has the shard, so this group drops its copy. `since` comes from the new owner's {@link CopySource}.
+   */
   | { readonly kind: "drop"; readonly since: number } & CopyName
   /** The former owner has dropped its copy. */
   | { readonly kind: "confirmed"; readonly group: GroupId } & CopyName
@@ -103,13 +105,16 @@ export type GroupCommand =
   | { readonly kind: "open"; readonly term: number; readonly quotaBytes: number }
   /** From now on all shards of the group keep versions; see `Store.keepVersions`. */
   | { readonly kind: "versions"; readonly above: number }
-  /** The controller is another store's, or has another configuration of the group's number: the group serves nothing until the next "open". */
+  /**
+   * The controller belongs to another store, or has a different configuration under the group's configuration number.
+   * The group serves nothing until the next "open".
+   */
   | { readonly kind: "close" };
 
 /** The encoding of requests and commands for the store in a shard. */
 export const shardProtocol = new ServiceProtocol(kvProtocol);
 
-/** The number of a command for a shard; also that of a client's request for a shard. */
+/** The code of a command for a shard, and of a client's request for a shard. */
 export const shardCode = 16;
 const configureCode = 17;
 const installCode = 18;
@@ -127,12 +132,14 @@ const shardHead = [0x83, shardCode] as const;
 /** Reused by all synchronous calls. */
 const sharedWriter = new CborWriter(4096);
 
-/** Returns whether a request or command for a shard begins at `offset`. */
+/** Returns whether a request or command for a shard starts at `offset`. */
 export function isForShardAt(bytes: Uint8Array, offset: number): boolean {
   return bytes[offset] === shardHead[0] && bytes[offset + 1] === shardHead[1];
 }
 
-/** Returns the shard of such a request or command, and where the inner one begins. Throws a CborError. */
+/**
+ * Returns the shard of such a request or command, and the offset of the inner request or command. Throws a CborError.
+ */
 export function shardAt(bytes: Uint8Array, offset: number): { readonly shard: number; readonly begin: number } {
   const reader = new CborReader(bytes, offset + shardHead.length);
   return { shard: shardFrom(reader.unsigned()), begin: reader.offset };
@@ -168,10 +175,10 @@ export function someSourceFrom(cbor: CborValue | undefined): CopySource {
   };
 }
 
-/** Decodes a piece of a copy. Does not copy its bytes. */
-export function pieceFrom(name: CopyName, fields: readonly CborValue[]): CopyChunk {
+/** Decodes a chunk of a copy. Does not copy its bytes. */
+export function chunkFrom(name: CopyName, fields: readonly CborValue[]): CopyChunk {
   const [offset, bytes, isLast] = fields;
-  if (!(bytes instanceof Uint8Array)) throw new ShapeError("a piece of a shard must be bytes");
+  if (!(bytes instanceof Uint8Array)) throw new ShapeError("a chunk of a shard must be bytes");
   return {
     ...name,
     offset: counterFrom(offset, 0, "offset"),
@@ -180,8 +187,8 @@ export function pieceFrom(name: CopyName, fields: readonly CborValue[]): CopyChu
   };
 }
 
-/** Encodes the fields of a piece that follow the name of the copy. */
-export function pieceToCbor({ offset, bytes, isLast }: CopyChunk): readonly CborValue[] {
+/** Encodes the fields of a chunk that follow the name of the copy. */
+export function chunkToCbor({ offset, bytes, isLast }: CopyChunk): readonly CborValue[] {
   return [offset, bytes, isLast];
 }
 
@@ -190,7 +197,7 @@ function adminToCbor(command: Exclude<GroupCommand, ShardCommand>): CborValue {
     case "configure":
       return [command.isScoped ? scopedConfigureCode : configureCode, configurationToCbor(command.configuration)];
     case "install":
-      return [installCode, command.piece.shard, command.piece.frozenAt, ...pieceToCbor(command.piece)];
+      return [installCode, command.chunk.shard, command.chunk.frozenAt, ...chunkToCbor(command.chunk)];
     case "drop":
       return [dropCode, command.shard, command.frozenAt, command.since];
     case "confirmed":
@@ -215,7 +222,7 @@ function adminFromCbor(items: readonly CborValue[]): GroupCommand {
     }
     case installCode: {
       const [, shard, frozenAt, ...fields] = arrayOf(items, 6, "install");
-      return { kind: "install", piece: pieceFrom(copyNameFrom(shard, frozenAt), fields) };
+      return { kind: "install", chunk: chunkFrom(copyNameFrom(shard, frozenAt), fields) };
     }
     case dropCode: {
       const [, shard, frozenAt, since] = arrayOf(items, 4, "drop");

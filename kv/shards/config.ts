@@ -1,9 +1,9 @@
 /**
- * Configurations: which group owns which shards. Pure functions make one configuration from another.
+ * Configurations: which group owns which shards. Pure functions derive each configuration from the previous one.
  *
- * The hash of a key decides its shard, and the configuration decides the shard's group. The number of shards is fixed in the
- * first configuration. A change returns a new configuration with the next number, or why there is none. It is deterministic:
- * groups and shards are processed in the order of their numbers.
+ * The hash of a key determines its shard, and the configuration determines the shard's group. The number of shards is
+ * fixed in the first configuration. A change returns either a new configuration with the next number or the reason why
+ * it was refused. Changes are deterministic: groups and shards are processed in numerical order.
  *
  * After a join, a leave or a rebalance the groups' shares differ by at most one shard, with as few moves as possible: groups
  * that had more shards before keep the extra ones. A move assigns a single shard, even if the shares become uneven; the next
@@ -12,12 +12,12 @@
  * When the last group leaves, its shards have no owner, but the data stays where it was. Such a configuration remembers the
  * last owners, so that a group that joins later can fetch the shards.
  *
- * A group's number is used once. The configuration remembers the cluster id of every group that has ever joined; the id is
- * created with the data directories. So a group that has left may join again, but one with empty directories needs a new
- * number. A group that was given up can never join again.
+ * Group numbers are never reused. The configuration records the cluster id of every group that has ever joined; that id
+ * is created along with the data directories. So a group that has left may rejoin, but a group with empty directories
+ * needs a new number. A group that was given up can never rejoin.
  *
- * The access tokens are in the configuration too. So all groups have the same ones, and a group that may have missed a
- * change does not start serving.
+ * The access tokens are part of the configuration too. So all groups have the same tokens, and a group that may have
+ * missed a change does not start serving.
  *
  * @module
  */
@@ -46,16 +46,18 @@ export const noGroup: GroupId = 0;
 /** The largest number of a group. */
 export const maxGroupId = 2 ** 31;
 
-/** The number of the group that a backup is while its shards move to the groups of a new store; see `shards/client/backup.ts`. */
+/**
+ * The group number under which a backup hands its shards to the groups of a new store; see `shards/client/backup.ts`.
+ */
 export const backupGroup: GroupId = maxGroupId;
 
 /** Default number of shards. */
 export const defaultShardCount = 256;
 
-/** Most shards. */
+/** Maximum number of shards. */
 export const maxShardCount = 4096;
 
-/** Most groups, servers of a group, and characters of a server's address. */
+/** Limits on the number of groups, the servers per group, and the characters in a server's address. */
 const maxGroups = 1024;
 export const maxServersPerGroup = 16;
 export const maxAddressLength = 256;
@@ -70,9 +72,9 @@ export interface Placement {
 
 /** A group that is or was in the configuration. */
 export interface KnownGroup {
-  /** The id of its cluster; empty if its servers were not asked. */
+  /** The id of its cluster; empty if it joined without a check of its servers. */
   readonly clusterId: string;
-  /** The addresses of its servers, those at its leave if it has left. */
+  /** The addresses of its servers; if it has left, those that it had at that time. */
   readonly servers: readonly string[];
   /** The number of the configuration that gave it up; 0 if none did. */
   readonly givenUpAt: number;
@@ -82,7 +84,7 @@ export interface KnownGroup {
 export interface ShardConfiguration extends Placement {
   /** 0 for the first configuration, which has no groups; each change adds 1. */
   readonly number: number;
-  /** Identifies the sharded store, and those that it continues; the same in all its configurations. */
+  /** Identifies the sharded store and the stores that it was restored from. The same in all of its configurations. */
   readonly store: string;
   /** All groups that have ever joined, including those in `groups`. */
   readonly known: Readonly<Record<GroupId, KnownGroup>>;
@@ -104,7 +106,7 @@ export interface ShardCopy {
 export type ShardChange =
   /** A new configuration with the next number. */
   | { readonly kind: "changed"; readonly configuration: ShardConfiguration }
-  /** The configuration already is as requested. */
+  /** The configuration is already as requested. */
   | { readonly kind: "unchanged"; readonly configuration: ShardConfiguration }
   | ShardRefusal;
 
@@ -112,7 +114,7 @@ export type ShardChange =
 export type ShardRefusal =
   /** No group was given, or the configuration has none, or would have none. */
   | { readonly kind: "noGroups" }
-  /** The group has joined already. */
+  /** The group has already joined. */
   | { readonly kind: "alreadyJoined"; readonly group: GroupId }
   /** The group is not in the configuration. */
   | { readonly kind: "unknownGroup"; readonly group: GroupId }
@@ -135,7 +137,7 @@ export type ShardRefusal =
   /** This change of the tokens is impossible. */
   | { readonly kind: "invalidToken"; readonly problem: string };
 
-/** Why controller and groups refuse the commands for tokens that other clusters accept. */
+/** The message with which the controller and the groups refuse the token commands that ordinary clusters accept. */
 export const tokensElsewhere =
   "a sharded store has its tokens in its configuration; use balsa shards token, or ShardTokens";
 
@@ -187,7 +189,7 @@ export function lastGivenUpAt({ known }: Pick<ShardConfiguration, "known">): num
   return Math.max(0, ...Object.values(known).map(({ givenUpAt }) => givenUpAt));
 }
 
-/** Adds groups; `clusterIds` has the ids of their clusters, as far as they are known. */
+/** Adds groups. `clusterIds` holds the ids of their clusters, where known. */
 export function join(
   configuration: ShardConfiguration,
   joining: Groups,
@@ -226,7 +228,7 @@ export function leave(configuration: ShardConfiguration, leaving: readonly Group
 }
 
 /**
- * Gives up a lost group, which may have left before: no group waits for it any more, and its data is never used again.
+ * Gives up a lost group, which may already have left: no group waits for it any more, and its data is never used again.
  * Another group must exist to take its shards.
  */
 export function giveUp(configuration: ShardConfiguration, group: GroupId): ShardChange {
@@ -256,8 +258,8 @@ export function rebalance(configuration: ShardConfiguration): ShardChange {
 }
 
 /**
- * Changes the tokens. Needs a group: the number of a configuration without groups identifies the last copies, so it must not
- * change.
+ * Changes the tokens. Requires at least one group: in a configuration without groups, the configuration number
+ * identifies the last copies of the shards, so it must not change.
  */
 export function changeTokens(configuration: ShardConfiguration, command: TokenCommand): ShardChange {
   if (Object.keys(configuration.groups).length === 0) return { kind: "noGroups" };
@@ -284,10 +286,12 @@ function joinProblem({ groups }: Placement, group: GroupId, servers: readonly st
     };
   }
   const bad = servers.find((server) => server.length === 0 || server.length > maxAddressLength);
-  return bad === undefined ? null : { kind: "invalidGroup", group, problem: `${JSON.stringify(bad)} is no address` };
+  return bad === undefined
+    ? null
+    : { kind: "invalidGroup", group, problem: `${JSON.stringify(bad)} is not an address` };
 }
 
-/** Returns why a group cannot be the former group with its number; null if it can. */
+/** Returns why a group cannot rejoin under a number that was used before; null if it can. */
 function identityProblem({ known }: ShardConfiguration, group: GroupId, clusterId: string): ShardRefusal | null {
   const before = known[group];
   if (before === undefined) return null;
@@ -315,8 +319,8 @@ export function next(
 const maxConfigurationItems = 60_000;
 
 /**
- * Returns why groups could not apply a configuration after `previous`, which is null if it is not known; null if they can. Such a
- * configuration would stop all their servers, or keep them from following the controller.
+ * Returns why the groups could not apply `next` after `previous`, or null if they can. `previous` is null if it is
+ * unknown. An invalid configuration would stop all their servers, or keep them from following the controller.
  */
 export function successorProblem(previous: ShardConfiguration | null, next: ShardConfiguration): string | null {
   const { number, store, shards, groups, abandoned } = next;
@@ -328,7 +332,7 @@ export function successorProblem(previous: ShardConfiguration | null, next: Shar
   if (number === 0) return hasGroups || abandoned !== null ? "configuration 0 must have no groups" : null;
   if (previous === null) return null;
   if (store !== previous.store || shards.length !== previous.shards.length) {
-    return `configuration ${number} is another sharded store's`;
+    return `configuration ${number} belongs to another sharded store`;
   }
   const isValid = hasGroups
     ? abandoned === null && !shards.includes(noGroup)
@@ -352,14 +356,14 @@ function balanced(shards: readonly GroupId[], groups: Groups): readonly GroupId[
   // The groups with the most shards may keep one more than the others. The order is total, so the result is deterministic.
   const byLoad = ids.toSorted((left, right) => (owned.get(right) ?? 0) - (owned.get(left) ?? 0) || left - right);
   const [share, extra] = [Math.floor(shards.length / ids.length), shards.length % ids.length];
-  const room = new Map<GroupId, number>(byLoad.map((group, place) => [group, share + (place < extra ? 1 : 0)]));
+  const capacity = new Map<GroupId, number>(byLoad.map((group, place) => [group, share + (place < extra ? 1 : 0)]));
   const kept = shards.map((group) => {
-    const left = room.get(group) ?? 0;
+    const left = capacity.get(group) ?? 0;
     if (left === 0) return noGroup;
-    room.set(group, left - 1);
+    capacity.set(group, left - 1);
     return group;
   });
-  const free = ids.flatMap((group) => new Array<GroupId>(room.get(group) ?? 0).fill(group));
+  const free = ids.flatMap((group) => new Array<GroupId>(capacity.get(group) ?? 0).fill(group));
   return kept.map((group) => group === noGroup ? free.shift() ?? noGroup : group);
 }
 
@@ -368,11 +372,11 @@ function balanced(shards: readonly GroupId[], groups: Groups): readonly GroupId[
 // ```text
 // configuration = [number, store, shards, groups, tokens, abandoned]
 //   number     unsigned
-//   store      a text that identifies the sharded store; the same in all its configurations
+//   store      a string that identifies the sharded store; the same in all its configurations
 //   shards     an array of group numbers, one for each shard, 0 for none
-//   groups     every group that has ever joined, ascending: [group, [address, …], clusterId, isThere, givenUpAt]
-//                clusterId  a text, empty if it is not known
-//                isThere    whether the group is in the configuration; only then can it own shards
+//   groups     every group that has ever joined, ascending: [group, [address, …], clusterId, isActive, givenUpAt]
+//                clusterId  a string, empty if it is not known
+//                isActive   whether the group is in the configuration; only then can it own shards
 //                givenUpAt  the number of the configuration that gave the group up; 0 for none
 //   tokens     the access tokens, as in a snapshot: [name, hash in hexadecimal, read, write, admin, prefix | null]
 //   abandoned  in a configuration without groups: the last owner of each shard, as in shards; null if there never was one.
@@ -394,9 +398,9 @@ export function configurationFromCbor(cbor: CborValue | undefined): ShardConfigu
   const groups: Record<GroupId, readonly string[]> = {};
   const known: Record<GroupId, KnownGroup> = {};
   for (const row of arrayFrom(rows, "the groups")) {
-    const [group, addresses, clusterId, isThere, givenUpAt] = arrayOf(row, 5, "a group");
+    const [group, addresses, clusterId, isActive, givenUpAt] = arrayOf(row, 5, "a group");
     const [id, servers] = [groupFrom(group), serversFrom(addresses)];
-    if (booleanFrom(isThere, "isThere")) groups[id] = servers;
+    if (booleanFrom(isActive, "isActive")) groups[id] = servers;
     known[id] = {
       servers,
       clusterId: textFrom(clusterId, "a group's cluster id"),
@@ -415,8 +419,8 @@ export function configurationFromCbor(cbor: CborValue | undefined): ShardConfigu
 }
 
 /** Decodes the number of a group. */
-export function groupFrom(cbor: CborValue | undefined, least: GroupId = 1): GroupId {
-  return integerFrom(cbor, least, maxGroupId, "a group's number");
+export function groupFrom(cbor: CborValue | undefined, min: GroupId = 1): GroupId {
+  return integerFrom(cbor, min, maxGroupId, "a group's number");
 }
 
 /** Decodes the addresses of servers. */

@@ -11,7 +11,7 @@ import { RpcClient } from "../../raft/wire/rpc_client.ts";
 interface ConnectionsOptions {
   readonly network: Network;
   readonly clock: Clock;
-  /** Timeout of connecting, including the handshake, in milliseconds. */
+  /** Timeout for connecting, including the handshake, in milliseconds. */
   readonly connectTimeoutMs: number;
   /** The access token for all servers; none by default. */
   readonly token?: string | undefined;
@@ -23,7 +23,7 @@ interface ConnectionsOptions {
 export interface SharedConnection {
   /** The server's address. */
   readonly address: string;
-  /** Sends requests. Closing it ends the calls of all callers. */
+  /** Sends requests. Closing it fails the calls of all callers. */
   readonly client: RpcClient;
   /** When the last message arrived, in monotonic milliseconds. */
   lastHeardMs: number;
@@ -37,11 +37,14 @@ interface Destination {
   readonly address: string;
   /** The group's cluster name; the server must belong to it. */
   readonly clusterName: string;
-  /** The id of the group's cluster; the server must belong to that cluster, or to one that continues it. Any if empty or omitted. */
+  /**
+   * The id of the group's cluster. The server must belong to that cluster or to a successor of it. Not checked if empty
+   * or omitted.
+   */
   readonly clusterId?: string | undefined;
 }
 
-/** A request, or what makes it for a server of a version; see `raft/core/version.ts`. */
+/** A request, or a function that builds it for the server's version; see `raft/core/version.ts`. */
 export type RequestFor = CborValue | ((version: number) => CborValue);
 
 /** Opens connections, and shares them. */
@@ -56,15 +59,18 @@ export class Connections {
     this.#options = options;
   }
 
-  /** Returns the connection to a server; opens one if there is none. Rejects if that fails, or the server is of another cluster. */
+  /**
+   * Returns the connection to a server, opening it if necessary. Rejects if that fails or the server belongs to another
+   * cluster.
+   */
   async open(destination: Destination): Promise<SharedConnection> {
     const connection = await this.#shared(destination);
     const { address, clusterId: expected = "" } = destination;
     const { clusterId, origin } = connection.client.server;
     if (expected === "" || clusterId === expected || origin?.formerIds.includes(expected)) return connection;
-    // The id is that of the handshake, and the server may yet join the cluster.
+    // The id comes from the handshake. The server may still join the cluster, so reconnect next time.
     if (clusterId === "") connection.client.close("the server is in no cluster yet");
-    const found = clusterId === "" ? "is in no cluster yet" : "belongs to another group of that number";
+    const found = clusterId === "" ? "is in no cluster yet" : "belongs to another group with the same number";
     throw new Error(`${address} ${found}`);
   }
 
@@ -82,7 +88,7 @@ export class Connections {
     return opening;
   }
 
-  /** Sends a request to a server, which may depend on its version; returns null if there is no answer in time. */
+  /** Sends a request, which may depend on the server's version. Returns null if there is no reply in time. */
   async ask(destination: Destination, request: RequestFor, timeoutMs: number): Promise<CborValue | null> {
     const { clock } = this.#options;
     let connection: SharedConnection;
@@ -96,12 +102,12 @@ export class Connections {
     return await new Promise((resolve) => {
       const sentAtMs = clock.monotonicMs();
       const timer: Timer = clock.after(timeoutMs, () => {
-        giveUp();
+        cancel();
         resolve(null);
         // Close the connection if no message has arrived on it meanwhile.
         if (connection.lastHeardMs < sentAtMs) client.close(`no answer for ${timeoutMs} ms`);
       });
-      const giveUp = client.call(body, (outcome) => {
+      const cancel = client.call(body, (outcome) => {
         timer.cancel();
         connection.lastHeardMs = clock.monotonicMs();
         resolve(outcome.kind === "reply" ? outcome.body : null);

@@ -1,18 +1,18 @@
 /**
- * The protocol of a sharded store. This page, `kv/protocol.ts` and those it refers to are enough to write a client in any
- * language. A group has the protocol of a cluster, but each request names a shard.
+ * The protocol of a sharded store. This comment, `kv/protocol.ts` and the files that it refers to are enough to write a
+ * client in any language. A group speaks the protocol of a cluster, except that each request names a shard.
  *
  * **Clusters.** The controller is the cluster `shard-controller`, group 7 is the cluster `shard-group-7`. A client sends the
  * name in the handshake, so that a server of another cluster at the same address refuses it.
  *
  * **The owners of the shards** are in configurations, which the controller stores under ordinary keys. The value of the key
- * `shards/latest` is the number of the newest one, a text in decimal digits; the key is missing while there is no sharded
+ * `shards/latest` is the number of the newest one, as a decimal string; the key is missing while there is no sharded
  * store. The value of the key `shards/NUMBER` is a byte string with one CBOR item:
  *
  * ```text
  * configuration = [number, store, [owner, …], [group, …], tokens, abandoned]
  *   owner  the number of the group that owns this shard, 0 for none; shards are numbered from 0
- *   group  [number, [address, …], clusterId, isThere, givenUpAt]: the addresses of its servers, HOST:PORT
+ *   group  [number, [address, …], clusterId, isActive, givenUpAt]: the addresses of its servers, HOST:PORT
  * ```
  *
  * A client needs only these parts; `config.ts` describes the rest. A configuration never changes, and all have
@@ -29,7 +29,7 @@
  * the newest configuration, and send the same bytes to the shard's owner. That group may still be fetching the shard, and
  * then answers 9 too. Sessions and leases belong to a shard and move with it: open a session at each shard that you write
  * to, and keep using it with its serial numbers wherever the shard is. The index in an answer grows by one with each command
- * that the shard executes, in any group; it begins at a large number. All of these are valid in one store only: see
+ * that the shard executes, in any group; it starts at a large number. All of these are valid in one store only: see
  * `store_identity.ts` for what a client must do when `store` changes.
  *
  * **A watch** continues at the new owner with the same index. First ask the former owner until it answers 9: the new owner
@@ -40,11 +40,11 @@
  * ```text
  * request = [16, shard, request]               for one shard; the inner request as for a cluster
  *         | [3]                                status, as for a cluster
- *         | [21, shard, source, offset, by]    fetch: a piece of the copy that this group has kept since it lost the shard, for
- *                                              group `by`; servers of version 5 and less expect no `by`
+ *         | [21, shard, source, offset, by]    fetch: a chunk of the copy that this group has kept since it lost the shard, for
+ *                                              group `by`; servers of version 5 and earlier expect no `by`
  *         | [19, shard, source]                drop: the requesting group has that copy
  *         | [22]                               groupStatus
- *         | [23, view]                         view: a snapshot of the group (`shards/machine/snapshot.ts`), piece by piece as a cluster's
+ *         | [23, view]                         view: a snapshot of the group (`shards/machine/snapshot.ts`), in chunks as for a cluster
  *
  * source = [group, frozenAt, since]            the copy of the shard that configuration frozenAt has taken from the group
  *
@@ -59,22 +59,22 @@
  *
  * Clients need the first two; groups send each other the next three; the last one is for backups.
  *
- * A server refuses a source with another group than its own. `since` is the number of the configuration that tells the
- * requesting group to fetch that copy; the group with the copy must have that configuration too. Any of its servers that has
- * it answers a fetch, since a copy never changes. Fetch a copy from offset 0, each piece from the end of the last one; all
- * servers return the same bytes.
+ * A server refuses a source that names a group other than its own. `since` is the number of the configuration that
+ * requires the requesting group to fetch that copy; the group with the copy must have applied that configuration too.
+ * Any of its servers that has done so can answer a fetch, because a copy never changes. Fetch a copy from offset 0, and
+ * each chunk from the end of the previous one; all servers return the same bytes.
  *
  * @module
  */
 import type { Operation } from "../operations/mod.ts";
 import type { KvQuery } from "../operations/queries.ts";
 import {
+  chunkFrom,
+  chunkToCbor,
   type CopyChunk,
   copyNameFrom,
   type CopySource,
   isForShardAt,
-  pieceFrom,
-  pieceToCbor,
   shardAt,
   shardCode,
   shardFrom,
@@ -100,7 +100,7 @@ import { type BodyReading, type BodyWriter, readAnyBody } from "../../raft/wire/
 export type GroupRequest =
   /** A request for the store in one shard. */
   | { readonly kind: "shard"; readonly shard: number; readonly request: ServiceRequest<Operation, KvQuery> }
-  /** Requests a piece of a lost shard. */
+  /** Requests a chunk of a lost shard. */
   | {
     readonly kind: "fetch";
     readonly shard: number;
@@ -113,7 +113,7 @@ export type GroupRequest =
   | { readonly kind: "drop"; readonly shard: number; readonly source: CopySource }
   /** Requests the group's status. */
   | { readonly kind: "groupStatus" }
-  /** Requests a piece of a view of the whole group; see `raft/service/views.ts`. */
+  /** Requests a chunk of a view of the whole group; see `raft/service/views.ts`. */
   | { readonly kind: "view"; readonly view: number }
   /** Requests the server's status. */
   | { readonly kind: "status" }
@@ -121,8 +121,8 @@ export type GroupRequest =
   | { readonly kind: "badRequest"; readonly problem: string };
 
 /** The reasons why a copy is not sent. */
-const copyObstacles = [
-  /** The group does not have the configuration yet that makes the copy or tells who fetches it. */
+const copyFailures = [
+  /** The group has not yet applied the configuration that creates the copy or determines who fetches it. */
   "behind",
   /** The group is still fetching the shard itself. */
   "coming",
@@ -135,17 +135,17 @@ const copyObstacles = [
 ] as const;
 
 /** Why a copy is not sent. */
-export type CopyFailure = typeof copyObstacles[number];
+export type CopyFailure = typeof copyFailures[number];
 
 /** The status of a shard on a server. */
 export interface ShardStatus {
   /** The shard. */
   readonly shard: number;
-  /** "serving", "gaining" (still fetched) or "lost" (kept until the new owner has it). */
+  /** "serving", "gaining" (still being fetched) or "lost" (kept until the new owner has it). */
   readonly state: string;
-  /** Number of keys; 0 for a shard that is still fetched. */
+  /** Number of keys; 0 for a shard that is still being fetched. */
   readonly keys: number;
-  /** Bytes of keys and values; for a shard that is still fetched, the bytes that have arrived. */
+  /** Bytes of keys and values; for a shard that is still being fetched, the bytes that have arrived. */
   readonly bytes: number;
   /** The former owner of a gained shard, the next owner of a lost one; 0 for none. */
   readonly peer: GroupId;
@@ -153,7 +153,7 @@ export interface ShardStatus {
   readonly frozenAt: number;
 }
 
-/** The status of a group, as one of its servers knows it. */
+/** The status of a group, as seen by one of its servers. */
 export interface GroupStatus {
   /** The group. */
   readonly group: GroupId;
@@ -257,16 +257,16 @@ export function forShard(shard: number, request: CborValue | BodyWriter): BodyWr
   };
 }
 
-/** The first version whose servers understand who fetches a copy; see `raft/core/version.ts`. */
-const namedSince = 6;
+/** The first version whose servers accept the `by` field of a fetch; see `raft/core/version.ts`. */
+const fetchRequesterSince = 6;
 
-/** Encodes the request of group `by` for a piece, for a server of that version. */
+/** Encodes the fetch request of group `by` for a server of the given version. */
 export function fetchToCbor(
   { shard, source, offset, by }: Omit<Extract<GroupRequest, { readonly kind: "fetch" }>, "kind">,
   version: number,
 ): CborValue {
   const request = [fetchCode, shard, sourceToCbor(source), offset];
-  return by === null || version < namedSince ? request : [...request, by];
+  return by === null || version < fetchRequesterSince ? request : [...request, by];
 }
 
 /** Encodes the request to drop a copy. */
@@ -277,14 +277,14 @@ export function dropToCbor(shard: number, source: CopySource): CborValue {
 /** The request for a group's status. */
 export const groupStatusRequest: CborValue = [groupStatusCode];
 
-/** Returns the request for the next piece of a view of the group; 0 for a new view. */
+/** Returns the request for the next chunk of a view of the group; 0 for a new view. */
 export function groupViewRequest(view: number): CborValue {
   return [viewCode, view];
 }
 
 /** Returns the reply to a fetch. */
-export function chunkReply(piece: CopyChunk): CborValue {
-  return [0, piece.frozenAt, ...pieceToCbor(piece)];
+export function chunkReply(chunk: CopyChunk): CborValue {
+  return [0, chunk.frozenAt, ...chunkToCbor(chunk)];
 }
 
 /** Returns the reply to a fetch of a copy that is not sent. */
@@ -292,13 +292,13 @@ export function notGivenReply(reason: CopyFailure): CborValue {
   return [notGivenCode, reason];
 }
 
-/** Decodes the reply to a fetch of `shard`: the piece, or why there is none; null for any other reply. */
+/** Decodes the reply to a fetch of `shard`: the chunk, or why there is none; null for any other reply. */
 export function chunkFromReply(shard: number, reply: CborValue): CopyChunk | CopyFailure | null {
   const items = arrayFrom(reply, "a reply");
-  if (items[0] === notGivenCode) return copyObstacles.find((reason) => reason === items[1]) ?? null;
+  if (items[0] === notGivenCode) return copyFailures.find((reason) => reason === items[1]) ?? null;
   if (items[0] !== 0) return null;
-  const [, frozenAt, ...fields] = arrayOf(items, 5, "a piece");
-  return pieceFrom(copyNameFrom(shard, frozenAt), fields);
+  const [, frozenAt, ...fields] = arrayOf(items, 5, "a chunk");
+  return chunkFrom(copyNameFrom(shard, frozenAt), fields);
 }
 
 /** Returns whether a reply means success. */
@@ -309,7 +309,10 @@ export function isDone(reply: CborValue): boolean {
 /** Maximum rows of a status: each is an array of six items, and the rest of the reply needs a few. */
 const maxStatusRows = Math.floor(maxItems / 7) - 8;
 
-/** A group may keep several copies of each shard. If they are too many for a reply, the oldest are left out. */
+/**
+ * Returns the rows that fit in a reply. A group may keep several copies of each shard; the oldest copies are omitted
+ * first.
+ */
 function fittingRows(shards: readonly ShardStatus[]): readonly ShardStatus[] {
   if (shards.length <= maxStatusRows) return shards;
   const copies = shards.filter(({ state }) => state === "lost").sort((left, right) => left.frozenAt - right.frozenAt);
@@ -333,8 +336,8 @@ export function groupStatusFromReply(reply: CborValue): GroupStatus {
   const [code, status] = arrayOf(reply, 2, "a reply");
   if (code !== 0) throw new ShapeError(`the server answered ${shown(code)}`);
   const items = arrayOf(status, 12, "a group's status");
-  const [group, id, clusterId, store, role, isServing, problem, ...figures] = items;
-  const [number, obligations, logBytes, snapshotBytes, shards] = figures;
+  const [group, id, clusterId, store, role, isServing, problem, ...numbers] = items;
+  const [number, obligations, logBytes, snapshotBytes, shards] = numbers;
   return {
     group: groupFrom(group),
     id: textFrom(id, "id"),

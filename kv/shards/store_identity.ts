@@ -1,39 +1,40 @@
 /**
  * The identity of a sharded store, and the scope of the numbers that it issues.
  *
- * Two stores meet when one is rebuilt at the addresses of another, or restored while the other still runs. Group numbers,
- * configuration numbers, the names of copies, sessions, fencing tokens, lease ids and watch positions mean something in one
- * store only. The invariants:
+ * Two stores can be confused when one is rebuilt at the addresses of another, or is restored while the original is
+ * still running. Group numbers, configuration numbers, the names of copies, sessions, fencing tokens, lease ids and
+ * watch positions are meaningful in one store only. A store *continues* another if it was restored from that store's
+ * backup. The invariants:
  *
- * 1. **A group follows one store.** If its controller's addresses lead to another store, it stops serving and reports why. It
- *    serves again when its own controller is back. A controller that is unreachable, empty or restored changes nothing
- *    (`configuration_watch.ts`).
- * 2. **A group is identified by its cluster id**, not by its number and address. Clients and other groups send nothing to a
- *    server of another cluster than the configuration names (`connections.ts`).
- * 3. **A restored store names the stores that it continues.** A client that reaches several related stores uses the one that was
- *    restored last, and never goes back (`controller_choice.ts`).
- * 4. **Two stores do not issue the same number.** A new shard, and a restored one, begins at a sequence number that grows with the
- *    wall clock. This protects clients that do not compare stores. It assumes that the clock has not gone back, and that the
- *    earlier shard averaged fewer commands than {@link numbersPerMs} allows; otherwise a collision still takes two clients with
- *    exactly the same number.
- * 5. **A client carries state only into a store that continues its own**, where the sessions, locks and leases of the backup
- *    exist. In any other store it starts afresh (`shards/client/clerk.ts`).
+ * 1. **A group follows one store.** If its controller's addresses lead to another store, it stops serving and reports
+ *    why. It resumes when its own controller is back. A controller that is unreachable, empty or restored changes
+ *    nothing (`shards/server/configuration_watch.ts`).
+ * 2. **A group is identified by its cluster id**, not by its number and address. Clients and other groups send nothing
+ *    to a server whose cluster differs from the one in the configuration (`connections.ts`).
+ * 3. **A restored store names the stores that it continues.** A client that reaches several related stores uses the one
+ *    that was restored last, and never goes back (`shards/client/controller_choice.ts`).
+ * 4. **Two stores do not issue the same number.** A new or restored shard starts at a sequence number that grows with
+ *    the wall clock. This protects clients that do not compare stores. It assumes that the clock has not gone
+ *    backwards, and that the earlier shard averaged fewer commands than {@link numbersPerMs} allows. Even otherwise, a
+ *    collision requires two clients with exactly the same number.
+ * 5. **A client carries state only into a store that continues its own**, where the sessions, locks and leases of the
+ *    backup exist. In any other store it discards its state (`shards/client/clerk.ts`).
  *
- * Earlier releases treat a store's id as an opaque string, so the lineage is a part of it:
+ * Earlier releases treat a store's id as an opaque string, so the lineage is encoded in it:
  *
  * ```text
  * store = name *("<" name)       its own name, then those of the stores that it continues, newest first
- * name  = random ["@" timeMs]    when the store began, since the Unix epoch; earlier releases omit it
+ * name  = random ["@" timeMs]    when the store was created, since the Unix epoch; earlier releases omit it
  * ```
  *
  * @module
  */
 import type { Clock, Random } from "../../raft/ports/clock.ts";
 
-/** Maximum number of former stores in an id, which is a part of every configuration. */
+/** Maximum number of former stores in an id, which is part of every configuration. */
 const maxFormerStores = 16;
 
-/** Returns the id of a new store; `former` is the id of the store whose backup it begins with. */
+/** Returns the id of a new store. `former` is the id of the store whose backup it is restored from. */
 export function newStoreId(
   { clock, random }: { readonly clock: Clock; readonly random: Random },
   former?: string,
@@ -52,7 +53,7 @@ export function storeNameOf(store: string): string {
   return namesIn(store)[0] ?? "";
 }
 
-/** Returns when a store began, in milliseconds since the Unix epoch; null if its id does not say. */
+/** Returns when a store was created, in milliseconds since the Unix epoch; null if its id has no timestamp. */
 export function startTimeOf(store: string): number | null {
   const digits = /@(\d{1,15})$/.exec(storeNameOf(store))?.[1];
   return digits === undefined ? null : Number(digits);
@@ -63,7 +64,7 @@ export function continues(store: string, former: string): boolean {
   return namesIn(store).includes(storeNameOf(former), 1);
 }
 
-/** Returns whether clients must prefer `store` to `other`: it continues that one, or was restored later from a common ancestor. */
+/** Returns whether clients must prefer `store` to `other`: it continues `other`, or was restored later from a common ancestor. */
 export function supersedes(store: string, other: string): boolean {
   if (continues(store, other)) return true;
   const otherNames = namesIn(other);
@@ -74,7 +75,7 @@ export function supersedes(store: string, other: string): boolean {
 
 // Sequence numbers. The formulas are replicated: they must never change.
 
-/** The first cluster version in which a new shard begins at {@link firstShardSequence}; see `raft/core/version.ts`. */
+/** The first cluster version in which a new shard starts at {@link firstShardSequence}; see `raft/core/version.ts`. */
 export const scopedShardsSince = 7;
 
 /** 2020-01-01T00:00:00Z. */
@@ -84,12 +85,12 @@ const epochMs = 1_577_836_800_000;
 const periodMs = 2 ** 41;
 const agePeriodMs = 2 ** 37;
 
-/** The minimum that a restored shard skips, whatever the clocks say. */
+/** The minimum count of numbers that a restored shard skips, regardless of the clocks. */
 const minRestoreSkip = 2 ** 38;
 
 /**
  * Returns how many numbers a shard gets for each millisecond. The index of a page is the sum over all shards and must stay below
- * 2^53, so the shards share 4096. With at most 16, `HostedShard.skipNumbers` stays ahead.
+ * 2^53, so all shards share 4096 numbers. The cap of 16 ensures that `HostedShard.skipNumbers` skips past all of them.
  */
 function numbersPerMs(shardCount: number): number {
   return Math.max(1, Math.min(16, Math.floor(4096 / shardCount)));
@@ -99,15 +100,15 @@ function modulo(timeMs: number, period: number): number {
   return (Math.floor(timeMs) % period + period) % period;
 }
 
-/** Returns the sequence number with which a new shard begins. */
+/** Returns the sequence number at which a new shard starts. */
 export function firstShardSequence(shardCount: number, clusterTimeMs: number): number {
   return numbersPerMs(shardCount) * modulo(Math.max(0, clusterTimeMs - epochMs), periodMs);
 }
 
 /**
- * Returns the sequence number with which a shard continues when a backup of that time is restored into `store`: above that of
- * a new shard, too. It depends on the store's id and not on the present time, because an interrupted restore must offer the same
- * bytes again.
+ * Returns the sequence number at which a shard resumes when a backup taken at `backupTimeMs` is restored into `store`.
+ * It is also above the first number of a new shard. It depends on the store's id rather than the current time, because
+ * an interrupted restore must serve the same bytes again.
  */
 export function restoredSequence(store: string, shardCount: number, sequence: number, backupTimeMs: number): number {
   const startMs = startTimeOf(store) ?? backupTimeMs;

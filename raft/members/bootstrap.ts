@@ -1,25 +1,26 @@
 /**
- * Founding: nodes started with the same `--peers` become a cluster. All of them must take part in this one decision.
- * Afterwards a majority is enough.
+ * Cluster bootstrap: nodes started with the same `--peers` form a new cluster. This one decision requires all of them;
+ * afterwards a majority is enough. The node that coordinates it is the *founder*, and the proposed initial
+ * configuration is the *draft*.
  *
  * ```text
- * a  The founder is the first node by name. It writes a new round, then requests from all others a promise to reject earlier
- *    rounds.
- * b  A node promises if it is in no cluster, if its own --peers have the same names and its address for the founder leads to
- *    that very directory, and if it has not promised a later round. It writes the round, then replies with its draft, if any.
- * c  Once all have promised, the founder takes the draft of the latest round. If there is none, it makes one: a new cluster
- *    id, and all member ids.
- * d  All others write the draft, unless they have promised a later round. The founder writes it last.
- * e  The cluster is founded. The log of each member begins with the same entry 1 of term 1: the draft's configuration.
+ * a  The founder is the first node by name. It persists a new round, then asks all others to promise to reject earlier rounds.
+ * b  A node promises if it is in no cluster, its own --peers have the same names, its address for the founder leads to the
+ *    founder's directory, and it has not promised a later round. It persists the round, then replies with its draft, if any.
+ * c  Once all have promised, the founder adopts the draft of the latest round. If there is none, it creates one with a new
+ *    cluster id and all member ids.
+ * d  All others persist the draft, unless they have promised a later round. The founder persists it last.
+ * e  The cluster exists. Every member's log starts with the same entry 1 of term 1: the draft's configuration.
  * ```
  *
- * All must answer, and promises are written, because otherwise two processes that both run as n1 could found two clusters. The
- * draft has all member ids, because a cluster of one would acknowledge on one disk. Without rounds, a disk lost between c and
- * e would block the founding for ever. A founder that has lost its disk completes the draft that it finds, which does not
- * contain its new id. It then replaces its former directory like any empty directory.
+ * All nodes must answer, and promises must be durable, because otherwise two processes that both run as n1 could create
+ * two clusters. The draft lists all member ids, because a cluster that started with the founder alone would acknowledge
+ * writes on a single disk. Without rounds, a disk lost between c and e would block the bootstrap forever. A founder
+ * that has lost its disk completes the draft that it finds, which does not contain its new id. It then replaces its
+ * former directory like any other empty directory.
  *
- * A crash leaves a promise or a draft, and the next round continues from there. If most members of a draft have lost their
- * disks, the operator must decide: see {@link Bootstrap.attempt}.
+ * A crash leaves a promise or a draft behind, and the next round continues from there. If half or more of a draft's
+ * members have lost their disks, the operator must decide: see {@link Bootstrap.attempt}.
  *
  * @module
  */
@@ -30,7 +31,7 @@ import type { MemberReply, MemberRequest, NodeClient, Refused } from "./protocol
 import type { Random } from "../ports/clock.ts";
 import type { Draft, Meta, MetaFile, Round } from "../storage/meta.ts";
 
-/** One node's part in the founding of its cluster. */
+/** One node's part in bootstrapping its cluster. */
 export class Bootstrap {
   readonly #cluster: KnownCluster;
 
@@ -48,9 +49,9 @@ export class Bootstrap {
     if (!leadsToFounder) return refused(`its --peers do not lead to ${round.founder}`);
     let answer: MemberReply = refused("");
     await file.update((meta) => {
-      const obstacle = obstacleTo(meta, round);
-      if (obstacle !== null) {
-        answer = obstacle;
+      const refusal = refusalOf(meta, round);
+      if (refusal !== null) {
+        answer = refusal;
         return null;
       }
       answer = { kind: "promised", draft: meta.draft, address: address() };
@@ -67,9 +68,9 @@ export class Bootstrap {
     }
     let answer: MemberReply = refused("");
     await this.#cluster.options.meta.update((meta) => {
-      const obstacle = obstacleTo(meta, draft.round);
-      if (obstacle !== null) {
-        answer = obstacle;
+      const refusal = refusalOf(meta, draft.round);
+      if (refusal !== null) {
+        answer = refusal;
         return null;
       }
       answer = { kind: "done" };
@@ -79,12 +80,12 @@ export class Bootstrap {
   }
 
   /**
-   * Steps a to d, on the founder. `others` are all other nodes. Returns the id of the founded cluster, or why there is none
-   * yet. Step e follows on each node: {@link enterFounded}.
+   * Runs steps a to d on the founder. `others` are all other nodes. Returns the id of the new cluster, or why the
+   * attempt failed. Step e follows on each node: {@link enterBootstrapped}.
    */
   async attempt(
     others: readonly NodeClient[],
-  ): Promise<{ readonly clusterId: string } | { readonly obstacle: string }> {
+  ): Promise<{ readonly clusterId: string } | { readonly failure: string }> {
     const { id: self, names, options: { meta: file, address, random, version } } = this.#cluster;
     let round: Round = { number: 1, founder: self };
     await file.update(({ promised }) => {
@@ -105,43 +106,43 @@ export class Bootstrap {
         round,
         clusterId: mintClusterId(random),
         configuration: simpleConfiguration([...addresses.keys()], [], {
-          ...{ addresses, formerAddresses: [] },
+          addresses,
+          formerAddresses: [],
           version: Math.min(version, ...others.map(({ hello }) => hello.version)),
         }),
       };
     const { voters } = draft.configuration;
     const lost = voters.filter((id) => !addresses.has(id));
     if (2 * lost.length >= voters.length) {
+      const intact = voters.filter((id) => !lost.includes(id)).map(nameOf).join(", ");
       return {
-        obstacle:
-          `the cluster was founded before, and ${lost.map(nameOf).join(" and ")} have lost their disks since. If ` +
-          `${
-            voters.filter((id) => !lost.includes(id)).map(nameOf).join(", ")
-          } never served, start all with empty directories`,
+        failure:
+          `the cluster was bootstrapped before, and ${lost.map(nameOf).join(" and ")} have since lost their disks. ` +
+          `If ${intact} never served, start all nodes with empty directories`,
       };
     }
     const held = await Promise.all(others.map((node) => requestOrRefusal(node, { kind: "hold", draft })));
     const failed = held.findIndex(({ kind }) => kind !== "done");
     if (failed >= 0) return await this.#refusedBy(others[failed]?.hello.nodeId ?? "", held[failed]);
     const own = await this.hold({ kind: "hold", draft });
-    return own.kind === "done" ? { clusterId: draft.clusterId } : { obstacle: "a later attempt is in progress" };
+    return own.kind === "done" ? { clusterId: draft.clusterId } : { failure: "a later attempt is in progress" };
   }
 
-  async #refusedBy(id: NodeId, answer: MemberReply | undefined): Promise<{ readonly obstacle: string }> {
+  async #refusedBy(id: NodeId, answer: MemberReply | undefined): Promise<{ readonly failure: string }> {
     const refusal = answer?.kind === "refused" ? answer : refused("it sent an unexpected reply");
     // The next round must be later than all promised ones.
     await this.#cluster.options.meta.update(({ promised, memberId }) =>
       refusal.round > (promised?.number ?? 0) ? { promised: { number: refusal.round, founder: memberId } } : null
     );
-    return { obstacle: `${nameOf(id)} refuses: ${refusal.reason}` };
+    return { failure: `${nameOf(id)} refuses: ${refusal.reason}` };
   }
 }
 
 /**
- * Step e: the directory enters the cluster if its draft contains it, regardless of the node's present flags. Returns whether it
- * is in that cluster now.
+ * Step e: the directory enters the cluster if its draft lists it as a voter, regardless of the node's current flags.
+ * Returns whether the directory is now in that cluster.
  */
-export async function enterFounded(file: MetaFile, clusterId: string): Promise<boolean> {
+export async function enterBootstrapped(file: MetaFile, clusterId: string): Promise<boolean> {
   await file.update(({ memberId, clusterId: current, draft }) => {
     const isNamed = draft?.clusterId === clusterId && draft.configuration.voters.includes(memberId);
     if (!isNamed || current !== "") return null;
@@ -150,7 +151,7 @@ export async function enterFounded(file: MetaFile, clusterId: string): Promise<b
   return file.meta.clusterId === clusterId;
 }
 
-/** Returns the first entry in the log of each founding member. */
+/** Returns the first entry in the log of each initial member. */
 export function firstEntryOf({ configuration }: Draft): ConfigurationEntry {
   return { kind: "configuration", index: 1, term: 1, clusterTimeMs: 0, configuration };
 }
@@ -164,8 +165,8 @@ function compareRounds(one: Round, other: Round): number {
   return one.number - other.number || (one.founder < other.founder ? -1 : one.founder > other.founder ? 1 : 0);
 }
 
-function obstacleTo({ clusterId, promised }: Meta, round: Round): MemberReply | null {
-  if (clusterId !== "") return refused(`it is in cluster ${clusterId} already`);
+function refusalOf({ clusterId, promised }: Meta, round: Round): MemberReply | null {
+  if (clusterId !== "") return refused(`it is already in cluster ${clusterId}`);
   if (promised === null || compareRounds(round, promised) >= 0) return null;
   return refused("a later attempt is in progress", promised.number);
 }

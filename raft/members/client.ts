@@ -30,7 +30,7 @@ export interface Member {
   readonly id: string;
 }
 
-/** The members of a cluster, as known by the leader. */
+/** The members of a cluster, as seen by the leader. */
 export interface MemberList {
   /** The cluster's name. */
   readonly clusterName: string;
@@ -48,30 +48,30 @@ export interface MembersClientOptions {
   readonly network?: Network;
   /** Certificate files, for a cluster with TLS. */
   readonly tls?: TlsOptions | undefined;
-  /** Time; the machine's clock by default. */
+  /** The clock; the system clock by default. */
   readonly clock?: Clock;
-  /** Grants the operator's permissions; see `TokensClient`. */
+  /** An access token that grants operator permissions; see `TokensClient`. */
   readonly token?: string | undefined;
   /** The cluster's name; any by default. */
   readonly clusterName?: string;
   /** Timeout of a call in milliseconds; 60,000 by default. */
   readonly timeoutMs?: number;
-  /** Cancels calls. A requested change may still be made. */
+  /** Cancels calls. A change that was already requested may still take effect. */
   readonly signal?: AbortSignal;
-  /** Receives the progress of a change, as text. */
+  /** Receives progress messages during a change. */
   readonly onProgress?: (text: string) => void;
-  /** Receives why a call has to wait, after each failed attempt, as text. */
+  /** Called after each failed attempt with the reason why the call has to wait. */
   readonly onWaiting?: (problem: string) => void;
 }
 
-/** A change of members was not made, or no node could be reached. The message says why and what to do. */
+/** A membership change failed, or no node could be reached. The message gives the reason and the next step. */
 export class MembersError extends Error {
   /** The class name, for logs. */
   override readonly name = "MembersError";
   /** "unknown": the change may have been made, or may still be. */
   readonly outcome: "notDone" | "unknown";
 
-  /** Made by a {@link MembersClient}. */
+  /** Called by {@link MembersClient}. */
   constructor(message: string, outcome: MembersError["outcome"] = "notDone") {
     super(message);
     this.outcome = outcome;
@@ -81,11 +81,11 @@ export class MembersError extends Error {
 /** Timeout for reaching one node, and the interval for checking a change in progress, in milliseconds. */
 const askTimeoutMs = 1_000;
 const pollMs = 50;
-/** Least interval between two reports on the same step of a change, in milliseconds. */
-const remarkMs = 1_000;
+/** Minimum interval between two reports on the same step of a change, in milliseconds. */
+const reportIntervalMs = 1_000;
 
-/** The steps of a change, in order. It returns to "none" if the leader is lost before it is committed. */
-const steps = { none: 0, begun: 1, learner: 2, caughtUp: 3, done: 4 } as const;
+/** The steps of a change, in order. A change falls back to "none" if the leader fails before it is committed. */
+const steps = { none: 0, started: 1, learner: 2, caughtUp: 3, done: 4 } as const;
 
 /** The progress of a change. */
 interface Progress {
@@ -115,7 +115,7 @@ export class MembersClient {
   /** Addresses to try, the last leader's first. */
   #addresses: readonly string[];
 
-  /** `addresses` are nodes of the cluster, `HOST:PORT`, at least one. The client dials at the first call. */
+  /** `addresses` are nodes of the cluster, `HOST:PORT`, at least one. The client connects on the first call. */
   constructor(addresses: readonly string[], options: MembersClientOptions = {}) {
     expectAddresses(addresses);
     const { network = realNetwork, clock = realClock, tls } = options;
@@ -123,9 +123,9 @@ export class MembersClient {
     this.#options = { ...options, clock, network: networkWith(tls, network) };
   }
 
-  /** Returns the members, as known by the leader. They include a change that is not committed yet. */
+  /** Returns the members, as seen by the leader. The list reflects a change that is not committed yet. */
   async list(): Promise<MemberList> {
-    return await this.#until("list the members", async (node) => listOf(node, await node.about()));
+    return await this.#retryAtLeader("list the members", async (node) => listOf(node, await node.about()));
   }
 
   /** Adds the new node that runs at `address`. Resolves when it is a voter in a committed configuration. */
@@ -139,8 +139,8 @@ export class MembersClient {
   }
 
   /**
-   * Changes a member's address. The node there has the member's directory, or an empty one, which then replaces the member.
-   * Resolves when it is a voter in a committed configuration.
+   * Changes a member's address. The node at that address must have the member's directory, or an empty one, which then
+   * replaces the member. Resolves when the node is a voter in a committed configuration.
    */
   async move(name: string, address: string): Promise<void> {
     await this.#change({ action: "move", name, address });
@@ -149,7 +149,7 @@ export class MembersClient {
   /** Transfers leadership to a member, by default to any other voter. */
   async lead(name = ""): Promise<void> {
     const attempt = `transfer leadership${name === "" ? "" : ` to ${name}`}`;
-    await this.#until(attempt, async (node) => {
+    await this.#retryAtLeader(attempt, async (node) => {
       const answer = await node.request({ kind: "change", change: { action: "lead", name, address: "" } });
       if (answer.kind !== "done") throw errorOf(attempt, answer);
       return true;
@@ -158,47 +158,50 @@ export class MembersClient {
 
   async #change(change: MemberChange): Promise<void> {
     const attempt = `${change.action} ${change.name}`;
-    const tell = this.#teller();
-    let mayHaveBegun = false;
-    await this.#until(attempt, async (node) => {
+    const report = this.#progressReporter();
+    let mayHaveStarted = false;
+    await this.#retryAtLeader(attempt, async (node) => {
       const progress = await progressAt(node, change);
-      if (mayHaveBegun && progress.step !== steps.none) {
-        tell(progress);
+      if (mayHaveStarted && progress.step !== steps.none) {
+        report(progress);
         return progress.step === steps.done ? true : null;
       }
-      // A change that was not committed is lost with its leader. Then request it from the next one, too.
-      const mayHaveBegunBefore = mayHaveBegun;
-      mayHaveBegun = true;
+      // An uncommitted change is lost with its leader, so request it again from the next leader.
+      const mayHaveStartedBefore = mayHaveStarted;
+      mayHaveStarted = true;
       const answer = await node.request({ kind: "change", change });
       if (answer.kind === "done") return null;
-      mayHaveBegun = mayHaveBegunBefore;
-      // It was made between the two requests.
-      if (mayHaveBegun && (await progressAt(node, change)).step !== steps.none) return null;
+      mayHaveStarted = mayHaveStartedBefore;
+      // The change took effect between the two requests.
+      if (mayHaveStarted && (await progressAt(node, change)).step !== steps.none) return null;
       // An earlier leader may have appended it, and a later one may still commit that entry.
-      throw errorOf(attempt, answer, mayHaveBegun ? "unknown" : "notDone");
-    }, () => mayHaveBegun);
+      throw errorOf(attempt, answer, mayHaveStarted ? "unknown" : "notDone");
+    }, () => mayHaveStarted);
   }
 
-  /** Returns a function that reports progress: each new step at once, and within a step at most every {@link remarkMs}. */
-  #teller(): (progress: Progress) => void {
+  /**
+   * Returns a function that reports progress: each new step immediately, and updates within a step at most every
+   * {@link reportIntervalMs}.
+   */
+  #progressReporter(): (progress: Progress) => void {
     const { clock, onProgress } = this.#options;
-    // Report the first step only if no other follows.
-    let told: Progress = { step: steps.begun, text: "" };
-    let toldMs = clock.monotonicMs();
+    // Report the first step only if the change stalls there.
+    let reported: Progress = { step: steps.started, text: "" };
+    let reportedMs = clock.monotonicMs();
     return (progress) => {
-      const isDue = progress.text !== told.text && clock.monotonicMs() - toldMs >= remarkMs;
-      if (progress.step <= told.step && !isDue) return;
-      told = progress;
-      toldMs = clock.monotonicMs();
+      const isDue = progress.text !== reported.text && clock.monotonicMs() - reportedMs >= reportIntervalMs;
+      if (progress.step <= reported.step && !isDue) return;
+      reported = progress;
+      reportedMs = clock.monotonicMs();
       onProgress?.(progress.text);
     };
   }
 
-  /** Finds the leader through any node and calls `act`, until it returns a result or the time is up. */
-  async #until<Result>(
+  /** Finds the leader through any node and calls `act`. Retries until `act` returns a result or the timeout expires. */
+  async #retryAtLeader<Result>(
     attempt: string,
     act: (leader: NodeClient) => Promise<Result | null>,
-    mayHaveBegun = () => false,
+    mayHaveStarted = () => false,
   ): Promise<Result> {
     const { clock, timeoutMs = 60_000, signal, onWaiting } = this.#options;
     const deadlineMs = clock.monotonicMs() + timeoutMs;
@@ -215,7 +218,7 @@ export class MembersClient {
         onWaiting?.(problem);
       }
       if (clock.monotonicMs() >= deadlineMs) {
-        const outcome = mayHaveBegun() ? "unknown" : "notDone";
+        const outcome = mayHaveStarted() ? "unknown" : "notDone";
         throw new MembersError(`Cannot ${attempt} within ${timeoutMs / 1000} s: ${problem}`, outcome);
       }
       await sleep(clock, pollMs, signal);
@@ -250,7 +253,7 @@ export class MembersClient {
       else {
         // Other members may know a leader.
         queue.push(...known.values());
-        problems.push(`${address} ${describeLost(about, node.hello.clusterId)}`);
+        problems.push(`${address} ${describeLeaderless(about, node.hello.clusterId)}`);
       }
     }
     throw new Error(problems.join("; "));
@@ -258,7 +261,7 @@ export class MembersClient {
 }
 
 /** Describes why a node does not know the leader. */
-function describeLost(about: About | null, clusterId: string): string {
+function describeLeaderless(about: About | null, clusterId: string): string {
   if (about === null) return "does not answer";
   const waiting = about.waiting === "" ? "" : ` (${about.waiting})`;
   return `${clusterId === "" ? "is in no cluster yet" : "follows no leader"}${waiting}`;
@@ -284,7 +287,7 @@ function listOf(node: NodeClient, about: About): MemberList {
   return { clusterName, clusterId, commitIndex, members };
 }
 
-/** Returns why a change was not started: a {@link MembersError} if a retry does not help. */
+/** Returns the error for a change that was not started: a {@link MembersError} if retrying cannot help. */
 function errorOf(attempt: string, answer: MemberReply, outcome: MembersError["outcome"] = "notDone"): Error {
   if (answer.kind === "refused" && answer.leader === "") {
     return new MembersError(`Cannot ${attempt}: ${answer.reason}`, outcome);
@@ -292,13 +295,13 @@ function errorOf(attempt: string, answer: MemberReply, outcome: MembersError["ou
   return new Error(answer.kind === "refused" || answer.kind === "busy" ? answer.reason : `it replied "${answer.kind}"`);
 }
 
-/** Asks the leader how far a change is. */
+/** Queries the leader for the progress of a change. */
 async function progressAt(leader: NodeClient, change: MemberChange): Promise<Progress> {
   const about = await leader.about();
   if (about.leader !== leader.hello.nodeId) throw new Error(`${nameOf(leader.hello.nodeId)} no longer leads`);
   const progress = progressOf(change, listOf(leader, about));
-  // The leader's latest configuration is lost with it unless it is committed.
-  return progress.step === steps.done && about.waiting !== "" ? { step: steps.begun, text: about.waiting } : progress;
+  // An uncommitted configuration may still be lost with the leader.
+  return progress.step === steps.done && about.waiting !== "" ? { step: steps.started, text: about.waiting } : progress;
 }
 
 function progressOf({ action, name, address }: MemberChange, { members, commitIndex }: MemberList): Progress {
@@ -311,10 +314,10 @@ function progressOf({ action, name, address }: MemberChange, { members, commitIn
     if (own.length > 0) return { step: steps.none, text: "" };
     return { step: steps.done, text: `${name} has left: ${quorum}` };
   }
-  const there = own.find((member) => member.address === address);
-  if (there === undefined) return { step: steps.none, text: "" };
-  if (there.role === "voter" && own.length === 1) return { step: steps.done, text: `${name} votes: ${quorum}` };
-  if (!there.isHeard) return { step: steps.begun, text: `${name} does not answer at ${address}` };
-  if (there.matchIndex >= commitIndex) return { step: steps.caughtUp, text: `${name} has caught up` };
-  return { step: steps.learner, text: `${name} is a learner: it has ${there.matchIndex} of ${commitIndex} entries` };
+  const target = own.find((member) => member.address === address);
+  if (target === undefined) return { step: steps.none, text: "" };
+  if (target.role === "voter" && own.length === 1) return { step: steps.done, text: `${name} votes: ${quorum}` };
+  if (!target.isHeard) return { step: steps.started, text: `${name} does not answer at ${address}` };
+  if (target.matchIndex >= commitIndex) return { step: steps.caughtUp, text: `${name} has caught up` };
+  return { step: steps.learner, text: `${name} is a learner: it has ${target.matchIndex} of ${commitIndex} entries` };
 }

@@ -1,14 +1,15 @@
 /**
- * The wall clock with which a leader timestamps new entries. Leases and locks expire by this cluster time. It never goes back.
- * So one clock that is briefly wrong must not advance it. If that has happened, cluster time must not stop until all clocks
- * have caught up.
+ * The wall clock with which a leader timestamps new entries. Leases and locks expire by this cluster time, which never
+ * goes backwards. So a single clock that is briefly wrong must not advance it. If that happens anyway, cluster time
+ * must not stand still while the clocks catch up.
  *
- * The members regularly request each other's wall time, and the majority's time counts. So a node detects when its own clock is
- * wrong.
+ * The members regularly query each other's wall time and use the majority's time. So a node can detect that its own
+ * clock is wrong.
  *
- * - If this node's clock differs by more than {@link toleranceMs} from the majority's time, its time is clamped to that limit.
- * - If cluster time is still ahead of the clocks, it advances with the monotonic clock, {@link pace} times as fast, until they
- *   have caught up.
+ * - If this node's clock differs from the majority's time by more than {@link toleranceMs}, it is clamped to that
+ *   limit.
+ * - If cluster time is still ahead of the clocks, it advances at {@link pace} times the speed of the monotonic clock
+ *   until they have caught up.
  *
  * @module
  */
@@ -28,11 +29,11 @@ export class ClusterClock implements Clock {
   readonly #clock: Clock;
   readonly #majorityMs: () => number | null;
   /** The latest time that was returned or applied. */
-  #shownMs = 0;
-  /** The same at the last reading of the monotonic clock, and that reading. */
-  #anchor = { shownMs: 0, atMs: 0 };
-  /** Up to this time the wall clock is used without comparing it. */
-  #believedUntilMs = 0;
+  #latestMs = 0;
+  /** The value of `#latestMs` at the last reading of the monotonic clock, and that reading. */
+  #anchor = { latestMs: 0, atMs: 0 };
+  /** Until this time, the wall clock is trusted without comparing it to the majority's. */
+  #trustedUntilMs = 0;
   /** How far the last returned time was ahead of the clocks. */
   #aheadMs = 0;
 
@@ -51,7 +52,7 @@ export class ClusterClock implements Clock {
   wallMs(): number {
     const wallMs = this.#clock.wallMs();
     // The fast path for nearly every call.
-    if (wallMs >= this.#shownMs && wallMs < this.#believedUntilMs) return this.#shownMs = wallMs;
+    if (wallMs >= this.#latestMs && wallMs < this.#trustedUntilMs) return this.#latestMs = wallMs;
     return this.#compare(wallMs);
   }
 
@@ -63,10 +64,10 @@ export class ClusterClock implements Clock {
 
   /** See {@link Clock.follow}. */
   follow(clusterTimeMs: number): void {
-    // This is called for every few entries, and smaller differences do not matter.
-    if (clusterTimeMs < this.#shownMs + toleranceMs) return;
-    this.#show(clusterTimeMs, this.#clock.monotonicMs());
-    this.#believedUntilMs = 0;
+    // This runs every few entries, and smaller differences do not matter.
+    if (clusterTimeMs < this.#latestMs + toleranceMs) return;
+    this.#advanceTo(clusterTimeMs, this.#clock.monotonicMs());
+    this.#trustedUntilMs = 0;
   }
 
   /** See {@link Clock.after}. */
@@ -77,29 +78,29 @@ export class ClusterClock implements Clock {
   #compare(wallMs: number): number {
     const nowMs = this.#clock.monotonicMs();
     const majorityMs = this.#majorityMs() ?? wallMs;
-    const believedMs = Math.min(Math.max(wallMs, majorityMs - toleranceMs), majorityMs + toleranceMs);
-    const { shownMs, atMs } = this.#anchor;
-    this.#show(Math.max(this.#shownMs, believedMs, shownMs + pace * (nowMs - atMs)), nowMs);
-    this.#believedUntilMs = this.#shownMs === wallMs ? wallMs + toleranceMs : 0;
-    this.#aheadMs = this.#shownMs - believedMs;
-    return Math.floor(this.#shownMs);
+    const clampedMs = Math.min(Math.max(wallMs, majorityMs - toleranceMs), majorityMs + toleranceMs);
+    const { latestMs, atMs } = this.#anchor;
+    this.#advanceTo(Math.max(this.#latestMs, clampedMs, latestMs + pace * (nowMs - atMs)), nowMs);
+    this.#trustedUntilMs = this.#latestMs === wallMs ? wallMs + toleranceMs : 0;
+    this.#aheadMs = this.#latestMs - clampedMs;
+    return Math.floor(this.#latestMs);
   }
 
-  #show(shownMs: number, atMs: number): void {
-    this.#shownMs = shownMs;
-    this.#anchor = { shownMs, atMs };
+  #advanceTo(latestMs: number, atMs: number): void {
+    this.#latestMs = latestMs;
+    this.#anchor = { latestMs, atMs };
   }
 }
 
 /** How often a clock is read, in milliseconds. In this time, working clocks drift apart by a few milliseconds at most. */
 const refreshMs = 30_000;
 
-/** The members' clocks, compared with this node's. */
+/** Tracks the offsets of the other members' clocks from this node's clock. */
 export class MemberClocks {
   readonly #cluster: KnownCluster;
   /** How far each member's wall clock is ahead of this process's monotonic clock, and when it was read. */
   readonly #aheadMs = new Map<NodeId, { readonly byMs: number; readonly askedMs: number }>();
-  readonly #asking = new Set<NodeId>();
+  readonly #inFlight = new Set<NodeId>();
   #voters: readonly NodeId[] = [];
 
   /** Starts with this node's own clock only. */
@@ -108,19 +109,20 @@ export class MemberClocks {
   }
 
   /** Reads the clocks of voters that were not read recently. Call it once per election timeout and when voters change. */
-  look({ voters }: Configuration): void {
+  poll({ voters }: Configuration): void {
     const { id, options: { clock } } = this.#cluster;
     const nowMs = clock.monotonicMs();
     this.#voters = voters;
     for (const voter of voters) {
       const isKnown = nowMs - (this.#aheadMs.get(voter)?.askedMs ?? -Infinity) < refreshMs;
-      if (voter !== id && !isKnown && !this.#asking.has(voter)) void this.#ask(voter);
+      if (voter !== id && !isKnown && !this.#inFlight.has(voter)) void this.#ask(voter);
     }
   }
 
   /**
-   * Returns the majority's time in milliseconds since the Unix epoch: the median of the known clocks, or null while fewer than a
-   * majority are known. One wrong clock cannot determine it. Of two clocks the earlier counts, because time never goes back.
+   * Returns the majority's time in milliseconds since the Unix epoch: the median of the known clocks, or null while
+   * fewer than a majority are known. A single wrong clock cannot determine it. Of two middle values the earlier one is
+   * used, because cluster time cannot go backwards.
    */
   majorityMs(): number | null {
     const { id, options: { clock } } = this.#cluster;
@@ -144,7 +146,7 @@ export class MemberClocks {
     const { clock } = this.#cluster.options;
     const address = this.#cluster.addressOf(voter);
     if (address === null) return;
-    this.#asking.add(voter);
+    this.#inFlight.add(voter);
     try {
       const asked = await this.#cluster.dial(address);
       if (!(asked instanceof NodeClient)) return;
@@ -158,7 +160,7 @@ export class MemberClocks {
     } catch {
       // The connection was closed, perhaps by an earlier version that does not know the request. Retry later.
     } finally {
-      this.#asking.delete(voter);
+      this.#inFlight.delete(voter);
     }
   }
 }

@@ -1,19 +1,19 @@
 /**
- * Finds the cluster of a node that has no leader. The node asks its contacts: the nodes that its operator named, and those of
- * its own latest configuration.
+ * Finds the cluster of a node that has no leader. The node queries its contacts: the nodes that its operator named, and
+ * the members in its own latest configuration.
  *
- * - A new directory enters a cluster when one of its contacts is in that cluster and lists it as a learner. So both the operator
- *   and the cluster must have named it.
- * - New directories with the same `--peers` found a cluster together: see `bootstrap.ts`.
- * - In every other case the node waits, and reports why and which command helps. Replies may make it wait or stop, but are
- *   never written to disk.
+ * - A new directory enters a cluster when one of its contacts is in that cluster and lists it as a learner. So both the
+ *   operator and the cluster must have named it.
+ * - New directories with the same `--peers` bootstrap a cluster together: see `bootstrap.ts`.
+ * - In every other case the node waits, and reports the reason and the command that resolves it. Replies may make the
+ *   node wait or stop, but are never written to disk.
  *
  * @module
  */
 import { membersOf } from "../core/configuration.ts";
 import { type ConfigurationEntry, nameOf, type NodeId } from "../core/types.ts";
-import { continuedText, continues, whyNotBegin } from "./continued.ts";
-import { type Bootstrap, enterFounded } from "./bootstrap.ts";
+import { continuedText, continues, reasonNotToStart } from "./continued.ts";
+import { type Bootstrap, enterBootstrapped } from "./bootstrap.ts";
 import type { KnownCluster } from "./known_cluster.ts";
 import { addText, namesOf, olderText } from "./next_membership.ts";
 import { type About, NodeClient } from "./protocol.ts";
@@ -30,7 +30,7 @@ const maxPauseMs = 500;
 const noticeMs = 1_000;
 
 /** A leader dials a member that has come back within this many election timeouts. */
-const callTimeouts = 2;
+const dialWithinTimeouts = 2;
 
 /** A contact that has answered. */
 interface Contact {
@@ -48,34 +48,37 @@ function isReady({ clusterId, origin, successorId }: Meta): boolean {
 /** Finds the cluster of one node. */
 export class Discovery {
   readonly #cluster: KnownCluster;
-  /** Takes part in founding a cluster; null for a node started with `--join`. */
-  readonly #founding: Bootstrap | null;
+  /** This node's part in the bootstrap; null for a node started with `--join`. */
+  readonly #bootstrap: Bootstrap | null;
   readonly #entered = Promise.withResolvers<ConfigurationEntry | null>();
   /** Member ids that replied in the last round. */
   #known = new Set<NodeId>();
-  /** Ends the pause before the next round. */
-  #hurry = new AbortController();
+  /** Aborted to cut short the pause before the next round. */
+  #wakeUp = new AbortController();
   #waiting = "";
-  /** How often {@link found} was called. */
+  /** Number of calls to {@link found}. */
   #leadersFound = 0;
   /** The last logged reason. */
-  #told = "";
-  /** When the node started looking for a cluster, in monotonic milliseconds. */
+  #lastLogged = "";
+  /** When the node started searching for a cluster, in monotonic milliseconds. */
   readonly #sinceMs: number;
   #isStopped = false;
-  /** How often the time for an answer is doubled in this round; 0 to 2. */
+  /** How many times the request timeout is doubled in this round; 0 to 2. */
   #doublings = 0;
-  /** What a member says whose cluster is continued by another; empty before. */
-  #continued = "";
-  /** Whether a node of that cluster has answered. */
-  #hasMetNext = false;
-  /** The member of a cluster that has called this new node by its name, where the log has that name. */
+  /** The waiting message once this member's cluster is known to have a successor; empty until then. */
+  #successorMessage = "";
+  /** Whether a node of the successor has responded. */
+  #hasFoundSuccessor = false;
+  /**
+   * The hello of a cluster member that has dialled this new node by name, because its log lists that name at this
+   * address.
+   */
   #caller: Hello | null = null;
 
-  /** The node has opened its directory. */
-  constructor(cluster: KnownCluster, founding: Bootstrap | null) {
+  /** The node's directory must be open. */
+  constructor(cluster: KnownCluster, bootstrap: Bootstrap | null) {
     this.#cluster = cluster;
-    this.#founding = founding;
+    this.#bootstrap = bootstrap;
     this.#sinceMs = cluster.options.clock.monotonicMs();
     // It may reject before the node handles it.
     this.#entered.promise.catch(() => {});
@@ -91,86 +94,87 @@ export class Discovery {
 
   /** Why the node waits; empty if it does not. */
   get waiting(): string {
-    return this.#continued === "" ? this.#waiting : this.#continued;
+    return this.#successorMessage === "" ? this.#waiting : this.#successorMessage;
   }
 
-  /** Looks for a cluster until the node is in one. */
+  /** Polls the contacts until the node is in a cluster. */
   async run(): Promise<void> {
     const { meta, clock } = this.#cluster.options;
     const pauses = new Backoff(minPauseMs, maxPauseMs);
     const wasNew = meta.meta.clusterId === "";
     while (!this.#isStopped) {
       if (isReady(meta.meta)) return this.#enter(meta.meta, wasNew);
-      const waiting = await this.look().catch((error) => error instanceof Error ? error : new Error(String(error)));
+      const waiting = await this.poll().catch((error) => error instanceof Error ? error : new Error(String(error)));
       if (this.#isStopped) return;
       if (waiting instanceof LostDataError) return this.#entered.reject(waiting);
       if (isReady(meta.meta)) continue;
-      this.#tell(waiting instanceof Error ? `${this.#name} waits: ${waiting.message}` : waiting);
-      const { signal } = this.#hurry = new AbortController();
+      this.#setWaiting(waiting instanceof Error ? `${this.#name} waits: ${waiting.message}` : waiting);
+      const { signal } = this.#wakeUp = new AbortController();
       await sleep(clock, pauses.next(), signal).catch(() => pauses.reset());
     }
   }
 
-  /** Notes a request from another node. If it is new, this node may have been waiting for it. */
+  /**
+   * Records a request from another node. An unfamiliar node triggers a new round, since this node may be waiting for
+   * it.
+   */
   met(id: NodeId): void {
-    if (id !== "" && !this.#known.has(id)) this.hurry();
+    if (id !== "" && !this.#known.has(id)) this.pollNow();
   }
 
-  /** Notes that a member of a cluster wants to connect to this new node. */
+  /** Records that a member of a cluster has tried to connect to this new node. */
   calledBy(hello: Hello): void {
     const { id } = this.#cluster;
     if (nameOf(hello.targetNodeId) === nameOf(id) && hello.address !== "") this.#caller = hello;
-    this.hurry();
+    this.pollNow();
   }
 
-  /** Starts the next round at once. */
-  hurry(): void {
-    this.#hurry.abort();
+  /** Starts the next round immediately. */
+  pollNow(): void {
+    this.#wakeUp.abort();
   }
 
-  /** Notes that this node follows a leader. */
+  /** Records that this node follows a leader. */
   found(): void {
     this.#leadersFound++;
-    this.#tell("");
+    this.#setWaiting("");
   }
 
-  /** Finds out whether the cluster has removed this node. Call it while a member has no leader. */
+  /** Checks whether the cluster has removed this node. Call it while a member has no leader. */
   async check(): Promise<void> {
     const before = this.#leadersFound;
-    const waiting = await this.look().catch(() => this.#waiting);
-    if (!this.#isStopped && this.#leadersFound === before) this.#tell(waiting);
+    const waiting = await this.poll().catch(() => this.#waiting);
+    if (!this.#isStopped && this.#leadersFound === before) this.#setWaiting(waiting);
   }
 
   /** Stops sending requests. */
   stop(): void {
     this.#isStopped = true;
-    this.hurry();
+    this.pollNow();
   }
 
   get #name(): string {
     return nameOf(this.#cluster.id);
   }
 
-  #tell(waiting: string): void {
+  #setWaiting(waiting: string): void {
     this.#waiting = waiting;
     const { clock, tell } = this.#cluster.options;
-    if (waiting === "") this.#told = "";
-    // Nodes that start shortly after each other need no log line.
-    if (waiting === "" || waiting === this.#told || clock.monotonicMs() - this.#sinceMs < noticeMs) return;
-    this.#told = waiting;
+    if (waiting === "") this.#lastLogged = "";
+    // Do not log when the nodes merely start shortly after one another.
+    if (waiting === "" || waiting === this.#lastLogged || clock.monotonicMs() - this.#sinceMs < noticeMs) return;
+    this.#lastLogged = waiting;
     tell?.("waiting", waiting);
   }
 
   #enter({ firstEntry, clusterId }: Meta, wasNew: boolean): void {
-    this.#tell("");
+    this.#setWaiting("");
     if (wasNew && firstEntry !== null) {
       const names = firstEntry.configuration.voters.map(nameOf).join(", ");
       this.#cluster.options.tell?.(
         "founded",
-        `${names} ${
-          names.includes(",") ? "are" : "is"
-        } a new, empty cluster with id ${clusterId}. If there should be data, stop all ` +
-          "nodes, and see whether their data directories are the right ones",
+        `${names} ${names.includes(",") ? "are" : "is"} a new, empty cluster with id ${clusterId}. ` +
+          "If there should be data, stop all nodes, and check whether their data directories are the right ones",
       );
     }
     this.#entered.resolve(firstEntry);
@@ -178,8 +182,8 @@ export class Discovery {
     void this.check();
   }
 
-  /** Asks all contacts once and acts on their replies. Returns why the node still waits. */
-  async look(): Promise<string> {
+  /** Queries all contacts once and acts on their replies. Returns why the node is still waiting. */
+  async poll(): Promise<string> {
     const cluster = this.#cluster;
     using nodes = new DisposableStack();
     const found: Contact[] = [];
@@ -195,10 +199,11 @@ export class Discovery {
         if (about === null) return void silent.push(`${name} (it does not answer)`);
         found.push({ name, address, node, about });
         cluster.reported(about.configuration?.addresses ?? []);
-        await this.#consider(node, about);
+        await this.#enterIfListed(node, about);
       }),
     );
-    // Far contacts need longer, and for dead ones each round would take long. So the time grows, and begins anew.
+    // Distant contacts need a longer timeout, but dead ones would then slow down every round. So the timeout grows,
+    // then resets.
     if (silent.length > 0) this.#doublings = (this.#doublings + 1) % 3;
     this.#known = new Set(found.map(({ node }) => node.hello.nodeId));
     const { clusterId } = cluster;
@@ -207,14 +212,17 @@ export class Discovery {
     if (waiting !== "") return waiting;
     if (clusterId !== "") return this.#describeRemoved(others.filter(({ node }) => node.hello.clusterId === clusterId));
     if (others.length > 0) {
-      await this.#showTo(others);
+      await this.#announceToLeader(others);
       return this.#describeJoining(others);
     }
-    return await this.#found(found.sort((one, other) => one.name < other.name ? -1 : 1), silent.sort());
+    return await this.#tryBootstrap(found.sort((one, other) => one.name < other.name ? -1 : 1), silent.sort());
   }
 
-  /** Connects to a leader that is no contact: its own --peers may lead elsewhere, and then only this node can show where it is. */
-  async #showTo(contacts: readonly Contact[]): Promise<void> {
+  /**
+   * Connects to a leader that is not a contact. The leader's `--peers` may have a wrong address for this node, so this
+   * node must announce itself.
+   */
+  async #announceToLeader(contacts: readonly Contact[]): Promise<void> {
     for (const { about: { leader, configuration } } of contacts) {
       const address = configuration?.addresses.get(leader) ?? "";
       if (address === "" || contacts.some(({ node }) => node.hello.nodeId === leader)) continue;
@@ -223,47 +231,55 @@ export class Discovery {
     }
   }
 
-  /** Decides between this member's cluster and those that continue it, or that it continues: see `continued.ts`. Returns why it waits. */
+  /**
+   * Decides between this member's cluster and its successors or predecessors: see `continued.ts`. Returns why the node
+   * must wait.
+   */
   async #compareClusters(contacts: readonly Contact[]): Promise<string> {
     const { meta } = this.#cluster.options;
     const { clusterId, origin, successorId } = meta.meta;
     if (clusterId === "") return "";
-    const strangers = contacts.map(({ address, node, about }) => {
+    const foreignNodes = contacts.map(({ address, node, about }) => {
       const { nodeId, clusterId, origin } = node.hello;
       return { node, about, nodeId, address, clusterId, origin, hasLeader: about.leader !== "" };
     });
-    const next = strangers.find((one) => continues(one, clusterId) && this.#cluster.isMembersAddress(one.address));
-    if (next !== undefined && !this.#hasMetNext) {
+    const next = foreignNodes.find((one) => continues(one, clusterId) && this.#cluster.isMembersAddress(one.address));
+    if (next !== undefined && !this.#hasFoundSuccessor) {
       await meta.update(() => ({ successorId: next.clusterId }));
-      this.#cluster.fallSilent();
+      this.#cluster.disconnectPeers();
       const { leader } = next.about;
       const report = leader === "" ? null : await next.node.request({ kind: "report" }).catch(() => null);
       const term = report?.kind === "report" ? ` term ${report.report.currentTerm}` : "";
       const leads = leader === "" ? "" : `${nameOf(leader)} leads${term}`;
-      this.#hasMetNext = true;
-      this.#told = this.#continued = continuedText(meta.meta, next, leads, this.#cluster.options.address());
-      this.#cluster.options.tell?.("twoClusters", this.#continued);
-    } else if (successorId !== "" && this.#continued === "") {
-      this.#continued =
-        `${this.#name} waits: cluster ${successorId} continues its own, ${clusterId}, and no node of it answers. Start ` +
-        `those nodes; if they are lost for ever: balsa disk adopt DIR, with the directory of ${this.#name}`;
+      this.#hasFoundSuccessor = true;
+      this.#lastLogged = this.#successorMessage = continuedText(
+        meta.meta,
+        next,
+        leads,
+        this.#cluster.options.address(),
+      );
+      this.#cluster.options.tell?.("twoClusters", this.#successorMessage);
+    } else if (successorId !== "" && this.#successorMessage === "") {
+      this.#successorMessage =
+        `${this.#name} waits: cluster ${successorId} continues its cluster, ${clusterId}, and none of its nodes answers. Start ` +
+        `those nodes; if they are permanently lost: balsa disk adopt DIR, with the directory of ${this.#name}`;
     }
-    if (this.#continued !== "") return this.#continued;
+    if (this.#successorMessage !== "") return this.#successorMessage;
     if (origin?.isBegun !== false) return "";
-    const obstacle = whyNotBegin(
+    const reason = reasonNotToStart(
       meta.meta,
-      await Promise.all(strangers.map(async (one) => {
+      await Promise.all(foreignNodes.map(async (one) => {
         const isLeader = one.about.leader === one.nodeId;
         const reply = isLeader ? await one.node.request({ kind: "spare" }).catch(() => null) : null;
         return { ...one, isConfirmed: reply?.kind === "done" };
       })),
     );
-    if (obstacle === "") await meta.update(() => ({ origin: { ...origin, isBegun: true } }));
-    return obstacle;
+    if (reason === "") await meta.update(() => ({ origin: { ...origin, isBegun: true } }));
+    return reason;
   }
 
   /** Enters the cluster of a contact if its configuration contains this directory. */
-  async #consider(node: NodeClient, { configuration }: About): Promise<void> {
+  async #enterIfListed(node: NodeClient, { configuration }: About): Promise<void> {
     const { meta } = this.#cluster.options;
     const { memberId, clusterId: own } = meta.meta;
     const { clusterId } = node.hello;
@@ -271,71 +287,73 @@ export class Discovery {
     if (configuration.learners.includes(memberId)) {
       const { origin = null } = node.hello;
       await meta.update((now) => now.clusterId === "" ? { clusterId, origin, promised: null, draft: null } : null);
-    } else if (membersOf(configuration).includes(memberId) && !await enterFounded(meta, clusterId)) {
-      // A voter has stored the first configuration, or the whole log. This directory has lost it.
+    } else if (membersOf(configuration).includes(memberId) && !await enterBootstrapped(meta, clusterId)) {
+      // A voter has stored either the draft or the log, so this directory must have lost its data.
       throw new LostDataError(memberId, `${nameOf(node.hello.nodeId)} knows it as a voter, and it is empty`);
     }
   }
 
-  /** Founds a cluster if all nodes have replied and this one is the first by name. */
-  async #found(found: readonly Contact[], silent: readonly string[]): Promise<string> {
+  /**
+   * Bootstraps a cluster if all nodes have replied and this node is the first by name. Returns why the node must wait.
+   */
+  async #tryBootstrap(found: readonly Contact[], silent: readonly string[]): Promise<string> {
     const { names } = this.#cluster;
-    const founding = this.#founding;
+    const bootstrap = this.#bootstrap;
     const name = this.#name;
     if (silent.length > 0 || names.length <= 1) {
-      const way = await this.#wayToCaller();
-      if (way !== "") return way;
+      const advice = await this.#describeCaller();
+      if (advice !== "") return advice;
     }
-    if (founding === null) {
+    if (bootstrap === null) {
       const who = silent.length > 0
         ? `no answer from ${silent.join(", ")}`
         : "the nodes in --join are in no cluster yet";
       return `${name} waits: ${who}`;
     }
-    if (this.#mayBeCalled()) return `${name} waits: a cluster may look for it here`;
+    if (this.#mayBeDialled()) return `${name} waits: an existing cluster may still contact it at this address`;
     if (silent.length > 0) {
-      return `${name} waits: a new cluster needs all of ${names.join(", ")} once; no answer from ${silent.join(", ")}`;
+      return `${name} waits: bootstrapping a new cluster needs all of ${names.join(", ")}; ` +
+        `no answer from ${silent.join(", ")}`;
     }
     const other = found.find(({ about }) => about.names.join() !== names.join());
     if (other !== undefined) {
       const theirs = other.about.names.length === 0 ? "none" : other.about.names.join(", ");
-      return `${name} waits: a new cluster needs the same --peers on all nodes; here they are ${
-        names.join(", ")
-      }, on ` +
-        `${other.name} ${theirs}`;
+      return `${name} waits: a new cluster needs the same --peers on all nodes; ` +
+        `here they are ${names.join(", ")}, on ${other.name} ${theirs}`;
     }
     const unexpected = found.find((contact) => nameOf(contact.node.hello.nodeId) !== contact.name);
     if (unexpected !== undefined) {
-      return `${name} waits: its --peers lead to ${
-        nameOf(unexpected.node.hello.nodeId)
-      } where ${unexpected.name} should be`;
+      const actual = nameOf(unexpected.node.hello.nodeId);
+      return `${name} waits: its --peers lead to ${actual} where ${unexpected.name} should be`;
     }
     const missing = names.find((other) => other !== name && !found.some((contact) => contact.name === other));
     if (missing !== undefined) return `${name} waits: its --peers lead to ${name} where ${missing} should be`;
-    if (names[0] !== name) return `${name} waits: ${names[0]} founds the cluster`;
-    const outcome = await founding.attempt(found.map(({ node }) => node));
-    if ("obstacle" in outcome) return `${name} waits: ${outcome.obstacle}`;
+    if (names[0] !== name) return `${name} waits: ${names[0]} bootstraps the cluster`;
+    const outcome = await bootstrap.attempt(found.map(({ node }) => node));
+    if ("failure" in outcome) return `${name} waits: ${outcome.failure}`;
     const { clusterId } = outcome;
-    await enterFounded(this.#cluster.options.meta, clusterId);
+    await enterBootstrapped(this.#cluster.options.meta, clusterId);
     await Promise.allSettled(found.map(({ node }) => node.request({ kind: "founded", clusterId })));
-    return `${name} waits: the cluster takes it in`;
+    return `${name} waits: the cluster is adding it`;
   }
 
   /**
-   * Whether a cluster that knows this node may still call it. A node that is alone in its --peers asks no other before it founds a
-   * cluster, and it may have lost the disk of a cluster that has grown since. Nobody can know an address without a port.
+   * Returns whether a cluster that knows this node may still dial it. A node that is alone in its `--peers` consults no
+   * other node before it bootstraps, yet it may have lost the disk of a cluster that has grown since. This does not
+   * apply to port 0, which no cluster can know in advance.
    */
-  #mayBeCalled(): boolean {
+  #mayBeDialled(): boolean {
     const { names, options: { peers, clock, electionTimeoutMs } } = this.#cluster;
     const isAlone = names.length === 1 && !Object.values(peers ?? {}).some((address) => address.endsWith(":0"));
-    return isAlone && clock.monotonicMs() - this.#sinceMs < callTimeouts * electionTimeoutMs;
+    return isAlone && clock.monotonicMs() - this.#sinceMs < dialWithinTimeouts * electionTimeoutMs;
   }
 
   /**
-   * Describes the way to a cluster whose log has this node's name at this address, although no contact is in it; empty if there is none.
-   * A node that merely has a wrong address in its --peers may call, too.
+   * Describes how to join a cluster whose log lists this node's name at this address although no contact is in it;
+   * empty if there is no such cluster. The log is checked because the caller may merely have a wrong address in its
+   * `--peers`.
    */
-  async #wayToCaller(): Promise<string> {
+  async #describeCaller(): Promise<string> {
     if (this.#caller === null) return "";
     const { nodeId, address, clusterId } = this.#caller;
     const name = this.#name;
@@ -351,16 +369,17 @@ export class Discovery {
     }
     return `${name} waits: ${
       nameOf(nodeId)
-    } at ${address}, of cluster ${clusterId}, looks for ${name} here, and none of this node's ` +
-      `contacts is in that cluster. If ${name} has lost its disk and belongs there, start it with: --join ${address}`;
+    } at ${address}, of cluster ${clusterId}, expects ${name} at this address, ` +
+      `and none of this node's contacts is in that cluster. ` +
+      `If ${name} has lost its disk and belongs there, start it with: --join ${address}`;
   }
 
-  /** Describes why a new directory waits whose contacts are in a cluster that does not list it. */
+  /** Describes why a new directory must wait when its contacts are in a cluster that does not list it. */
   #describeJoining(contacts: readonly Contact[]): string {
     const contact = contacts.find(({ about }) => about.leader !== "") ?? contacts[0];
     const configuration = contact?.about.configuration ?? null;
     const name = this.#name;
-    if (contact === undefined || configuration === null) return `${name} waits: its contacts wait, too`;
+    if (contact === undefined || configuration === null) return `${name} waits: its contacts are waiting too`;
     const { version } = this.#cluster.options;
     if (configuration.version > version) return olderText(this.#cluster.id, version, configuration);
     const cluster = `cluster ${contact.node.hello.clusterName} (${namesOf(configuration).join(", ")})`;
@@ -375,11 +394,11 @@ export class Discovery {
     }
     const formerAddress = configuration.addresses.get(former);
     return formerAddress === address
-      ? `${name} waits: ${cluster} takes it in place of the directory that was at ${address}`
-      : `${name} waits: ${cluster} has ${name} at ${formerAddress}; if this is its new place, run: balsa member move ${name} ${address}`;
+      ? `${name} waits: ${cluster} is adding it in place of the directory that was at ${address}`
+      : `${name} waits: ${cluster} has ${name} at ${formerAddress}; if this is its new address, run: balsa member move ${name} ${address}`;
   }
 
-  /** Describes why a member without a leader waits if its cluster has removed it; otherwise returns "". */
+  /** Returns the waiting message of a leaderless member that its cluster has removed; "" if it is still a member. */
   #describeRemoved(contacts: readonly Contact[]): string {
     const { id } = this.#cluster;
     const contact = contacts.find(({ about }) => about.leader !== "");

@@ -1,6 +1,6 @@
 /**
- * What a node knows of its cluster: who the members are by its own log, and where it reaches them. The other parts of the
- * membership share it.
+ * A node's view of its cluster: the members according to its own log, and the addresses at which it reaches them. The
+ * other membership modules share this view.
  *
  * @module
  */
@@ -15,20 +15,21 @@ import { anonymousHello, type Caller, type ConnectionRole, type Hello } from "..
 import type { TcpTransport } from "../wire/tcp_transport.ts";
 
 /**
- * If a member is connected to this node for this time, in milliseconds, but does not answer at its address in `--peers`, it has
- * moved. If the network is cut in both directions, its connection ends sooner: see `peerKeepaliveMs`.
+ * A member is assumed to have moved if it stays connected to this node for this long, in milliseconds, without
+ * answering at its address in `--peers`. In a two-way partition its connection closes sooner than that: see
+ * `peerKeepaliveMs`.
  */
-const maxDeafMs = 5_000;
+const maxUnreachableMs = 5_000;
 
-/** Why a leader does not change members for a caller. */
+/** Why a leader refuses a caller's membership change. */
 export interface OperatorRefusal {
   /** "busy" if a retry may succeed. */
   readonly kind: "refused" | "busy";
-  /** The reason in words. */
+  /** A human-readable reason. */
   readonly reason: string;
 }
 
-/** This node, and what it was told when it started. */
+/** A node's identity and startup options. */
 export interface MembersOptions
   extends Pick<OpenStorageOptions, "contacts" | "network" | "clock" | "electionTimeoutMs" | "tell" | "metrics"> {
   /** The identity of this node's directory. */
@@ -49,9 +50,9 @@ export interface MembersOptions
   readonly authorizeOperator?: (caller: Caller) => OperatorRefusal | null;
 }
 
-/** A node's knowledge of its cluster. */
+/** A node's view of its cluster. */
 export class KnownCluster {
-  /** This node, and what it was told. */
+  /** The node's identity and startup options. */
   readonly options: MembersOptions;
   /** The names in its `--peers`, sorted; none for a node started with `--join`. */
   readonly names: readonly string[];
@@ -61,14 +62,14 @@ export class KnownCluster {
   protected view: ClusterView = { leader: null, configuration: emptyConfiguration };
   /** Distinguishes this process from another one with the same member id. */
   readonly #run: number;
-  /** Addresses of members, as reported by contacts of a node without a configuration. */
+  /** Addresses of members, as reported by contacts. Used while this node has no configuration. */
   readonly #reported = new Map<NodeId, string>();
   /** The address in each member's last request. */
-  readonly #askedAt = new Map<NodeId, string>();
+  readonly #requestAddresses = new Map<NodeId, string>();
   /** Addresses in `--peers` at which a member did not answer although it was connected to this node. */
   readonly #unreachableAddresses = new Set<string>();
 
-  /** The node has opened its directory. */
+  /** The node's directory must be open. */
   constructor(options: MembersOptions) {
     this.options = options;
     this.names = Object.keys(options.peers ?? {}).sort();
@@ -95,7 +96,10 @@ export class KnownCluster {
     return this.view.configuration;
   }
 
-  /** The same, or before the node takes part what its directory says: flags are outdated once the others have moved. */
+  /**
+   * The latest configuration, or the stored one until the Raft node has started. Flags are outdated once the other
+   * members have moved.
+   */
   get #known(): Configuration {
     return this.configuration.voters.length > 0 ? this.configuration : this.options.stored;
   }
@@ -108,18 +112,18 @@ export class KnownCluster {
   }
 
   /**
-   * Connects to the node at an address, for requests. Returns why, if that fails. `patience`: how many times as long as usual the
-   * node may take.
+   * Connects to the node at an address, for member requests. Returns the reason if that fails. `timeoutFactor`
+   * multiplies the usual timeout.
    */
-  async dial(address: string, patience = 1): ReturnType<typeof NodeClient.dial> {
+  async dial(address: string, timeoutFactor = 1): ReturnType<typeof NodeClient.dial> {
     const { network, clock, askTimeoutMs } = this.options;
-    const timeoutMs = patience * askTimeoutMs;
+    const timeoutMs = timeoutFactor * askTimeoutMs;
     return await NodeClient.dial(address, { network, clock, timeoutMs, hello: this.hello("member", "") });
   }
 
   /**
-   * Whether an address at which this node has found another is that of a member, by the log or by this node's `--peers`. Before a
-   * learner has a log, it knows no member but those whom it finds.
+   * Returns whether an address belongs to a member, according to the log or this node's `--peers`. A learner that has
+   * no log yet cannot know, and treats every address as a member's.
    */
   isMembersAddress(address: string): boolean {
     const { addresses, voters } = this.#known;
@@ -128,56 +132,59 @@ export class KnownCluster {
     return [...addresses.values(), ...names.map((name) => this.options.peers?.[name])].includes(address);
   }
 
-  /** Ends all connections to and from other members, for good. */
-  fallSilent(): void {
+  /** Permanently closes all connections to and from other members. */
+  disconnectPeers(): void {
     void this.transport?.[Symbol.asyncDispose]();
   }
 
-  /** Notes the addresses of members that a contact has reported. */
+  /** Records the addresses of members that a contact has reported. */
   reported(addresses: Iterable<readonly [NodeId, string]>): void {
     for (const [id, address] of addresses) this.#reported.set(id, address);
   }
 
-  /** Notes the address of a learner without a leader. It connects to no member, but sends requests to its contacts. */
+  /**
+   * Records the address of a node that sent a request. A learner without a leader opens no peer connections, so this is
+   * how its address is learned.
+   */
   protected askedFrom({ nodeId, address }: Hello): void {
     const members = membersOf(this.configuration);
     if (!members.includes(nodeId)) {
-      // A new directory in a member's place: that member cannot connect any more to show that it has moved.
+      // A new directory has taken a member's place, so that member can no longer connect to show that it has moved.
       const isInPlace = (id: NodeId): boolean =>
         nameOf(id) === nameOf(nodeId) && this.configuration.addresses.get(id) === address;
       return members.filter(isInPlace).forEach((id) => this.checkAddress(id));
     }
     this.checkAddress(nodeId);
-    if (this.#askedAt.get(nodeId) === address) return;
-    this.#askedAt.set(nodeId, address);
+    if (this.#requestAddresses.get(nodeId) === address) return;
+    this.#requestAddresses.set(nodeId, address);
     this.transport?.refresh(members);
   }
 
   /** Stops using a connected member's address in `--peers` if the member does not answer there. */
   protected checkAddress(id: NodeId): void {
-    const told = this.options.peers?.[nameOf(id)] ?? "";
-    const isDeaf = (this.transport?.failingForMs(id) ?? 0) >= maxDeafMs;
-    if (!isDeaf || told === "" || this.#unreachableAddresses.has(told)) return;
-    this.#unreachableAddresses.add(told);
+    const configured = this.options.peers?.[nameOf(id)] ?? "";
+    const isUnreachable = (this.transport?.failingForMs(id) ?? 0) >= maxUnreachableMs;
+    if (!isUnreachable || configured === "" || this.#unreachableAddresses.has(configured)) return;
+    this.#unreachableAddresses.add(configured);
     this.transport?.refresh(membersOf(this.configuration));
   }
 
   /**
-   * Returns a member's addresses, to be dialled in turn. An address in `--peers` that was never in the configuration is for this
-   * node only, such as a proxy's, and is then the only one. One that is or was in the configuration may be outdated, and so may
-   * one at which a connected member does not answer.
+   * Returns a member's addresses, to be dialled in turn. An address in `--peers` that was never in the configuration is
+   * specific to this node, such as a proxy's, and is then the only one used. An address that is or was in the
+   * configuration may be outdated, as may an address at which a connected member does not answer.
    */
   addressesOf(id: NodeId, announced: string): readonly string[] {
     const { addresses, formerAddresses, voters } = this.configuration;
-    // The address for its own name leads to this directory, not to the one that replaces it.
-    const told = nameOf(id) === nameOf(this.id) ? "" : this.options.peers?.[nameOf(id)] ?? "";
+    // The address for this node's own name leads to this directory, not to its replacement.
+    const configured = nameOf(id) === nameOf(this.id) ? "" : this.options.peers?.[nameOf(id)] ?? "";
     // A node without a log knows only the addresses that its contacts have reported.
     if (voters.length === 0) {
-      return [...new Set([told, this.#reported.get(id) ?? "", announced])].filter((address) => address !== "");
+      return [...new Set([configured, this.#reported.get(id) ?? "", announced])].filter((address) => address !== "");
     }
     const outdated = [...addresses.values(), ...formerAddresses, ...this.#unreachableAddresses];
-    if (told !== "" && !outdated.includes(told)) return [told];
-    const known = [addresses.get(id) ?? "", announced, this.#askedAt.get(id) ?? "", told];
+    if (configured !== "" && !outdated.includes(configured)) return [configured];
+    const known = [addresses.get(id) ?? "", announced, this.#requestAddresses.get(id) ?? "", configured];
     return [...new Set(known)].filter((address) => address !== "");
   }
 
@@ -201,7 +208,10 @@ export class KnownCluster {
     });
   }
 
-  /** Returns the addresses of nodes that may know the cluster, by name or by address: those that its operator named, and all members. */
+  /**
+   * Returns the addresses of nodes that may know the cluster, keyed by name or address: the operator's contacts and all
+   * members.
+   */
   contacts(): Readonly<Record<string, string>> {
     const contacts: Record<string, string> = { ...this.options.contacts };
     for (const [id, stored] of this.#known.addresses) {

@@ -1,24 +1,24 @@
 /**
  * The members of a cluster, and how they change.
  *
- * **Only the log says which nodes are members.** It has a row for each: member id, address, and whether it votes. A node's flags
- * only name its first contacts. Messages from other nodes may make a node wait or stop with a message. They are not written to
- * disk, except the steps of a founding.
+ * **The log is the only record of membership.** It has a row for each member: its id, its address, and whether it
+ * votes. A node's flags only name its initial contacts. Messages from other nodes may make a node wait or stop with an
+ * error, but they are not written to disk, except for the steps of the bootstrap.
  *
- * | word | means |
+ * | term | meaning |
  * |---|---|
  * | member id | the id of a data directory, `n2#k3…`: votes and acknowledgements are promises of one directory |
  * | name | `n2`: the operator's name for a node, whichever directory it has |
- * | cluster id | created when a cluster is founded; a directory enters one cluster, once |
+ * | cluster id | created when a cluster is bootstrapped; a directory enters one cluster, once |
  * | learner | a member that receives the log but does not vote yet |
  * | voter | a member whose vote and acknowledgements count |
- * | founding | all nodes with the same `--peers` decide together how their cluster begins |
- * | joining | a new directory asks its contacts until the cluster has added it as a learner |
+ * | bootstrap | all nodes with the same `--peers` agree on their cluster's initial configuration |
+ * | joining | a new directory polls its contacts until the cluster has added it as a learner |
  * | replacing | an empty directory at a member's own address replaces that member |
  * | contacts | the nodes that an operator names with `--peers` or `--join` |
  * | repair | a node fills holes in its log from other members' copies |
  *
- * - `known_cluster.ts`: what the node knows of its cluster, for all the others.
+ * - `known_cluster.ts`: the node's view of its cluster, shared by the other modules.
  * - `bootstrap.ts`, `discovery.ts`: a node that is in no cluster.
  * - `continued.ts`: a cluster that was recovered or restored, and the nodes of the former one.
  * - `next_membership.ts`, `membership_manager.ts`: changes made by a leader, automatically or for operators.
@@ -29,8 +29,8 @@
  *
  * Some data loss cannot be detected locally: a volume restored from a block-level copy, or a cloned machine, may lack entries
  * that its directory has acknowledged. The leader detects it if it still knows the acknowledged index (`AcknowledgedIndex` in
- * `core/message.ts`). A member that is connected to two processes with one member id refuses the second. But two clones that
- * reach different members can both vote.
+ * `core/message.ts`). A member that is contacted by two processes with the same member id refuses the second. But two
+ * clones that reach different members can both vote.
  *
  * @module
  */
@@ -38,7 +38,7 @@ import { membersOf } from "../core/configuration.ts";
 import { type ConfigurationEntry, nameOf, type NodeId } from "../core/types.ts";
 import { MemberClocks } from "./clocks.ts";
 import { continues } from "./continued.ts";
-import { Bootstrap, enterFounded } from "./bootstrap.ts";
+import { Bootstrap, enterBootstrapped } from "./bootstrap.ts";
 import { Discovery } from "./discovery.ts";
 import { KnownCluster, type MembersOptions } from "./known_cluster.ts";
 import { MembershipManager } from "./membership_manager.ts";
@@ -50,7 +50,7 @@ import type { Caller, Hello, HelloReply } from "../wire/hello.ts";
 import type { AcceptedConnection, HelloRefusal } from "../wire/listener.ts";
 import type { TcpTransport } from "../wire/tcp_transport.ts";
 
-/** A node without a leader asks its contacts each time this many election timeouts have passed. */
+/** A node without a leader polls its contacts once per this many election timeouts. */
 const checkAfterTimeouts = 4;
 
 /** After this time, in milliseconds, a node that follows a leader knows the latest configuration. */
@@ -58,34 +58,37 @@ const settledMs = 1_000;
 
 /** Manages the membership of one node. */
 export class Members extends KnownCluster implements MembersPort {
-  readonly #founding: Bootstrap | null;
-  readonly #joining: Discovery;
+  readonly #bootstrap: Bootstrap | null;
+  readonly #discovery: Discovery;
   /** The members' clocks. */
   readonly clocks: MemberClocks;
   #node: ManagedNode | null = null;
-  #leading: MembershipManager | null = null;
+  #manager: MembershipManager | null = null;
   #timeoutsWithoutLeader = 0;
-  /** When {@link #comparePeers} acts, in monotonic milliseconds: once this node has heard who the members are. */
+  /**
+   * When {@link #comparePeers} runs, in monotonic milliseconds: late enough for this node to have learned the
+   * membership.
+   */
   #comparePeersAtMs: number;
 
-  /** The node has opened its directory. */
+  /** The node's directory must be open. */
   constructor(options: MembersOptions) {
     super(options);
     this.#comparePeersAtMs = options.clock.monotonicMs() + settledMs;
-    this.#founding = options.peers === null ? null : new Bootstrap(this);
-    this.#joining = new Discovery(this, this.#founding);
+    this.#bootstrap = options.peers === null ? null : new Bootstrap(this);
+    this.#discovery = new Discovery(this, this.#bootstrap);
     this.clocks = new MemberClocks(this);
   }
 
   /** See {@link MembersPort.entered}. */
   get entered(): Promise<ConfigurationEntry | null> {
-    return this.#joining.entered;
+    return this.#discovery.entered;
   }
 
   /** See {@link MembersPort.waiting}. */
   get waiting(): string {
     const { configuration, options: { version } } = this;
-    return configuration.version > version ? olderText(this.id, version, configuration) : this.#joining.waiting;
+    return configuration.version > version ? olderText(this.id, version, configuration) : this.#discovery.waiting;
   }
 
   /** See {@link MembersPort.isContinued}. */
@@ -93,9 +96,9 @@ export class Members extends KnownCluster implements MembersPort {
     return this.options.meta.meta.successorId !== "";
   }
 
-  /** Why the last {@link raiseVersion} was refused, in words. */
+  /** A human-readable reason why the last {@link raiseVersion} was refused. */
   get versionProblem(): string {
-    return this.#leading?.versionProblem ?? "";
+    return this.#manager?.versionProblem ?? "";
   }
 
   /** The Raft node; null before {@link attach}. */
@@ -103,21 +106,21 @@ export class Members extends KnownCluster implements MembersPort {
     return this.#node;
   }
 
-  /** Looks for a cluster if the node is in none. Call it when the port is open. */
+  /** Starts discovery if the node is in none. Call it when the port is open. */
   start(transport: TcpTransport): void {
     this.transport = transport;
-    void this.#joining.run();
+    void this.#discovery.run();
   }
 
   /** Stops sending requests. */
   stop(): void {
-    this.#joining.stop();
+    this.#discovery.stop();
   }
 
   /** See {@link MembersPort.attach}. */
   attach(node: ManagedNode): void {
     this.#node = node;
-    if (this.transport !== null) this.#leading = new MembershipManager(this, node, this.transport);
+    if (this.transport !== null) this.#manager = new MembershipManager(this, node, this.transport);
   }
 
   /** See {@link MembersPort.changed}. */
@@ -128,26 +131,26 @@ export class Members extends KnownCluster implements MembersPort {
     if (!wasOutdated && view.configuration.version > this.options.version) {
       this.options.tell?.("outdated", this.waiting);
     }
-    this.clocks.look(view.configuration);
+    this.clocks.poll(view.configuration);
     this.transport?.refresh(membersOf(view.configuration));
-    if (view.leader !== null) this.#joining.found();
+    if (view.leader !== null) this.#discovery.found();
   }
 
   /** See {@link MembersPort.tick}. */
   tick(): void {
-    this.#leading?.tick();
-    this.clocks.look(this.view.configuration);
-    // Also nodes that this one does not know as members: its configuration may be old.
+    this.#manager?.tick();
+    this.clocks.poll(this.view.configuration);
+    // Include nodes that are not members in this node's configuration, which may be outdated.
     for (const id of this.transport?.connectedIds() ?? []) this.checkAddress(id);
     void this.#sendLeaderItsAddress().catch(() => {});
     this.#comparePeers();
     this.#timeoutsWithoutLeader = this.view.leader === null ? this.#timeoutsWithoutLeader + 1 : 0;
-    if (this.#timeoutsWithoutLeader % checkAfterTimeouts === checkAfterTimeouts - 1) void this.#joining.check();
+    if (this.#timeoutsWithoutLeader % checkAfterTimeouts === checkAfterTimeouts - 1) void this.#discovery.check();
   }
 
   /**
-   * Says once after the start whether `peers` names nodes that the cluster does not know. They wait to be added, while this node
-   * goes on without them.
+   * Warns once after startup if `peers` names nodes that are not members. Those nodes wait to be added, while this node
+   * runs without them.
    */
   #comparePeers(): void {
     const { peers, clock, tell } = this.options;
@@ -158,7 +161,7 @@ export class Members extends KnownCluster implements MembersPort {
     if (others.length === 0) return;
     tell?.(
       "peersNotMembers",
-      `the cluster has the members ${members.join(", ")}, and goes on without ${
+      `the cluster has the members ${members.join(", ")}, and runs without ${
         others.map(([name]) => name).join(", ")
       } of this node's peers. To add them, ${addText(this.view.configuration, ...others)}`,
     );
@@ -166,14 +169,14 @@ export class Members extends KnownCluster implements MembersPort {
 
   /** See {@link MembersPort.raiseVersion}. */
   async raiseVersion(version: number, understoodForMs?: number): Promise<VersionObstacle | null> {
-    return this.#leading === null ? "notLeader" : await this.#leading.raiseVersion(version, understoodForMs);
+    return this.#manager === null ? "notLeader" : await this.#manager.raiseVersion(version, understoodForMs);
   }
 
   #leaderChanged(leader: NodeId | null): void {
     const { meta, tell, metrics } = this.options;
     const term = this.#node?.readableState.currentTerm;
     if (leader !== null) metrics?.instruments.leaderChanges.add();
-    if (leader === null) tell?.("leaderChanged", `looks for a leader after term ${term}`);
+    if (leader === null) tell?.("leaderChanged", `has no leader after term ${term}`);
     else if (leader === meta.meta.memberId) tell?.("leaderChanged", `leads term ${term}`);
     else tell?.("leaderChanged", `follows ${nameOf(leader)} in term ${term}`);
   }
@@ -186,7 +189,7 @@ export class Members extends KnownCluster implements MembersPort {
     if (successorId !== "") return { errorCode: "wrongCluster", message: this.waiting };
     if (clusterId !== own) {
       // That cluster may have added this node.
-      if (own === "") this.#joining.calledBy(hello);
+      if (own === "") this.#discovery.calledBy(hello);
       const message = own === ""
         ? `this directory is in no cluster yet`
         : `this is cluster ${clusterName} with id ${own}, and ${nodeId} is in one with id ${clusterId}`;
@@ -203,39 +206,39 @@ export class Members extends KnownCluster implements MembersPort {
     };
   }
 
-  /** Notes the reply of a node that refused this one or is not the intended member. */
+  /** Records the reply of a node that refused this one or is not the intended member. */
   answeredAt(address: string, reply: HelloReply): void {
-    if (continues(reply, this.clusterId)) void this.#joining.check();
-    this.#leading?.answeredAt(address, reply);
+    if (continues(reply, this.clusterId)) void this.#discovery.check();
+    this.#manager?.answeredAt(address, reply);
   }
 
   /** Answers the requests of a node or an operator on a connection. */
   answer(accepted: AcceptedConnection, hello: Hello): void {
-    this.#joining.met(hello.nodeId);
+    this.#discovery.met(hello.nodeId);
     this.askedFrom(hello);
     serveRequests(accepted, (request) => this.#answer(request, hello, accepted.caller));
   }
 
-  async #answer(request: MemberRequest, asker: Hello, caller: Caller): Promise<MemberReply> {
+  async #answer(request: MemberRequest, requester: Hello, caller: Caller): Promise<MemberReply> {
     const state = this.#node?.readableState;
     switch (request.kind) {
       case "about":
         return { kind: "about", about: this.#about() };
       case "promise":
-        return await this.#founding?.promise(request, await this.#leadsTo(asker.nodeId)) ?? notFounding;
+        return await this.#bootstrap?.promise(request, await this.#leadsTo(requester.nodeId)) ?? notBootstrapping;
       case "hold":
-        return await this.#founding?.hold(request) ?? notFounding;
+        return await this.#bootstrap?.hold(request) ?? notBootstrapping;
       case "founded":
-        if (!await enterFounded(this.options.meta, request.clusterId)) return notFounding;
-        this.#joining.hurry();
+        if (!await enterBootstrapped(this.options.meta, request.clusterId)) return notBootstrapping;
+        this.#discovery.pollNow();
         return { kind: "done" };
       case "change": {
         const refusal = this.options.authorizeOperator?.(caller) ?? null;
         if (refusal !== null) return { round: 0, leader: "", ...refusal };
-        return await this.#leading?.change(request.change, asker.nodeId) ?? notReady;
+        return await this.#manager?.change(request.change, requester.nodeId) ?? notReady;
       }
       case "spare":
-        return await this.#leading?.spare() ?? notReady;
+        return await this.#manager?.spare() ?? notReady;
       case "report":
       case "entries":
         return state === undefined ? notReady : replyFrom(sourceOfRunning(state), request);
@@ -252,24 +255,24 @@ export class Members extends KnownCluster implements MembersPort {
       address: address(),
       leader: leader ?? "",
       configuration: configuration.voters.length === 0 ? null : configuration,
-      waiting: this.waiting || (this.#leading?.pendingChange ?? ""),
+      waiting: this.waiting || (this.#manager?.pendingChange ?? ""),
       commitIndex: this.#node?.status().commitIndex ?? 0,
-      progress: this.#leading?.progress() ?? [],
+      progress: this.#manager?.progress() ?? [],
     };
   }
 
-  /** Returns whether the node at this node's `--peers` address for `id` has that very directory. */
+  /** Returns whether this node's `--peers` address for `id` leads to the directory with exactly that id. */
   async #leadsTo(id: NodeId): Promise<boolean> {
     const address = this.options.peers?.[nameOf(id)];
     if (address === undefined) return false;
-    // The founder has just asked this node, so it is there, however far away.
+    // The founder has just sent a request, so it is running; allow extra time in case it is far away.
     const asked = await this.dial(address, 2);
     if (!(asked instanceof NodeClient)) return false;
     using _asked = asked;
     return asked.hello.nodeId === id;
   }
 
-  /** Reports the leader's new address to the leader: only other nodes can tell whether it works. */
+  /** Reports the leader's new address to the leader, because only other nodes can verify that it works. */
   async #sendLeaderItsAddress(): Promise<void> {
     const { leader, configuration } = this.view;
     if (leader === null || leader === this.id) return;
@@ -283,5 +286,10 @@ export class Members extends KnownCluster implements MembersPort {
   }
 }
 
-const notFounding: MemberReply = { kind: "refused", reason: "it is not founding a cluster", round: 0, leader: "" };
+const notBootstrapping: MemberReply = {
+  kind: "refused",
+  reason: "it is not bootstrapping a cluster",
+  round: 0,
+  leader: "",
+};
 const notReady: MemberReply = { kind: "busy", reason: "the node is starting" };

@@ -7,7 +7,7 @@
 import { isJoint, membersOf } from "../core/configuration.ts";
 import { type LogIndex, nameOf, type NodeId } from "../core/types.ts";
 import type { KnownCluster } from "./known_cluster.ts";
-import { changedMembership, type LeaderView, mistakeIn, nextMembership, withVersion } from "./next_membership.ts";
+import { changedMembership, type LeaderView, nextMembership, validateChange, withVersion } from "./next_membership.ts";
 import { type MemberChange, type MemberProgress, type MemberReply, NodeClient } from "./protocol.ts";
 import type { ManagedNode, VersionObstacle } from "../node/members_port.ts";
 import type { NodeStatus } from "../node/status.ts";
@@ -16,11 +16,11 @@ import { sleep } from "../ports/clock.ts";
 import type { HelloReply } from "../wire/hello.ts";
 import type { TcpTransport } from "../wire/tcp_transport.ts";
 
-/** Changes the members while its node leads. */
+/** Changes the membership while its node is the leader. */
 export class MembershipManager {
   readonly #cluster: KnownCluster;
   readonly #node: ManagedNode;
-  /** Knows which members are connected, and where. */
+  /** Tracks which members are connected, and at which addresses. */
   readonly #transport: TcpTransport;
   /** Replies of nodes at a member's address that are not that member, by address. */
   readonly #found = new Map<string, { readonly reply: HelloReply; readonly atMs: number }>();
@@ -30,7 +30,7 @@ export class MembershipManager {
   #latestTerm = { term: -1, sinceMs: 0 };
 
   #versionProblem = "";
-  /** For each version that {@link raiseVersion} was asked for: since when all members have supported it. */
+  /** For each version requested through {@link raiseVersion}: the time since which all members have supported it. */
   readonly #supportedSinceMs = new Map<number, number>();
 
   /** The node need not be the leader yet. */
@@ -40,7 +40,7 @@ export class MembershipManager {
     this.#transport = transport;
   }
 
-  /** Notes the reply of a node at `address` that is not the intended member. */
+  /** Records the reply of a node at `address` that is not the intended member. */
   answeredAt(address: string, reply: HelloReply): void {
     this.#found.set(address, { reply, atMs: this.#cluster.options.clock.monotonicMs() });
   }
@@ -57,9 +57,9 @@ export class MembershipManager {
     this.#formerLastIndex = status.role === "leader" ? status.last.index : Infinity;
     if (next === null) return;
     // Let the next leader make a change that removes this one, so that callers need not wait for an election.
-    const isLeftOut = !next.membership.voters.includes(node.id);
+    const isRemoved = !next.membership.voters.includes(node.id);
     if (
-      isLeftOut && next.membership.voters.some((id) => status.configuration.voters.includes(id) && this.#isHeard(id))
+      isRemoved && next.membership.voters.some((id) => status.configuration.voters.includes(id) && this.#isHeard(id))
     ) {
       return void node.handOver();
     }
@@ -68,7 +68,7 @@ export class MembershipManager {
     });
   }
 
-  /** Says that this node leads and that its latest configuration is uncommitted or joint; otherwise empty. */
+  /** A message if this node is the leader and its latest configuration is uncommitted or joint; otherwise empty. */
   get pendingChange(): string {
     const status = this.#node.status();
     return status.role === "leader" && !isSettled(status) ? "a change of members is not committed yet" : "";
@@ -84,10 +84,10 @@ export class MembershipManager {
   }
 
   /**
-   * Makes a change requested by an operator or by the member `asker`. "done" means that the change has started; for "lead" that
-   * it is complete.
+   * Makes a change requested by an operator or by the member `requester`. "done" means that the change has started, or,
+   * for "lead", that it is complete.
    */
-  async change(change: MemberChange, asker: NodeId): Promise<MemberReply> {
+  async change(change: MemberChange, requester: NodeId): Promise<MemberReply> {
     const node = this.#node;
     const status = node.status();
     if (status.role !== "leader") return this.#notLeader(status.leader);
@@ -101,23 +101,23 @@ export class MembershipManager {
     }
     let found: NodeId = "";
     if (change.action === "add" || change.action === "move") {
-      // "A member already" is only true of a committed configuration.
+      // The refusal "already a member" is only reliable for a committed configuration.
       if (!isSettled(status)) return anotherChange;
-      const mistake = mistakeIn(status.configuration, change);
-      if (mistake !== null) return refused(mistake.refused);
+      const invalid = validateChange(status.configuration, change);
+      if (invalid !== null) return refused(invalid.refused);
       const answer = await this.#probe(change);
       if (typeof answer !== "string") return answer;
       found = answer;
     }
-    return await this.#propose(change, found, asker);
+    return await this.#propose(change, found, requester);
   }
 
-  /** See `MembersPort.raiseVersion`. Retries temporary obstacles for two election timeouts. */
+  /** See `MembersPort.raiseVersion`. Retries temporary failures for two election timeouts. */
   async raiseVersion(version: number, understoodForMs = 0): Promise<VersionObstacle | null> {
     const { clock, electionTimeoutMs, tell } = this.#cluster.options;
     const node = this.#node;
     const deadlineMs = clock.monotonicMs() + 2 * electionTimeoutMs;
-    let obstacle: VersionObstacle = "configurationChangeInProgress";
+    let failure: VersionObstacle = "configurationChangeInProgress";
     do {
       const status = node.status();
       if (status.role !== "leader") return "notLeader";
@@ -132,23 +132,25 @@ export class MembershipManager {
         }
         if (!("refused" in next)) {
           const { membership, reason } = next;
-          const { kind } = await new Promise<ProposeOutcome>((told) => node.changeConfiguration(membership, told));
+          const { kind } = await new Promise<ProposeOutcome>((resolve) =>
+            node.changeConfiguration(membership, resolve)
+          );
           if (kind === "accepted") {
             tell?.("membersChanged", reason);
             return null;
           }
         } else {
-          obstacle = "notUnderstood";
+          failure = "notUnderstood";
           this.#versionProblem = next.refused;
-          if (next.isForSilence !== true) return obstacle;
+          if (next.isUnreachable !== true) return failure;
         }
       }
       await sleep(clock, retryMs);
     } while (clock.monotonicMs() < deadlineMs);
-    return obstacle;
+    return failure;
   }
 
-  /** Why the last {@link raiseVersion} was refused, in words. */
+  /** A human-readable reason why the last {@link raiseVersion} was refused. */
   get versionProblem(): string {
     return this.#versionProblem;
   }
@@ -160,8 +162,8 @@ export class MembershipManager {
   }
 
   /**
-   * Checks whether the cluster works without the requesting node. That node follows no leader, so a majority of the others must
-   * confirm this one.
+   * Checks whether the cluster can spare the requesting node, that is, has a quorum without it. That node follows no
+   * leader, so a successful read index proves that a majority of the others confirms this leader.
    */
   async spare(): Promise<MemberReply> {
     const status = this.#node.status();
@@ -172,20 +174,20 @@ export class MembershipManager {
     return isConfirmed ? { kind: "done" } : refused("no majority confirms this leader");
   }
 
-  async #propose(change: MemberChange, found: NodeId, asker: NodeId): Promise<MemberReply> {
+  async #propose(change: MemberChange, found: NodeId, requester: NodeId): Promise<MemberReply> {
     const node = this.#node;
     const status = node.status();
     if (status.role !== "leader") return this.#notLeader(status.leader);
     if (!isSettled(status)) return anotherChange;
     const next = changedMembership(this.#view(status), change, found);
     if ("refused" in next) {
-      return next.isForSilence === true && this.#isNewTerm(status) ? busy(next.refused) : refused(next.refused);
+      return next.isUnreachable === true && this.#isNewTerm(status) ? busy(next.refused) : refused(next.refused);
     }
     const outcome = await new Promise<ProposeOutcome>((resolve) => node.changeConfiguration(next.membership, resolve));
     if (outcome.kind !== "accepted") return busy("another change is in progress, or leadership has changed");
     this.#cluster.options.tell?.(
       "membersChanged",
-      `${next.reason}, requested by ${asker === "" ? "an operator" : nameOf(asker)}`,
+      `${next.reason}, requested by ${requester === "" ? "an operator" : nameOf(requester)}`,
     );
     return { kind: "done" };
   }
@@ -203,9 +205,8 @@ export class MembershipManager {
     const { configuration } = this.#node.status();
     if (version < configuration.version) {
       return refused(
-        `${
-          nameOf(nodeId)
-        } runs version ${version}, and the cluster uses ${configuration.version}: start it with a newer Balsa`,
+        `${nameOf(nodeId)} runs version ${version}, and the cluster uses ${configuration.version}: ` +
+          "start it with a newer Balsa",
       );
     }
     if (nodeId === cluster.id && name !== nameOf(cluster.id)) {
@@ -227,7 +228,7 @@ export class MembershipManager {
     if (successor === undefined) {
       const who = name === ""
         ? "no other voter answers"
-        : `${name} is no voter; the voters are ${voters.map(nameOf).join(", ")}`;
+        : `${name} is not a voter; the voters are ${voters.map(nameOf).join(", ")}`;
       return refused(who);
     }
     if (!this.#isHeard(successor)) {
@@ -242,7 +243,10 @@ export class MembershipManager {
     return refused(`${nameOf(successor)} has not taken over within ${2 * electionTimeoutMs} ms`);
   }
 
-  /** Returns whether the term has just begun. Members that did not vote for the new leader may not have replied to it yet. */
+  /**
+   * Returns whether the term has just started. Members that did not vote for the new leader may not have replied to it
+   * yet.
+   */
   #isNewTerm({ currentTerm: term }: NodeStatus): boolean {
     const { clock, electionTimeoutMs } = this.#cluster.options;
     const nowMs = clock.monotonicMs();
@@ -277,11 +281,11 @@ export class MembershipManager {
       isHeard: (id) => this.#isHeard(id),
       versionOf: (id) => id === cluster.id ? cluster.options.version : this.#versionOf(id),
       hasCaughtUp: (id) => (progress.find((one) => one.id === id)?.matchIndex ?? 0) >= this.#formerLastIndex,
-      toldAddress: (name) => cluster.options.peers?.[name] ?? "",
-      // This node may reach it at another address than other nodes.
+      configuredAddress: (name) => cluster.options.peers?.[name] ?? "",
+      // This node may reach the member at a different address than other nodes do.
       newcomerInPlaceOf: (id) => this.#newcomerAt(cluster.addressOf(id) ?? "", members, configuration.version),
       confirmedAddress: (id) => {
-        // Only other nodes can tell whether the leader's own address works.
+        // Only other nodes can verify that the leader's own address works.
         if (id === cluster.id) return members.length === 1 ? cluster.options.address() : null;
         const announced = transport.connected(id)?.hello.address ?? "";
         return announced !== "" && transport.reachedAt(id) === announced ? announced : null;
@@ -290,8 +294,8 @@ export class MembershipManager {
   }
 
   /**
-   * Returns the directory at `address` if it is in no cluster, or a former member of this one. Such a directory has made no
-   * promise that still counts.
+   * Returns the id of the directory at `address` if it is in no cluster, or is a former member of this one. Such a
+   * directory has made no promise that still counts.
    */
   #newcomerAt(address: string, members: readonly NodeId[], clusterVersion: number): NodeId | null {
     const { clusterId, options: { clock, electionTimeoutMs } } = this.#cluster;

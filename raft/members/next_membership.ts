@@ -1,5 +1,5 @@
 /**
- * Decides the next change of members, for the leader. Pure functions of the configuration and the members' state. Each change
+ * Decides the next membership change on the leader. Pure functions of the configuration and the members' state. Each change
  * uses joint consensus (thesis section 4.3).
  *
  * Automatic changes:
@@ -22,7 +22,7 @@ export interface LeaderView {
   readonly self: NodeId;
   /** The latest configuration; it is committed and not joint. */
   readonly configuration: Configuration;
-  /** Returns whether a member was heard within the last election timeout; true for the leader itself. */
+  /** Returns whether a member was heard from within the last election timeout; true for the leader itself. */
   readonly isHeard: (id: NodeId) => boolean;
   /** Returns the version that a member supports, as in its hello to the leader; 0 if it is not connected. */
   readonly versionOf: (id: NodeId) => number;
@@ -33,10 +33,10 @@ export interface LeaderView {
   /** Returns the address that a member announces, if it is connected there; otherwise null. */
   readonly confirmedAddress: (id: NodeId) => string | null;
   /** Returns the address for a name in this node's own `--peers`; "" if there is none. */
-  readonly toldAddress: (name: string) => string;
+  readonly configuredAddress: (name: string) => string;
 }
 
-/** A change of members with its reason. */
+/** A membership change and its reason. */
 export interface NextMembership {
   /** The reason, for logs. */
   readonly reason: string;
@@ -49,7 +49,7 @@ interface RefusedChange {
   /** Why, and what to do instead. */
   readonly refused: string;
   /** Whether the only reason is that voters do not answer. */
-  readonly isForSilence?: boolean;
+  readonly isUnreachable?: boolean;
 }
 
 /** How many former addresses a configuration keeps. */
@@ -78,14 +78,15 @@ function* returned({ configuration, isHeard }: LeaderView): Generator<NextMember
 /** Adds empty directories that answer in place of a silent member. */
 function* replaced({ self, configuration, isHeard, newcomerInPlaceOf }: LeaderView): Generator<NextMembership> {
   const { voters, learners, addresses } = configuration;
-  const isFollowed = (id: NodeId): boolean => learners.some((other) => other !== id && nameOf(other) === nameOf(id));
+  const hasReplacement = (id: NodeId): boolean =>
+    learners.some((other) => other !== id && nameOf(other) === nameOf(id));
   for (const id of membersOf(configuration)) {
     const address = addresses.get(id) ?? "";
     const newcomer = newcomerInPlaceOf(id);
     const isInPlace = newcomer !== null && newcomer !== id && nameOf(newcomer) === nameOf(id);
-    if (!isInPlace || id === self || isHeard(id) || (voters.includes(id) && isFollowed(id))) continue;
+    if (!isInPlace || id === self || isHeard(id) || (voters.includes(id) && hasReplacement(id))) continue;
     yield {
-      reason: `${newcomer} has come in place of ${id} at ${address}: it becomes a learner`,
+      reason: `${newcomer} is replacing ${id} at ${address}: it becomes a learner`,
       membership: membershipOf(
         configuration,
         voters,
@@ -127,8 +128,11 @@ function* moved({ configuration, confirmedAddress }: LeaderView): Generator<Next
   yield { reason: moves.join("; "), membership: membershipOf(configuration, voters, learners, changed) };
 }
 
-/** Returns why an operator's change is impossible, whichever node is at its address; null if it may be possible. */
-export function mistakeIn(configuration: Configuration, { action, name, address }: MemberChange): RefusedChange | null {
+/** Returns why an operator's change is invalid, regardless of which node is at its address; null if it may be valid. */
+export function validateChange(
+  configuration: Configuration,
+  { action, name, address }: MemberChange,
+): RefusedChange | null {
   const { addresses } = configuration;
   const own = membersOf(configuration).find((id) => nameOf(id) === name);
   if (action !== "add" && own === undefined) {
@@ -140,7 +144,7 @@ export function mistakeIn(configuration: Configuration, { action, name, address 
   if (action !== "add" || own === undefined) return null;
   const where = addresses.get(own);
   const advice = where === address ? "" : `; to move it: balsa member move ${name} ${address}`;
-  return { refused: `${name} is a member already, at ${where}${advice}` };
+  return { refused: `${name} is already a member, at ${where}${advice}` };
 }
 
 /** Returns the members after an operator's change. `found` is the member id of the node at its address. */
@@ -151,18 +155,19 @@ export function changedMembership(
 ): NextMembership | RefusedChange {
   const { configuration } = view;
   const { voters, learners, addresses } = configuration;
-  const mistake = mistakeIn(configuration, { action, name, address });
-  if (mistake !== null) return mistake;
+  const invalid = validateChange(configuration, { action, name, address });
+  if (invalid !== null) return invalid;
   const own = membersOf(configuration).filter((id) => nameOf(id) === name);
-  // This address is now outdated. Unless listed as such, it would count as a proxy's, and no other would be dialled.
-  const outdated = [view.toldAddress(name)];
+  // This address is now outdated. Unless it is listed as such, it would be taken for a proxy's, and no other address
+  // would be dialled.
+  const outdated = [view.configuredAddress(name)];
   let next: NextMembership;
   if (action === "remove") {
     const [stay, rest] = [voters, learners].map((ids) => ids.filter((id) => !own.includes(id)));
     if (stay === undefined || stay.length === 0) return { refused: `${name} is the last voter` };
     next = { reason: `${name} is removed`, membership: membershipOf(configuration, stay, rest ?? []) };
   } else if (own.includes(found)) {
-    if (addresses.get(found) === address) return { refused: `${name} is at ${address} already` };
+    if (addresses.get(found) === address) return { refused: `${name} is already at ${address}` };
     next = {
       reason: `${name} moves to ${address}`,
       membership: membershipOf(configuration, voters, learners, new Map([[found, address]]), outdated),
@@ -177,10 +182,10 @@ export function changedMembership(
   if (canCommit(view, next.membership)) return next;
   const silent = voters.filter((id) => !view.isHeard(id)).map(nameOf);
   return {
-    refused: `too few voters would be left to decide anything: ${silent.join(", ")} ${
+    refused: `too few voters would be left for a quorum: ${silent.join(", ")} ${
       silent.length === 1 ? "does" : "do"
     } not answer. Start ${silent.length === 1 ? "it" : "them"} first`,
-    isForSilence: true,
+    isUnreachable: true,
   };
 }
 
@@ -204,19 +209,18 @@ export function withVersion(
   ];
   return {
     refused: `all members must understand version ${version} for that; ${problems.join("; ")}`,
-    isForSilence: older.length === 0,
+    isUnreachable: older.length === 0,
   };
 }
 
-/** Returns why a node waits whose version is older than its cluster's. */
+/** Returns the waiting message of a node whose version is older than its cluster's. */
 export function olderText(id: NodeId, version: number, configuration: Configuration): string {
-  return `${
-    nameOf(id)
-  } waits: the cluster uses version ${configuration.version}, and this Balsa understands ${version}. ` +
-    "Start the node with a newer one; until then it keeps what it is sent, and serves nothing";
+  return `${nameOf(id)} waits: the cluster uses version ${configuration.version}, ` +
+    `and this Balsa understands ${version}. ` +
+    "Start the node with a newer one; until then it stores the entries that it receives, but serves nothing";
 }
 
-/** Returns how to add nodes, given as name and address, to a cluster. */
+/** Returns the commands that add nodes, given as name and address, to a cluster. */
 export function addText(
   { addresses }: Configuration,
   ...nodes: readonly (readonly [name: string, address: string])[]

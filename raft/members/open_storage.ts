@@ -1,10 +1,10 @@
 /**
- * Opens a node's data directory. If it is damaged, its log is repaired first from other members' copies (`repair.ts`), or the
- * node starts with an empty directory because the cluster works without it, or the directory is refused. It is not changed
- * before that is decided.
+ * Opens a node's data directory. If the directory is damaged, there are three outcomes: its log is repaired from other
+ * members' copies (`repair.ts`); the node starts with an empty directory, because the cluster has a quorum without it;
+ * or the node refuses to start. The directory is not modified until that is decided.
  *
- * During a repair the node listens on its usual address. It provides its entries to other damaged nodes, and tells clients and
- * peers that it is repairing.
+ * During a repair the node listens on its usual address. It provides its entries to other damaged nodes, and refuses
+ * clients and peers with a message that it is repairing.
  *
  * @module
  */
@@ -43,11 +43,13 @@ export interface OpenStorageOptions {
   readonly listen: string;
   /** The directory. */
   readonly fileSystem: FileSystem;
-  /** Time. */
+  /** The clock. */
   readonly clock: Clock;
   /** The network on which it listens and dials. */
   readonly network: Network;
-  /** The shortest election timeout, in milliseconds; during a repair it says how soon the cluster should recover. */
+  /**
+   * The minimum election timeout, in milliseconds. During a repair it indicates how soon the cluster should recover.
+   */
   readonly electionTimeoutMs: number;
   /** See `Platform.walLimits`. */
   readonly walLimits: Partial<WalLimits>;
@@ -57,7 +59,7 @@ export interface OpenStorageOptions {
   readonly metrics?: NodeMetrics;
 }
 
-/** Opens a data directory, which it repairs if necessary. Throws a {@link StorageError} if it cannot be used. */
+/** Opens a data directory, repairing it if necessary. Throws a {@link StorageError} if it cannot be used. */
 export async function openStorage(options: OpenStorageOptions): Promise<FileStorage> {
   const { contacts, mintId, tell } = options;
   const open = { ...options, newMemberId: mintId() };
@@ -95,14 +97,17 @@ export async function openStorage(options: OpenStorageOptions): Promise<FileStor
 }
 
 /** How long a node with a damaged directory tries to repair it before it refuses to start, in milliseconds. */
-const searchMs = 30_000;
+const repairTimeoutMs = 30_000;
 /** Pause between two rounds of requests, in milliseconds. */
-const searchPauseMs = 200;
+const roundPauseMs = 200;
 /** Timeout for reaching one member, in milliseconds. */
 const askTimeoutMs = 1_000;
 
-/** After this many election timeouts, replies of a quorum are enough to settle an uncertain tail. Before, all are needed. */
-const tailPatienceTimeouts = 3;
+/**
+ * After this many election timeouts, replies from a quorum are enough to settle an uncertain tail. Until then, all
+ * members must reply.
+ */
+const quorumAfterTimeouts = 3;
 
 /** How a node can start after {@link repairDirectory}. */
 type Repaired =
@@ -111,13 +116,18 @@ type Repaired =
   /** The cluster works without the lost data: the node may start with an empty directory. */
   | "replaceable";
 
-/** Repairs a directory that could not be opened because of `error`. Throws if that is impossible, and leaves it unchanged. */
+/**
+ * Repairs a directory that could not be opened because of `error`. If that is impossible, throws and leaves it
+ * unchanged.
+ */
 async function repairDirectory(options: OpenStorageOptions, error: StorageError): Promise<Repaired> {
   const { fileSystem } = options;
   using _lock = await fileSystem.lock();
   try {
     const damaged = await readDamagedLog(fileSystem);
-    if (damaged === null) return error.code === "uncertain" ? "openable" : await untilSpared(options, error, "");
+    if (damaged === null) {
+      return error.code === "uncertain" ? "openable" : await waitUntilReplaceable(options, error, "");
+    }
     // A directory that is in no cluster has made no promise that counts.
     return damaged.meta.clusterId === "" ? "replaceable" : await repair(options, error, damaged);
   } catch (failure) {
@@ -130,7 +140,7 @@ async function repairDirectory(options: OpenStorageOptions, error: StorageError)
   }
 }
 
-/** Fills the holes of a log whose end is known, or finds out that the cluster can do without it. */
+/** Fills the holes of a log whose end is known, or determines that the cluster does not need this log. */
 async function repair(options: OpenStorageOptions, error: StorageError, damaged: DamagedLog): Promise<Repaired> {
   const { clock, tell } = options;
   const others = otherMembers(options, damaged.configuration);
@@ -145,7 +155,7 @@ async function repair(options: OpenStorageOptions, error: StorageError, damaged:
   using _listener = await listenWhileRepairing(options, damaged, `${options.name} is repairing its log. ${lost}`);
   const { meta } = damaged;
   const hello = { nodeId: meta.memberId, clusterId: meta.clusterId };
-  const patienceMs = tailPatienceTimeouts * options.electionTimeoutMs;
+  const quorumAfterMs = quorumAfterTimeouts * options.electionTimeoutMs;
   const sources = new Set<string>();
   const answered = new Set<string>();
   const startedMs = clock.monotonicMs();
@@ -155,8 +165,8 @@ async function repair(options: OpenStorageOptions, error: StorageError, damaged:
     const waitedMs = clock.monotonicMs() - startedMs;
     for (const name of round.sources) sources.add(name);
     for (const name of round.answered) answered.add(name);
-    // Another round takes at least the pause, and a second if a member is down.
-    const isLate = waitedMs + searchPauseMs >= patienceMs;
+    // Another round takes at least the pause, or a whole second if a member is down.
+    const isLate = waitedMs + roundPauseMs >= quorumAfterMs;
     if (known.isTailUncertain && isEnough(round, names.length, isLate)) {
       known = settleUncertainTail(known, round.reports);
       if (missingEntries(known).length > 0) continue;
@@ -167,14 +177,17 @@ async function repair(options: OpenStorageOptions, error: StorageError, damaged:
         : `repaired with copies of ${[...sources].sort().join(", ")}`;
       return await patch(options, error, known, `${lost}: ${from}`);
     }
-    if (round.missing.length > 0 && await isSpared(others, clientOptions(options, hello))) return "replaceable";
-    if (waitedMs >= searchMs) {
+    if (round.missing.length > 0 && await hasQuorumWithoutThisNode(others, clientOptions(options, hello))) {
+      return "replaceable";
+    }
+    if (waitedMs >= repairTimeoutMs) {
       if (round.missing.length > 0) throw refusal(options, error, noCopies(round.missing, [...answered].sort(), names));
-      // Most likely nothing is missing. And while so few members run, this node's vote has no effect.
-      const how = `${error.message}. Too few others answered to say whether it was: it is dropped`;
+      // Most likely nothing is missing. Besides, this node's vote has no effect while so few members are running.
+      const how =
+        `${error.message}. Too few others answered to determine whether it was acknowledged, so it is dropped`;
       return await patch(options, error, known, how);
     }
-    await sleep(clock, searchPauseMs);
+    await sleep(clock, roundPauseMs);
   }
 }
 
@@ -211,7 +224,7 @@ async function patch(
   damaged: DamagedLog,
   how: string,
 ): Promise<Repaired> {
-  // A log that is only torn is not worth keeping.
+  // The old log is not worth keeping if it was only torn.
   const keepsOld = code === "corrupt";
   await writePatchedLog(fileSystem, damaged, keepsOld);
   const kept = keepsOld ? ", and the old one is kept as damaged-…" : "";
@@ -267,36 +280,39 @@ async function listenWhileRepairing(
 }
 
 /** Waits until a leader confirms that the cluster works without this node. Refuses the directory if none does. */
-async function untilSpared(options: OpenStorageOptions, error: StorageError, lost: string): Promise<Repaired> {
+async function waitUntilReplaceable(options: OpenStorageOptions, error: StorageError, lost: string): Promise<Repaired> {
   const { clock, tell } = options;
   const others = otherMembers(options, null);
   const names = Object.keys(others);
   if (names.length === 0) throw refusal(options, error, `${lost}There is no other member to repair it from.`);
   tell?.(
     "damageFound",
-    `${error.message}. Looking for a leader among ${names.join(", ")}, to begin with an empty directory`,
+    `${error.message}. Looking for a leader among ${names.join(", ")}, in order to start with an empty directory`,
   );
-  const deadlineMs = clock.monotonicMs() + searchMs;
+  const deadlineMs = clock.monotonicMs() + repairTimeoutMs;
   for (;;) {
-    if (await isSpared(others, clientOptions(options, {}))) return "replaceable";
+    if (await hasQuorumWithoutThisNode(others, clientOptions(options, {}))) return "replaceable";
     if (clock.monotonicMs() >= deadlineMs) break;
-    await sleep(clock, searchPauseMs);
+    await sleep(clock, roundPauseMs);
   }
   throw refusal(
     options,
     error,
     `None of ${names.join(", ")} led a majority within ${
-      searchMs / 1000
+      repairTimeoutMs / 1000
     } s, so a majority may be damaged or down, and ` +
       `what is left here may be needed. Start the others first.`,
   );
 }
 
 /**
- * Returns whether one of the others leads a majority of the cluster without this node. This node follows no leader during the
- * repair, so a leader that is confirmed after the request is confirmed by a majority of the others.
+ * Returns whether one of the other members is a leader with a quorum that excludes this node. This node follows no
+ * leader during the repair, so any leader that is confirmed after the request is confirmed by a majority of the others.
  */
-async function isSpared(others: Readonly<Record<string, string>>, options: NodeClientOptions): Promise<boolean> {
+async function hasQuorumWithoutThisNode(
+  others: Readonly<Record<string, string>>,
+  options: NodeClientOptions,
+): Promise<boolean> {
   const answers = Object.values(others).map(async (address) => {
     using node = await NodeClient.dial(address, options).then((found) => found instanceof NodeClient ? found : null);
     const { clusterId } = options.hello;
@@ -308,6 +324,6 @@ async function isSpared(others: Readonly<Record<string, string>>, options: NodeC
 
 function refusal({ fileSystem }: OpenStorageOptions, error: StorageError, why: string): StorageError {
   const { directory } = fileSystem;
-  const advice = `Restore ${directory} as it was when the node stopped last, or see balsa disk verify ${directory}.`;
+  const advice = `Restore ${directory} as it was when the node last stopped, or see balsa disk verify ${directory}.`;
   return new StorageError(error.code, `${error.message}. ${why} ${advice}`, error, error.place);
 }

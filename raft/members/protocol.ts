@@ -1,10 +1,10 @@
 /**
- * Requests of nodes and operators about members and logs, on a connection of the role "member". The side that connected sends
- * one request after the other, and the other side replies.
+ * Requests from nodes and operators about members and logs, on a connection with the role "member". The side that
+ * connected sends one request at a time, and the other side replies.
  *
  * ```text
  * request  = [1, checksum]                             about: describe your cluster and its members
- *          | [2, round, [name, …], checksum]           promise: a cluster of these names is being founded; reject earlier rounds
+ *          | [2, round, [name, …], checksum]           promise: a cluster of these names is bootstrapping; reject earlier rounds
  *          | [3, draft, checksum]                      hold: store this draft of the cluster
  *          | [4, cluster id, checksum]                 founded: all members have stored the draft of this cluster
  *          | [5, action, name, address, checksum]      change: "add", "remove" or "move" a member, or "lead": transfer leadership to it
@@ -17,7 +17,7 @@
  *          | [3, checksum]                             done
  *          | [4, reason, number, leader's address, checksum]   refused; number of the latest promised round, 0 for none
  *          | [5, reason, checksum]                     busy: retry later
- *          | [7, currentTerm, [terms, …], held, checksum]      its log, and earlier logs from which damage has separated it
+ *          | [7, currentTerm, [terms, …], held, checksum]      its log, and earlier logs that damage has cut off from it
  *          | [8, [entry, …], checksum]                 consecutive from first on; as many as it has and as fit into a frame
  *          | [9, milliseconds since the Unix epoch, checksum]
  * round    = [number, founder's member id]             draft = [round, cluster id, configuration]
@@ -25,7 +25,8 @@
  * held     = [[term, first, last], …]                  the intact entries that it has; ascending within each term
  * ```
  *
- * A change is complete when the leader's configuration has it and its `waiting` is empty. Before that it may be lost.
+ * A change is complete when the leader's configuration includes it and the leader's `waiting` is empty. Until then it
+ * may be lost.
  *
  * An item ends with a checksum (`wire/frame.ts`). Frames have the same limit as between peers.
  *
@@ -81,13 +82,13 @@ export type MemberRequest =
   | { readonly kind: "entries"; readonly term: Term; readonly first: LogIndex; readonly last: LogIndex }
   | { readonly kind: "time" };
 
-/** The replication progress of a member, as known by the leader. */
+/** The replication progress of a member, as seen by the leader. */
 export interface MemberProgress {
   /** The member's id. */
   readonly id: NodeId;
   /** Highest index known to be replicated there. */
   readonly matchIndex: LogIndex;
-  /** Whether it was heard within the last election timeout. */
+  /** Whether it was heard from within the last election timeout. */
   readonly isHeard: boolean;
 }
 
@@ -112,13 +113,13 @@ export interface About {
   readonly progress: readonly MemberProgress[];
 }
 
-/** A node's knowledge of its log. */
+/** A node's description of its log. */
 export interface LogReport {
   /** Its currentTerm: at least as high as its durable one. */
   readonly currentTerm: Term;
   /** The terms of entries in its log, and in earlier logs, as far as they are certain; ascending. */
   readonly logs: readonly (readonly TermRun[])[];
-  /** The entries that it has, of all these logs. */
+  /** The intact entries that it has, from all of these logs. */
   readonly held: readonly TermRun[];
 }
 
@@ -137,7 +138,7 @@ export type MemberReply =
 export interface Refused {
   /** Discriminates the union. */
   readonly kind: "refused";
-  /** The reason in words. */
+  /** A human-readable reason. */
   readonly reason: string;
   /** The number of the latest promised round; 0 for none. */
   readonly round: number;
@@ -184,7 +185,7 @@ export function encodeRequest(request: MemberRequest): Uint8Array {
         return;
       case "promise":
         writeRound(writer, request.round);
-        return writeTexts(writer, request.names);
+        return writeStrings(writer, request.names);
       case "hold":
         return writeDraft(writer, request.draft);
       case "founded":
@@ -207,7 +208,7 @@ export function decodeRequest(item: Uint8Array): MemberRequest {
       case requestCodes.about:
         return { kind: "about" };
       case requestCodes.promise:
-        return { kind: "promise", round: readRound(reader), names: readTexts(reader) };
+        return { kind: "promise", round: readRound(reader), names: readStrings(reader) };
       case requestCodes.hold:
         return { kind: "hold", draft: readDraft(reader) };
       case requestCodes.founded:
@@ -321,7 +322,7 @@ function decode<Message extends { readonly kind: string }>(
 
 function writeAbout(writer: CborWriter, about: About): void {
   const { names, address, leader, configuration, waiting, commitIndex, progress } = about;
-  writeTexts(writer, names);
+  writeStrings(writer, names);
   writer.text(address);
   writer.text(leader);
   if (configuration === null) writer.null();
@@ -339,7 +340,7 @@ function writeAbout(writer: CborWriter, about: About): void {
 
 function readAbout(reader: CborReader): About {
   return {
-    names: readTexts(reader),
+    names: readStrings(reader),
     address: reader.text(),
     leader: reader.text(),
     configuration: reader.nullable(() => readConfiguration(reader)),
@@ -352,12 +353,12 @@ function readAbout(reader: CborReader): About {
   };
 }
 
-function writeTexts(writer: CborWriter, texts: readonly string[]): void {
-  writer.array(texts.length);
-  for (const text of texts) writer.text(text);
+function writeStrings(writer: CborWriter, strings: readonly string[]): void {
+  writer.array(strings.length);
+  for (const text of strings) writer.text(text);
 }
 
-function readTexts(reader: CborReader): string[] {
+function readStrings(reader: CborReader): string[] {
   return Array.from({ length: reader.array() }, () => reader.text());
 }
 
@@ -386,7 +387,9 @@ function readRuns(reader: CborReader, isOneLog: boolean): TermRun[] {
 
 function readRun(reader: CborReader): TermRun {
   const run = { term: readPosition(reader), first: readPosition(reader), last: readPosition(reader) };
-  if (run.first < 1 || run.last < run.first) throw new CborError(`${run.first} to ${run.last} is no range of entries`);
+  if (run.first < 1 || run.last < run.first) {
+    throw new CborError(`${run.first} to ${run.last} is not a range of entries`);
+  }
   return run;
 }
 
@@ -397,11 +400,14 @@ const replyTimeoutMs = 3_000;
 export interface NodeClientOptions {
   /** The network to dial on. */
   readonly network: Network;
-  /** Time. */
+  /** The clock. */
   readonly clock: Clock;
   /** The sender's hello, with the role "member". */
   readonly hello: Hello;
-  /** Timeout in milliseconds for connecting with the handshake, and again for a reply without disk access. */
+  /**
+   * Timeout in milliseconds for connecting, including the handshake. Also the timeout for a reply that needs no disk
+   * access.
+   */
   readonly timeoutMs: number;
 }
 
@@ -442,7 +448,9 @@ export class NodeClient implements Disposable {
     return outcome.kind === "connected" ? new NodeClient(outcome.connection, outcome.reply, options) : outcome;
   }
 
-  /** Sends a request. Rejects when the connection ends first, or after `timeoutMs`. One request at a time. */
+  /**
+   * Sends a request. Rejects if the connection closes first, or after `timeoutMs`. Only one request may be in flight.
+   */
   async request(request: MemberRequest, timeoutMs = replyTimeoutMs): Promise<MemberReply> {
     const { promise, resolve, reject } = Promise.withResolvers<MemberReply>();
     if (!this.#connection.isOpen) throw new Error(this.#connection.closeReason);
@@ -470,10 +478,10 @@ export class NodeClient implements Disposable {
   }
 }
 
-/** The reply to a client's certificate: only nodes may read the log or found a cluster. */
+/** The reply to a caller with a client certificate: only nodes may read the log or bootstrap a cluster. */
 const onlyNodes: MemberReply = { kind: "refused", reason: "only a node may request this", round: 0, leader: "" };
 
-/** Answers the requests on a connection, one after the other. */
+/** Answers the requests on a connection, one at a time. */
 export function serveRequests(
   accepted: AcceptedConnection,
   answer: (request: MemberRequest) => MemberReply | Promise<MemberReply>,

@@ -4,18 +4,21 @@
  * A node that knows the end of its log, its term and its vote knows exactly which entries are missing. Once it has them again, it
  * may vote and acknowledge as before. So the repair needs no quorum and no leader:
  *
- * 1. The node reads what is left (`storage/damaged_log.ts`). The end of its log and its hard state must be certain. Otherwise it
- *    cannot know its promises, and must start with an empty directory (`open_storage.ts`).
- * 2. During the repair it listens, reports that it is repairing, and provides its entries to other damaged nodes. It neither
- *    votes nor acknowledges.
- * 3. It requests from every other member of its cluster the terms of that member's entries. Where two logs certainly agree, each
- *    completes the other's terms. This repeats until nothing is new, and includes earlier logs separated by damage.
- * 4. It requests each missing entry whose term is known from a member that has it: index and term identify one entry for ever.
+ * 1. The node reads what is left (`storage/damaged_log.ts`). The end of its log and its hard state must be certain.
+ *    Otherwise it cannot know what it has promised, and must start with an empty directory (`open_storage.ts`).
+ * 2. During the repair it listens, reports that it is repairing, and provides its entries to other damaged nodes. It
+ *    neither votes nor acknowledges.
+ * 3. It requests the terms of the entries of every other member of its cluster. Where two logs certainly agree, each
+ *    fills in the terms that the other lacks. This repeats until nothing new is learned, and includes earlier logs cut
+ *    off by damage.
+ * 4. It requests each missing entry whose term is known from a member that has it: index and term identify an entry
+ *    uniquely.
  * 5. When no entry is missing, it rewrites the log atomically (`writePatchedLog`) and starts.
  *
- * No foreign entry gets in: the node takes an entry only for a slot whose term is certain, either from its own log or from one
- * that must be equal up to there. An uncommitted entry that conflicts with its own lies after the point of agreement. No entry
- * is forgotten: the end of the log is known, and the node starts only when every slot up to it has its original entry.
+ * No foreign entry is added: the node accepts an entry only for a slot whose term is certain, either from its own log
+ * or from a log that must be identical up to that slot. An uncommitted entry that conflicts with its own lies after the
+ * point of agreement. No entry is forgotten: the end of the log is known, and the node starts only when every slot up
+ * to it has its original entry.
  *
  * If the last batch may have been lost undetected, that must be settled first: see {@link settleUncertainTail}.
  *
@@ -87,7 +90,7 @@ export async function repairRound(
   };
 }
 
-/** Takes the missing entries that one member has. Returns whether there were any. */
+/** Fetches the missing entries that one member has. Returns whether there were any. */
 async function take(damaged: DamagedLog, node: NodeClient, held: readonly TermRun[]): Promise<boolean> {
   let taken = false;
   for (const wanted of wantedRuns(damaged, held)) {
@@ -139,9 +142,10 @@ export function isQuorum(answered: number, others: number): boolean {
  * contained entries, and a term and a vote.
  *
  * *Entries.* If an entry in the batch was committed, a majority had it, and so another member has it. The most up-to-date log of
- * the others (paper, section 5.4.1) contains all committed entries. If that log contains this node's last entry, the node takes
- * over the entries after it, as if from that term's leader. Otherwise no lost entry can have been committed. Entries that were
- * never in its own log do no harm: the result is a log that existed, and the node has not acknowledged it.
+ * the others (paper, section 5.4.1) contains all committed entries. If that log contains this node's last entry, the
+ * node adopts the entries after it, as if from that term's leader. Otherwise no lost entry can have been committed.
+ * Entries that were never in its own log do no harm: the result is a log that existed, and the node has not
+ * acknowledged it.
  *
  * If not all others reply in time, a quorum must be enough. Otherwise a cluster with torn tails after a power failure would not
  * start while one member is down. Then data is lost only if two faults coincide: the batch was acknowledged and damaged just
@@ -172,16 +176,16 @@ function isLater(one: EntryId, other: EntryId): boolean {
   return one.term > other.term || (one.term === other.term && one.index > other.index);
 }
 
-/** Most entries, and approximate limit of command bytes, in one reply. */
+/** Maximum number of entries, and approximate maximum of command bytes, in one reply. */
 const maxReplyEntries = 4096;
 const maxReplyBytes = 1024 * 1024;
 
 /**
- * A log whose entries a node provides to others that have lost some: that of a running node, or what a node that is itself in
- * repair can still read.
+ * A log from which a node provides entries to others that have lost some: either a running node's log, or the readable
+ * part of a log that is itself being repaired.
  *
- * This is no acknowledgement. The damaged node takes only entries that it had before, by the rule of `storage/damaged_log.ts`,
- * and counts no copy towards a quorum.
+ * Providing an entry is not an acknowledgement. The damaged node accepts only entries that it had before, by the rule
+ * of `storage/damaged_log.ts`, and counts no copy towards a quorum.
  */
 interface LogSource {
   /** Returns what is currently known of the log. */

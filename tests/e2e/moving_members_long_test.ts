@@ -60,7 +60,7 @@ Deno.test("O17: kill -9 while a cluster is founded, and while members are added,
       return code === 0 || isDone.test(err);
     }, 30_000);
   };
-  const add = again(["add", "n4", machines.addresses.n4 ?? ""], /n4 is a member already/);
+  const add = again(["add", "n4", machines.addresses.n4 ?? ""], /n4 is already a member/);
   await pause(600);
   await restart(random.pick([...names, "n4"]));
   await add;

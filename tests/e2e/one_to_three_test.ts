@@ -55,7 +55,7 @@ Deno.test("one node becomes three: each says which command is missing, and then 
     await says(
       "n1",
       new RegExp(
-        `goes on without n2, n3 .*balsa member add n2 ${n2} --servers ${n1}; balsa member add n3 ${n3} --servers ${n1} `,
+        `runs without n2, n3 .*balsa member add n2 ${n2} --servers ${n1}; balsa member add n3 ${n3} --servers ${n1} `,
       ),
     );
     await says("n2", new RegExp(`waiting: .*run: balsa member add n2 ${n2} `));

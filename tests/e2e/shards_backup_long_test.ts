@@ -191,7 +191,7 @@ Deno.test("shards snapshot: a store of three groups, saved while shards move and
       await using store = await Store.start(`${directory}/old`, { groups: [1, 2, 3], port });
       const nothing = await run(store, "snapshot", "save", file);
       assertEquals([nothing.code, nothing.out], [1, ""]);
-      assertMatch(nothing.err, /Cannot save .*backup: no group is there to have the shards/);
+      assertMatch(nothing.err, /Cannot save .*backup: the store has no group that owns the shards/);
       const early = await run(store, "put", "key", "value", "--timeout", "5s");
       assertEquals(early.code, 1);
       assertMatch(early.err, /Cannot put "key": no answer .*no configuration yet; let a group join: balsa shards join/);
@@ -215,7 +215,7 @@ Deno.test("shards snapshot: a store of three groups, saved while shards move and
       await undoDeletion(store, patient, file, keys);
       const into = await run(store, "snapshot", "restore", file, "--group", `9=${store.groups[3]}`);
       assertEquals(into.code, 1);
-      assertStringIncludes(into.err, "Cannot restore into this sharded store: it has begun already");
+      assertStringIncludes(into.err, "Cannot restore into this sharded store: it is already initialized");
     }
 
     const waiting = patient.append("patient", ", twice");

@@ -86,7 +86,7 @@ Deno.test("shards: wrong addresses, a group that dies as it joins, one that is l
   await again.listening;
   const status = await balsa("status");
   assertEquals(status.code, 1);
-  assertStringIncludes(status.result, "group 2: its servers have other directories than when it joined");
+  assertStringIncludes(status.result, "group 2: its servers have different data directories than when it joined");
   const lost = await balsa("give-up", "2", "--accept-loss");
   assertEquals(lost.code, 0);
   assertMatch(lost.result, /^shards [\d, -]+: all data is LOST with group 2\nok\n$/);

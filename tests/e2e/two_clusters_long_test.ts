@@ -34,7 +34,7 @@ Deno.test("two clusters: after a recovery, the old nodes wait, also while the ne
 
   await machines.end("SIGKILL", ...names);
   for (const name of ["n1", "n2"]) machines.start(name);
-  await machines.says("n1", /waiting: n1 waits: cluster \w+ continues its own, \w+, and no node of it answers/);
+  await machines.says("n1", /waiting: n1 waits: cluster \w+ continues its cluster, \w+, and none of its nodes answers/);
   const failed = await machines.balsa("get", "color", "--timeout", "2000", ...machines.servers(...names));
   assertEquals([failed.code, failed.out], [1, ""]);
   machines.start("n3");
@@ -72,7 +72,7 @@ Deno.test("two clusters: a node recovered by mistake waits while the others live
     20_000,
   );
   const waiting = machines.log("n1").includes("leads term") ? "n2" : "n1";
-  await machines.says(waiting, /waits: cluster \w+, which has the same origin and goes first/);
+  await machines.says(waiting, /waits: cluster \w+, which has the same origin and takes precedence/);
   assert(!machines.log(waiting).includes("leads term"));
 });
 

@@ -99,7 +99,7 @@ Deno.test("O7, O10: a running node's directory is copied, run as a second proces
   machines.start("n2", { flags: machines.peers(names, { n2: listen }), listen, data: "second" }, "second");
   await machines.says(
     "second",
-    /n2 waits: cluster balsa .* has n2 at .*; if this is its new place, run: balsa member move n2 /,
+    /n2 waits: cluster balsa .* has n2 at .*; if this is its new address, run: balsa member move n2 /,
   );
   await machines.end("SIGTERM", "second");
 

@@ -1,18 +1,20 @@
 /**
- * Backups of a sharded store: all shards in one file, whichever groups have them, and a new store from it, with any groups.
+ * Backups of a sharded store: saves the shards of all groups to one file, and restores that file into a new store with
+ * any groups.
  *
- * **The file** is a backup like that of a cluster (`raft/admin/backup.ts`). Its snapshot is that of a group that serves all shards
- * (`shards/machine/snapshot.ts`), so each shard is complete: keys, versions, leases, locks, and its clients' sessions. Its configuration has the
- * number of shards and the access tokens.
+ * **The file** has the same format as a cluster's backup (`raft/admin/backup.ts`). It contains the snapshot of an
+ * imaginary group that serves all shards (`shards/machine/snapshot.ts`), so each shard is complete: keys, versions,
+ * leases, locks and client sessions. The snapshot's configuration holds the number of shards and the access tokens.
  *
- * **The moment.** Each group shows its shards as they are at one moment of its own, after the command began. Shards move meanwhile.
- * Only a group that serves a shard has all acknowledged writes, and no two serve it at a time: so the first group that is seen to serve a
- * shard gives it to the backup, and the groups are asked again, by the newest configuration, until no shard is missing.
+ * **Consistency.** Each group contributes its shards as of one point in time after the backup started; that point
+ * differs between groups. Shards may move during the backup. Only a group that serves a shard has all of its
+ * acknowledged writes, and no two groups serve it at the same time. So each shard is taken from the first group that is
+ * seen serving it, and the groups of the newest configuration are polled until no shard is missing.
  *
- * **A new store.** The backup itself becomes its first group, {@link backupGroup}: it serves no clients, and gives its shards to the
- * groups that join, as any group does that leaves. So nothing is new to those groups, a shard is complete before it is served, and calls
- * for the others wait. The configurations tell how far it is. If it is interrupted, the groups wait until the same backup is there again,
- * at the same address.
+ * **Restore.** The backup acts as the first group of the new store, {@link backupGroup}. It serves no clients, and
+ * hands its shards over to the joining groups like any group that leaves. The joining groups therefore need no special
+ * code: a shard is complete before it is served, and calls for the other shards wait. The configurations record the
+ * progress. If the restore is interrupted, the groups wait until the same backup is served again at the same address.
  *
  * @module
  */
@@ -75,18 +77,20 @@ import { refusalToCbor } from "../../../raft/service/replies.ts";
 import { FetchError, fetchView } from "../../../raft/service/views.ts";
 import type { Caller } from "../../../raft/wire/rpc_server.ts";
 
-/** How long to wait for shards that move, while none arrives, in milliseconds; and between two looks. */
-const patienceMs = 30_000;
+/** How long a backup waits for moving shards without any progress, in milliseconds. */
+const stallTimeoutMs = 30_000;
+
+/** Interval between two polls of the groups, in milliseconds. */
 const pollMs = 200;
 
-/** Returns whether a backup is one of a sharded store. */
+/** Returns whether a backup was taken from a sharded store. */
 export function isOfShards({ clusterName }: Pick<BackupInfo, "clusterName">): boolean {
   return clusterName === clusterNameOf(backupGroup);
 }
 
 /**
- * Saves all shards of a running sharded store to a file, and replaces an existing one: those of each group as they are at one moment.
- * `controllers` are the servers of the controller, `HOST:PORT`.
+ * Saves all shards of a running sharded store to a file, replacing the file if it exists. Each group's shards are saved
+ * as of one point in time. `controllers` are the addresses of the controller's servers, `HOST:PORT`.
  */
 export async function saveShardsBackup(
   path: string,
@@ -97,7 +101,7 @@ export async function saveShardsBackup(
   return await saveState(path, () => stateOfShards(controller, options), options);
 }
 
-/** The options of saving; only the simulator gives a platform. */
+/** Options for saving a backup. Only the simulator passes a platform. */
 type SaveOptions = SaveBackupOptions & Pick<NodeOptions, "platform">;
 
 function clientOptionsOf({ tls, token, platform = realPlatform }: SaveOptions): ClerkOptions {
@@ -105,11 +109,11 @@ function clientOptionsOf({ tls, token, platform = realPlatform }: SaveOptions): 
   return { tls, token, network, clock, random };
 }
 
-/** Returns the state that {@link saveShardsBackup} saves; the groups are asked while its chunks are read. */
+/** Returns the state that {@link saveShardsBackup} saves. The groups are queried lazily, as the chunks are read. */
 export async function stateOfShards(controller: ShardController, options: SaveOptions): Promise<SavedState> {
   const configuration = await controller.query(undefined, { signal: options.signal });
   if (configuration === null || Object.keys(configuration.groups).length === 0) {
-    throw new BackupError("no group is there to have the shards; see: balsa shards status");
+    throw new BackupError("the store has no group that owns the shards; see: balsa shards status");
   }
   const chunks = allShards(configuration, controller, options);
   return { clusterName: clusterNameOf(backupGroup), clusterId: storeNameOf(configuration.store), chunks };
@@ -122,13 +126,15 @@ async function* allShards(
 ): AsyncGenerator<Uint8Array> {
   const { clock } = options.platform ?? realPlatform;
   const merged = new MergedSnapshot();
-  let hasBegun = false;
-  let newsMs = clock.monotonicMs();
+  let hasHeader = false;
+  let lastProgressMs = clock.monotonicMs();
   while (merged.shards.size < first.shards.length) {
     const configuration = await controller.query(undefined, { signal: options.signal }) ?? first;
-    if (configuration.store !== first.store) throw new BackupError("the store was replaced meanwhile; save it again");
+    if (configuration.store !== first.store) {
+      throw new BackupError("the store was replaced during the backup; save it again");
+    }
     const reports = await controller.statuses(configuration);
-    // A group that cannot be asked may be the only one that has a shard.
+    // An unreachable group may hold the only copy of a shard.
     const silent = waitsOf(reports, configuration).find((wait) => wait.silent !== null);
     if (silent !== undefined) throw new BackupError(`${waitText(silent)}; see: balsa shards status`);
     const sizeBefore = merged.shards.size;
@@ -136,21 +142,21 @@ async function* allShards(
       const isUseful = latest?.shards.some(({ shard, state }) => state === "serving" && !merged.shards.has(shard));
       if (!isUseful) continue;
       const { header, chunks } = await openSnapshot(await viewOf(group, configuration, options));
-      if (!hasBegun) {
+      if (!hasHeader) {
         const applied = { index: first.number, term: 0 };
         const { clusterTimeMs } = header;
         yield encodeSnapshotHeader({ clusterTimeMs, applied, replicaDigest: null, machineDigest: null });
         yield merged.begin(backupGroup, first);
-        hasBegun = true;
+        hasHeader = true;
       }
       yield* merged.add(chunks);
     }
-    if (merged.shards.size > sizeBefore) newsMs = clock.monotonicMs();
-    else if (clock.monotonicMs() - newsMs < patienceMs) await sleep(clock, pollMs, options.signal);
+    if (merged.shards.size > sizeBefore) lastProgressMs = clock.monotonicMs();
+    else if (clock.monotonicMs() - lastProgressMs < stallTimeoutMs) await sleep(clock, pollMs, options.signal);
     else {
       const count = first.shards.length - merged.shards.size;
       throw new BackupError(
-        `${count} shards are on their way between groups, and none arrives; see: balsa shards status`,
+        `${count} shards are moving between groups without progress; see: balsa shards status`,
       );
     }
   }
@@ -172,11 +178,11 @@ async function viewOf(
   }
 }
 
-/** A backup of a sharded store, with a correct checksum and all shards. */
+/** A backup of a sharded store whose checksum is correct and that contains all shards. */
 export interface ShardsBackup {
   /** Its origin, time and size. */
   readonly info: BackupInfo;
-  /** A configuration of that time. */
+  /** A configuration from the time of the backup. */
   readonly configuration: ShardConfiguration;
   /** The offset of each shard's content. */
   readonly offsets: ReadonlyMap<number, number>;
@@ -189,11 +195,11 @@ export async function openShardsBackup(path: string): Promise<ShardsBackup> {
   return await shardsBackupOf(await openBackup(path), path);
 }
 
-/** As {@link openShardsBackup}, for a backup that is open; `path` names it in errors. */
+/** Like {@link openShardsBackup}, for a backup that is already open. `path` is only used in error messages. */
 export async function shardsBackupOf({ info, chunks }: Backup, path: string): Promise<ShardsBackup> {
   if (!isOfShards(info)) {
     throw new BackupError(
-      `Cannot use ${path}: it is of cluster ${info.clusterName}, not of a sharded store; see: balsa snapshot`,
+      `Cannot use ${path}: it is a backup of cluster ${info.clusterName}, not of a sharded store; see: balsa snapshot`,
     );
   }
   try {
@@ -207,7 +213,10 @@ export async function shardsBackupOf({ info, chunks }: Backup, path: string): Pr
   }
 }
 
-/** Restores all shards of a backup as a group would, one after the other, and returns what they hold. Throws if one is damaged. */
+/**
+ * Loads the shards of a backup one at a time, as a group would, and counts their contents. Throws if a shard is
+ * corrupt.
+ */
 export async function contentsOfShards({ offsets, chunks }: ShardsBackup): Promise<BackupContents> {
   const sum = { keys: 0, locks: 0, leases: 0, openKvKeys: 0 };
   for (const offset of offsets.values()) {
@@ -220,7 +229,7 @@ export async function contentsOfShards({ offsets, chunks }: ShardsBackup): Promi
 }
 
 /**
- * Yields the keys of a backup that begin with `prefix`, with their values: shard by shard, and in order within each. Only one shard is
+ * Yields the keys of a backup that start with `prefix`, with their values: shard by shard, and in order within each. Only one shard is
  * in memory at a time.
  */
 export async function* entriesOfShards(
@@ -240,15 +249,19 @@ export interface RestoreShardsOptions
   extends Pick<SaveBackupOptions, "tls" | "token" | "signal">, Pick<NodeOptions, "insecure" | "platform"> {
   /** The new store's groups, whose servers run on empty directories. */
   readonly groups: Groups;
-  /** An address of this machine, `HOST:PORT`, at which the groups can fetch the shards. Needed unless all of them are here. */
+  /**
+   * The address of this machine, `HOST:PORT`, from which the groups fetch the shards. Required unless all groups are
+   * local.
+   */
   readonly listen?: string | undefined;
-  /** Called about once a second with the groups that wait, and for whom. */
+  /** Called about once a second with the groups that are waiting, and what they are waiting for. */
   readonly onWaiting?: (waits: readonly GroupWait[]) => void;
 }
 
 /**
- * Begins a sharded store with the shards of a backup. The servers of its controller and of its groups must run, on empty directories.
- * Resolves when the groups have everything. If it is interrupted, call it again with the same arguments.
+ * Restores a backup into a new sharded store. The servers of the controller and of the groups must be running on empty
+ * directories. Resolves when the groups have all shards. If the restore is interrupted, call this again with the same
+ * arguments.
  */
 export async function restoreShardsBackup(
   backup: ShardsBackup,
@@ -259,32 +272,32 @@ export async function restoreShardsBackup(
   const limits: CallOptions = { signal };
   // With certificates, this program listens as a node, and nodes need no token.
   if (backup.configuration.tokens.length > 0 && token === undefined && tls === undefined) {
-    throw new BackupError("Cannot restore a store that has access tokens without one of them that has the right admin");
+    throw new BackupError("Cannot restore a store that has access tokens without a token that has the admin right");
   }
   await using controller = new ShardController(controllers, clientOptionsOf(options));
-  const begun = await begin(backup, controllers, controller, options);
-  if (isGivenUp(begun, backupGroup)) return begun;
-  const [listen = listenFor(options)] = begun.known[backupGroup]?.servers ?? [];
-  const source = new BackupSource(backup, begun);
+  const initial = await initializeStore(backup, controllers, controller, options);
+  if (isGivenUp(initial, backupGroup)) return initial;
+  const [listen = listenFor(options)] = initial.known[backupGroup]?.servers ?? [];
+  const source = new BackupSource(backup, initial);
   {
     using port = await source.serve({ ...options, listen });
     const change = async (make: Promise<ShardChange>): Promise<void> => {
       source.number = changed(await make).number;
     };
-    // What an interrupted call has done already is left out.
-    const wasThere = Object.hasOwn(begun.known, backupGroup);
-    if (!wasThere) await change(controller.join({ [backupGroup]: [port.address] }, limits));
-    const joining = Object.entries(groups).filter(([group]) => !Object.hasOwn(begun.groups, group));
+    // Skip the steps that an interrupted restore has already completed.
+    const hasJoined = Object.hasOwn(initial.known, backupGroup);
+    if (!hasJoined) await change(controller.join({ [backupGroup]: [port.address] }, limits));
+    const joining = Object.entries(groups).filter(([group]) => !Object.hasOwn(initial.groups, group));
     if (joining.length > 0) await change(controller.join(Object.fromEntries(joining), { ...limits, onWaiting }));
-    if (!wasThere || Object.hasOwn(begun.groups, backupGroup)) await change(controller.leave([backupGroup], limits));
+    if (!hasJoined || Object.hasOwn(initial.groups, backupGroup)) await change(controller.leave([backupGroup], limits));
     await controller.settled(0, { timeoutMs: Infinity, signal, onWaiting });
     await released(controller, options);
   }
-  // It never comes back, so no group may wait for it.
+  // The backup group never returns, so no group may wait for it.
   return changed(await controller.giveUp(backupGroup, limits));
 }
 
-/** Returns the configuration that a change has made. */
+/** Returns the configuration that results from a change; throws if the change was refused. */
 function changed(change: ShardChange): ShardConfiguration {
   if (change.kind === "changed" || change.kind === "unchanged") return change.configuration;
   const group = "group" in change && change.group !== backupGroup ? ` group ${change.group}` : " these groups";
@@ -292,18 +305,18 @@ function changed(change: ShardChange): ShardConfiguration {
   throw new BackupError(`Cannot restore into${group}: ${why}`);
 }
 
-/** Returns where to listen, if that is an address that the groups can dial. */
+/** Returns the address to listen on; throws if the groups could not dial it. */
 function listenFor({ listen, groups }: RestoreShardsOptions): string {
-  const isOnlyHere = Object.values(groups).flat().every((server) => isLoopback(parseAddress(server).hostname));
-  const address = listen ?? (isOnlyHere ? "127.0.0.1:0" : "");
+  const areAllLocal = Object.values(groups).flat().every((server) => isLoopback(parseAddress(server).hostname));
+  const address = listen ?? (areAllLocal ? "127.0.0.1:0" : "");
   if (address !== "" && !isUnspecified(parseAddress(address).hostname)) return address;
   const at = address && ` at ${address}`;
-  const needed = "`listen` must be an address, HOST:PORT, by which they reach this machine";
+  const needed = "`listen` must be an address, HOST:PORT, at which they can reach this machine";
   throw new NodeOptionsError(`Cannot offer the shards to the groups${at}: ${needed}`);
 }
 
-/** Returns the newest configuration of the store that is restored; writes the first one if there is none. */
-async function begin(
+/** Returns the newest configuration of the store being restored, after writing the first one if there is none. */
+async function initializeStore(
   { configuration: { shards, tokens, store: former }, info }: ShardsBackup,
   controllers: readonly string[],
   controller: ShardController,
@@ -324,43 +337,43 @@ async function begin(
     if (isOwn || isFirst) return found;
   }
   throw new BackupError(
-    "Cannot restore into this sharded store: it has begun already. A backup starts a new one: give a controller and groups whose " +
-      "servers run on empty directories",
+    "Cannot restore into this sharded store: it is already initialized. A restore creates a new store: use a controller and " +
+      "groups whose servers run on empty directories",
   );
 }
 
-/** Waits until all groups know that the backup need not keep their shards. */
+/** Waits until every group has recorded that the backup no longer needs to keep its shards. */
 async function released(
   controller: ShardController,
   { signal, onWaiting, platform = realPlatform }: RestoreShardsOptions,
 ): Promise<void> {
-  for (let looks = 1;; looks++) {
+  for (let polls = 1;; polls++) {
     const reports = await controller.statuses(undefined, { signal });
     const late = reports.filter(({ latest }) => latest === null || latest.obligations > 0);
     if (late.length === 0) return;
-    if (looks % 5 === 0) onWaiting?.(late.map(({ group }) => waitFor(group, "it has yet to confirm its shards")));
+    if (polls % 5 === 0) onWaiting?.(late.map(({ group }) => waitFor(group, "it has yet to confirm its shards")));
     await sleep(platform.clock, pollMs, signal);
   }
 }
 
-/** What tells a backup from others. */
+/** Returns an id that distinguishes this backup from others. */
 function idOf({ clusterId, clusterTimeMs, bytes }: BackupInfo): string {
   return `${clusterId}-${clusterTimeMs}-${bytes}`;
 }
 
 const thresholds = defineThresholds("shardsRestore", {
-  /** Shards in memory at a time. */
+  /** Maximum number of shards in memory. */
   maxCopies: { normal: 32, tiny: 1 },
 });
 
-/** A backup as a group that leaves. */
+/** Serves a backup as if it were a group that is leaving. */
 class BackupSource {
   /** The number of the newest configuration. */
   number: number;
   readonly #backup: ShardsBackup;
   readonly #store: string;
   readonly #readers = new CopyReaders(copyThresholds.pieceBytes);
-  /** By `copyKey`, the least recently used first. */
+  /** Cached shards by `copyKey`, least recently used first. */
   readonly #copies = new Map<string, Promise<LostShard>>();
 
   constructor(backup: ShardsBackup, { number, store }: ShardConfiguration) {
@@ -369,7 +382,7 @@ class BackupSource {
     this.#store = store;
   }
 
-  /** Answers the groups. */
+  /** Starts listening for the groups' requests. */
   serve(options: Pick<NodeOptions, "listen" | "tls" | "insecure" | "platform">): Promise<ServedPort> {
     const { listen, tls, insecure, platform = realPlatform } = options;
     const identity = { id: "backup", clusterName: clusterNameOf(backupGroup), clusterId: idOf(this.#backup.info) };
@@ -389,9 +402,9 @@ class BackupSource {
       case "drop":
         return stepDoneReply;
       case "fetch":
-        // As for a group: its data is for nodes.
+        // As with a real group, only nodes may fetch the data.
         if (this.#backup.configuration.tokens.length === 0 || caller.isNode) return await this.#fetch(request);
-        return refusalToCbor({ kind: "forbidden", message: "only the nodes of groups get the shards" });
+        return refusalToCbor({ kind: "forbidden", message: "only the nodes of a group may fetch shards" });
       case "shard":
         return refusalToCbor({ kind: "elsewhere", number: this.number });
       default:
@@ -409,10 +422,10 @@ class BackupSource {
     copy.catch(() => this.#copies.delete(key));
     const [oldest = key] = this.#copies.keys();
     if (this.#copies.size > thresholds.maxCopies) this.#copies.delete(oldest);
-    const piece = this.#readers.read(await copy, offset);
-    if (piece === null) throw new Error(`shard ${shard} has no byte ${offset}`);
-    if (piece.isLast) this.#copies.delete(key);
-    return chunkReply(piece);
+    const chunk = this.#readers.read(await copy, offset);
+    if (chunk === null) throw new Error(`shard ${shard} has no byte ${offset}`);
+    if (chunk.isLast) this.#copies.delete(key);
+    return chunkReply(chunk);
   }
 
   async #read(shard: number, frozenAt: number, begin: number): Promise<LostShard> {
@@ -426,15 +439,17 @@ class BackupSource {
   #status(): CborValue {
     const { info, offsets } = this.#backup;
     return groupStatusReply({
-      ...{
-        group: backupGroup,
-        id: "backup",
-        clusterId: idOf(info),
-        store: this.#store,
-        role: "leader",
-        isServing: true,
-      },
-      ...{ problem: "", number: this.number, obligations: 0, logBytes: 0, snapshotBytes: info.bytes },
+      group: backupGroup,
+      id: "backup",
+      clusterId: idOf(info),
+      store: this.#store,
+      role: "leader",
+      isServing: true,
+      problem: "",
+      number: this.number,
+      obligations: 0,
+      logBytes: 0,
+      snapshotBytes: info.bytes,
       shards: [...offsets.keys()].map((shard) => (
         { shard, state: "lost", keys: 0, bytes: 0, peer: noGroup, frozenAt: 0 }
       )),

@@ -1,8 +1,8 @@
 /**
  * The client of a sharded store: a `Clerk` for all groups.
  *
- * It has a separate client for each shard that it uses, with a session at that shard. The session moves with the shard, so a
- * write during a move is executed exactly once, by the old or the new owner.
+ * It keeps a separate client, with a separate session, for each shard that it uses. The session moves with the shard,
+ * so a write during a move is executed exactly once, by either the old or the new owner.
  *
  * @module
  */
@@ -49,8 +49,8 @@ import { networkWith } from "../../../raft/ports/tls_network.ts";
 import { notifyWaiting } from "../../../raft/service/client/options.ts";
 
 const thresholds = defineThresholds("shardClerk", {
-  /** Shards that a call for all shards asks at a time. */
-  shardsAtOnce: { normal: 32, tiny: 1 },
+  /** Maximum number of shards that a cross-shard call queries concurrently. */
+  maxConcurrentShards: { normal: 32, tiny: 1 },
 });
 
 const replacedText = "the sharded store was replaced by another one";
@@ -59,13 +59,14 @@ const replacedText = "the sharded store was replaced by another one";
  * A client of a sharded store, with the calls of a `Clerk`. Calls for one key are linearizable, and each write is executed
  * exactly once, also while its shard moves to another group.
  *
- * `range`, `keys`, `scan`, `count` and `deletePrefix` ask all shards and merge the answers. They see each shard at one
- * moment between call and answer, but not all shards at the same moment. The `index` of a page is the sum of the
- * sequence numbers of all shards: if two consecutive pages have equal indexes, nothing has changed in between. All keys of a
- * transaction must belong to one shard; otherwise it fails with "crossShard".
+ * `range`, `keys`, `scan`, `count` and `deletePrefix` query all shards and merge the results. They see each shard at
+ * one point in time during the call, but not all shards at the same point. The `index` of a page is the sum of the
+ * sequence numbers of all shards: if two consecutive pages have equal indexes, nothing has changed in between. All keys
+ * of a transaction must belong to one shard; otherwise it fails with "crossShard".
  *
- * If the controller's addresses come to lead to a store that does not continue this Clerk's, the Clerk starts afresh there:
- * writes in flight fail with "unknown", leases and locks are lost, and watches are compacted.
+ * If the controller's addresses later lead to a different store that was not restored from this Clerk's store, the
+ * Clerk discards its state: writes in flight fail with "unknown", leases and locks are lost, and watches report
+ * compaction.
  */
 export class ShardClerk extends KeyCalls implements AsyncDisposable {
   /** This Clerk's clock. */
@@ -77,14 +78,14 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
   readonly #connections: Connections;
   readonly #router: ShardRouter;
   readonly #controllerClerk: Clerk;
-  readonly #shards = new Map<number, OneShard>();
+  readonly #shards = new Map<number, SingleShardClient>();
   /** Leases that this Clerk holds, by the ids that its callers use. */
   readonly #leases = new Map<number, ShardsLease>();
   readonly #signal: AbortSignal | undefined;
   readonly #onSignal = (): void => void this.close();
   #isClosed = false;
 
-  /** `controllers` are the servers of the controller, `HOST:PORT`. Connects at the first call. */
+  /** `controllers` are the servers of the controller, `HOST:PORT`. Connects on the first call. */
   constructor(controllers: readonly string[], options: ClerkOptions = {}) {
     super();
     const { network: below = realPlatform.network, tls, clock = realClock, random = realRandom, signal, ...rest } =
@@ -105,10 +106,14 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
     this.#connections = new Connections({ network, clock, connectTimeoutMs: attemptTimeoutMs, token: rest.token });
     const [configurations, connections] = [this.#configurations, this.#connections];
     this.#router = new ShardRouter({
-      ...{ configurations, connections, clock, random, refreshTimeoutMs: attemptTimeoutMs },
+      configurations,
+      connections,
+      clock,
+      random,
+      refreshTimeoutMs: attemptTimeoutMs,
       onEmpty: (detail, sinceMs) =>
         notifyWaiting(options, { reason: "unavailable", server: controllers.join(), detail, attempts: 0, sinceMs }),
-      onOtherStore: () => this.#startAfresh(),
+      onOtherStore: () => this.#resetForNewStore(),
     });
     this.#signal = signal;
     if (signal?.aborted) this.#onSignal();
@@ -120,39 +125,42 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
     return await this.#router.latest(sharedTime(options, this.clock, this.#options.timeoutMs));
   }
 
-  /** See {@link KeyCalls.range}, and the class about its consistency. A page may end before it is full. */
+  /**
+   * See {@link KeyCalls.range}; the class comment describes its consistency. A page may have fewer entries than the
+   * limit.
+   */
   override range(options: RangeOptions = {}): Promise<Page<RangeEntry>> {
     return this.#page(options, (shard, rest) => shard.range(rest));
   }
 
-  /** See {@link KeyCalls.keys}, and the class about its consistency. */
+  /** See {@link KeyCalls.keys}; the class comment describes its consistency. */
   override keys(options: RangeOptions = {}): Promise<Page<KeyAndVersion>> {
     return this.#page(options, (shard, rest) => shard.keys(rest));
   }
 
-  /** See {@link KeyCalls.count}, and the class about its consistency. */
+  /** See {@link KeyCalls.count}; the class comment describes its consistency. */
   override count(options: CountOptions = {}): Promise<number> {
     return this.#sum(options, (shard, rest) => shard.count(rest));
   }
 
-  /** See {@link KeyCalls.sizes}, and the class about its consistency. */
+  /** See {@link KeyCalls.sizes}; the class comment describes its consistency. */
   override async sizes(options: SizesOptions = {}): Promise<PrefixSize[]> {
-    return mergedSizes(await this.#everywhere(options, (shard, rest) => shard.sizes(rest)));
+    return mergedSizes(await this.#callAllShards(options, (shard, rest) => shard.sizes(rest)));
   }
 
-  /** See {@link KeyCalls.deletePrefix}; shard by shard. */
+  /** See {@link KeyCalls.deletePrefix}. Each shard deletes its keys separately. */
   override deletePrefix(prefix: string, options: CallOptions = {}): Promise<number> {
     return this.#sum(options, (shard, rest) => shard.deletePrefix(prefix, rest));
   }
 
   /**
-   * See {@link KeyCalls.watch}. Changes of one shard come in order, each once; changes of different shards have no order.
-   * The watch goes on when a shard moves. But the new owner does not have the earlier changes: a watch that has not read
-   * them soon after the move, or whose shard was lost with its group, fails with a `CompactedError`, or yields a snapshot if
-   * the options ask for one.
+   * See {@link KeyCalls.watch}. The changes of one shard arrive in order, exactly once; changes of different shards are
+   * unordered. The watch continues when a shard moves, but the new owner does not have the earlier changes. If the
+   * watch has not read them soon after the move, or if the shard was lost with its group, it fails with a
+   * `CompactedError`, or yields a snapshot if the options request one.
    *
-   * For one key, indexes are those of its shard. For a prefix each shard counts separately, so `fromIndex` is invalid, and a
-   * snapshot may show each shard at a different moment.
+   * A watch on one key uses the indexes of that key's shard. For a prefix, each shard has its own indexes, so
+   * `fromIndex` is invalid, and a snapshot may show each shard at a different point in time.
    */
   override watch(target: WatchTarget, options: WatchOptions = {}): Watch {
     if (options.fromIndex !== undefined && !("key" in target)) {
@@ -183,7 +191,7 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
     return this.#controllerClerk.status(address, options);
   }
 
-  /** Ends all calls and closes all connections. Writes in flight fail with "unknown". */
+  /** Cancels all calls and closes all connections. Writes in flight fail with "unknown". */
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#signal?.removeEventListener("abort", this.#onSignal);
@@ -204,7 +212,7 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
   ): Promise<Result> {
     const keys = operations.keysOf(operation);
     const leases = leasesOf(operation);
-    return this.#at(keys, operation, options, (shard, rest) => {
+    return this.#callShard(keys, operation, options, (shard, rest) => {
       if (leases.length === 0) return shard.execute(operation, rest, toResult);
       const limits = sharedTime(rest, this.clock, this.#options.timeoutMs);
       return this.#leasesAt(shard.number, leases, operation, limits)
@@ -218,7 +226,7 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
     options: GetOptions,
     toResult: (answer: KvAnswer) => Result,
   ): Promise<Result> {
-    return this.#at(queries.keysOf(query), query, options, (shard, rest) => shard.ask(query, rest, toResult));
+    return this.#callShard(queries.keysOf(query), query, options, (shard, rest) => shard.ask(query, rest, toResult));
   }
 
   /** @internal */
@@ -231,7 +239,7 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
     });
   }
 
-  /** Returns the ids that this Clerk's leases have at a shard; grants those that the shard does not have yet. */
+  /** Maps this Clerk's lease ids to the ids at a shard, granting the leases that the shard does not have yet. */
   async #leasesAt(
     shard: number,
     leases: readonly number[],
@@ -248,32 +256,34 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
   }
 
   /** Drops everything that belongs to the previous store: invariant 5 of `store_identity.ts`. */
-  #startAfresh(): void {
+  #resetForNewStore(): void {
     for (const shard of this.#shards.values()) shard.retire();
     this.#shards.clear();
     for (const lease of [...this.#leases.values()]) lease.lose(`The lease is lost: ${replacedText}`);
   }
 
-  #shard(number: number): OneShard {
+  #shard(number: number): SingleShardClient {
     let shard = this.#shards.get(number);
     if (shard === undefined) {
-      shard = new OneShard(number, { ...this.#options, connect: this.#router.connector(number) });
+      shard = new SingleShardClient(number, { ...this.#options, connect: this.#router.connector(number) });
       this.#shards.set(number, shard);
       if (this.#isClosed) void shard.close();
     }
     return shard;
   }
 
-  /** Calls the shard that has these keys. Without keys the item is invalid, and the first shard's client rejects it. */
-  #at<Options extends CallOptions, Result>(
+  /**
+   * Calls the shard that owns these keys. An item without keys is invalid; it goes to shard 0, whose client rejects it.
+   */
+  #callShard<Options extends CallOptions, Result>(
     keys: readonly string[],
     item: Operation | KvQuery,
     options: Options,
-    call: (shard: OneShard, options: Options) => Promise<Result>,
+    call: (shard: SingleShardClient, options: Options) => Promise<Result>,
   ): Promise<Result> {
     const shardCount = this.#router.configuration?.shards.length;
     if (shardCount === undefined) {
-      return this.#ready(options).then(({ rest }) => this.#at(keys, item, rest, call));
+      return this.#ready(options).then(({ rest }) => this.#callShard(keys, item, rest, call));
     }
     const [first = ""] = keys;
     const number = keys.length === 0 ? 0 : shardOf(first, shardCount);
@@ -281,21 +291,21 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
       const { size } = new Set(keys.map((key) => shardOf(key, shardCount)));
       if (size > 1) {
         const text = isQuery(item) ? queryText(item) : operationText(item);
-        const problem = `Cannot ${text}: its keys belong to ${size} shards; use keys of one`;
+        const problem = `Cannot ${text}: its keys belong to ${size} shards; use keys of a single shard`;
         return Promise.reject(new ClerkError("crossShard", problem));
       }
     }
     const shard = this.#shard(number);
     const sinceMs = options.sinceMs ?? this.clock.monotonicMs();
     return call(shard, options).catch((error) => {
-      if (shard.wasNotSent(error)) return this.#at(keys, item, { ...options, sinceMs }, call);
+      if (shard.wasNotSent(error)) return this.#callShard(keys, item, { ...options, sinceMs }, call);
       if (!(shard.isRetired && error instanceof ClerkError && error.code === "unknown") || isQuery(item)) throw error;
       const text = `Cannot tell whether the call to ${operationText(item)} was executed: ${replacedText}`;
       throw new ClerkError("unknown", text, { cause: error });
     });
   }
 
-  /** Waits until the number of shards is known; returns it with the call's options, which keep the start of the timeout. */
+  /** Waits until the number of shards is known. Returns it with call options that preserve the original deadline. */
   async #ready<Options extends CallOptions>(
     options: Options,
   ): Promise<{ readonly shardCount: number; readonly rest: Options }> {
@@ -307,13 +317,13 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
   }
 
   /** Calls all shards; returns their results in order. */
-  async #everywhere<Options extends CallOptions, Result>(
+  async #callAllShards<Options extends CallOptions, Result>(
     options: Options,
-    call: (shard: OneShard, options: Options) => Promise<Result>,
+    call: (shard: SingleShardClient, options: Options) => Promise<Result>,
   ): Promise<Result[]> {
     const { shardCount, rest } = await this.#ready(options);
     const sinceMs = rest.sinceMs ?? this.clock.monotonicMs();
-    // All of one store, so that a result never mixes two.
+    // Take all clients now, so that a result never mixes two stores.
     const shards = Array.from({ length: shardCount }, (_, number) => this.#shard(number));
     const results: Result[] = [];
     const remaining = shards.values();
@@ -323,9 +333,9 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
       }
     };
     try {
-      await Promise.all(Array.from({ length: thresholds.shardsAtOnce }, work));
+      await Promise.all(Array.from({ length: thresholds.maxConcurrentShards }, work));
     } catch (error) {
-      if (shards[0]?.wasNotSent(error)) return await this.#everywhere({ ...rest, sinceMs }, call);
+      if (shards[0]?.wasNotSent(error)) return await this.#callAllShards({ ...rest, sinceMs }, call);
       throw error;
     }
     return results;
@@ -333,24 +343,24 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
 
   async #sum<Options extends CallOptions>(
     options: Options,
-    call: (shard: OneShard, options: Options) => Promise<number>,
+    call: (shard: SingleShardClient, options: Options) => Promise<number>,
   ): Promise<number> {
-    return (await this.#everywhere(options, call)).reduce((sum, count) => sum + count, 0);
+    return (await this.#callAllShards(options, call)).reduce((sum, count) => sum + count, 0);
   }
 
   async #page<Entry extends KeyAndVersion>(
     options: RangeOptions,
-    call: (shard: OneShard, options: RangeOptions) => Promise<Page<Entry>>,
+    call: (shard: SingleShardClient, options: RangeOptions) => Promise<Page<Entry>>,
   ): Promise<Page<Entry>> {
     const { limit = defaultPageKeys, reverse = false } = options;
     const { shardCount, rest } = await this.#ready(options);
-    const pages = await this.#everywhere({ ...rest, limit: limitPerShard(limit, shardCount) }, call);
+    const pages = await this.#callAllShards({ ...rest, limit: limitPerShard(limit, shardCount) }, call);
     return mergedPage(pages, limit, reverse);
   }
 }
 
 /** The client of one shard; makes protected calls available to {@link ShardClerk}. */
-class OneShard extends StoreCalls {
+class SingleShardClient extends StoreCalls {
   readonly number: number;
   /** Whether it belongs to a store that was replaced. */
   isRetired = false;
@@ -380,13 +390,16 @@ class OneShard extends StoreCalls {
     };
   }
 
-  /** Ends all calls, because the store was replaced. */
+  /** Cancels all calls because the store was replaced. */
   retire(): void {
     this.isRetired = true;
     void this.close();
   }
 
-  /** Returns whether {@link retire} has ended a call that was certainly not executed, so that it can go to the new store. */
+  /**
+   * Returns whether {@link retire} cancelled a call that was certainly not executed, which can be retried at the new
+   * store.
+   */
   wasNotSent(error: unknown): boolean {
     return this.isRetired && error instanceof ClerkError && error.code === "closed";
   }
@@ -394,7 +407,7 @@ class OneShard extends StoreCalls {
 
 /** Options of a {@link ShardsLease}. */
 export interface ShardsLeaseOptions {
-  /** Its id in the calls of its client. */
+  /** The id that callers of the `ShardClerk` use. */
   readonly id: number;
   /** How long it lasts without a renewal, in milliseconds. */
   readonly ttlMs: number;
@@ -407,12 +420,12 @@ export interface ShardsLeaseOptions {
 /**
  * See `ShardClerk.lease`. Keys that are put with its id exist as long as it is held.
  *
- * There is one lease at each shard that has such a key, granted with the first one. All of them are renewed, and end
- * together. Leases move with their shard. If a shard loses data because its group was given up, its lease may be lost too;
- * then all end.
+ * It consists of one lease at each shard that has such a key, granted when the first key is put there. These leases are
+ * all renewed, and are released together. They move with their shards. If a shard loses data because its group was
+ * given up, its lease may be lost too; all the others are then released.
  */
 export class ShardsLease implements AsyncDisposable {
-  /** The id, for the option `lease` of `ShardClerk.put`; valid only for the client that made it. */
+  /** The id, for the option `lease` of `ShardClerk.put`; valid only for the client that created it. */
   readonly id: number;
   /** How long it lasts without a renewal, in milliseconds. */
   readonly ttlMs: number;
@@ -422,7 +435,7 @@ export class ShardsLease implements AsyncDisposable {
   readonly #lost = new AbortController();
   #hasEnded = false;
 
-  /** Made by `ShardClerk.lease`. */
+  /** Called by `ShardClerk.lease`. */
   constructor(options: ShardsLeaseOptions) {
     this.id = options.id;
     this.ttlMs = options.ttlMs;
@@ -439,15 +452,18 @@ export class ShardsLease implements AsyncDisposable {
     return this.#lost.signal;
   }
 
-  /** Ends the lease and deletes its keys; returns false if it was lost before. Rejects if a shard does not answer in time. */
+  /**
+   * Revokes the lease and deletes its keys. Returns false if it was already lost. Rejects if a shard does not respond
+   * in time.
+   */
   async release(options: CallOptions = {}): Promise<boolean> {
     const { isHeld } = this;
     this.#end();
-    const ends = await Promise.all([...this.#leases.values()].map((lease) => lease.release(options)));
-    return isHeld && ends.every((end) => end);
+    const results = await Promise.all([...this.#leases.values()].map((lease) => lease.release(options)));
+    return isHeld && results.every((wasHeld) => wasHeld);
   }
 
-  /** Releases the lease. If a shard does not answer, its lease expires by itself; that is no error here. */
+  /** Releases the lease. Does not fail if a shard is unreachable: the lease there simply expires. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#end();
     await Promise.all([...this.#leases.values()].map((lease) => lease[Symbol.asyncDispose]()));
@@ -472,13 +488,13 @@ export class ShardsLease implements AsyncDisposable {
       }, { once: true });
       return lease.id;
     }
-    // Another call was faster, or the lease has ended meanwhile.
+    // A concurrent call granted one first, or the lease was released or lost in the meantime.
     void lease[Symbol.asyncDispose]();
     return first?.id ?? null;
   }
 
   /**
-   * Reports the lease as lost, and ends it at all shards.
+   * Reports the lease as lost, and releases it at all shards.
    *
    * @internal
    */
@@ -501,7 +517,7 @@ function leasesOf(operation: Operation): readonly number[] {
   return [...operation.then, ...operation.else].flatMap((write) => write.kind === "putWithLease" ? [write.lease] : []);
 }
 
-/** Returns the operation with other ids for its leases. */
+/** Returns a copy of the operation with its lease ids replaced. */
 function withLeases(operation: Operation, ids: ReadonlyMap<number, number>): Operation {
   const changed = <Write extends Operation | KeyWrite>(write: Write): Write =>
     write.kind === "putWithLease" ? { ...write, lease: ids.get(write.lease) ?? write.lease } : write;

@@ -2,9 +2,10 @@
  * The client of the shard controller, which reads and changes configurations.
  *
  * The controller is a key/value cluster called {@link controllerClusterName} that stores only configurations (see
- * `shards/controller/state.ts`). A change is one transaction: it writes the next configuration if the newest is still the one that the
- * change was computed from. Otherwise the client computes the change again. So any number of clients may make changes at a time,
- * even after a long pause, and a call that is sent twice makes its change once, by the Clerk's session.
+ * `shards/controller/state.ts`). A change is a compare-and-swap transaction: it writes the next configuration only if
+ * the newest one is still the one that the change was computed from. Otherwise the client recomputes the change. So any
+ * number of clients may make changes concurrently, even after a long pause, and the Clerk's session deduplicates a call
+ * that is sent twice.
  *
  * The controller is not involved in calls for keys: groups and clients read the configurations when they change.
  *
@@ -72,8 +73,8 @@ export interface ShardControllerOptions extends ClerkOptions {
 /** Settings of a join. */
 export interface JoinOptions extends CallOptions {
   /**
-   * Whether to check first that a majority of the groups' servers answers and belongs to the group and to this sharded
-   * store; true by default. Without the check, shards that are given to a wrong address are out of service.
+   * Whether to check first that a majority of each group's servers responds, and belongs to that group and to this
+   * sharded store; true by default. Without the check, shards that are assigned to a wrong address become unavailable.
    */
   readonly asksServers?: boolean;
   /** Called about once a second with the reasons why a group cannot join yet. */
@@ -83,8 +84,8 @@ export interface JoinOptions extends CallOptions {
 /** Settings of a leave. */
 export interface LeaveOptions extends CallOptions {
   /**
-   * Whether to refuse with "noGroups" if no other group is there to take the shards; false by default. Then no key can be read,
-   * and only the servers of the groups that leave have the data, until a group joins.
+   * Whether to refuse with "noGroups" if no other group remains to take the shards; false by default. Without a
+   * remaining group no key can be read until a group joins, and only the servers of the departed groups have the data.
    */
   readonly needsSuccessor?: boolean;
 }
@@ -93,14 +94,14 @@ export interface LeaveOptions extends CallOptions {
 export interface SettleOptions extends CallOptions {
   /** The shards to wait for; all by default. */
   readonly shards?: readonly number[];
-  /** Called about once a second with the groups that wait, and for whom. */
+  /** Called about once a second with the groups that are waiting, and what they are waiting for. */
   readonly onWaiting?: (waits: readonly GroupWait[]) => void;
 }
 
 /** Default timeout of a request for a server's status, in milliseconds. */
 const defaultStatusTimeoutMs = 1_000;
 
-/** Interval between two looks of {@link ShardController.settled}, in milliseconds. */
+/** Interval between two polls of {@link ShardController.settled}, in milliseconds. */
 const settlePollMs = 50;
 
 /** Interval between two calls of `onWaiting`, in milliseconds. */
@@ -118,7 +119,7 @@ const noticeMs = 1_000;
  * const node = { id: "c1", listen: "127.0.0.1:0", peers: { c1: "127.0.0.1:0" }, clusterName: "shard-controller" };
  * await using server = await KvServer.start({ ...node, dataDir });
  * await using controller = new ShardController([server.address], { shardCount: 6 });
- * // The servers of these groups do not run yet, so do not ask them.
+ * // The servers of these groups are not running yet, so skip the check.
  * await controller.join({ 1: ["127.0.0.1:7101"], 2: ["127.0.0.1:7201"] }, { asksServers: false });
  * console.log((await controller.query())?.shards); // [ 1, 1, 1, 2, 2, 2 ]
  * console.log((await controller.leave([3])).kind); // unknownGroup
@@ -133,7 +134,7 @@ export class ShardController implements AsyncDisposable {
   readonly #timeoutMs: number;
   readonly #shardCount: number;
 
-  /** `servers` are the controller's, `HOST:PORT`: at least one, better all. */
+  /** `servers` are the controller's addresses, `HOST:PORT`: at least one, preferably all. */
   constructor(servers: readonly string[], options: ShardControllerOptions = {}) {
     const { shardCount = defaultShardCount, ...clerkOptions } = options;
     if (!Number.isInteger(shardCount) || shardCount < 1 || shardCount > maxShardCount) {
@@ -173,7 +174,7 @@ export class ShardController implements AsyncDisposable {
   }
 
   /**
-   * Removes groups, and gives their shards to the others. Their servers must run until the others have the data; see
+   * Removes groups, and gives their shards to the others. Their servers must keep running until the others have the data; see
    * {@link passedOn}.
    */
   leave(groups: readonly GroupId[], options: LeaveOptions = {}): Promise<ShardChange> {
@@ -204,8 +205,9 @@ export class ShardController implements AsyncDisposable {
   }
 
   /**
-   * Gives up a group that is lost: no group waits for it any more, and its data is never used again, even if it comes back.
-   * {@link lossOf} tells what its shards lose. Refused while a majority of the group's servers answers.
+   * Gives up a group that is permanently lost: no group waits for it any more, and its data is never used again, even
+   * if it comes back. {@link lossOf} reports which data would be lost. Refused while a majority of the group's servers
+   * responds.
    */
   async giveUp(group: GroupId, options: CallOptions = {}): Promise<ShardChange> {
     const limits = this.#shared(options);
@@ -218,11 +220,12 @@ export class ShardController implements AsyncDisposable {
       );
       if (2 * living.length > servers.length) return { kind: "livingGroup", group };
     }
-    // The change may have to wait until the group is answered for, and a Clerk sends its calls in order.
+    // A recovering controller blocks the change until an answer is written for the lost group. That needs a second
+    // Clerk, because a Clerk sends its calls in order.
     await using clerk = this.#newClerk();
-    let isOver = false;
-    const change = this.#change((configuration) => giveUp(configuration, group), limits).finally(() => isOver = true);
-    while (!isOver && latest?.known[group] !== undefined) {
+    let isDone = false;
+    const change = this.#change((configuration) => giveUp(configuration, group), limits).finally(() => isDone = true);
+    while (!isDone && latest?.known[group] !== undefined) {
       await Promise.race([change, answerFor(group, clerk, limits).then(() => sleep(clerk.clock, settlePollMs))]);
     }
     return await change;
@@ -233,12 +236,12 @@ export class ShardController implements AsyncDisposable {
     const limits = this.#shared(options);
     const newest = await newestConfiguration(this.#clerk, limits);
     if (newest?.known[group] === undefined || isGivenUp(newest, group)) return [];
-    const history = remembered(async (number: number) => {
+    const history = memoize(async (number: number) => {
       const found = await configurationAt(this.#clerk, number, limits);
       if (found === null) throw new ClerkError("invalid", `Cannot find configuration ${number} at the controller`);
       return found;
     });
-    const statuses = remembered(async (asked: GroupId) => {
+    const statuses = memoize(async (asked: GroupId) => {
       const { latest } = await reportOf(newest, asked, this.#connections, this.#statusTimeoutMs);
       // Only the serving leader's state is certainly up to date.
       return latest?.isServing === true ? latest : null;
@@ -248,7 +251,7 @@ export class ShardController implements AsyncDisposable {
       try {
         return await lossOf(shard, group, context);
       } catch (error) {
-        // A restored controller may lack configurations as long as this group is silent. Then the worst case is announced.
+        // A restored controller may lack configurations while this group is unreachable. Report the worst case.
         if (!(error instanceof ClerkError && error.code === "invalid")) throw error;
         return { shard, from: null, isUncertain: false };
       }
@@ -265,14 +268,17 @@ export class ShardController implements AsyncDisposable {
   }
 
   /**
-   * Returns the stores whose controllers answer at the given addresses. More than one is a mistake, such as an old store that still
-   * runs beside the restored one.
+   * Returns the stores whose controllers respond at the given addresses. More than one indicates a misconfiguration,
+   * such as an old store that is still running alongside the restored one.
    */
   stores(options: Pick<CallOptions, "signal"> = {}): Promise<readonly FoundStore[]> {
     return this.#choice.stores(options.signal);
   }
 
-  /** Returns the reports of all groups in a configuration, the newest by default, and of those that they still wait for. */
+  /**
+   * Returns the reports of all groups in a configuration (the newest by default), and of the groups that they are
+   * waiting for.
+   */
   async statuses(configuration?: ShardConfiguration, options: CallOptions = {}): Promise<readonly GroupReport[]> {
     const asked = configuration ?? await newestConfiguration(this.#clerk, this.#shared(options));
     return asked === null ? [] : await reportsOf(asked, this.#connections, this.#statusTimeoutMs);
@@ -287,7 +293,7 @@ export class ShardController implements AsyncDisposable {
     const limits = sharedTime(options, clock);
     let noticedMs = clock.monotonicMs();
     for (;;) {
-      const lookedMs = clock.monotonicMs();
+      const pollStartMs = clock.monotonicMs();
       const configuration = await newestConfiguration(this.#clerk, limits) ?? this.#first();
       const reports = await reportsOf(configuration, this.#connections, this.#statusTimeoutMs);
       const waits = waitsOf(reports, configuration).filter((wait) => concerns(wait, configuration, options.shards));
@@ -296,21 +302,21 @@ export class ShardController implements AsyncDisposable {
         noticedMs = clock.monotonicMs();
         options.onWaiting?.(waits);
       }
-      const isLate = await pauseIn(limits, clock, clock.monotonicMs() - lookedMs);
+      const isLate = await sleepBetweenPolls(limits, clock, clock.monotonicMs() - pollStartMs);
       if (limits.signal?.aborted) {
         throw new ClerkError("aborted", "Cannot wait for the shards to be moved: the signal was aborted");
       }
       if (isLate) {
         const text = waits.map(waitText).join("; ");
-        throw new ClerkError("timeout", `Cannot see all shards moved within ${limits.timeoutMs} ms: ${text}`);
+        throw new ClerkError("timeout", `The shards have not finished moving within ${limits.timeoutMs} ms: ${text}`);
       }
     }
   }
 
   /**
-   * Waits until all groups that answer have a configuration with at least this number, so that its access tokens are in
-   * force. Returns the groups that have not confirmed it. One without a leader will start serving with the newest
-   * configuration; a partitioned one may still serve with an old one.
+   * Waits until all reachable groups have a configuration with at least this number, so that its access tokens are in
+   * effect. Returns the groups that have not confirmed it. A group without a leader will resume serving with the newest
+   * configuration; a partitioned group may still be serving with an old one.
    */
   async known(number: number, options: CallOptions = {}): Promise<readonly GroupId[]> {
     const limits = this.#shared(options);
@@ -320,14 +326,16 @@ export class ShardController implements AsyncDisposable {
       const late = reports.filter(({ group, latest }) =>
         Object.hasOwn(newest.groups, group) && !(latest?.isServing && latest.number >= number)
       );
-      const isHopeless = late.every(({ latest }) => latest === null);
-      if (isHopeless || await pauseIn(limits, this.#clerk.clock)) return late.map(({ group }) => group);
+      const areAllUnreachable = late.every(({ latest }) => latest === null);
+      if (areAllUnreachable || await sleepBetweenPolls(limits, this.#clerk.clock)) {
+        return late.map(({ group }) => group);
+      }
     }
   }
 
   /**
-   * Waits until no group needs the servers of a group that has left for the data of any shard, whenever that shard was given to
-   * another group. Fails with "timeout" if one still does, or if that cannot be found out.
+   * Waits until no group needs any more shard data from a group that has left, regardless of when the shards were
+   * reassigned. Fails with "timeout" if a group still does, or if this cannot be determined.
    */
   async passedOn(group: GroupId, options: SettleOptions = {}): Promise<void> {
     const { clock } = this.#clerk;
@@ -340,8 +348,10 @@ export class ShardController implements AsyncDisposable {
         noticedMs = clock.monotonicMs();
         options.onWaiting?.([wait]);
       }
-      if (await pauseIn(limits, clock)) {
-        const text = `Cannot tell that group ${group}'s servers can be stopped: keep them running; ${waitText(wait)}`;
+      if (await sleepBetweenPolls(limits, clock)) {
+        const text = `Cannot confirm that group ${group}'s servers can be stopped: keep them running; ${
+          waitText(wait)
+        }`;
         throw new ClerkError(limits.signal?.aborted ? "aborted" : "timeout", text);
       }
     }
@@ -351,28 +361,28 @@ export class ShardController implements AsyncDisposable {
   async #waitsFor(group: GroupId, limits: SharedTime<CallOptions>): Promise<readonly GroupWait[]> {
     const newest = await newestConfiguration(this.#clerk, limits) ?? this.#first();
     const { latest } = await reportOf(newest, group, this.#connections, this.#statusTimeoutMs);
-    if (newest.abandoned?.includes(group)) return [waitFor(group, "no other group is there to take its shards")];
+    if (newest.abandoned?.includes(group)) return [waitFor(group, "there is no other group to take its shards")];
     if (latest !== null) {
       if (latest.number < newest.number) return [waitFor(group, `it is at configuration ${latest.number}`)];
       const { length } = latest.shards;
       return length === 0 ? [] : [waitFor(group, `it has ${length} shards that other groups have yet to fetch`)];
     }
-    // The group does not answer. So the others must say that they need nothing of it.
+    // The group is unreachable, so the other groups must confirm that they need nothing from it.
     const reports = await reportsOf(newest, this.#connections, this.#statusTimeoutMs);
     return waitsOf(reports, newest).filter((wait) => wait.for === group || wait.for === null);
   }
 
   /**
-   * Makes an empty controller get the configurations back from the groups that follow it: for a controller that has lost its
-   * disks, without a backup. Returns false if it has a configuration already.
+   * Makes an empty controller recover the configurations from the groups that follow it. Use it when the controller has
+   * lost its disks and there is no backup. Returns false if the controller already has a configuration.
    */
   recover(options: CallOptions = {}): Promise<boolean> {
     return this.#clerk.transaction(recoveryOf(), this.#shared(options));
   }
 
   /**
-   * Waits until a group that has left has passed on its shards, and the former owners of its shards have dropped their
-   * copies. Resolves to true when its servers are no longer needed, also if the group does not answer; to false after the
+   * Waits until a group that has left has handed over its shards, and the former owners of those shards have dropped
+   * their copies. Resolves to true when its servers are no longer needed or the group is unreachable, and to false on
    * timeout.
    */
   async released(group: GroupId, options: CallOptions = {}): Promise<boolean> {
@@ -381,11 +391,11 @@ export class ShardController implements AsyncDisposable {
       const newest = await newestConfiguration(this.#clerk, limits) ?? this.#first();
       const { latest } = await reportOf(newest, group, this.#connections, this.#statusTimeoutMs);
       if (latest === null || (latest.shards.length === 0 && latest.obligations === 0)) return true;
-      if (await pauseIn(limits, this.#clerk.clock)) return false;
+      if (await sleepBetweenPolls(limits, this.#clerk.clock)) return false;
     }
   }
 
-  /** Ends all calls. A change in flight may still be made. */
+  /** Cancels all calls. A change in flight may still take effect. */
   async [Symbol.asyncDispose](): Promise<void> {
     await Promise.all([this.#clerk.close(), this.#connections.close()]);
   }
@@ -398,7 +408,7 @@ export class ShardController implements AsyncDisposable {
       const found = await newestConfiguration(this.#clerk, limits);
       const outcome = change(found ?? this.#first());
       if (outcome.kind !== "changed") return outcome;
-      // The change was computed from the first configuration, so write that before.
+      // The change was computed from configuration 0, which must be written first.
       if (found === null) await this.#latest(limits);
       else if (await this.#write(outcome.configuration, limits)) return outcome;
     }
@@ -419,12 +429,12 @@ export class ShardController implements AsyncDisposable {
       return await this.#clerk.transaction(writeOf(configuration), limits);
     } catch (error) {
       if (!(error instanceof ClerkError && error.code === "forbidden")) throw error;
-      const text = "Cannot change the sharded store's configuration: this takes a token with the right admin";
+      const text = "Cannot change the sharded store's configuration: this requires a token with the admin right";
       throw new ClerkError("forbidden", text, { cause: error });
     }
   }
 
-  /** Makes the first configuration, with a random name for the store. */
+  /** Creates configuration 0, with a random store id. */
   #first(): ShardConfiguration {
     return firstConfiguration(this.#shardCount, newStoreId(this.#clerk));
   }
@@ -453,7 +463,7 @@ export class ShardController implements AsyncDisposable {
           noticedMs = clock.monotonicMs();
           limits.onWaiting?.([waitFor(group, reason)]);
         }
-        if (await pauseIn(limits, clock)) return identity;
+        if (await sleepBetweenPolls(limits, clock)) return identity;
       }
     }
     return { clusterIds };
@@ -464,7 +474,7 @@ export class ShardController implements AsyncDisposable {
   }
 }
 
-/** Answers for a lost group, which knows nothing, if the controller continues an older one and waits for its groups. */
+/** Writes an empty answer on behalf of a lost group, if a restored controller is waiting for its groups to answer. */
 async function answerFor(group: GroupId, clerk: Clerk, limits: CallOptions): Promise<void> {
   const clusterId = askingIn(await clerk.get(questionKey, limits));
   if (clusterId === null) return;
@@ -482,24 +492,24 @@ function concerns(
   return meant.some((shard) => other === null ? (abandoned ?? owners)[shard] === group : shards.includes(shard));
 }
 
-/** Returns a function that calls `ask` once for each argument and remembers the results. */
-function remembered<Key, Value>(ask: (key: Key) => Promise<Value>): (key: Key) => Promise<Value> {
+/** Returns a function that calls `load` once for each argument and caches the results. */
+function memoize<Key, Value>(load: (key: Key) => Promise<Value>): (key: Key) => Promise<Value> {
   const known = new Map<Key, Promise<Value>>();
   return (key) => {
-    const found = known.get(key) ?? ask(key);
+    const found = known.get(key) ?? load(key);
     known.set(key, found);
     return found;
   };
 }
 
-/** Pauses between two looks, each of which takes `pollMs`; returns whether there is no time for another look. */
-async function pauseIn(
+/** Sleeps between two polls that take `pollMs` each. Returns true if no time is left for another poll. */
+async function sleepBetweenPolls(
   { timeoutMs, sinceMs, signal }: SharedTime<CallOptions>,
   clock: Clock,
   pollMs = 0,
 ): Promise<boolean> {
-  const restMs = sinceMs + timeoutMs - clock.monotonicMs();
-  const isLate = restMs <= settlePollMs + pollMs;
-  await sleep(clock, isLate ? Math.max(0, restMs) : settlePollMs, signal).catch(() => {});
+  const remainingMs = sinceMs + timeoutMs - clock.monotonicMs();
+  const isLate = remainingMs <= settlePollMs + pollMs;
+  await sleep(clock, isLate ? Math.max(0, remainingMs) : settlePollMs, signal).catch(() => {});
   return isLate || signal?.aborted === true;
 }

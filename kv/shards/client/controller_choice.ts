@@ -1,9 +1,10 @@
 /**
- * Chooses a controller when a client's addresses lead to those of several stores: invariant 3 of `store_identity.ts`.
+ * Chooses a controller when a client's addresses lead to the controllers of several stores: invariant 3 of
+ * `shards/store_identity.ts`.
  *
- * A server names its cluster's members in the handshake. Usually they include all given addresses, and there is nothing to choose.
- * Otherwise the client probes the remaining addresses once, before its first request. It compares stores again whenever a later
- * connection leads to a cluster that it has not seen.
+ * A server lists its cluster's members in the handshake. Usually they include all given addresses, and there is nothing
+ * to choose. Otherwise the client probes the remaining addresses once, before its first request. It compares the stores
+ * again whenever a later connection reaches a cluster that it has not seen before.
  *
  * @module
  */
@@ -36,12 +37,12 @@ export class ControllerChoice {
   readonly #options: ClerkOptions;
   readonly #network: Network;
   readonly #timeoutMs: number;
-  /** An address of each cluster that has answered, by cluster id. */
+  /** An address of each cluster that has responded, by cluster id. */
   readonly #clusters = new Map<string, string>();
-  /** The store of each cluster, by cluster id; read only once there is a choice. */
+  /** The store of each cluster, by cluster id. Only read when there is more than one cluster. */
   readonly #stores = new Map<string, string>();
   readonly #storeInUse: () => string | undefined;
-  #survey: Promise<void> | null = null;
+  #initialProbe: Promise<void> | null = null;
 
   /** `storeInUse` returns the store that the client has used so far, whose controller may be gone. */
   constructor(given: readonly string[], options: ClerkOptions, storeInUse: () => string | undefined = () => undefined) {
@@ -60,7 +61,7 @@ export class ControllerChoice {
     if (clusterId === "") return client;
     this.#clusters.set(clusterId, address);
     const unknown = this.#given.filter((one) => one !== address && !addresses.includes(one));
-    await (this.#survey ??= this.#findOthers(unknown, clusterId, options.signal));
+    await (this.#initialProbe ??= this.#findOthers(unknown, clusterId, options.signal));
     if (this.#clusters.size === 1) return client;
     const store = await this.#storeOf(clusterId, options.signal);
     if (store === null) return client;
@@ -76,7 +77,7 @@ export class ControllerChoice {
     return formerIds.length === 0 ? client : continuing(client, formerIds);
   };
 
-  /** Returns the stores at the given addresses, as far as their controllers answer. */
+  /** Returns the stores whose controllers respond at the given addresses. */
   async stores(signal?: AbortSignal): Promise<FoundStore[]> {
     const ids = await Promise.all(this.#given.map((address) => this.#probe(address, signal)));
     const clusters = [...new Set(ids)].filter((id) => id !== "");
@@ -97,7 +98,7 @@ export class ControllerChoice {
     }));
   }
 
-  /** Returns the id of the cluster at an address; empty if there is none, or no answer. */
+  /** Returns the id of the cluster at an address; empty if the server is in no cluster or does not respond. */
   async #probe(address: string, signal: AbortSignal | undefined): Promise<string> {
     const client = await this.#dial(address, { timeoutMs: this.#timeoutMs, signal }).catch(() => null);
     client?.close();
@@ -134,7 +135,7 @@ export class ControllerChoice {
   }
 }
 
-/** Presents a connection as one to a cluster that continues those others, so that a Clerk leaves them for it. */
+/** Wraps a connection so that its cluster appears as the successor of `formerIds`, which makes a Clerk switch to it. */
 function continuing(client: RpcClient, formerIds: readonly string[]): ServerConnection {
   const { server } = client;
   const origin = { isBegun: true, formerIds: [...server.origin?.formerIds ?? [], ...formerIds] };

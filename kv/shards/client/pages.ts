@@ -8,14 +8,14 @@ import { maxPageKeys } from "../../limits.ts";
 import { defineThresholds } from "../../../raft/ports/thresholds.ts";
 
 const thresholds = defineThresholds("shardPages", {
-  /** Entries that each shard is asked for beyond its expected share. */
+  /** Number of entries to request from each shard beyond its expected share. */
   extraEntries: { normal: 8, tiny: 0 },
 });
 
 /**
- * Returns how many entries to request from each shard. Any shard may have the first keys of the range, so all are asked. But
- * keys are distributed at random: a shard's part of a page rarely exceeds its share by more than four standard deviations
- * (of a Poisson distribution). If it does, the page ends sooner, which is allowed.
+ * Returns how many entries to request from each shard. Any shard may have the first keys of the range, so all are
+ * queried. But keys are distributed randomly: a shard's part of a page rarely exceeds its share by more than four
+ * standard deviations (of a Poisson distribution). If it does, the page is shorter than the limit, which is allowed.
  */
 export function limitPerShard(limit: number, shardCount: number): number {
   // The shards reject invalid limits.
@@ -31,7 +31,7 @@ export function mergedPage<Entry extends KeyAndVersion>(
   reverse: boolean,
 ): Page<Entry> {
   const isBefore = (left: string, right: string): boolean => reverse ? left > right : left < right;
-  // After the end of a shard's page it may have more keys.
+  // A shard may have more keys beyond the end of its page.
   let end: string | null = null;
   for (const { cursor } of pages) {
     if (cursor !== null && (end === null || isBefore(cursor, end))) end = cursor;
@@ -40,10 +40,10 @@ export function mergedPage<Entry extends KeyAndVersion>(
     .filter(({ key }) => end === null || key === end || isBefore(key, end))
     .sort((left, right) => isBefore(left.key, right.key) ? -1 : 1);
   const entries = known.slice(0, limit);
-  const isAll = end === null && entries.length === known.length;
+  const isComplete = end === null && entries.length === known.length;
   return {
     entries,
-    cursor: isAll ? null : entries.at(-1)?.key ?? null,
+    cursor: isComplete ? null : entries.at(-1)?.key ?? null,
     index: pages.reduce((sum, { index }) => sum + index, 0),
   };
 }

@@ -1,10 +1,10 @@
 /**
  * Routes calls for a shard to the leader of the group that serves it.
  *
- * The client of a shard connects through the router instead of opening its own connection; the clients of all shards share
- * one connection to each server. If a group does not serve the shard, its client closes the connection and connects again.
- * The router then leads it to the owner in the newest configuration, and the client repeats its calls with the same session
- * and serials.
+ * The client of a shard connects through the router instead of opening its own connection, so all shards share one
+ * connection to each server. If a group does not serve the shard, the client disconnects and reconnects. The router
+ * then directs it to the owner in the newest configuration, and the client retries its calls with the same session and
+ * serial numbers.
  *
  * @module
  */
@@ -31,18 +31,20 @@ interface ShardRouterOptions {
   readonly connections: Connections;
   readonly clock: Clock;
   readonly random: Random;
-  /** Timeout of reading the newest configuration, in milliseconds; after it, calls use the known one. */
+  /**
+   * Timeout for reading the newest configuration, in milliseconds. After a timeout, calls use the cached configuration.
+   */
   readonly refreshTimeoutMs: number;
-  /** Called about once a second while the controller answers that it has no configuration, with the reason for people. */
-  readonly onEmpty: (obstacle: string, waitedMs: number) => void;
-  /** Called when the controller's store has changed to one that does not continue the previous one. */
+  /** Called about once a second while the controller has no configuration, with a human-readable reason. */
+  readonly onEmpty: (reason: string, waitedMs: number) => void;
+  /** Called when the controller's store has changed to one that was not restored from the previous store. */
   readonly onOtherStore: () => void;
 }
 
 /** Minimum time between two reads of the newest configuration, in milliseconds. */
 const refreshPauseMs = 20;
 
-/** Knows which group has which shard, and connects there. */
+/** Tracks which group owns each shard, and connects to it. */
 export class ShardRouter {
   readonly #options: ShardRouterOptions;
   #configuration: ShardConfiguration | null = null;
@@ -69,15 +71,15 @@ export class ShardRouter {
   /** Reads the newest configuration; waits until there is one. */
   async latest(options: CallOptions): Promise<ShardConfiguration> {
     const attempt = "find out who has the shards";
-    const obstacle = "the controller has no configuration yet; let a group join: balsa shards join GROUP ADDRESSES";
+    const reason = "the controller has no configuration yet; let a group join: balsa shards join GROUP ADDRESSES";
     const { clock, onEmpty } = this.#options;
-    return await poll(this.#options, { ...options, attempt, obstacle }, async (limits) => {
+    return await poll(this.#options, { ...options, attempt, obstacle: reason }, async (limits) => {
       const found = await this.#read(limits);
       if (found !== null) return found;
       const nowMs = clock.monotonicMs();
       if (nowMs - Math.max(limits.sinceMs, this.#noticedMs) >= noticeMs) {
         this.#noticedMs = nowMs;
-        onEmpty(obstacle, nowMs - limits.sinceMs);
+        onEmpty(reason, nowMs - limits.sinceMs);
       }
       return undefined;
     });
@@ -105,7 +107,7 @@ export class ShardRouter {
           clusterId,
         });
         return new ShardConnection(shard, shared, this.#options.clock, {
-          onReply: (reply) => this.#note(group, servers, target, reply),
+          onReply: (reply) => this.#observeReply(group, servers, target, reply),
           onLost: () => this.#failed(group, target),
           onClosed,
         });
@@ -116,20 +118,20 @@ export class ShardRouter {
     };
   }
 
-  /** Learns the leader, or that the configuration is old, from a reply. */
-  #note(group: GroupId, servers: readonly string[], server: string, reply: Reply<unknown>): void {
+  /** Updates the known leader and the freshness of the configuration from a reply. */
+  #observeReply(group: GroupId, servers: readonly string[], server: string, reply: Reply<unknown>): void {
     if (reply.kind === "elsewhere") {
       const isNewer = reply.number > (this.#configuration?.number ?? 0);
       this.#suspect(isNewer ? "stale" : "suspect");
     } else if (reply.kind === "notLeader") {
       if (this.#leaders.get(group) === server) this.#leaders.delete(group);
-      // Servers may use other addresses for each other than clients do.
+      // Servers may reach each other at different addresses than clients use.
       if (reply.address !== null && servers.includes(reply.address)) this.#leaders.set(group, reply.address);
       else if (reply.leader === null) this.#suspect("suspect");
     } else this.#leaders.set(group, server);
   }
 
-  /** A server does not answer: the server may be down, or the group may have left. */
+  /** Records that a server is unreachable: it may be down, or its group may have left. */
   #failed(group: GroupId, server: string): void {
     if (this.#leaders.get(group) === server) this.#leaders.delete(group);
     this.#suspect("suspect");
@@ -145,7 +147,9 @@ export class ShardRouter {
     return servers[turn % servers.length] ?? "";
   }
 
-  /** Reads the newest configuration if there may be a newer one; waits for it only if there must be one. */
+  /**
+   * Refreshes the configuration if a newer one may exist. Waits for the refresh only if a newer one certainly exists.
+   */
   async #refreshIfSuspect(): Promise<void> {
     const { clock } = this.#options;
     if (this.#freshness === "fresh" || clock.monotonicMs() < this.#refreshedMs + refreshPauseMs) return;
@@ -166,7 +170,7 @@ export class ShardRouter {
     }
   }
 
-  /** Reads the newest configuration, and keeps it. */
+  /** Reads and caches the newest configuration. */
   async #read(options: CallOptions): Promise<ShardConfiguration | null> {
     const { configurations } = this.#options;
     const found = await configurations.latest(options);
@@ -175,7 +179,8 @@ export class ShardRouter {
     // The old store's controller may return at the same addresses.
     if (supersedes(store, found.store)) return this.#configuration;
     const isOlder = found.store === store && found.number < number;
-    // A restored controller knows less than this client until its groups have answered. What it lacks then is lost.
+    // A restored controller is behind this client until its groups have answered. Configurations that it still lacks
+    // after that are lost.
     if (!isOlder || !await configurations.isAsking(options)) this.#configuration = found;
     this.#freshness = "fresh";
     if (found.store !== store) {
@@ -202,7 +207,7 @@ class ShardConnection implements ServerConnection {
   readonly #shared: SharedConnection;
   readonly #clock: Clock;
   readonly #events: ShardConnectionEvents;
-  /** Calls without an outcome: the callback of each, and the function that cancels it. */
+  /** Calls in flight: maps each callback to the function that cancels the call. */
   readonly #calls = new Map<(outcome: RpcOutcome<never>) => void, () => void>();
   readonly #onSharedClosed = (reason: string): void => {
     if (!this.#isOpen) return;
@@ -212,7 +217,7 @@ class ShardConnection implements ServerConnection {
     this.#events.onClosed(reason);
   };
   #isOpen = true;
-  /** When the first call was sent after a time without any. */
+  /** When the connection last went from idle to having a call in flight. */
   #waitingSinceMs = 0;
 
   constructor(shard: number, shared: SharedConnection, clock: Clock, events: ShardConnectionEvents) {
@@ -233,7 +238,7 @@ class ShardConnection implements ServerConnection {
     readBody: BodyReader<Body> = readAnyBody as BodyReader<Body>,
   ): () => void {
     if (this.#calls.size === 0) this.#waitingSinceMs = this.#clock.monotonicMs();
-    const giveUp = this.#shared.client.call<Body>(forShard(this.#shard, body), (outcome) => {
+    const cancel = this.#shared.client.call<Body>(forShard(this.#shard, body), (outcome) => {
       this.#calls.delete(callback);
       if (outcome.kind === "reply") {
         this.#shared.lastHeardMs = this.#clock.monotonicMs();
@@ -242,23 +247,26 @@ class ShardConnection implements ServerConnection {
       }
       callback(outcome);
     }, readBody);
-    this.#calls.set(callback, giveUp);
+    this.#calls.set(callback, cancel);
     return () => {
-      giveUp();
+      cancel();
       this.#calls.delete(callback);
     };
   }
 
-  /** Closes this view. Also closes the shared connection if no message has arrived since this shard's calls have waited. */
+  /**
+   * Closes this view. Also closes the shared connection if nothing has arrived on it while this shard's calls were
+   * waiting.
+   */
   close(reason = "closed by the client"): void {
     if (!this.#isOpen) return;
     const isSilent = this.#calls.size > 0 && this.#shared.lastHeardMs < this.#waitingSinceMs;
     if (isSilent) return this.#shared.client.close(reason);
-    // First, so that the callbacks cannot send calls here.
+    // Mark it closed first, so that the callbacks cannot send new calls on it.
     this.#isOpen = false;
     this.#shared.onClosed.delete(this.#onSharedClosed);
-    for (const [callback, giveUp] of [...this.#calls]) {
-      giveUp();
+    for (const [callback, cancel] of [...this.#calls]) {
+      cancel();
       callback({ kind: "lost", reason });
     }
     this.#calls.clear();

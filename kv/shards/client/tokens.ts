@@ -1,5 +1,5 @@
 /**
- * The access tokens of a sharded store, which are a part of its configuration.
+ * The access tokens of a sharded store, which are part of its configuration.
  *
  * @module
  */
@@ -10,22 +10,22 @@ import { newToken, type Token, type TokenCommand } from "../../../raft/service/t
 
 /**
  * Lists and changes the access tokens of a sharded store, as `TokensClient` does for a cluster. The controller and all
- * groups have the same tokens. A change is in force when the call resolves, except in a group that is partitioned from the
- * controller: {@link remove} then rejects and names the group.
+ * groups have the same tokens. A change is in effect when the call resolves, except in a group that is partitioned from
+ * the controller: {@link remove} then rejects and names the group.
  */
 export class ShardTokens implements AsyncDisposable {
   readonly #controllers: readonly string[];
   readonly #options: ShardControllerOptions;
   readonly #controller: ShardController;
 
-  /** `controllers` are the servers of the controller, `HOST:PORT`. Connects at the first call. */
+  /** `controllers` are the servers of the controller, `HOST:PORT`. Connects on the first call. */
   constructor(controllers: readonly string[], options: ShardControllerOptions = {}) {
     this.#controllers = controllers;
     this.#options = options;
     this.#controller = new ShardController(controllers, options);
   }
 
-  /** Adds a token, and returns its secret text for the client. The text cannot be read again later. */
+  /** Adds a token and returns its secret, to be given to the client. The secret cannot be retrieved later. */
   async add(token: Token, options: CallOptions = {}): Promise<string> {
     const attempt = `Cannot add the token ${JSON.stringify(token.name)}`;
     const made = newToken(token, this.#controllers, this.#options.tls);
@@ -34,7 +34,7 @@ export class ShardTokens implements AsyncDisposable {
     return made.text;
   }
 
-  /** Removes a token, also for connections that use it already. Returns the remaining tokens. */
+  /** Revokes a token, including on connections that already use it. Returns the remaining tokens. */
   async remove(name: string, options: CallOptions = {}): Promise<readonly Token[]> {
     const silent = await this.#change(
       `Cannot remove the token ${JSON.stringify(name)}`,
@@ -43,8 +43,8 @@ export class ShardTokens implements AsyncDisposable {
     );
     if (silent.length === 0) return await this.list(options);
     const text =
-      `The token ${name} is removed, but group ${silent.join(", ")} has not said that it knows: if it runs, and is ` +
-      "cut off from the controller, the token opens its keys until it hears of it";
+      `The token ${name} is removed, but group ${silent.join(", ")} has not confirmed this: if it is running but ` +
+      "partitioned from the controller, the token still grants access to its keys until the partition heals";
     throw new ClerkError("timeout", text);
   }
 
@@ -54,7 +54,7 @@ export class ShardTokens implements AsyncDisposable {
     return (configuration?.tokens ?? []).map(({ hash: _, ...token }) => token);
   }
 
-  /** Ends all calls and closes all connections. */
+  /** Cancels all calls and closes all connections. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.#controller[Symbol.asyncDispose]();
   }

@@ -1,14 +1,14 @@
 /**
  * A watch over several shards, composed of one watch per shard.
  *
- * Changes of one log entry come together; changes of different shards have no order. A snapshot merges the snapshots of all
- * shards, each from its own moment. If one shard has forgotten changes, the watch starts again for all shards, so that a
- * snapshot always contains all watched keys.
+ * The changes of one log entry are delivered together; changes of different shards are unordered. A snapshot merges the
+ * snapshots of all shards, each taken at a different point in time. If one shard has compacted changes that the watch
+ * needs, the watch restarts for all shards, so that a snapshot always contains all watched keys.
  *
- * A shard's history does not move with it. The former owner returns the changes up to the move as long as it keeps its copy,
- * so the watch continues at the new owner without a gap. A watch that asks later gets "compacted".
+ * A shard's history does not move with it. The former owner serves the changes up to the move for as long as it keeps
+ * its copy, so the watch continues at the new owner without a gap. A watch that arrives later gets "compacted".
  *
- * The index is the sum of the shards' indexes, as in pages of a range.
+ * The index is the sum of the shards' indexes, as in the pages of a range.
  *
  * @module
  */
@@ -18,20 +18,20 @@ import { clerkWatchWaitMs } from "../../limits.ts";
 import type { KeyChange, WatchPosition, WatchReading } from "../../state/watches.ts";
 
 /** The watch of one shard. */
-interface Place {
+interface ShardCursor {
   readonly source: WatchSource;
-  /** The next position; never within an entry when its changes are returned. */
+  /** The next position to read. Always at an entry boundary, because an entry's changes are returned together. */
   position: WatchPosition;
   /** Whether a request is in flight, or its result was not consumed yet. */
   isBusy: boolean;
 }
 
-/** The result of asking a shard. */
+/** The result of a request to a shard. */
 type Received =
-  | { readonly kind: "reading"; readonly place: Place; readonly reading: WatchReading }
+  | { readonly kind: "reading"; readonly cursor: ShardCursor; readonly reading: WatchReading }
   | { readonly kind: "failed"; readonly error: unknown };
 
-/** Thrown by the source of a shard whose store was replaced by another one, where its positions mean nothing. */
+/** Thrown by a shard's source when the store was replaced by another one, in which its positions are meaningless. */
 export class StoreReplacedError extends Error {
   override readonly name = "StoreReplacedError";
 }
@@ -39,9 +39,9 @@ export class StoreReplacedError extends Error {
 /** The source of a watch over several shards. */
 export class ShardsWatch implements WatchSource {
   readonly #open: (signal: AbortSignal) => Promise<readonly WatchSource[]>;
-  #places: readonly Place[] = [];
+  #cursors: readonly ShardCursor[] = [];
   /** Cancels the requests in flight. */
-  #asking = new AbortController();
+  #requests = new AbortController();
   /** Results that were not consumed yet. */
   #received: Received[] = [];
   #wake: () => void = () => {};
@@ -58,7 +58,7 @@ export class ShardsWatch implements WatchSource {
     } catch (error) {
       if (!(error instanceof StoreReplacedError)) throw error;
       // A watch that has not started has missed nothing.
-      if (this.#places.length === 0) return await this.ask(from, waitMs, signal);
+      if (this.#cursors.length === 0) return await this.ask(from, waitMs, signal);
       return { kind: "compacted", firstIndex: this.#index + 1 };
     }
   }
@@ -75,49 +75,49 @@ export class ShardsWatch implements WatchSource {
   }
 
   async #ask(from: WatchPosition, signal: AbortSignal): Promise<WatchReading> {
-    if (this.#places.length === 0) {
+    if (this.#cursors.length === 0) {
       const sources = await this.#open(signal);
       const positions = from.index > 0 ? sources.map(() => from) : await Promise.all(
         sources.map(async (source) => positionOf(await source.ask(fromNow, 0, signal))),
       );
-      this.#begin(sources, positions);
+      this.#start(sources, positions);
       if (from.index === 0) return this.#reading([]);
     }
-    for (const place of this.#places) if (!place.isBusy) void this.#follow(place, signal);
+    for (const cursor of this.#cursors) if (!cursor.isBusy) void this.#follow(cursor, signal);
     while (this.#received.length === 0) await new Promise<void>((resolve) => this.#wake = resolve);
     const [received] = this.#received.splice(0, 1) as [Received];
     if (received.kind === "failed") {
-      this.#asking.abort();
+      this.#requests.abort();
       throw received.error;
     }
-    const { place, reading } = received;
+    const { cursor, reading } = received;
     if (reading.kind === "compacted") {
-      this.#asking.abort();
-      return { kind: "compacted", firstIndex: this.#index + reading.firstIndex - place.position.index };
+      this.#requests.abort();
+      return { kind: "compacted", firstIndex: this.#index + reading.firstIndex - cursor.position.index };
     }
-    place.isBusy = false;
-    place.position = positionOf(reading);
+    cursor.isBusy = false;
+    cursor.position = positionOf(reading);
     return this.#reading(reading.changes);
   }
 
   async #readAll(signal: AbortSignal): Promise<WatchedState> {
-    this.#asking.abort();
+    this.#requests.abort();
     const sources = await this.#open(signal);
     const states = await Promise.all(sources.map((source) => source.readAll(signal)));
-    this.#begin(sources, states.map(({ index }) => ({ index: index + 1, offset: 0 })));
+    this.#start(sources, states.map(({ index }) => ({ index: index + 1, offset: 0 })));
     const entries = states.flatMap((state) => state.entries).sort((left, right) => left.key < right.key ? -1 : 1);
     return { entries, index: this.#index - 1 };
   }
 
   /** The number of commands of all shards up to their positions, plus 1. */
   get #index(): number {
-    return this.#places.reduce((sum, { position }) => sum + position.index - 1, 1);
+    return this.#cursors.reduce((sum, { position }) => sum + position.index - 1, 1);
   }
 
-  #begin(sources: readonly WatchSource[], positions: readonly WatchPosition[]): void {
-    this.#asking = new AbortController();
+  #start(sources: readonly WatchSource[], positions: readonly WatchPosition[]): void {
+    this.#requests = new AbortController();
     this.#received = [];
-    this.#places = sources.map((source, at) => ({ source, position: positions[at] ?? fromNow, isBusy: false }));
+    this.#cursors = sources.map((source, at) => ({ source, position: positions[at] ?? fromNow, isBusy: false }));
   }
 
   #reading(changes: readonly KeyChange[]): WatchReading {
@@ -125,26 +125,26 @@ export class ShardsWatch implements WatchSource {
   }
 
   /** Waits for the next changes of a shard. */
-  async #follow(place: Place, signal: AbortSignal): Promise<void> {
-    const asking = this.#asking;
-    place.isBusy = true;
+  async #follow(cursor: ShardCursor, signal: AbortSignal): Promise<void> {
+    const requests = this.#requests;
+    cursor.isBusy = true;
     const add = (received: Received): void => {
       // Ignore the results of cancelled requests.
-      if (asking !== this.#asking || asking.signal.aborted) return;
+      if (requests !== this.#requests || requests.signal.aborted) return;
       this.#received.push(received);
       this.#wake();
     };
     try {
-      const reading = await nextOf(place, anyOf(asking.signal, signal));
-      add({ kind: "reading", place, reading });
+      const reading = await nextOf(cursor, anyOf(requests.signal, signal));
+      add({ kind: "reading", cursor, reading });
     } catch (error) {
       add({ kind: "failed", error });
     }
   }
 }
 
-/** Returns the next changes, of complete entries. */
-async function nextOf({ source, position }: Place, signal: AbortSignal): Promise<WatchReading> {
+/** Returns the next changes; the changes of one entry are never split. */
+async function nextOf({ source, position }: ShardCursor, signal: AbortSignal): Promise<WatchReading> {
   const changes: KeyChange[] = [];
   for (let from = position;;) {
     const reading = await source.ask(from, clerkWatchWaitMs, signal);

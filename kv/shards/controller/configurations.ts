@@ -4,11 +4,11 @@
  * | key | value |
  * |---|---|
  * | `shards/N` | configuration N in CBOR, see `shards/config.ts`; it never changes |
- * | `shards/latest` | the number of the newest one, as text |
- * | `shards/question` | the id of the controller's cluster while it asks the groups, followed by ` done` afterwards |
- * | `shards/answer/GROUP` | what a group has answered, in CBOR |
+ * | `shards/latest` | the number of the newest one, as a string |
+ * | `shards/question` | the id of the controller's cluster while it queries the groups, followed by ` done` afterwards |
+ * | `shards/answer/GROUP` | a group's answer, in CBOR |
  *
- * `state.ts` has the reason for questions.
+ * A restored controller posts the question to recover configurations from the groups; see `state.ts`.
  *
  * @module
  */
@@ -40,13 +40,13 @@ import { arrayOf, counterFrom } from "../../../raft/encoding/fields.ts";
 
 export const prefix = "shards/";
 
-/** The key with the number of the newest configuration, as text. */
+/** The key with the number of the newest configuration, as a string. */
 export const latestKey = `${prefix}latest`;
 
 /** The key with the controller's question. */
 export const questionKey = `${prefix}question`;
 
-/** An operator's word that an empty controller should ask the groups that follow it. */
+/** The value that an operator writes to make an empty controller query the groups that follow it. */
 export const askText = "ask";
 
 export const answerPrefix = `${prefix}answer/`;
@@ -72,7 +72,7 @@ export function recoveryOf(): Transaction {
   return { compare: [{ key: latestKey, absent: true }], then: [{ kind: "put", key: questionKey, value: askText }] };
 }
 
-/** Returns the id of the cluster that asks; null if the question is closed, or there is none. */
+/** Returns the id of the cluster that posted the question; null if there is no open question. */
 export function askingIn(question: string): string | null {
   return question === "" || question === askText || question.endsWith(doneText) ? null : question;
 }
@@ -89,20 +89,20 @@ export interface UnfinishedMove {
   readonly to: GroupId;
 }
 
-/** What a group answers. */
+/** A group's answer to the controller's question. */
 export interface GroupAnswer {
-  /** The id of the cluster that has asked. */
+  /** The id of the cluster that posted the question. */
   readonly clusterId: string;
   /** The group's configuration; null before the first. */
   readonly configuration: ShardConfiguration | null;
   readonly moves: readonly UnfinishedMove[];
 }
 
-/** Returns the unfinished moves that a group knows. */
+/** Returns the unfinished moves in a group's state. */
 export function unfinishedMovesOf(group: GroupId, { gaining, lost }: Readonly<GroupState>): UnfinishedMove[] {
   const moves: UnfinishedMove[] = [];
   for (const [shard, { source, later }] of gaining) {
-    // The replacement of a lost copy was not taken from its owner for this group.
+    // A replacement for a lost copy is not a move from its owner to this group.
     if (!isReplacement(source)) moves.push({ shard, at: source.frozenAt, from: source.group, to: group });
     for (const change of later) {
       if (change.kind === "lost") moves.push({ shard, at: change.frozenAt, from: group, to: change.to });
@@ -161,7 +161,7 @@ export class ConfigurationReader implements AsyncDisposable {
   protected readonly clerk: Clerk;
   readonly #timeoutMs: number;
 
-  /** `servers` are the controller's, `HOST:PORT`. */
+  /** `servers` are the controller's addresses, `HOST:PORT`. */
   constructor(servers: readonly string[], options: ClerkOptions = {}) {
     this.clerk = new Clerk(servers, { clusterName: controllerClusterName, ...options, sessions: false });
     this.#timeoutMs = options.timeoutMs ?? defaultTimeoutMs;
@@ -177,12 +177,14 @@ export class ConfigurationReader implements AsyncDisposable {
     return await configurationAt(this.clerk, number, options);
   }
 
-  /** Returns whether the controller continues an older one, and still asks the groups for configurations that it may lack. */
+  /**
+   * Returns whether the controller was restored and is still querying the groups for configurations that it may lack.
+   */
   async isAsking(options: GetOptions = {}): Promise<boolean> {
     return askingIn(await this.clerk.get(questionKey, options)) !== null;
   }
 
-  /** Ends all calls. */
+  /** Cancels all calls. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.clerk.close();
   }

@@ -1,5 +1,5 @@
 /**
- * Makes a server of the store a server of the shard controller.
+ * The role that turns a key/value server into a server of the shard controller.
  *
  * @module
  */

@@ -1,18 +1,22 @@
 /**
- * What the servers of the controller do: which requests they accept, and how a controller that lacks configurations gets them back.
+ * The server side of the controller: which requests it accepts, and how it recovers missing configurations.
  *
- * **A controller that was restored or recovered may lack the newest configurations**, which groups have passed. If it accepted a
- * change, there would be two configurations of one number. So it accepts none before it has asked the groups:
- * 1. The leader writes the question. The leader of each group answers with the group's configuration and its unfinished moves.
- * 2. The newest configuration in the answers becomes the controller's at once, so clients find all shards again.
- * 3. When all groups have answered, the configurations in between are written, and the question is closed. Only groups that were
- *    away need them. They may differ from the lost ones, but they have every unfinished move at the number that the groups know.
+ * **A controller that was restored or recovered may lack the newest configurations**, which groups have already
+ * applied. If it accepted a change, two different configurations would have the same number. So it accepts no change
+ * until it has queried the groups:
+ * 1. The leader writes a "question" key. The leader of each group answers with the group's configuration and its
+ *    unfinished moves.
+ * 2. The controller immediately adopts the newest configuration among the answers, so clients can find all shards
+ *    again.
+ * 3. When all groups have answered, the leader writes the configurations in between and closes the question. Only
+ *    groups that were offline need those. They may differ from the lost originals, but every unfinished move has the
+ *    configuration number that the groups recorded for it.
  *
- * A group that does not know the controller, such as a test copy beside the living store, never answers; so that copy accepts no
- * change. For a group that is lost, the client that gives it up answers that it knows nothing. If such a group runs, and is only cut
- * off, or if it joined with a configuration that nobody else knows, rules 7 to 9 of `shards/machine/machine.ts` keep it from harm. They do not
- * hold for the first groups of a store, which get their shards from no other one; so a controller that knows no group waits for one
- * that does.
+ * Groups answer only their own controller. So a controller that no group follows, such as a test copy next to the live
+ * store, never accepts a change. For a lost group, the client that gives it up writes an empty answer. If that group is
+ * in fact running and only partitioned, or if it joined with a configuration that no other group has, rules 7 to 9 of
+ * `shards/machine/machine.ts` keep it from doing harm. Those rules do not cover the first groups of a store, which
+ * fetch their shards from no other group. So a controller that knows of no group waits for an answer that names one.
  *
  * @module
  */
@@ -61,9 +65,10 @@ import type { ServiceRules } from "../../../raft/service/server/server.ts";
 import { TokenTable } from "../../../raft/service/tokens.ts";
 
 /**
- * Returns configurations for the numbers between two known ones. Unfinished moves are where the groups have recorded them. Any
- * other change of an owner is complete, or none of its two groups has passed it; such a change comes as early as possible, so a
- * group that has passed it finds the same shards there as it has. Returns only the first `limit`.
+ * Reconstructs the configurations between two known ones, and returns the first `limit` of them. Unfinished moves are
+ * placed at the numbers that the groups have recorded. Any other change of owner is either complete or has not been
+ * applied by either of its two groups. Such a change is placed as early as possible, so that a group that has applied
+ * it finds the shards that it actually has.
  */
 export function configurationsBetween(
   below: ShardConfiguration,
@@ -78,17 +83,17 @@ export function configurationsBetween(
   for (const [shard, own] of byShard) {
     let from = 0;
     for (const move of own.sort((left, right) => left.at - right.at)) {
-      const place = move.at - below.number - 1;
-      for (const row of rows.slice(from, place)) row[shard] = move.from;
-      const row = rows[place];
+      const position = move.at - below.number - 1;
+      for (const row of rows.slice(from, position)) row[shard] = move.from;
+      const row = rows[position];
       if (row !== undefined && move.to !== noGroup) row[shard] = move.to;
-      from = Math.max(from, move.to === noGroup ? place : place + 1);
+      from = Math.max(from, move.to === noGroup ? position : position + 1);
     }
   }
-  return rows.map((shards, place) => configurationOf(below.number + 1 + place, shards, above));
+  return rows.map((shards, position) => configurationOf(below.number + 1 + position, shards, above));
 }
 
-/** Returns a configuration with these owners; the rest is from a later one. */
+/** Returns a configuration with these owners; all other fields come from a later configuration. */
 function configurationOf(number: number, shards: readonly GroupId[], later: ShardConfiguration): ShardConfiguration {
   const known: Record<GroupId, KnownGroup> = {};
   for (const [group, one] of Object.entries(later.known)) {
@@ -104,21 +109,21 @@ function configurationOf(number: number, shards: readonly GroupId[], later: Shar
 interface ControllerStateOptions {
   /** Returns the store of this server. */
   readonly store: () => Pick<Store, "read" | "entries">;
-  /** Returns the id of the controller's cluster, and whether that continues another one. */
+  /** Returns the id of the controller's cluster, and whether it was restored or recovered from another cluster. */
   readonly cluster: () => { readonly id: string; readonly isContinuation: boolean };
 }
 
-/** A question stays open for at least so long, in milliseconds: every group that runs hears it. */
-const leastAskingMs = 2_000;
+/** Minimum time that a question stays open, in milliseconds, so that every running group sees it. */
+const minAskingMs = 2_000;
 
 const thresholds = defineThresholds("controller", {
   /** Maximum bytes of configurations in one transaction. */
-  bytesAtOnce: { normal: 256 * 1024, tiny: 64 },
+  maxTransactionBytes: { normal: 256 * 1024, tiny: 64 },
   /** Maximum configurations that one transaction writes, or answers that it deletes. */
-  writesAtOnce: { normal: 100, tiny: 1 },
+  maxTransactionWrites: { normal: 100, tiny: 1 },
 });
 
-/** The state of the controller, as one of its servers knows it. */
+/** The state of the controller, as seen by one of its servers. */
 export class ControllerState {
   readonly #options: ControllerStateOptions;
 
@@ -135,7 +140,7 @@ export class ControllerState {
     return found;
   }
 
-  /** The number of the newest configuration, as text; empty if there is none. */
+  /** The number of the newest configuration, as a string; empty if there is none. */
   get latestNumber(): string {
     return String(this.#read(latestKey));
   }
@@ -146,7 +151,7 @@ export class ControllerState {
     return typeof value === "string" ? null : configurationFromCbor(decodeCbor(value));
   }
 
-  /** Whether the controller asks the groups, or is about to: it accepts no change meanwhile. */
+  /** Whether the controller is querying the groups, or is about to. It accepts no change during that time. */
   get isAsking(): boolean {
     const question = String(this.#read(questionKey));
     const { id, isContinuation } = this.#options.cluster();
@@ -158,24 +163,27 @@ export class ControllerState {
     if (!this.isAsking) return null;
     const silent = this.#silentGroups(this.#answers());
     const next = !this.#knowsGroups
-      ? "it knows none yet. Start their servers; if no group has ever joined, start the controller on empty directories"
+      ? "it knows of no group yet. Start their servers; if no group has ever joined, start the controller on empty directories"
       : silent.length > 0
       ? `waiting for group ${silent.join(", ")}. Start its servers, or give it up if its disks are lost`
-      : "this takes some seconds";
+      : "this takes a few seconds";
     const message =
-      "this controller continues an older one, and may lack configurations. It accepts changes when its groups " +
-      `have told it what they know: ${next}`;
+      "this controller continues an older one, and may lack configurations. It accepts changes once its groups " +
+      `have reported theirs: ${next}`;
     return { kind: "unavailable", message };
   }
 
-  /** Whether a group has ever joined. The first groups got their shards from no other one, so only they know that they have them. */
+  /**
+   * Whether any group has ever joined. The first groups fetched their shards from no other group, so only they have a
+   * record of owning them.
+   */
   get #knowsGroups(): boolean {
     return Object.keys(this.latest?.known ?? {}).length > 0;
   }
 
   /**
-   * Returns the next step to bring the controller forward; null if there is none, or if groups must answer first. `askingMs` is
-   * how long it has asked.
+   * Returns the next recovery step; null if there is none, or if groups must answer first. `askingMs` is how long the
+   * question has been open.
    */
   nextStep(askingMs: number): Operation | null {
     if (!this.isAsking) return null;
@@ -183,7 +191,7 @@ export class ControllerState {
     if (this.#read(questionKey) !== id) return { kind: "put", key: questionKey, value: id };
     const answers = this.#answers();
     const { latest } = this;
-    const [newest = null] = known(answers).sort((left, right) => right.number - left.number);
+    const [newest = null] = reportedConfigurations(answers).sort((left, right) => right.number - left.number);
     if (newest !== null && newest.number > (latest?.number ?? -1)) {
       const compare = latest === null
         ? { key: latestKey, absent: true as const }
@@ -194,13 +202,13 @@ export class ControllerState {
       });
     }
     if (latest === null || !this.#knowsGroups || this.#silentGroups(answers).length > 0) return null;
-    // Groups that were not asked for may know more.
-    if (askingMs < leastAskingMs) return null;
+    // Groups that this controller does not know of may have newer configurations.
+    if (askingMs < minAskingMs) return null;
     const missing = this.#missing(latest, answers);
     const compare = [{ key: latestKey, value: String(latest.number) }];
     if (missing.length > 0) return transactionOf({ compare, then: missing });
     const done = { kind: "put", key: questionKey, value: `${id}${doneText}` } as const;
-    const rest = [...answers.keys()].slice(0, thresholds.writesAtOnce);
+    const rest = [...answers.keys()].slice(0, thresholds.maxTransactionWrites);
     const deletes = rest.map((group) => ({ kind: "delete", key: `${answerPrefix}${group}` }) as const);
     return transactionOf({ compare, then: [done, ...deletes] });
   }
@@ -209,7 +217,7 @@ export class ControllerState {
     return this.#options.store().read(key).value;
   }
 
-  /** The answers to the present question, by group. */
+  /** The answers to the current question, by group. */
   #answers(): ReadonlyMap<GroupId, GroupAnswer> {
     const answers = new Map<GroupId, GroupAnswer>();
     const [{ id }, store] = [this.#options.cluster(), this.latest?.store];
@@ -226,59 +234,62 @@ export class ControllerState {
   #silentGroups(answers: ReadonlyMap<GroupId, GroupAnswer>): GroupId[] {
     const { latest } = this;
     if (latest === null) return [];
-    const counting = new Set(latest.abandoned ?? groupsOf(latest));
+    const required = new Set(latest.abandoned ?? groupsOf(latest));
     if (this.#gapUnder(latest.number) !== null) {
       // Groups that have left may still have shards that others wait for.
-      for (const { moves } of answers.values()) for (const { from } of moves) counting.add(from);
-      // For a group that was away, moves must be exact, and any group may know them.
+      for (const { moves } of answers.values()) for (const { from } of moves) required.add(from);
+      // A group that was offline needs the exact moves, and any group may have recorded them.
       const isBehind = (group: GroupId): boolean => {
         const { configuration = null } = answers.get(group) ?? {};
         return configuration !== null && configuration.number < latest.number;
       };
       const all = Object.keys(latest.known).map(Number);
-      if (all.some(isBehind)) { for (const group of all) counting.add(group); }
+      if (all.some(isBehind)) { for (const group of all) required.add(group); }
     }
-    return [...counting].filter((group) => group !== noGroup && !answers.has(group) && !isGivenUp(latest, group));
+    return [...required].filter((group) => group !== noGroup && !answers.has(group) && !isGivenUp(latest, group));
   }
 
-  /** Returns the highest gap in the configurations: the numbers around it, `below` being null if nothing is there. */
+  /**
+   * Returns the numbers on both sides of the highest gap in the configurations. `below` is null if none exists below
+   * the gap.
+   */
   #gapUnder(latest: number): { readonly below: number | null; readonly above: number } | null {
-    const isThere = (number: number): boolean => this.#read(keyOf(number)) !== "";
+    const exists = (number: number): boolean => this.#read(keyOf(number)) !== "";
     let above = latest;
-    while (above > 0 && isThere(above - 1)) above--;
+    while (above > 0 && exists(above - 1)) above--;
     if (above === 0) return null;
     let below = above - 2;
-    while (below >= 0 && !isThere(below)) below--;
+    while (below >= 0 && !exists(below)) below--;
     return { below: below < 0 ? null : below, above };
   }
 
-  /** Returns the writes of the lowest missing configurations, as many as are written at a time. */
+  /** Returns the writes for the lowest missing configurations, as many as fit in one transaction. */
   #missing(latest: ShardConfiguration, answers: ReadonlyMap<GroupId, GroupAnswer>): AnswerWrite[] {
     const gap = this.#gapUnder(latest.number);
     if (gap === null) return [];
     if (gap.below === null) return [putOf(firstConfiguration(latest.shards.length, latest.store))];
     const [below, above] = [this.at(gap.below), this.at(gap.above)];
     if (below === null || above === null) return [];
-    // What a group has is exact.
-    const [next = above] = known(answers)
+    // Prefer a configuration that a group has reported: it is the original.
+    const [next = above] = reportedConfigurations(answers)
       .filter(({ number }) => below.number < number && number < above.number)
       .sort((left, right) => left.number - right.number);
     if (next.number === below.number + 1) return [putOf(next)];
     const writes: AnswerWrite[] = [];
     let bytes = 0;
     const moves = [...answers.values()].flatMap((answer) => answer.moves);
-    for (const one of configurationsBetween(below, next, moves, thresholds.writesAtOnce)) {
+    for (const one of configurationsBetween(below, next, moves, thresholds.maxTransactionWrites)) {
       const write = putOf(one);
       bytes += write.value.length;
-      if (writes.length > 0 && bytes > thresholds.bytesAtOnce) break;
+      if (writes.length > 0 && bytes > thresholds.maxTransactionBytes) break;
       writes.push(write);
     }
     return writes;
   }
 }
 
-/** The configurations in answers. */
-function known(answers: ReadonlyMap<GroupId, GroupAnswer>): ShardConfiguration[] {
+/** Returns the configurations that the answers contain. */
+function reportedConfigurations(answers: ReadonlyMap<GroupId, GroupAnswer>): ShardConfiguration[] {
   return [...answers.values()].flatMap(({ configuration }) => configuration ?? []);
 }
 
@@ -286,10 +297,10 @@ function putOf(configuration: ShardConfiguration): AnswerWrite {
   return { kind: "put", key: keyOf(configuration.number), value: encodeCbor(configurationToCbor(configuration)) };
 }
 
-/** Interval between two looks of a {@link ControllerRecovery}, in milliseconds. */
+/** Interval between two polls of a {@link ControllerRecovery}, in milliseconds. */
 const pollMs = 100;
 
-interface ControllerKeeperOptions {
+interface ControllerRecoveryOptions {
   readonly state: ControllerState;
   /** Whether this server leads the controller. */
   readonly isLeader: () => boolean;
@@ -298,49 +309,50 @@ interface ControllerKeeperOptions {
   readonly clock: Clock;
 }
 
-/** Brings the controller forward while this server leads it. */
+/** Drives the recovery of the controller while this server is its leader. */
 export class ControllerRecovery {
-  readonly #options: ControllerKeeperOptions;
+  readonly #options: ControllerRecoveryOptions;
   #timer: Timer;
   #isProposing = false;
-  /** When this server began to ask, in monotonic milliseconds; null while it does not. */
+  /** When this server started querying the groups, in monotonic milliseconds; null while it is not querying. */
   #askingSinceMs: number | null = null;
 
-  /** Starts at once. */
-  constructor(options: ControllerKeeperOptions) {
+  /** Starts polling immediately. */
+  constructor(options: ControllerRecoveryOptions) {
     this.#options = options;
-    this.#timer = options.clock.after(pollMs, () => this.#look());
+    this.#timer = options.clock.after(pollMs, () => this.#poll());
   }
 
-  /** Stops. */
+  /** Stops polling. */
   close(): void {
     this.#timer.cancel();
   }
 
-  #look(): void {
+  #poll(): void {
     const { clock, isLeader, state, propose } = this.#options;
-    this.#timer = clock.after(pollMs, () => this.#look());
+    this.#timer = clock.after(pollMs, () => this.#poll());
     const nowMs = clock.monotonicMs();
     this.#askingSinceMs = isLeader() && state.isAsking ? this.#askingSinceMs ?? nowMs : null;
     if (this.#askingSinceMs === null || this.#isProposing) return;
     const step = state.nextStep(nowMs - this.#askingSinceMs);
     if (step === null) return;
     this.#isProposing = true;
-    // Each step compares the newest number, or can be done twice.
+    // Each step is either conditional on the newest configuration number or idempotent.
     propose(step, () => {
       this.#isProposing = false;
     });
   }
 }
 
-// The rules of its servers: they accept only the next configuration. Any other write could leave one that no group can read.
+// The controller's servers accept only writes of the next configuration. Any other write could leave a configuration
+// that no group can read.
 
 const advice = "this cluster is the controller of a sharded store and keeps nothing else; for the store's keys use " +
   "balsa shards get, put and so on, balsa shards shell, or a ShardClerk";
 
 /**
- * Returns the rules of the controller's servers. Any client may read configurations; writing the next one takes the right
- * `admin` by the newest configuration.
+ * Returns the rules of the controller's servers. Any client may read configurations. Writing the next one requires the
+ * `admin` right according to the newest configuration.
  */
 export function controllerRules(state: ControllerState): ServiceRules<Operation, KvQuery> {
   let known = "";
@@ -365,7 +377,7 @@ export function controllerRules(state: ControllerState): ServiceRules<Operation,
   };
 }
 
-/** Returns why the controller refuses a request in any state; null if it does not. */
+/** Returns why a request is invalid for the controller regardless of its state; null if it is valid. */
 export function validateControllerRequest(request: ServiceRequest<Operation, KvQuery>): string | null {
   const isOwn = (query: KvQuery): boolean => query.kind === "get" && query.key.startsWith(prefix);
   switch (request.kind) {
@@ -391,7 +403,7 @@ function isOwnWrite(operation: Operation): boolean {
     areEqual(operation, transactionOf(recoveryOf()));
 }
 
-/** Returns the configurations that a request is to write. */
+/** Returns the configurations that a request would write. */
 function configurationsIn(request: ServiceRequest<Operation, KvQuery>): ShardConfiguration[] {
   if (request.kind !== "execute" || request.command.kind === "open" || request.command.kind === "tokens") return [];
   return request.command.commands.flatMap((one) => (one && nextConfigurationIn(one)) ?? []);

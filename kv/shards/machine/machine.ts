@@ -3,11 +3,11 @@
  * lost.
  *
  * Every change of a shard is a command in the group's log, so all replicas agree on the order of client commands and moves.
- * The state tells what the group must do next, and its leader does it (see `mover.ts`). So a new leader needs nothing from a
- * crashed one.
+ * The state determines what the group must do next, and the leader does it (see `shards/server/mover.ts`). So a new
+ * leader needs nothing from a crashed one.
  *
  * ```text
- *            configure n: this group owns it,         last piece installed
+ *            configure n: this group owns it,         last chunk installed
  *            another group has its data
  *  absent ------------------------------> gaining ------------------------------> serving
  *     |                                                                             ^ |
@@ -16,47 +16,51 @@
  *                                           drop, when the new owner has it         lost (frozen at n)
  * ```
  *
- * A group knows its log and the configurations up to its own number. It does not know the progress of other groups, whether
- * a silent one is dead or partitioned, or whether there is a newer configuration. Data would be lost or forked if two groups
- * served a shard, if a group continued with an old copy, or if a copy was dropped too soon. So:
- * 1. A group takes the configurations one by one, without waiting. If one of them changes the owner of a shard that the
- *    group is still fetching, only that change waits until the shard is complete. So a dead group delays only the shards
- *    that it alone has.
- * 2. A command for a shard is executed only while the group serves the shard. The configuration that takes the shard away is
- *    in the same log, so no command is executed after it.
- * 3. A lost shard never changes. The group keeps the copy, identified by the number of the configuration that took the shard
- *    away, until the new owner confirms with that number that it has the shard in its replicated state. Each owner finds in
- *    the configurations which copy it must fetch, and accepts no other one: a shard may be lost, regained and lost again in
- *    between.
- * 4. A piece is accepted only if it belongs to the expected copy and starts where the last one ended.
+ * A group knows only its log and the configurations up to its own number. It does not know the progress of other
+ * groups, whether an unreachable group is dead or partitioned, or whether there is a newer configuration. Data would be
+ * lost or forked if two groups served a shard, if a group continued with an old copy, or if a copy was dropped too
+ * soon. Hence these rules:
+ * 1. A group applies the configurations one by one, without waiting. If a configuration changes the owner of a shard
+ *    that the group is still fetching, only that change is deferred until the shard is complete. So a dead group delays
+ *    only the shards of which it has the only copy.
+ * 2. A command for a shard is executed only while the group serves the shard. The configuration that takes the shard
+ *    away is in the same log, so no command is executed after it.
+ * 3. A lost shard (one that was reassigned to another group) is frozen. The group keeps the copy, identified by the
+ *    number of the configuration that took the shard away, until the new owner confirms with that number that it has
+ *    the shard in its replicated state. Each owner derives from the configurations which copy it must fetch, and
+ *    accepts no other copy, because a shard may be lost, regained and lost again in between.
+ * 4. A chunk is accepted only if it belongs to the expected copy and starts where the previous chunk ended.
  *
- * A configuration can give up a group that is lost. A copy that was to come from it is replaced by the copy that the lost
- * group got the shard from, if that still exists; otherwise the shard starts without data.
- * 5. A former owner that has this configuration sends and drops that copy only for groups that have it too. So the group
- *    that was given up can no longer fetch it, and the answer "gone" stays true.
- * 6. A group that was given up may come back before it learns of it. So a group executes no command and answers no read in a
- *    term until the leader has checked, in that term, that there is no newer configuration. A group needs the controller
+ * A configuration can give up a group that has failed permanently. A copy that was to be fetched from that group is
+ * replaced by the copy from which that group got the shard, if it still exists; otherwise the shard starts empty.
+ * 5. A former owner that has applied this configuration sends and drops that copy only for groups that have applied it
+ *    too. So the group that was given up can no longer fetch it, and the reply "gone" stays true.
+ * 6. A group that was given up may come back without knowing it. So in each term, a group executes no command and
+ *    serves no read until its leader has checked that there is no newer configuration. A group needs the controller
  *    only after an election.
  *
- * **Numbers may be used twice.** Copies are named by the numbers of configurations. A controller that was restored from an older
- * backup asks the groups what it has missed (`shards/controller/state.ts`), but one that alone knows it may be cut off:
+ * **Configuration numbers may be reused.** Copies are identified by configuration numbers. A controller that was
+ * restored from an older backup queries the groups for the configurations that it has missed
+ * (`shards/controller/state.ts`), but the only group that has such a configuration may be partitioned:
  *
  * | | the controller | group A | B and C |
  * |---|---|---|---|
- * | 1 | has configuration 8, which gives A a shard of B | takes it, and asks B for the copy "frozen at 8" | are at 7: "behind" |
- * | 2 | loses its disks, and is restored as of 7 | is cut off from it | say that they know 7 |
- * | 3 | goes on, as A is given up, or has joined only with 8; another configuration 8 gives C the shard | asks B again | B has a copy "frozen at 8", for C |
+ * | 1 | has configuration 8, which gives A a shard of B | applies it, and asks B for the copy "frozen at 8" | are at 7: "behind" |
+ * | 2 | loses its disks, and is restored as of 7 | is partitioned from it | report that they have 7 |
+ * | 3 | resumes, because A is given up or first joined in 8; a different configuration 8 gives C the shard | asks B again | B has a copy "frozen at 8", for C |
  *
- * So that no shard gets two owners:
- * 7. The log of the former owner says who is next, and nobody else gets the copy. While a shard has no owner, its copy waits for the
- *    next configuration.
- * 8. That log does not say who takes over from a lost group. So a group that has fetched the replacement of a lost copy asks the
- *    controller, before it serves the shard, whether they still have the same configuration.
- * 9. When its controller continues an older one, each group compares its configuration with the controller's. If that is another one,
- *    it serves nothing any more. The same if the controller is another store's (`store_identity.ts`).
+ * These rules prevent a shard from getting two owners:
+ * 7. The former owner's log records the next owner, and no other group gets the copy. While a shard has no owner, its
+ *    copy is withheld until the next configuration.
+ * 8. That log does not record who takes over from a group that was given up. So a group that has fetched the
+ *    replacement for a lost copy checks, before it serves the shard, that the controller still has the same
+ *    configuration.
+ * 9. When the controller has been restored or recovered, each group compares its configuration with the controller's,
+ *    and stops serving if they differ. It also stops if the controller belongs to another store
+ *    (`shards/store_identity.ts`).
  *
- * One case remains: if a group is given up although it is only partitioned and has a leader, it keeps serving the clients
- * that reach it until it learns of it.
+ * One case remains: if a group is given up although it is only partitioned and has a leader, it keeps serving the
+ * clients that can reach it until it learns that it was given up.
  *
  * @module
  */
@@ -103,18 +107,18 @@ export type Elsewhere = Extract<Refusal, { readonly kind: "elsewhere" }>;
 export type GroupResult =
   | SessionResult<Outcome>
   | Elsewhere
-  /** The step is done, now or before. */
+  /** The step has been done, by this command or an earlier one. */
   | { readonly kind: "accepted" }
-  /** The step does not fit the group's state, and has changed nothing. */
+  /** The step is not valid in the group's state, and has changed nothing. */
   | { readonly kind: "refused"; readonly reason: GroupRefusal };
 
-/** The reasons why a step does not fit. Digests contain their positions: append only. */
+/** The reasons for refusing a step. Digests depend on their positions, so only append to this list. */
 const refusals = [
   /** The configuration is not the next one. */
   "notNext",
-  /** The configuration is another store's. */
+  /** The configuration belongs to another store. */
   "otherStore",
-  /** The group does not fetch this shard, or expects another copy or another piece. */
+  /** The group is not fetching this shard, or expects a different copy or chunk. */
   "notExpected",
   /** The bytes are not a valid shard. */
   "damaged",
@@ -126,7 +130,7 @@ const refusals = [
   "late",
 ] as const;
 
-/** Why a step does not fit. */
+/** Why a step was refused. */
 type GroupRefusal = typeof refusals[number];
 
 /** Queries for the store of one shard. */
@@ -142,12 +146,13 @@ export type GroupAnswer = readonly KvAnswer[] | null;
 const accepted: GroupResult = { kind: "accepted" };
 
 /**
- * Dropped copies leave the disk with the next snapshots. Those are taken at once if the copies had this many bytes, and this many
- * for each byte that the group keeps: less after the last copy than while others wait, so that a move ends with one snapshot. So at
- * most 4 bytes are written for each one that is freed, twice.
+ * The disk space of dropped copies is freed by the next snapshot. A snapshot is taken immediately once the dropped
+ * bytes reach both `minDroppedBytes` and `minDroppedRatio` times the bytes that the group keeps. The ratio is lower
+ * after the last copy than while other copies remain, so that a move ends with one snapshot. Each of those two cases
+ * writes at most 4 bytes per byte freed.
  */
 const thresholds = defineThresholds("shardGroup", { minDroppedBytes: { normal: 4096, tiny: 1 } });
-const leastDroppedShare = { atLast: 1 / 4, before: 1 };
+const minDroppedRatio = { afterLastCopy: 1 / 4, whileCopiesRemain: 1 };
 
 /** The replicated state of a group. */
 export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult, GroupQuery, GroupAnswer> {
@@ -159,19 +164,19 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
   onLeases: (() => void) | null = null;
   readonly #options: KvMachineOptions;
   readonly #onChanged: () => void;
-  /** Makes digests of results, which need no state. */
+  /** An empty shard, used only to compute digests of results, which need no state. */
   readonly #blank = new HostedShard({});
   #state: GroupState = emptyGroupState();
   /** Bytes of all keys and values, including those of lost shards. */
   #storeBytes = 0;
-  /** See `StateMachine.shrunkAt`. Not part of the replicated state, like the next one. */
+  /** See `StateMachine.shrunkAt`. Not part of the replicated state. */
   shrunkAt = 0;
-  /** Bytes of the copies that were dropped since then. */
+  /** Bytes of the copies dropped since `shrunkAt`. Not part of the replicated state. */
   #droppedBytes = 0;
   /** Number of checks for memory errors so far; not part of the replicated state. */
   #scrubTurn = 0;
 
-  /** `onChanged` is called when the leader may have a new step to do. Only tests give `options`. */
+  /** `onChanged` is called when the leader may have a new step to do. Only tests pass `options`. */
   constructor(group: GroupId, onChanged: () => void = () => {}, options: KvMachineOptions = {}) {
     this.group = group;
     this.#onChanged = onChanged;
@@ -188,7 +193,9 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
     return this.#state.configuration?.number ?? 0;
   }
 
-  /** The number for the command "versions"; null if the group does not need it. See `Store.versionToKeep`. */
+  /**
+   * The argument for the "versions" command; null if the group does not need that command. See `Store.versionToKeep`.
+   */
   get versionToKeep(): number | null {
     const { serving, keepsVersions } = this.#state;
     const due = [...serving.values()].map(({ store }) => store.state.store.versionToKeep).filter((one) => one !== null);
@@ -200,22 +207,25 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
     return this.#state.openTerm === term;
   }
 
-  /** Returns the copy that group `by` requests, or why it does not get it. Servers of the first release do not say who they are. */
+  /**
+   * Returns the copy that group `by` requests, or why it is refused. `by` is null for servers of the first release,
+   * which do not send it.
+   */
   copyFor(name: CopyName, since: number, by: GroupId | null): LostShard | CopyFailure {
     const { lost, gaining, configuration } = this.#state;
     if (configuration === null || this.number < Math.max(since, name.frozenAt)) return "behind";
     const copy = lost.get(copyKey(name));
     if (copy !== undefined) {
       const { to } = copy;
-      // The next configuration tells who gets it.
+      // The next configuration determines who gets the copy.
       if (to === noGroup && configuration.abandoned !== null) return "behind";
-      if (this.#isKeptFrom(copy, since)) return "givenUp";
+      if (this.#isWithheld(copy, since)) return "givenUp";
       return by === null || by === to || to === noGroup || isGivenUp(configuration, to) ? copy : "another";
     }
-    const isToCome = gaining.get(name.shard)?.later.some((change) =>
+    const isPending = gaining.get(name.shard)?.later.some((change) =>
       change.kind === "lost" && change.frozenAt === name.frozenAt
     );
-    return isToCome ? "coming" : "gone";
+    return isPending ? "coming" : "gone";
   }
 
   /** Executes a command. */
@@ -267,7 +277,7 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
     return finishMix(digest);
   }
 
-  /** Returns a digest of the versions that new keys begin above; 0 before the group keeps versions. */
+  /** Returns a digest of the version floors for new keys; 0 until the group keeps versions. */
   newerDigest(): number {
     if (!this.#state.keepsVersions) return 0;
     const shards = [...this.#state.serving].sort(([left], [right]) => left - right);
@@ -288,17 +298,17 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
     }
   }
 
-  /** Answers queries from the present state. */
+  /** Answers queries from the current state. */
   query({ shard, queries }: GroupQuery): GroupAnswer {
     return this.#state.serving.get(shard)?.query(queries) ?? null;
   }
 
-  /** Returns a snapshot of the present state. */
+  /** Returns a snapshot of the current state. */
   snapshot(): SnapshotSource {
     return sourceOf(groupSlices(this.group, this.#state));
   }
 
-  /** Replaces the state by a snapshot. Throws if the snapshot is invalid, and keeps the state. */
+  /** Replaces the state with a snapshot. If the snapshot is invalid, throws and leaves the state unchanged. */
   async restore(chunks: AsyncIterable<Uint8Array>): Promise<void> {
     const reader = new GroupSnapshotReader(this.group, this.#options);
     for await (const chunk of chunks) reader.push(chunk);
@@ -324,7 +334,7 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
       case "configure":
         return this.#configure(command.configuration, command.isScoped ? clusterTimeMs : null);
       case "install":
-        return this.#install(command.piece, clusterTimeMs);
+        return this.#install(command.chunk, clusterTimeMs);
       case "drop":
         return this.#drop(command, command.since);
       case "confirmed":
@@ -349,7 +359,7 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
     }
   }
 
-  /** `startMs` is the time from which new shards derive their first sequence number; with null they begin at 0. */
+  /** `startMs` is the time from which new shards derive their first sequence number; with null they start at 0. */
   #configure(next: ShardConfiguration, startMs: number | null): GroupResult {
     const state = this.#state;
     const before = state.configuration;
@@ -375,8 +385,8 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
   }
 
   /**
-   * Shards that had no owner since configuration `frozenAt` have one again: rule 7. Members of the first release do not note it; once
-   * the group keeps versions it has none of those.
+   * Records the next owners of the shards that have had no owner since configuration `frozenAt` (rule 7). Members
+   * running the first release do not record this, but a group that keeps versions has no such members.
    */
   #nameNextOwners(frozenAt: number, { shards }: ShardConfiguration): void {
     const { lost, gaining } = this.#state;
@@ -390,12 +400,12 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
     }
   }
 
-  /** Applies a change of ownership; for a shard that is still fetched, only when it is complete. */
+  /** Applies a change of ownership, or defers it if the shard is still being fetched. */
   #change(shard: number, change: OwnerChange): void {
     const { serving, gaining, lost } = this.#state;
-    const coming = gaining.get(shard);
-    if (coming !== undefined) {
-      coming.later.push(change);
+    const incoming = gaining.get(shard);
+    if (incoming !== undefined) {
+      incoming.later.push(change);
     } else if (change.kind === "gained") {
       this.#gain(shard, change.source);
     } else {
@@ -437,12 +447,14 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
     for (const change of later) this.#change(shard, change);
   }
 
-  #install(piece: CopyChunk, clusterTimeMs: number): GroupResult {
+  #install(chunk: CopyChunk, clusterTimeMs: number): GroupResult {
     const { gaining, obligations, configuration } = this.#state;
-    const { shard, frozenAt } = piece;
-    const coming = gaining.get(shard);
-    if (coming === undefined || frozenAt !== coming.source.frozenAt) return { kind: "refused", reason: "notExpected" };
-    const outcome = coming.take(piece);
+    const { shard, frozenAt } = chunk;
+    const incoming = gaining.get(shard);
+    if (incoming === undefined || frozenAt !== incoming.source.frozenAt) {
+      return { kind: "refused", reason: "notExpected" };
+    }
+    const outcome = incoming.take(chunk);
     switch (outcome.kind) {
       case "more":
         return accepted;
@@ -451,10 +463,10 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
       case "damaged":
         return { kind: "refused", reason: "damaged" };
       case "complete": {
-        const { source, later } = coming;
+        const { source, later } = incoming;
         if (isReplacement(source)) outcome.hosted.skipNumbers(clusterTimeMs);
         if (configuration === null || !isGivenUp(configuration, source.group)) {
-          obligations.set(copyKey(piece), { shard, ...source });
+          obligations.set(copyKey(chunk), { shard, ...source });
         }
         this.#arrived(shard, outcome.hosted, later);
         return accepted;
@@ -463,46 +475,46 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
   }
 
   #drop(name: CopyName, since: number): GroupResult {
-    // A missing copy was dropped before, unless this group does not have the configuration yet that makes it.
+    // A missing copy was already dropped, unless this group has not yet applied the configuration that creates it.
     if (this.number < Math.max(since, name.frozenAt)) return { kind: "refused", reason: "behind" };
     const copy = this.#state.lost.get(copyKey(name));
-    if (copy !== undefined && this.#isKeptFrom(copy, since)) return { kind: "refused", reason: "givenUp" };
+    if (copy !== undefined && this.#isWithheld(copy, since)) return { kind: "refused", reason: "givenUp" };
     this.#state.lost.delete(copyKey(name));
     return accepted;
   }
 
   #noteDropped(bytes: number, index: number): void {
     this.#droppedBytes += bytes;
-    const share = leastDroppedShare[this.#state.lost.size === 0 ? "atLast" : "before"];
-    if (this.#droppedBytes < Math.max(thresholds.minDroppedBytes, share * this.#storeBytes)) return;
+    const ratio = minDroppedRatio[this.#state.lost.size === 0 ? "afterLastCopy" : "whileCopiesRemain"];
+    if (this.#droppedBytes < Math.max(thresholds.minDroppedBytes, ratio * this.#storeBytes)) return;
     this.shrunkAt = index;
     this.#droppedBytes = 0;
   }
 
   /**
-   * Returns whether the copy was meant for a group that was given up, and the requesting group may be such a group too,
-   * because it does not have the latest configuration that gave a group up. Any later owner may have started to fetch this
-   * copy before it was given up.
+   * Returns whether the copy must be withheld: it was meant for a group that was given up, and the requester has not
+   * applied the latest configuration that gave up a group, so it may have been given up too. Any later owner may have
+   * started to fetch this copy before being given up.
    */
-  #isKeptFrom({ to }: LostShard, since: number): boolean {
+  #isWithheld({ to }: LostShard, since: number): boolean {
     const { configuration } = this.#state;
     return configuration !== null && isGivenUp(configuration, to) && since < lastGivenUpAt(configuration);
   }
 
   #replace({ shard, frozenAt }: CopyName, source: CopySource | null, clusterTimeMs: number): GroupResult {
     const { gaining, configuration } = this.#state;
-    const coming = gaining.get(shard);
-    const isLost = coming !== undefined && configuration !== null &&
-      (isGivenUp(configuration, coming.source.group) || isReplacement(coming.source));
-    if (!isLost || coming.source.frozenAt !== frozenAt) return { kind: "refused", reason: "notExpected" };
+    const incoming = gaining.get(shard);
+    const isLost = incoming !== undefined && configuration !== null &&
+      (isGivenUp(configuration, incoming.source.group) || isReplacement(incoming.source));
+    if (!isLost || incoming.source.frozenAt !== frozenAt) return { kind: "refused", reason: "notExpected" };
     if (source !== null && source.group !== this.group) {
-      gaining.set(shard, new GainingShard(source, coming.later, this.#options));
+      gaining.set(shard, new GainingShard(source, incoming.later, this.#options));
       return accepted;
     }
     const own = source === null ? null : this.#restoreLost(shard, source);
     const hosted = own ?? new HostedShard(this.#options);
     hosted.skipNumbers(clusterTimeMs);
-    this.#arrived(shard, hosted, coming.later);
+    this.#arrived(shard, hosted, incoming.later);
     return accepted;
   }
 }

@@ -8,7 +8,7 @@
  * | first, exactly one | `["balsa-shards", version, group, configuration, openTerm, quotaBytes]`, version being 4, configuration null for none; then `true` if the group keeps versions |
  * | a served shard | `[1, shard]`; its content follows |
  * | a lost shard | `[2, shard, frozenAt, to]`; its content follows |
- * | a gained shard | `[3, shard, source, [change, …]]`; the pieces that have arrived follow |
+ * | a gained shard | `[3, shard, source, [change, …]]`; the chunks that have arrived follow |
  * | content, any number; none for a shard that has executed nothing and keeps no versions | `[4, bytes]`: a part of the shard's own snapshot (`raft/service/server/sessions.ts`) |
  * | a copy that another group has yet to drop | `[5, shard, source]` |
  * | last, exactly one | `[6, number of frames before it]` |
@@ -49,7 +49,7 @@ interface Part {
   readonly content: Iterable<Uint8Array>;
 }
 
-/** Returns a snapshot of the present state; its slices are made when they are read. */
+/** Returns a snapshot of the current state. Its slices are encoded lazily. */
 export function groupSlices(group: GroupId, state: Readonly<GroupState>): Iterable<Uint8Array> {
   const { configuration } = state;
   const header: CborValue = [
@@ -78,7 +78,7 @@ function partsOf({ serving, lost, gaining, obligations }: Readonly<GroupState>):
     })),
     ...[...gaining].sort(byShard).map(([shard, copy]): Part => ({
       item: [gainingFrame, shard, sourceToCbor(copy.source), copy.later.map(changeToCbor)],
-      content: copy.pieces,
+      content: copy.chunks,
     })),
     ...[...obligations.values()].sort(byName).map((obligation): Part => ({
       item: [obligationFrame, obligation.shard, sourceToCbor(obligation)],
@@ -136,7 +136,10 @@ function headerFrom(items: readonly CborValue[]): {
     throw new ShapeError(`this is not a snapshot of a shard group, or of a later version of Balsa: ${shown(version)}`);
   }
   return {
-    ...{ group, openTerm, quotaBytes, keepsVersions },
+    group,
+    openTerm,
+    quotaBytes,
+    keepsVersions,
     configuration: configuration === null ? null : configurationFromCbor(configuration),
   };
 }
@@ -147,7 +150,7 @@ export class GroupSnapshotReader {
   readonly #options: KvMachineOptions;
   readonly #state: GroupState = emptyGroupState();
   readonly #frames = new FrameReader((item) => this.#frame(item));
-  /** Receives the content of the present shard; `#finish` runs when it is complete. */
+  /** Receives the content of the current shard; `#finish` runs when it is complete. */
   #content: ((bytes: Uint8Array) => void) | null = null;
   #finish: () => void = () => {};
   #count = 0;
@@ -256,22 +259,22 @@ export class GroupSnapshotReader {
   }
 }
 
-// A backup has the snapshot of a group that serves all shards. It is put together from those of the groups that do, and its shards are
-// read one at a time, since no single machine may have the memory for all of them.
+// A backup contains the snapshot of an imaginary group that serves all shards, merged from the snapshots of the real
+// groups. Its shards are read one at a time, because they may not all fit in one machine's memory.
 
-/** Writes the snapshot of a group that serves what several groups serve, each shard once. */
+/** Merges the served shards of several groups into one group snapshot, including each shard once. */
 export class MergedSnapshot {
-  /** The shards that it has. */
+  /** The shards added so far. */
   readonly shards: Set<number> = new Set<number>();
   readonly #writer = new CborWriter(64 * 1024);
   #frames = 0;
 
-  /** Returns its first bytes. */
+  /** Returns the header frame. */
   begin(group: GroupId, configuration: ShardConfiguration): Uint8Array {
     return this.#frame([magic, formatVersion, group, configurationToCbor(configuration), 0, 0]);
   }
 
-  /** Returns the bytes of those shards of a group's snapshot that it does not have yet. */
+  /** Yields the frames of the served shards in a group's snapshot that have not been added yet. */
   async *add(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
     const ready: Uint8Array[] = [];
     let isWanted = false;
@@ -294,7 +297,7 @@ export class MergedSnapshot {
     if (!frames.hasEnded) throw new ShapeError("the snapshot is cut short");
   }
 
-  /** Returns its last bytes. */
+  /** Returns the closing frames. */
   end(): Uint8Array[] {
     return [this.#frame([lastFrame, this.#frames]), endFrame];
   }
@@ -307,13 +310,13 @@ export class MergedSnapshot {
 
 /** Where the shards are in a merged snapshot. */
 export interface SnapshotIndex {
-  /** A configuration of the time of the snapshot. */
+  /** A configuration from the time of the snapshot. */
   readonly configuration: ShardConfiguration;
   /** The offset of each shard's content. */
   readonly offsets: ReadonlyMap<number, number>;
 }
 
-/** Finds the shards in a merged snapshot. Throws {@link ShapeError} or a CborError if it is invalid, or lacks one. */
+/** Finds the shards in a merged snapshot. Throws {@link ShapeError} or a CborError if it is invalid, or lacks a shard. */
 export async function indexOfSnapshot(chunks: AsyncIterable<Uint8Array>): Promise<SnapshotIndex> {
   let configuration: ShardConfiguration | null = null;
   let [count, expected] = [0, -1];
@@ -335,21 +338,21 @@ export async function indexOfSnapshot(chunks: AsyncIterable<Uint8Array>): Promis
   return { configuration: found, offsets };
 }
 
-/** Restores a shard from the bytes from its offset on. */
+/** Restores a shard from chunks that start at its offset. */
 export async function shardFromSnapshot(chunks: AsyncIterable<Uint8Array>): Promise<HostedShard> {
   const hosted = new HostedShard({});
   const restoring = hosted.restoring();
-  let [hasContent, isOver] = [false, false];
+  let [hasContent, isPastContent] = [false, false];
   const frames = new FrameReader((item) => {
     const [kind, bytes] = arrayFrom(item, "a snapshot frame");
-    isOver ||= kind !== contentFrame;
-    if (isOver || !(bytes instanceof Uint8Array)) return;
+    isPastContent ||= kind !== contentFrame;
+    if (isPastContent || !(bytes instanceof Uint8Array)) return;
     hasContent = true;
     restoring.push(bytes);
   });
   for await (const chunk of chunks) {
     frames.push(chunk);
-    if (isOver) break;
+    if (isPastContent) break;
   }
   if (hasContent) restoring.end();
   return hosted;

@@ -1,10 +1,10 @@
 /**
- * The replicated state of a group: the shards that it serves, those that it has lost and keeps until the new owner has them,
- * and those that it gains.
+ * The replicated state of a group: the shards that it serves, the shards that it has lost and keeps until the new owner
+ * has them, and the shards that it is gaining.
  *
- * Each shard is a complete key/value store, with keys, versions, locks and the sessions of its clients. It numbers its own
- * commands, and the numbers move with it. So the tokens of its locks keep growing in another group, and a call that is
- * repeated after a move finds its session and its result there.
+ * Each shard is a complete key/value store, with keys, versions, locks and client sessions. It has its own command
+ * sequence numbers, which move with it. So its fencing tokens keep increasing in another group, and a call that is
+ * retried after a move finds its session and its result there.
  *
  * @module
  */
@@ -22,8 +22,8 @@ import type { SessionCommand, SessionResult } from "../../../raft/service/protoc
 import { Sessions } from "../../../raft/service/server/sessions.ts";
 
 /**
- * Command numbers per millisecond of cluster time that a shard skips to after it has lost data: more than it can have
- * executed, so that no lost number is used again.
+ * After losing data, a shard skips to this many sequence numbers per millisecond of cluster time. That is more commands
+ * than it can have executed, so no lost number is reused.
  */
 const numbersPerMs = 16;
 
@@ -32,7 +32,7 @@ export class HostedShard extends Sessions<Operation, Outcome, KvQuery, KvAnswer>
   /** Its store. */
   readonly store: KvMachine;
 
-  /** Makes an empty shard. */
+  /** Creates an empty shard. */
   constructor(options: KvMachineOptions) {
     const store = new KvMachine(options);
     super(store);
@@ -44,22 +44,22 @@ export class HostedShard extends Sessions<Operation, Outcome, KvQuery, KvAnswer>
     return this.store.state.store.bytes;
   }
 
-  /** Executes a command that may add at most `roomBytes`. */
+  /** Executes a command that may add at most `freeBytes`. */
   applyWithin(
-    roomBytes: number,
+    freeBytes: number,
     command: SessionCommand<Operation>,
     context: ApplyContext,
   ): SessionResult<Outcome> {
     const { store } = this.store.state;
     const { quotaBytes } = store;
-    store.quotaBytes = Math.min(quotaBytes, store.bytes + roomBytes);
+    store.quotaBytes = Math.min(quotaBytes, store.bytes + freeBytes);
     const result = this.apply(command, context);
     // The quota belongs to the group, so it must not move with the shard.
     store.quotaBytes = quotaBytes;
     return result;
   }
 
-  /** Call it if newer data of this shard was lost: skips lost command numbers, and makes watches start again. */
+  /** Call this if newer data of the shard was lost. Skips the lost sequence numbers, and forces watches to restart. */
   skipNumbers(clusterTimeMs: number): void {
     this.resumeAt(numbersPerMs * Math.max(this.clusterTimeMs, clusterTimeMs));
   }
@@ -96,18 +96,18 @@ export type OwnerChange =
   /** Another group, or none, owns it since configuration `frozenAt`. */
   | { readonly kind: "lost"; readonly frozenAt: number; readonly to: GroupId };
 
-/** The result of adding a piece of a copy. */
-type PieceOutcome =
-  /** Added; more pieces must follow. */
+/** The result of adding a chunk of a copy. */
+type ChunkOutcome =
+  /** Added; more chunks must follow. */
   | { readonly kind: "more" }
   /** The copy is complete. */
   | { readonly kind: "complete"; readonly hosted: HostedShard }
-  /** Not added: the next piece must have another offset. */
+  /** Not added: the next chunk must have another offset. */
   | { readonly kind: "misplaced" }
-  /** The pieces are not a valid shard; all of them were dropped. */
+  /** The chunks are not a valid shard; all of them were dropped. */
   | { readonly kind: "damaged" };
 
-/** A shard that this group owns and still fetches. */
+/** A shard that this group owns and is still fetching. */
 export class GainingShard {
   /** The copy that it is fetched from. */
   readonly source: CopySource;
@@ -116,10 +116,10 @@ export class GainingShard {
   readonly #options: KvMachineOptions;
   #hosted: HostedShard;
   #restoring: Restoring;
-  #pieces: Uint8Array[] = [];
+  #chunks: Uint8Array[] = [];
   #bytes = 0;
 
-  /** Starts without any piece. */
+  /** Starts with no data. */
   constructor(source: CopySource, later: readonly OwnerChange[], options: KvMachineOptions) {
     this.source = source;
     this.later = [...later];
@@ -128,20 +128,20 @@ export class GainingShard {
     this.#restoring = this.#hosted.restoring();
   }
 
-  /** Bytes that have arrived; the offset of the next piece. */
+  /** Bytes that have arrived; the offset of the next chunk. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** The pieces that have arrived, for a snapshot. */
-  get pieces(): readonly Uint8Array[] {
-    return [...this.#pieces];
+  /** The chunks that have arrived, for a snapshot. */
+  get chunks(): readonly Uint8Array[] {
+    return [...this.#chunks];
   }
 
-  /** Adds the next piece. Keeps its bytes without copying them. */
-  take({ offset, bytes, isLast }: CopyChunk): PieceOutcome {
-    // Two leaders may install the same piece, one after the other. If it were added twice, the checks of the snapshot would find
-    // it at the end, but then the whole shard would have to be fetched again.
+  /** Adds the next chunk. Keeps its bytes without copying them. */
+  take({ offset, bytes, isLast }: CopyChunk): ChunkOutcome {
+    // Two successive leaders may install the same chunk. If it were added twice, the snapshot's checks would detect
+    // that at the end, but the whole shard would then have to be fetched again.
     if (offset !== this.#bytes) return { kind: "misplaced" };
     try {
       this.load(bytes);
@@ -152,16 +152,16 @@ export class GainingShard {
       // Deterministic: all replicas have the same bytes.
       this.#hosted = new HostedShard(this.#options);
       this.#restoring = this.#hosted.restoring();
-      this.#pieces = [];
+      this.#chunks = [];
       this.#bytes = 0;
       return { kind: "damaged" };
     }
   }
 
-  /** Adds an element of {@link pieces}, from a snapshot. Throws if it is invalid. */
+  /** Adds an element of {@link chunks}, from a snapshot. Throws if it is invalid. */
   load(bytes: Uint8Array): void {
     this.#restoring.push(bytes);
-    this.#pieces.push(bytes);
+    this.#chunks.push(bytes);
     this.#bytes += bytes.length;
   }
 }
@@ -177,20 +177,20 @@ export interface GroupState {
   /** The group's configuration; null before the first. */
   configuration: ShardConfiguration | null;
   /**
-   * The last term whose leader has checked that this is the newest one. Commands and reads of other terms are refused. 0 for
-   * none.
+   * The last term whose leader has checked that this configuration is the newest; 0 for none. Commands and reads in
+   * other terms are refused.
    */
   openTerm: number;
   /** Bytes of keys and values that fit into that leader's memory. Writes that would exceed it, over all shards, fail. */
   quotaBytes: number;
   /**
-   * Whether the shards that the group serves keep versions; see `Store.keepVersions`. The group's log decides that, not the copy that
-   * a shard comes from: members of older releases would not see it there.
+   * Whether the served shards keep versions; see `Store.keepVersions`. This is decided by the group's log, not by the
+   * copy that a shard arrives in, because members running older releases would not see the setting in the copy.
    */
   keepsVersions: boolean;
   /** Shards that the group serves. */
   readonly serving: Map<number, HostedShard>;
-  /** Shards that the group owns and still fetches. */
+  /** Shards that the group owns and is still fetching. */
   readonly gaining: Map<number, GainingShard>;
   /** Copies of shards that the group has lost, by {@link copyKey}. */
   readonly lost: Map<string, LostShard>;
@@ -209,20 +209,20 @@ export function copyKey({ shard, frozenAt }: CopyName): string {
   return `${shard}/${frozenAt}`;
 }
 
-/** How copies are read. */
+/** Limits for reading copies. */
 export const copyThresholds: Readonly<Record<"pieceBytes" | "maxReaders", number>> = defineThresholds("shardCopies", {
-  /** Default size of a piece in bytes, far below the limit of a command. */
+  /** Default size of a chunk in bytes, far below the limit of a command. */
   pieceBytes: { normal: 512 * 1024, tiny: 64 },
-  /** Copies that may be read at a time; the least recently used reader is dropped. */
+  /** Maximum number of open readers; the least recently used one is evicted. */
   maxReaders: { normal: 32, tiny: 1 },
 });
 
-/** Returns whether the copy that consists of these pieces keeps versions; false if it is damaged. */
-export function keepsVersionsIn(pieces: readonly Uint8Array[]): boolean {
+/** Returns whether the copy that consists of these chunks keeps versions; false if it is damaged. */
+export function keepsVersionsIn(chunks: readonly Uint8Array[]): boolean {
   const hosted = new HostedShard({});
   const restoring = hosted.restoring();
   try {
-    for (const bytes of pieces) restoring.push(bytes);
+    for (const bytes of chunks) restoring.push(bytes);
     restoring.end();
   } catch {
     return false;
@@ -231,50 +231,50 @@ export function keepsVersionsIn(pieces: readonly Uint8Array[]): boolean {
 }
 
 /**
- * Reads the copies of lost shards, piece by piece. A copy never changes, so a reader can start again at any time and gets
- * the same bytes; a reader that continues causes no repeated work.
+ * Reads the copies of lost shards, chunk by chunk. A copy never changes, so a reader can restart at any time and gets
+ * the same bytes. Sequential reads reuse the reader, so no work is repeated.
  */
 export class CopyReaders {
-  readonly #pieceBytes: number;
+  readonly #chunkBytes: number;
   readonly #readers = new Map<LostShard, CopyReader>();
 
-  /** `pieceBytes` is the size of all pieces except the last one of a copy. */
-  constructor(pieceBytes: number) {
-    this.#pieceBytes = pieceBytes;
+  /** `chunkBytes` is the size of every chunk of a copy except the last. */
+  constructor(chunkBytes: number) {
+    this.#chunkBytes = chunkBytes;
   }
 
-  /** Returns the piece at `offset`; null if the copy is shorter. */
+  /** Returns the chunk at `offset`; null if the copy is shorter. */
   read(copy: LostShard, offset: number): CopyChunk | null {
     let reader = this.#readers.get(copy);
-    if (reader === undefined || !reader.reaches(offset)) reader = new CopyReader(copy, this.#pieceBytes);
+    if (reader === undefined || !reader.reaches(offset)) reader = new CopyReader(copy, this.#chunkBytes);
     this.#readers.delete(copy);
     this.#readers.set(copy, reader);
     const [oldest] = this.#readers.keys();
     if (oldest !== undefined && this.#readers.size > copyThresholds.maxReaders) this.#readers.delete(oldest);
-    const piece = reader.read(offset);
-    // After the last piece there is usually no further request.
-    if (piece === null || piece.isLast) this.#readers.delete(copy);
-    return piece;
+    const chunk = reader.read(offset);
+    // After the last chunk there is usually no further request.
+    if (chunk === null || chunk.isLast) this.#readers.delete(copy);
+    return chunk;
   }
 }
 
 class CopyReader {
   readonly #copy: LostShard;
-  readonly #pieceBytes: number;
+  readonly #chunkBytes: number;
   readonly #slices: Iterator<Uint8Array>;
-  /** Bytes that were made, but not returned yet. */
-  #rest: Uint8Array = new Uint8Array(0);
+  /** Bytes that have been encoded but not returned yet. */
+  #buffered: Uint8Array = new Uint8Array(0);
   #offset = 0;
-  /** The latest piece, in case its reply is lost. */
+  /** The latest chunk, in case its reply is lost. */
   #latest: CopyChunk | null = null;
 
-  constructor(copy: LostShard, pieceBytes: number) {
+  constructor(copy: LostShard, chunkBytes: number) {
     this.#copy = copy;
-    this.#pieceBytes = pieceBytes;
+    this.#chunkBytes = chunkBytes;
     this.#slices = copy.hosted.slices()[Symbol.iterator]();
   }
 
-  /** Returns whether the piece at `offset` can be read without starting again. */
+  /** Returns whether the chunk at `offset` can be read without starting again. */
   reaches(offset: number): boolean {
     return offset >= this.#offset || offset === this.#latest?.offset;
   }
@@ -282,28 +282,28 @@ class CopyReader {
   read(offset: number): CopyChunk | null {
     if (this.#latest?.offset === offset) return this.#latest;
     while (this.#offset < offset) {
-      const passed = this.#take(Math.min(this.#pieceBytes, offset - this.#offset));
+      const passed = this.#take(Math.min(this.#chunkBytes, offset - this.#offset));
       if (passed.length === 0) return null;
     }
     const { shard, frozenAt } = this.#copy;
-    const bytes = this.#take(this.#pieceBytes);
+    const bytes = this.#take(this.#chunkBytes);
     this.#fill(1);
-    this.#latest = { shard, frozenAt, offset, bytes, isLast: this.#rest.length === 0 };
+    this.#latest = { shard, frozenAt, offset, bytes, isLast: this.#buffered.length === 0 };
     return this.#latest;
   }
 
-  #take(most: number): Uint8Array {
-    this.#fill(most);
-    const taken = this.#rest.slice(0, most);
-    this.#rest = this.#rest.subarray(taken.length);
+  #take(maxBytes: number): Uint8Array {
+    this.#fill(maxBytes);
+    const taken = this.#buffered.slice(0, maxBytes);
+    this.#buffered = this.#buffered.subarray(taken.length);
     this.#offset += taken.length;
     return taken;
   }
 
-  /** Makes bytes until there are `wanted`, or the copy ends. */
+  /** Encodes until `wanted` bytes are buffered or the copy ends. */
   #fill(wanted: number): void {
-    const parts = [this.#rest];
-    let length = this.#rest.length;
+    const parts = [this.#buffered];
+    let length = this.#buffered.length;
     while (length < wanted) {
       const next = this.#slices.next();
       if (next.done === true) break;
@@ -311,16 +311,16 @@ class CopyReader {
       length += next.value.length;
     }
     if (parts.length === 1) return;
-    this.#rest = new Uint8Array(length);
+    this.#buffered = new Uint8Array(length);
     let at = 0;
     for (const part of parts) {
-      this.#rest.set(part, at);
+      this.#buffered.set(part, at);
       at += part.length;
     }
   }
 }
 
-// Finds the former owners of a shard in the configurations, all of which the controller keeps.
+// The functions below trace the former owners of a shard through the configurations. The controller keeps all of them.
 
 /** Returns the configuration with a number. */
 export type ConfigurationAt = (number: number) => Promise<ShardConfiguration>;
@@ -343,8 +343,8 @@ export async function gainOf(shard: number, { group, frozenAt }: ShardCopy, at: 
 }
 
 /**
- * Returns the replacement for a lost copy: the copy that the lost group was to fetch itself; if that is lost too, the one
- * before it, and so on. Null if there is none. `newest` tells which groups were given up.
+ * Returns the replacement for a lost copy: the copy that the lost group itself was to fetch, or, if that is lost too,
+ * the one before it, and so on. Returns null if there is none. `newest` determines which groups were given up.
  */
 export async function replacementFor(
   shard: number,

@@ -1,5 +1,6 @@
 /**
- * Collects the status of all groups in a configuration from their servers, and finds out which groups wait, and for whom.
+ * Collects the status of all groups in a configuration from their servers, and determines which groups are waiting and
+ * why.
  *
  * @module
  */
@@ -30,13 +31,13 @@ export interface GroupReport {
   /** The status of each server, in the order of their addresses; null for one that has not answered. */
   readonly servers: readonly (GroupStatus | null)[];
   /**
-   * The status of the most up-to-date server, the leader's if it is one of those. Null if none has answered, or only servers
-   * with other data directories than when the group joined.
+   * The status of the most up-to-date server, preferring the leader. Null if no server has responded, or if all that
+   * responded have different data directories than when the group joined.
    */
   readonly latest: GroupStatus | null;
 }
 
-/** A group that waits. */
+/** Describes what a group is waiting for. */
 export interface GroupWait {
   /** The group. */
   readonly group: GroupId;
@@ -44,19 +45,19 @@ export interface GroupWait {
   readonly for: GroupId | null;
   /** The shards, ascending. */
   readonly shards: readonly number[];
-  /** Bytes of them that have arrived. */
+  /** Bytes of these shards that have arrived. */
   readonly bytes: number;
-  /** Bytes of all of them, as reported by the other group. */
+  /** Total bytes of these shards, as reported by the other group. */
   readonly allBytes: number;
   /** Why it must wait, for operators; empty if the move makes progress. */
   readonly reason: string;
-  /** The group of which no server answers, if that is the reason; otherwise null. */
+  /** The unreachable group, if that is the reason; otherwise null. */
   readonly silent: GroupId | null;
 }
 
 /**
- * Asks all servers of all groups at once, each with the same timeout. Also asks groups that have left if another group waits
- * for them.
+ * Queries all servers of all groups concurrently, each with the same timeout. Also queries a group that has left if
+ * another group is waiting for it.
  */
 export async function reportsOf(
   configuration: ShardConfiguration,
@@ -95,7 +96,7 @@ export async function reportOf(
   return { group, servers, latest };
 }
 
-/** Returns the groups that wait, for whom and why: everything that keeps the shards from their owners. */
+/** Returns which groups are waiting, for whom and why: everything that keeps owners from serving their shards. */
 export function waitsOf(reports: readonly GroupReport[], configuration: ShardConfiguration): GroupWait[] {
   return reports.flatMap((report): GroupWait[] => {
     const { group, latest } = report;
@@ -108,13 +109,15 @@ export function waitsOf(reports: readonly GroupReport[], configuration: ShardCon
       const other = reports.find((one) => one.group === peer);
       const reason = silenceOf(other);
       const shards = rows.map(({ shard }) => shard);
-      const there = other?.latest?.shards.filter(({ shard, state }) => shards.includes(shard) && state !== "gaining");
+      const atSource = other?.latest?.shards.filter(({ shard, state }) =>
+        shards.includes(shard) && state !== "gaining"
+      );
       return {
         group,
         for: peer,
         shards,
         bytes: bytesOf(rows),
-        allBytes: bytesOf(there ?? []),
+        allBytes: bytesOf(atSource ?? []),
         reason,
         silent: reason === "" ? null : peer,
       };
@@ -124,7 +127,7 @@ export function waitsOf(reports: readonly GroupReport[], configuration: ShardCon
       ? ""
       : number < configuration.number
       ? `it is at configuration ${number}, not ${configuration.number}`
-      : `it knows configuration ${number}, and the controller only ${configuration.number}`;
+      : `it is at configuration ${number}, but the controller is only at ${configuration.number}`;
     const reason = problem || lateness || (isServing ? "" : "it has no leader that serves");
     return reason === "" ? waits : [waitFor(group, reason), ...waits];
   });
@@ -158,7 +161,7 @@ function bytesOf(rows: GroupStatus["shards"]): number {
 function silenceOf(report: GroupReport | undefined): string {
   if (report === undefined || report.latest !== null) return "";
   return report.servers.some((status) => status !== null)
-    ? "its servers have other directories than when it joined"
+    ? "its servers have different data directories than when it joined"
     : "none of its servers answers";
 }
 
@@ -184,11 +187,12 @@ function rank(status: GroupStatus | null): number {
   return 4 * status.number + (status.isServing ? 2 : 0) + (gainingOf(status).length === 0 ? 1 : 0);
 }
 
-// Finds out which data is lost when a group is given up: some shards lose everything, others only the writes since the group
-// had them.
+// Determines which data is lost when a group is given up: some shards lose everything, others only the writes since that
+// group gained them.
 //
-// The configurations tell the owners of a shard, one after the other; each may still wait for the one before. So ask them in
-// turn, from the last one back, until one has the data. If that one comes after the lost group, the shard loses nothing.
+// The configurations list the successive owners of a shard, and each owner may still be waiting for its predecessor. So
+// query them from the last owner backwards until one has the data. If that owner comes after the lost group, the shard
+// loses nothing.
 
 /** A shard whose newest data is lost with a group. */
 export interface ShardLoss {
@@ -199,7 +203,7 @@ export interface ShardLoss {
    * there is none: the shard then starts without data.
    */
   readonly from: GroupId | null;
-  /** Whether that group does not answer either, so that it is not known whether it has the data. */
+  /** Whether that group is unreachable too, so it is unknown whether it has the data. */
   readonly isUncertain: boolean;
 }
 
@@ -213,11 +217,11 @@ interface LossContext {
   readonly statusOf: (group: GroupId) => Promise<GroupStatus | null>;
 }
 
-/** Where a copy is that a group has made, or will make. */
+/** The state of a copy that a group has made or will make. */
 type CopyState =
   /** The group has the shard, or the copy. */
   | "here"
-  /** The group still waits for the shard itself. */
+  /** The group is still waiting for the shard itself. */
   | "coming"
   /** The next owner has fetched it. */
   | "gone"
@@ -226,7 +230,7 @@ type CopyState =
   /** The group is given up, or would be. */
   | "lost";
 
-/** Returns what a shard loses if this group is given up; null for nothing. */
+/** Returns what a shard would lose if the group `lost` were given up; null if it would lose nothing. */
 export async function lossOf(
   shard: number,
   lost: GroupId,
@@ -269,7 +273,7 @@ function stateOf(
   return current?.state === "gaining" && source !== null && current.frozenAt <= source.frozenAt ? "coming" : "gone";
 }
 
-// The status of a shard group, as one of its servers knows it.
+// The status of a shard group, as seen by one of its servers.
 
 /** Returns the group's status. `server` is the part that only the server knows. */
 export function groupStatusOf(
@@ -305,8 +309,8 @@ export function groupStatusOf(
   };
 }
 
-/** Returns the sum of the figures of all served shards; the hash is a digest of theirs. */
-export function sumOfFigures({ serving, quotaBytes }: Readonly<GroupState>): ReturnType<KvMachine["figures"]> {
+/** Returns the summed statistics of all served shards. The hash combines the hashes of the shards. */
+export function sumOfStatistics({ serving, quotaBytes }: Readonly<GroupState>): ReturnType<KvMachine["figures"]> {
   const sum = { keys: 0, storeBytes: 0 };
   let [high, low] = [0, 0];
   for (const [shard, hosted] of serving) {

@@ -1,6 +1,7 @@
 /**
- * The addresses of a group's servers in the configuration. When the group joins, the servers there must say who they are: shards that
- * are given to a wrong address would be out of service. Later the addresses follow the group's members.
+ * The addresses of a group's servers in the configuration. When a group joins, the servers at those addresses must
+ * identify themselves, because shards assigned to a wrong address would be unavailable. Afterwards the addresses are
+ * kept in sync with the group's membership.
  *
  * @module
  */
@@ -34,7 +35,7 @@ export interface Introduction {
   readonly isOther: boolean;
 }
 
-/** Asks all servers of a group at once. */
+/** Queries all servers of a group concurrently for their identity. */
 export async function introductionsOf(
   group: GroupId,
   servers: readonly string[],
@@ -55,15 +56,20 @@ export async function introductionsOf(
       return { address, status: groupStatusFromReply(reply), reason: "", isOther: false };
     } catch (error) {
       if (!(error instanceof ShapeError)) throw error;
-      return { address, status: null, reason: `${address} gives no status: ${error.message}`, isOther: false };
+      return {
+        address,
+        status: null,
+        reason: `${address} returned an invalid status: ${error.message}`,
+        isOther: false,
+      };
     }
   }));
 }
 
 /**
  * Returns the id of the group's cluster if a majority of the servers belongs to it and the group follows this sharded
- * store's controller; otherwise why it cannot join, or not yet ("silentGroup"). `store` is null while there is no sharded
- * store.
+ * store's controller. Otherwise returns why the group cannot join, or cannot join yet ("silentGroup"). `store` is null
+ * while there is no sharded store.
  */
 export function identityFrom(
   group: GroupId,
@@ -79,9 +85,9 @@ export function identityFrom(
   if (first === undefined || 2 * found.length <= introductions.length) {
     return silent(introductions.map(({ reason }) => reason).filter((reason) => reason !== "").join("; "));
   }
-  const stranger = found.find(({ clusterId }) => clusterId !== first.clusterId && clusterId !== "");
-  if (stranger !== undefined && first.clusterId !== "") {
-    return foreign(`${first.address} and ${stranger.address} are of different clusters`);
+  const outsider = found.find(({ clusterId }) => clusterId !== first.clusterId && clusterId !== "");
+  if (outsider !== undefined && first.clusterId !== "") {
+    return foreign(`${first.address} and ${outsider.address} belong to different clusters`);
   }
   const elsewhere = found.find((status) => status.store !== "" && status.store !== store);
   if (elsewhere !== undefined) return foreign(`${elsewhere.address} belongs to another sharded store`);
@@ -90,7 +96,9 @@ export function identityFrom(
   if (store === null || found.some((status) => status.store === store)) return first.clusterId;
   const problem = found.find((status) => status.problem !== "")?.problem ?? "";
   return silent(
-    `it does not follow this controller; were its servers started with others?${problem && ` (${problem})`}`,
+    `it does not follow this controller; were its servers started with other controller addresses?${
+      problem && ` (${problem})`
+    }`,
   );
 }
 
@@ -99,19 +107,19 @@ export function identityFrom(
 /** A member of a group, as the group's leader sees it. */
 export interface GroupMember {
   readonly name: string;
-  /** Its address among the members. */
+  /** The address that the other members use. */
   readonly address: string;
-  /** Whether the leader hears from it. */
+  /** Whether the leader is connected to it. */
   readonly isHeard: boolean;
 }
 
 /**
- * Returns where clients and other groups find a group's members. `found` has the addresses so far, with the name of the server
- * that answered there; null if none of this group did.
+ * Returns the addresses at which clients and other groups can reach a group's members. `found` maps each current
+ * address to the name of the server that responded there, or to null if no server of this group did.
  *
- * Clients may need other addresses than members, so each at which a member answers stays. A member that runs, and answers at none of
- * them, has moved or is new: its own address is added. The others stay until all members are found, for one that is down may come
- * back there.
+ * Clients may need different addresses than the members use, so every address at which a member responds is kept. A
+ * running member that responds at none of them has moved or is new, so its own address is added. The remaining
+ * addresses are kept until all members are accounted for, because a member that is down may come back at one of them.
  */
 export function addressesOf(members: readonly GroupMember[], found: ReadonlyMap<string, string | null>): string[] {
   const answering = new Set(found.values());
@@ -127,8 +135,8 @@ export function addressesOf(members: readonly GroupMember[], found: ReadonlyMap<
 }
 
 /**
- * Changes the addresses of a group's servers, unless they are no longer `before`; its shards stay. Needs a group, since the number
- * of a configuration without groups identifies the last copies.
+ * Changes the addresses of a group's servers if they are still `before`; its shards are unaffected. Requires at least
+ * one group, because the number of a configuration without groups identifies the last copies.
  */
 export function relocate(
   configuration: ShardConfiguration,
@@ -149,10 +157,10 @@ export function relocate(
   });
 }
 
-/** Time between two looks at the members, in milliseconds. */
+/** Interval between two checks of the members, in milliseconds. */
 const addressPollMs = 1_000;
 
-/** Keeps the addresses of a group in the configuration, as its members change and move. */
+/** Keeps a group's addresses in the configuration up to date as its members change and move. */
 export class GroupAddresses {
   readonly #options: WatchOptions;
   readonly #pause: Pause;
@@ -200,7 +208,7 @@ export class GroupAddresses {
         { timeoutMs: 4 * askTimeoutMs },
       );
     } catch (error) {
-      // The next look tries again.
+      // The next poll retries.
       if (!(error instanceof ClerkError)) throw error;
     }
   }

@@ -1,5 +1,5 @@
 /**
- * Brings the controller's configurations into the log of a group, on the group's leader.
+ * Runs on a group's leader, and copies the controller's configurations into the group's log.
  *
  * @module
  */
@@ -44,23 +44,29 @@ interface WriterOptions extends ClerkOptions {
   readonly nodeId: string;
 }
 
-/** What the controller tells the groups. */
-interface ControllerNews {
+/** The controller state that groups poll. */
+interface ControllerPoll {
   /** The number of the newest configuration; null if there is none. */
   readonly newest: number | null;
   /** The value of {@link questionKey}; empty if there is none. */
   readonly question: string;
-  /** Number of connections so far. Each may have led to another controller, with the same number and question. */
+  /**
+   * Number of connections opened so far. A new connection may reach a different controller that has the same number and
+   * question.
+   */
   readonly connects: number;
 }
 
-/** The controller's client in a group's server: it answers the controller's question, and may make changes, as nodes may. */
+/**
+ * The controller client of a group's server. It answers the controller's question, and may change configurations
+ * because it authenticates as a node.
+ */
 export class ConfigurationWriter extends ConfigurationReader {
-  /** Writes need a session, which is opened with the first one. */
+  /** Writes need a session, which is opened on the first write. */
   readonly #writer: Clerk;
   readonly #connects: { count: number };
 
-  /** `servers` are the controller's, `HOST:PORT`. */
+  /** `servers` are the controller's addresses, `HOST:PORT`. */
   constructor(servers: readonly string[], { nodeId, ...options }: WriterOptions) {
     const { network, clock } = options;
     const common = { clock, clusterName: controllerClusterName, nodeId };
@@ -76,7 +82,7 @@ export class ConfigurationWriter extends ConfigurationReader {
   }
 
   /** Returns the number of the newest configuration, and the controller's question. */
-  async news(options: GetOptions = {}): Promise<ControllerNews> {
+  async poll(options: GetOptions = {}): Promise<ControllerPoll> {
     const [newest, question] = await Promise.all([
       this.clerk.get(latestKey, options),
       this.clerk.get(questionKey, options),
@@ -90,7 +96,7 @@ export class ConfigurationWriter extends ConfigurationReader {
     await this.#writer.put(key, value, options);
   }
 
-  /** Makes a change; computes it again if another one comes first. */
+  /** Makes a change, recomputing it if a concurrent change wins. */
   async change(
     change: (configuration: ShardConfiguration) => ShardChange,
     options: CallOptions = {},
@@ -104,7 +110,7 @@ export class ConfigurationWriter extends ConfigurationReader {
     }
   }
 
-  /** Ends all calls. */
+  /** Cancels all calls. */
   override async [Symbol.asyncDispose](): Promise<void> {
     await Promise.all([super[Symbol.asyncDispose](), this.#writer.close()]);
   }
@@ -116,7 +122,7 @@ export interface WatchOptions {
   readonly leader: GroupLeader;
   /** This server's name. */
   readonly id: string;
-  /** What it knows of its cluster. */
+  /** This server's view of its cluster's membership. */
   readonly members: OpenedRaft["members"];
   /** The controller. */
   readonly controller: ConfigurationWriter;
@@ -127,23 +133,25 @@ export interface WatchOptions {
   readonly pollMs: number;
   /** The quota that fits this node. */
   readonly quotaBytes: number;
-  /** Timeout of a request to another group's server, in milliseconds; the controller has four times as long. */
+  /** Timeout of a request to another group's server, in milliseconds; requests to the controller get four times as long. */
   readonly askTimeoutMs: number;
   /** Reports events. */
   readonly tell: OpenedRaft["tell"];
 }
 
-const otherStore = "its controller is another sharded store's";
+const otherStore = "its controller belongs to another sharded store";
 
-const unheard =
-  "changed before it had heard of this group, which has no shards any more. To use its servers again, start them " +
+const changedWithoutGroup =
+  "changed before it had heard of this group, which no longer has any shards. To reuse its servers, start them " +
   "on empty directories, with a number that was never used";
 
 /**
- * Brings each new configuration into a group's log, and answers the controller's question (`shards/controller/state.ts`). In each term it
- * also checks that the group has the newest configuration; the group serves nothing before that (rule 6 of `shards/machine/machine.ts`).
+ * Submits each new configuration to a group's log, and answers the controller's question
+ * (`shards/controller/state.ts`). In each term it also checks that the group has the newest configuration; the group
+ * serves nothing until then (rule 6 of `shards/machine/machine.ts`).
  *
- * A controller whose configurations contradict the group's is not followed, and the group stops serving.
+ * If the controller's configurations contradict the group's, the group stops following the controller and stops
+ * serving.
  */
 export class ConfigurationWatch {
   readonly #options: WatchOptions;
@@ -151,7 +159,7 @@ export class ConfigurationWatch {
   #problem = "";
   /** The last question that was answered, and the configuration in the answer. */
   #answered = "";
-  /** The last term in which the controller had the group's configuration, with its question and the connection then. */
+  /** The term, question and connection count when the controller last confirmed the group's configuration. */
   #confirmed = "";
 
   /** Does nothing before {@link run}. */
@@ -165,7 +173,7 @@ export class ConfigurationWatch {
     return this.#options.leader.leads ? this.#problem : "";
   }
 
-  /** Call it when the leader may have changed: a new leader checks at once. */
+  /** Call it when the leader may have changed: a new leader checks immediately. */
   wake(): void {
     const { machine, leader } = this.#options;
     if (leader.stopped.aborted || !machine.isOpenIn(leader.term)) this.#pause.wake();
@@ -187,12 +195,12 @@ export class ConfigurationWatch {
       while (leader.leads) {
         const { term } = leader;
         const { configuration } = machine.state;
-        const news = await controller.news({ timeoutMs: 4 * askTimeoutMs });
-        const { newest, question } = news;
+        const polled = await controller.poll({ timeoutMs: 4 * askTimeoutMs });
+        const { newest, question } = polled;
         const asking = askingIn(question);
         if (asking !== null) await this.#answer(asking);
         if (configuration !== null) {
-          const difference = await this.#difference(configuration, news);
+          const difference = await this.#difference(configuration, polled);
           if (difference !== "") return difference;
         }
         if (newest === null || newest <= (configuration?.number ?? -1)) {
@@ -210,7 +218,7 @@ export class ConfigurationWatch {
         const isRefused = error.code === "forbidden" || error.code === "invalid";
         return isRefused ? `the controller refuses this group: ${error.message}` : "the controller does not answer";
       }
-      // Keep the present configuration if the next one is invalid.
+      // Keep the current configuration if the next one is invalid.
       if (error instanceof ShapeError || error instanceof CborError) {
         return `the next configuration cannot be read: ${error.message}`;
       }
@@ -223,7 +231,9 @@ export class ConfigurationWatch {
     const { leader, controller, askTimeoutMs } = this.#options;
     const number = configuration === null ? 0 : configuration.number + 1;
     const next = await controller.at(number, { timeoutMs: 4 * askTimeoutMs });
-    if (next === null) return `its controller lacks configuration ${number}, and waits for other groups that know it`;
+    if (next === null) {
+      return `its controller lacks configuration ${number}, and is waiting for other groups that have it`;
+    }
     const problem = this.#mismatch(next);
     if (problem !== "") return problem;
     const isScoped = leader.clusterVersion >= scopedShardsSince;
@@ -231,15 +241,16 @@ export class ConfigurationWatch {
   }
 
   /**
-   * Returns how the controller's configurations contradict the group's; empty if they do not. Checks in each term, on each new
-   * connection, and whenever the controller continues an older one, which changes its question: rules 6 and 9 of `shards/machine/machine.ts`.
+   * Returns how the controller's configurations contradict the group's; empty if they do not. The check runs in each
+   * term, on each new connection, and whenever the controller has been restored or recovered, which changes its
+   * question. See rules 6 and 9 of `shards/machine/machine.ts`.
    */
-  async #difference(configuration: ShardConfiguration, news: ControllerNews): Promise<string> {
-    const { newest, question, connects } = news;
+  async #difference(configuration: ShardConfiguration, polled: ControllerPoll): Promise<string> {
+    const { newest, question, connects } = polled;
     const { machine, leader, controller, askTimeoutMs } = this.#options;
     const [{ group }, { number, store }] = [machine, configuration];
     const confirmed = `${leader.term} ${question} ${connects}`;
-    if (newest === null) return "its controller knows no sharded store; if it has lost its disks: balsa shards recover";
+    if (newest === null) return "its controller has no sharded store; if it has lost its disks: balsa shards recover";
     if (newest >= number && this.#confirmed === confirmed) return "";
     const limits = { timeoutMs: 4 * askTimeoutMs };
     const found = await controller.at(number, limits);
@@ -251,14 +262,14 @@ export class ConfigurationWatch {
     }
     if (found === null && !isGivenUp(latest, group)) {
       return newest < number
-        ? `its controller has lost configurations: it knows ${newest}, the group ${number}. If that stays, it was ${unheard}`
+        ? `its controller has lost configurations: it is at ${newest}, the group at ${number}. If this persists, it was ${changedWithoutGroup}`
         : `its controller lacks configuration ${number}`;
     }
     if (found !== null && ownsSame(group, configuration, found)) {
       this.#confirmed = confirmed;
       return "";
     }
-    const problem = `its controller was restored from an older backup, and ${unheard}`;
+    const problem = `its controller was restored from an older backup, and ${changedWithoutGroup}`;
     await this.#close(problem);
     return problem;
   }
@@ -271,10 +282,10 @@ export class ConfigurationWatch {
     tell?.("groupClosed", `group ${machine.group} serves no keys: ${reason}`);
   }
 
-  /** Tells the controller what the group knows, unless it has. */
+  /** Reports the group's configuration and unfinished moves to the controller, unless it has already done so. */
   async #answer(clusterId: string): Promise<void> {
     const { machine, leader, controller, askTimeoutMs } = this.#options;
-    // A new leader may not have applied all that was committed before.
+    // A new leader may not have applied all entries that were committed before its term.
     if (!await leader.isCurrent()) return;
     const { configuration } = machine.state;
     const answered = `${clusterId} ${configuration?.number}`;

@@ -1,9 +1,10 @@
 /**
- * Moves shards, on the leader of a group: fetches the shards that the group gains, tells their former owners to drop their
- * copies, and finds replacements for copies that were lost with a group that was given up.
+ * Moves shards, on the leader of a group: fetches the shards that the group gains, asks their former owners to drop
+ * their copies, and finds replacements for copies that were lost with a group that was given up.
  *
- * The mover keeps no state of its own: the group's state tells what to do. Each step ends with a command in the group's log,
- * which is refused if it does not fit the state. So two leaders at a time, or one that resumes after a pause, do no harm.
+ * The mover is stateless: the group's replicated state determines what to do. Each step ends with a command in the
+ * group's log, which is refused if it is not valid in that state. So two concurrent leaders, or a leader that resumes
+ * after a pause, do no harm.
  *
  * @module
  */
@@ -60,10 +61,10 @@ interface Step {
   readonly group: GroupId;
   /** A unique name. */
   readonly name: string;
-  readonly run: () => Promise<AttemptEnd>;
+  readonly run: () => Promise<StepOutcome>;
 }
 
-/** Does what the state of a group requires, while this server leads it. */
+/** Performs the steps that the group's state requires, while this server is the leader. */
 export class Mover {
   readonly #options: MoverOptions;
   readonly #attempts: Attempts;
@@ -88,7 +89,7 @@ export class Mover {
     const { leader, pollMs } = this.#options;
     while (!leader.stopped.aborted) {
       if (leader.leads) {
-        for (const step of this.#steps()) this.#begin(step);
+        for (const step of this.#steps()) this.#start(step);
       }
       await this.#pause.wait(pollMs);
     }
@@ -99,13 +100,14 @@ export class Mover {
     const { machine, leader } = this.#options;
     const { configuration, gaining, obligations, lost } = machine.state;
     if (configuration === null || isGivenUp(configuration, machine.group)) return;
-    // A group whose configuration may not be the controller's must not take a copy that is for another one.
+    // A group whose configuration may differ from the controller's must not take a copy that is meant for another
+    // group.
     if (!machine.isOpenIn(leader.term)) return;
-    for (const [shard, coming] of gaining) {
-      const { group } = coming.source;
+    for (const [shard, incoming] of gaining) {
+      const { group } = incoming.source;
       yield isGivenUp(configuration, group)
-        ? { group: noGroup, name: `replace ${shard}`, run: () => this.#replace(shard, coming, configuration) }
-        : { group, name: `fetch ${shard}`, run: () => this.#fetch(shard, coming) };
+        ? { group: noGroup, name: `replace ${shard}`, run: () => this.#replace(shard, incoming, configuration) }
+        : { group, name: `fetch ${shard}`, run: () => this.#fetch(shard, incoming) };
     }
     for (const [key, obligation] of obligations) {
       yield { group: obligation.group, name: `drop ${key}`, run: () => this.#drop(obligation) };
@@ -118,7 +120,7 @@ export class Mover {
   }
 
   /** Runs a step if it may run now. A failed step runs again after a pause, since the state still requires it. */
-  #begin({ group, name, run }: Step): void {
+  #start({ group, name, run }: Step): void {
     if (!this.#attempts.begin(group, name)) return;
     run().then((end) => {
       this.#attempts.end(group, name, end);
@@ -126,13 +128,13 @@ export class Mover {
     }).catch((error) => this.#options.onFailed(error));
   }
 
-  /** Fetches a shard, piece by piece. */
-  async #fetch(shard: number, coming: GainingShard): Promise<AttemptEnd> {
+  /** Fetches a shard, chunk by chunk. */
+  async #fetch(shard: number, incoming: GainingShard): Promise<StepOutcome> {
     const { machine, leader } = this.#options;
-    const { source } = coming;
-    const isWanted = (): boolean => leader.leads && machine.state.gaining.get(shard) === coming;
+    const { source } = incoming;
+    const isWanted = (): boolean => leader.leads && machine.state.gaining.get(shard) === incoming;
     while (isWanted()) {
-      const wanted = { shard, source, offset: coming.bytes, by: machine.group };
+      const wanted = { shard, source, offset: incoming.bytes, by: machine.group };
       const answer = await this.#askAll(source.group, (version) => fetchToCbor(wanted, version), (reply) => {
         const found = chunkFromReply(shard, reply);
         if (typeof found !== "string") return found;
@@ -140,21 +142,22 @@ export class Mover {
         return isReplacement(source) && (found === "gone" || found === "givenUp") ? found : null;
       });
       if (answer === "later" || answer === "silent") return answer;
-      const isWhole = typeof answer !== "string" && answer.isLast;
-      if (isWhole && isReplacement(source) && !await this.#isConfirmed()) return "later";
-      if (isWhole && !await this.#prepareVersions(coming, answer)) return "later";
-      if (isWanted() && !await leader.submit(this.#stepAfter(answer, shard, coming))) return "later";
+      const isComplete = typeof answer !== "string" && answer.isLast;
+      if (isComplete && isReplacement(source) && !await this.#isConfirmed()) return "later";
+      if (isComplete && !await this.#prepareVersions(incoming, answer)) return "later";
+      if (isWanted() && !await leader.submit(this.#stepAfter(answer, shard, incoming))) return "later";
     }
     return "done";
   }
 
   /**
-   * A shard that keeps versions would forget that in a group which does not. So the group begins to keep them before it installs the
-   * last piece. If a member is down or of an older release it cannot, and the move goes on. Returns false to try again later.
+   * A shard that keeps versions would lose that setting in a group that does not. So the group enables it before
+   * installing the last chunk. If a member is down or runs an older release, that is impossible, and the move proceeds
+   * anyway. Returns false if the step should be retried later.
    */
-  async #prepareVersions(coming: GainingShard, last: CopyChunk): Promise<boolean> {
+  async #prepareVersions(incoming: GainingShard, last: CopyChunk): Promise<boolean> {
     const { machine, leader } = this.#options;
-    if (machine.state.keepsVersions || !keepsVersionsIn([...coming.pieces, last.bytes])) return true;
+    if (machine.state.keepsVersions || !keepsVersionsIn([...incoming.chunks, last.bytes])) return true;
     const reason = await leader.raiseVersion(keepVersionsSince);
     if (reason !== null) return reason === "notUnderstood";
     return await leader.submit({ kind: "versions", above: machine.versionToKeep ?? 0 });
@@ -162,7 +165,7 @@ export class Mover {
 
   /** Returns the command that follows from the answer to a fetch. */
   #stepAfter(answer: CopyChunk | "gone" | "givenUp", shard: number, { source }: GainingShard): GroupCommand {
-    if (typeof answer !== "string") return { kind: "install", piece: answer };
+    if (typeof answer !== "string") return { kind: "install", chunk: answer };
     const { frozenAt } = source;
     if (answer === "gone") return { kind: "replace", shard, frozenAt, source: null };
     // Another group was given up meanwhile: show the owner of the copy that this group has that configuration.
@@ -186,7 +189,7 @@ export class Mover {
   }
 
   /** Finds the replacement for a lost copy. */
-  async #replace(shard: number, { source }: GainingShard, newest: ShardConfiguration): Promise<AttemptEnd> {
+  async #replace(shard: number, { source }: GainingShard, newest: ShardConfiguration): Promise<StepOutcome> {
     const { leader, configurations, askTimeoutMs } = this.#options;
     const at = async (number: number): Promise<ShardConfiguration> => {
       const found = await configurations.at(number, { timeoutMs: 4 * askTimeoutMs });
@@ -205,8 +208,8 @@ export class Mover {
     }
   }
 
-  /** Tells a former owner to drop its copy, and records that it has. */
-  async #drop(obligation: Obligation): Promise<AttemptEnd> {
+  /** Asks a former owner to drop its copy, and records that it has. */
+  async #drop(obligation: Obligation): Promise<StepOutcome> {
     const { machine, leader } = this.#options;
     const { shard, frozenAt, group } = obligation;
     const answer = await this.#askAll(
@@ -223,15 +226,15 @@ export class Mover {
    * Drops a copy that was meant for a group that was given up, as soon as the shard's owner serves the shard: then no group
    * waits for this copy any more.
    */
-  async #release({ shard, frozenAt }: LostShard, owner: GroupId, newest: ShardConfiguration): Promise<AttemptEnd> {
+  async #release({ shard, frozenAt }: LostShard, owner: GroupId, newest: ShardConfiguration): Promise<StepOutcome> {
     const { machine, leader } = this.#options;
     if (owner === machine.group) {
       if (!machine.state.serving.has(shard)) return "later";
     } else {
       const answer = await this.#askAll(owner, groupStatusRequest, (reply) => {
         const { number, shards } = groupStatusFromReply(reply);
-        const isThere = shards.some((one) => one.shard === shard && one.state === "serving");
-        return isThere && number >= newest.number ? true as const : null;
+        const isServed = shards.some((one) => one.shard === shard && one.state === "serving");
+        return isServed && number >= newest.number ? true as const : null;
       });
       if (answer !== true) return answer;
     }
@@ -240,7 +243,7 @@ export class Mover {
 
   /**
    * Asks the servers of a group in turn until `read` accepts an answer. Starts with the server that gave the last accepted
-   * one, so that a dead server does not cost a timeout for each piece of a shard.
+   * one, so that a dead server does not cost a timeout for each chunk of a shard.
    */
   async #askAll<Answer>(
     group: GroupId,
@@ -275,7 +278,7 @@ export class Mover {
 }
 
 /** The result of a step. */
-type AttemptEnd =
+type StepOutcome =
   /** It is done. */
   | "done"
   /** The group has answered, but the step is not possible yet. */
@@ -294,24 +297,24 @@ const thresholds = defineThresholds("mover", {
  */
 export class Attempts {
   readonly #clock: Clock;
-  readonly #restMs: number;
+  readonly #backoffMs: number;
   /** Names of the steps in flight, by group. */
   readonly #inFlight = new Map<GroupId, Set<string>>();
   /** When a failed step may run again, by name; and when a silent group may be asked again, one step at a time. */
-  readonly #resting = new Map<string, number>();
+  readonly #retryAtMs = new Map<string, number>();
   readonly #silent = new Map<GroupId, number>();
 
-  /** A failed step pauses for `restMs`. */
-  constructor(clock: Clock, restMs: number) {
+  /** A failed step pauses for `backoffMs`. */
+  constructor(clock: Clock, backoffMs: number) {
     this.#clock = clock;
-    this.#restMs = restMs;
+    this.#backoffMs = backoffMs;
   }
 
   /** Starts a step if it may run now; returns whether it may. `name` must be unique. */
   begin(group: GroupId, name: string): boolean {
     const nowMs = this.#clock.monotonicMs();
     const inFlight = this.#inFlight.get(group) ?? new Set();
-    if (inFlight.has(name) || (this.#resting.get(name) ?? 0) > nowMs) return false;
+    if (inFlight.has(name) || (this.#retryAtMs.get(name) ?? 0) > nowMs) return false;
     const silentUntilMs = this.#silent.get(group);
     if (silentUntilMs !== undefined && (inFlight.size > 0 || silentUntilMs > nowMs)) return false;
     if (inFlight.size >= thresholds.maxStepsInFlight) return false;
@@ -320,20 +323,20 @@ export class Attempts {
   }
 
   /** Records the result of a step. */
-  end(group: GroupId, name: string, end: AttemptEnd): void {
-    const restUntilMs = this.#clock.monotonicMs() + this.#restMs;
+  end(group: GroupId, name: string, end: StepOutcome): void {
+    const retryAtMs = this.#clock.monotonicMs() + this.#backoffMs;
     this.#inFlight.get(group)?.delete(name);
-    if (end === "done") this.#resting.delete(name);
-    else this.#resting.set(name, restUntilMs);
-    if (end === "silent") this.#silent.set(group, restUntilMs);
+    if (end === "done") this.#retryAtMs.delete(name);
+    else this.#retryAtMs.set(name, retryAtMs);
+    if (end === "silent") this.#silent.set(group, retryAtMs);
     else this.#silent.delete(group);
   }
 }
 
-/** Timeout of a command of the group itself, in milliseconds. */
+/** Timeout for the group's internal commands, in milliseconds. */
 const submitTimeoutMs = 5_000;
 
-/** The leader's side of a group: submits the commands that the group itself needs, while this server leads. */
+/** Submits the group's internal commands while this server is the leader. */
 export class GroupLeader {
   readonly #replica: GroupReplica;
   readonly #stop = new AbortController();
@@ -353,7 +356,7 @@ export class GroupLeader {
     return !this.stopped.aborted && this.#replica.leader === this.#replica.id;
   }
 
-  /** The present term. */
+  /** The current term. */
   get term(): number {
     return this.#replica.node.readableState.currentTerm;
   }
@@ -373,7 +376,7 @@ export class GroupLeader {
     this.#stop.abort(new Error("the server has stopped"));
   }
 
-  /** Returns whether this server leads, and has applied all that was committed before its term. */
+  /** Returns whether this server is the leader and has applied all entries committed before its term. */
   async isCurrent(): Promise<boolean> {
     try {
       await this.#replica.read({ shard: 0, queries: [] }, { timeoutMs: submitTimeoutMs, signal: this.stopped });
@@ -385,8 +388,8 @@ export class GroupLeader {
   }
 
   /**
-   * Submits a command; returns whether it was accepted. False also if the outcome is unknown; the group's state then shows
-   * it.
+   * Submits a command and returns whether it was accepted. Also returns false if the outcome is unknown; the group's
+   * state shows later whether it took effect.
    */
   async submit(command: GroupCommand): Promise<boolean> {
     try {
@@ -416,7 +419,7 @@ export class Pause {
     this.#wake = null;
   }
 
-  /** Ends the present wait, if any. */
+  /** Ends the current wait, if any. */
   wake(): void {
     this.#wake?.();
   }

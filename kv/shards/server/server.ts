@@ -35,7 +35,7 @@ export type ShardServerOptions =
     readonly pollMs?: number;
     /** Timeout of a request to another group's server, in milliseconds; 1000 by default. */
     readonly askTimeoutMs?: number;
-    /** Size of the pieces of a moving shard, in bytes: up to 1 MiB; 512 KiB by default. */
+    /** Size of the chunks of a moving shard, in bytes: up to 1 MiB; 512 KiB by default. */
     readonly pieceBytes?: number;
     /** See `KvServerOptions.upgradeAfterMs`. */
     readonly upgradeAfterMs?: number | undefined;
@@ -88,7 +88,7 @@ export class ShardServer implements AsyncDisposable {
   readonly #watch: ConfigurationWatch;
   readonly #addresses: GroupAddresses;
   readonly #mover: Mover;
-  readonly #keeper: LeaseExpirer;
+  readonly #leaseExpirer: LeaseExpirer;
   readonly #versions: VersionUpgrader;
   readonly #running: Promise<void>;
 
@@ -109,7 +109,11 @@ export class ShardServer implements AsyncDisposable {
     const network = networkWith(options.tls, platform.network);
     const attemptTimeoutMs = askTimeoutMs;
     this.#controller = new ConfigurationWriter(controllers, {
-      ...{ clock, network, random, attemptTimeoutMs, nodeId: opened.id },
+      clock,
+      network,
+      random,
+      attemptTimeoutMs,
+      nodeId: opened.id,
     });
     this.#connections = new Connections({ clock, network, connectTimeoutMs: askTimeoutMs, nodeId: opened.id });
     const [controller, connections, leader] = [this.#controller, this.#connections, new GroupLeader(replica)];
@@ -122,9 +126,10 @@ export class ShardServer implements AsyncDisposable {
     this.#watch = new ConfigurationWatch(watching);
     this.#addresses = new GroupAddresses(watching);
     this.#mover = new Mover({ ...common, configurations: controller, askTimeoutMs, onFailed });
-    this.#keeper = keepLeases(machine, replica, opened.clock);
+    this.#leaseExpirer = startLeaseExpirer(machine, replica, opened.clock);
     this.#versions = new VersionUpgrader({
-      ...{ clock: opened.clock, upgradeAfterMs: options.upgradeAfterMs },
+      clock: opened.clock,
+      upgradeAfterMs: options.upgradeAfterMs,
       due: () => machine.versionToKeep,
       isLeader: () => leader.leads,
       raiseVersion: (version, forMs) => replica.raiseVersion(version, forMs),
@@ -158,13 +163,13 @@ export class ShardServer implements AsyncDisposable {
       front: (node) => {
         const server = new ShardServer(options, machine, node);
         wake = () => server.wake();
-        return server.#front;
+        return server.#handler;
       },
     });
     return server;
   }
 
-  get #front(): RequestHandler<GroupRequest> & { readonly server: ShardServer } {
+  get #handler(): RequestHandler<GroupRequest> & { readonly server: ShardServer } {
     const service = this.#service;
     return {
       server: this,
@@ -180,12 +185,12 @@ export class ShardServer implements AsyncDisposable {
     return kvStatusOf(this.#serving.status());
   }
 
-  /** Returns the group's status, as this server knows it. */
+  /** Returns the group's status, as seen by this server. */
   groupStatus(): GroupStatus {
     return this.#service.groupStatus();
   }
 
-  /** Makes the group's leader check at once whether there are steps to do. */
+  /** Makes the group's leader check immediately for pending steps. */
   wake(): void {
     this.#versions.check();
     this.#watch.wake();
@@ -193,10 +198,10 @@ export class ShardServer implements AsyncDisposable {
     this.#mover.wake();
   }
 
-  /** Stops the server: answers waiting requests, and closes port and directory. */
+  /** Stops the server: answers pending requests, and closes the port and the data directory. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#leader.stop();
-    this.#keeper.close();
+    this.#leaseExpirer.close();
     this.#versions.close();
     this.#service.close();
     this.wake();
@@ -223,10 +228,10 @@ function validateShardOptions(
 }
 
 /** Deletes the keys of expired leases in all shards that a group serves, with one {@link LeaseExpirer}. */
-function keepLeases(machine: ShardGroupMachine, replica: GroupReplica, clock: Clock): LeaseExpirer {
+function startLeaseExpirer(machine: ShardGroupMachine, replica: GroupReplica, clock: Clock): LeaseExpirer {
   const propose = (operation: Operation, onEnded: () => void): void => {
     const nowMs = Math.max(clock.wallMs(), replica.clusterTimeMs);
-    // Before the group is open it would not execute the command.
+    // The group would not execute the command until it is open in this term.
     const isOpen = machine.isOpenIn(replica.node.readableState.currentTerm);
     const due = isOpen ? [...machine.state.serving].filter(([, { store }]) => store.nextExpiryMs(nowMs) <= nowMs) : [];
     let inFlight = due.length;

@@ -1,5 +1,5 @@
 /**
- * Answers the requests of clients and other groups to a server of a shard group.
+ * Handles the requests that clients and other groups send to a server of a shard group.
  *
  * @module
  */
@@ -9,7 +9,7 @@ import { type Operation, operations, rejectInternalOperation } from "../../opera
 import { type KvQuery, queries } from "../../operations/queries.ts";
 import { kvProtocol } from "../../protocol.ts";
 import { encodeForShard, type GroupCommand } from "../commands.ts";
-import { groupStatusOf, sumOfFigures } from "../machine/status.ts";
+import { groupStatusOf, sumOfStatistics } from "../machine/status.ts";
 import { type ShardConfiguration, shardOf, tokensElsewhere } from "../config.ts";
 import { CopyReaders, type HostedShard } from "../machine/state.ts";
 import type { Elsewhere, GroupAnswer, GroupQuery, GroupResult, ShardGroupMachine } from "../machine/machine.ts";
@@ -46,7 +46,7 @@ interface GroupServiceOptions {
   readonly node: ServingNode<GroupCommand, GroupResult, GroupQuery, GroupAnswer>;
   /** Why the group cannot follow the controller; see {@link GroupStatus}. */
   readonly problem: () => string;
-  /** Size of the pieces of a shard for other groups, in bytes. */
+  /** Size of the chunks in which a shard is sent to other groups, in bytes. */
   readonly pieceBytes: number;
 }
 
@@ -68,7 +68,7 @@ export class GroupService {
     this.#views = new Views({ clock, random, take: (query) => query === undefined ? replica.view() : null });
   }
 
-  /** Releases what is held for clients. */
+  /** Releases the resources held for clients. */
   close(): void {
     this.#views.close();
   }
@@ -76,7 +76,8 @@ export class GroupService {
   /** Answers a request, now or later, by calling `respond` once. */
   handle(request: GroupRequest, respond: Respond, client: Client, hold: () => void): void {
     if (request.kind === "fetch" || request.kind === "drop") {
-      // These reach all data of a shard: only for other groups' nodes, and for clients that may take snapshots.
+      // These requests expose all data of a shard, so they are only for other groups' nodes and for clients that may
+      // take snapshots.
       const refusal = this.#access(client.caller).judge("admin", null);
       if (refusal !== null) return respond(refusalToCbor(refusal));
     }
@@ -90,7 +91,7 @@ export class GroupService {
       case "drop":
         return this.#drop(request, respond);
       case "view":
-        return answerRequest(this.#access(client.caller, this.#whole), request, respond, client);
+        return answerRequest(this.#access(client.caller, this.#wholeGroup), request, respond, client);
       case "status":
         return respond(doneToCbor(statusToCbor(this.#options.node.status())));
       case "groupStatus":
@@ -107,10 +108,10 @@ export class GroupService {
   figures(): Pick<ServiceStatus, "sessions" | "figures"> {
     const { state } = this.#options.machine;
     const sessions = [...state.serving.values()].reduce((sum, { size }) => sum + size, 0);
-    return { sessions, figures: sumOfFigures(state) };
+    return { sessions, figures: sumOfStatistics(state) };
   }
 
-  /** Returns the group's status, as this server knows it. */
+  /** Returns the group's status, as seen by this server. */
   groupStatus(): GroupStatus {
     const { machine, node: { id, replica, opened }, problem } = this.#options;
     const { clusterId } = opened.members;
@@ -146,7 +147,7 @@ export class GroupService {
     if (request.kind === "wait" && hosted === undefined) {
       const refusal = this.#access(client.caller).judge("read", [request.query]);
       if (refusal !== null) return respond(refusalToCbor(refusal));
-      const rest = this.#restOf(shard, request.query);
+      const rest = this.#remainingChanges(shard, request.query);
       return respond(rest === null ? refusalToCbor(this.#elsewhere) : itemReply(rest, kvProtocol.answer));
     }
     answerRequest(this.#access(client.caller, this.#served(shard, hosted)), request, respond, client, hold);
@@ -159,7 +160,7 @@ export class GroupService {
       look: (query) => waiting.look(query),
       wait: (query, waiter) => {
         if (this.#options.machine.state.serving.get(shard) === hosted) return waiting.wait(query, waiter);
-        waiter.answer(this.#restOf(shard, query));
+        waiter.answer(this.#remainingChanges(shard, query));
         return true;
       },
       close: () => waiting.close(),
@@ -170,13 +171,13 @@ export class GroupService {
    * Returns the changes of a lost shard that a watch has not seen yet, since the new owner does not have them. Null if there
    * are none, or if the copy was dropped.
    */
-  #restOf(shard: number, query: KvQuery): KvAnswer | null {
+  #remainingChanges(shard: number, query: KvQuery): KvAnswer | null {
     if (query.kind !== "watch" || query.index === 0) return null;
     const copies = [...this.#options.machine.state.lost.values()].filter((copy) => copy.shard === shard);
     const newest = copies.sort((left, right) => right.frozenAt - left.frozenAt)[0];
     const found = newest?.hosted.store.history.read(query, query, query.maxBytes);
-    const isNews = found?.kind === "changes" && (found.changes.length > 0 || found.index > query.index);
-    return isNews ? found : null;
+    const hasProgress = found?.kind === "changes" && (found.changes.length > 0 || found.index > query.index);
+    return hasProgress ? found : null;
   }
 
   /** Serves one shard like a separate state machine. */
@@ -193,7 +194,7 @@ export class GroupService {
         if (replica.leader === replica.id && !(this.#isOpen && machine.state.serving.has(shard))) {
           return callback({ kind: "done", result: this.#elsewhere });
         }
-        // A command for a shard never has the result of a group's own command.
+        // A command for a shard never returns the result of an internal group command.
         const onDone = callback as (outcome: SubmitOutcome<GroupResult>) => void;
         replica.submitDecoded({ kind: "shard", shard, command }, encodeForShard(shard, entry), onDone);
       },
@@ -202,7 +203,7 @@ export class GroupService {
           if (outcome.kind !== "done") return callback(outcome);
           const answer = this.#isOpen ? outcome.answer : null;
           const [first] = queries;
-          const rest = answer === null && first !== undefined ? this.#restOf(shard, first) : null;
+          const rest = answer === null && first !== undefined ? this.#remainingChanges(shard, first) : null;
           callback({ kind: "done", answer: answer ?? (rest === null ? this.#elsewhere : [rest]) });
         }),
       node: replica.node,
@@ -211,8 +212,8 @@ export class GroupService {
     };
   }
 
-  /** Serves views of the whole group. They show what the group serves, so it must be open, as for a query. */
-  get #whole(): Served<Operation, Outcome, KvQuery, KvAnswer> {
+  /** Serves views of the whole group. A view shows the served shards, so the group must be open, as for a query. */
+  get #wholeGroup(): Served<Operation, Outcome, KvQuery, KvAnswer> {
     const { replica } = this.#options.node;
     return {
       ...this.#served(0, undefined),
@@ -228,7 +229,7 @@ export class GroupService {
     return { kind: "elsewhere", number: this.#options.machine.number };
   }
 
-  /** Whether the group may serve in the present term. */
+  /** Whether the group may serve in the current term. */
   get #isOpen(): boolean {
     const { machine, node: { replica } } = this.#options;
     return machine.isOpenIn(replica.node.readableState.currentTerm);
@@ -260,13 +261,16 @@ export class GroupService {
     if (group !== machine.group) return respond(this.#notThisGroup(group));
     const copy = machine.copyFor({ shard, frozenAt }, since, by);
     if (typeof copy === "string") return respond(notGivenReply(copy));
-    const piece = this.#copies.read(copy, offset);
-    if (piece !== null) return respond(chunkReply(piece));
+    const chunk = this.#copies.read(copy, offset);
+    if (chunk !== null) return respond(chunkReply(chunk));
     respond(refusalToCbor({ kind: "unavailable", message: `shard ${shard} has no byte ${offset}` }));
   }
 }
 
-/** Returns why a request for a shard has keys of another one, or is not for shards; null if neither is so. */
+/**
+ * Returns why a request is not valid for this shard: it has keys of another shard, or changes tokens. Null if it is
+ * valid.
+ */
 function misplacedIn(
   shard: number,
   request: ServiceRequest<Operation, KvQuery>,

@@ -17,6 +17,8 @@ Deno.test("a node that waits to be let in says so to whoever writes or reads", a
       () => clerk.get("k", { consistency: "lease" }),
       () => clerk.get("k", { consistency: "stale" }),
     ];
-    for (const call of calls) await assertRejects(call, Error, "n1 waits: a new cluster needs all of n1, n2 once");
+    for (const call of calls) {
+      await assertRejects(call, Error, "n1 waits: bootstrapping a new cluster needs all of n1, n2");
+    }
   });
 });

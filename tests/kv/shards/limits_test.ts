@@ -52,8 +52,8 @@ Deno.test("shard limits: the controller refuses a configuration that groups coul
   assertStringIncludes(problemOf(configuration(0, 1, 1)), "must have no groups");
   accept(firstConfiguration(2));
   accept(configuration(1, 1, 2));
-  assertStringIncludes(problemOf({ ...configuration(2, 1, 1), store: "other" }), "another sharded store's");
-  assertStringIncludes(problemOf(configuration(2, 1, 1, 1)), "another sharded store's");
+  assertStringIncludes(problemOf({ ...configuration(2, 1, 1), store: "other" }), "belongs to another sharded store");
+  assertStringIncludes(problemOf(configuration(2, 1, 1, 1)), "belongs to another sharded store");
   const empty = { ...configuration(2, 0, 0), groups: {} };
   for (const next of [configuration(2, 1, 0), empty, { ...empty, abandoned: [2, 1] }]) {
     assertStringIncludes(problemOf(next), "where the data of each shard is");

@@ -103,6 +103,6 @@ export function configureAll(groups: readonly Group[], ...configurations: readon
 /** Moves a shard from one group to another, as of that configuration. */
 export function hand(from: Group, to: Group, shard: number, frozenAt: number, since = frozenAt): void {
   for (const piece of from.pieces(to.machine.group, shard, frozenAt, 1_000, since)) {
-    assertEquals(to.run({ kind: "install", piece }).kind, "accepted");
+    assertEquals(to.run({ kind: "install", chunk: piece }).kind, "accepted");
   }
 }

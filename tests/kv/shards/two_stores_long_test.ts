@@ -28,7 +28,10 @@ Deno.test("two stores: a group serves without a controller and with an empty one
 
     await world.controller().join({ 3: ["127.0.0.1:9"] }, { asksServers: false });
     await assertRejects(serves, ClerkError);
-    assertStringIncludes(world.events[0]?.message ?? "", "serves no keys: its controller is another sharded store's");
+    assertStringIncludes(
+      world.events[0]?.message ?? "",
+      "serves no keys: its controller belongs to another sharded store",
+    );
 
     await world.restoreController(backup);
     await serves();
@@ -92,5 +95,5 @@ Deno.test("two stores: calls that were not sent go to a rebuilt store, and a bac
     assertEquals(snapshot?.kind === "snapshot" && snapshot.entries, []);
     await clerk.put("later", "value");
     assertEquals((await watch.next()).value?.kind, "put");
-    await assertRejects(() => world.restoreShards(backup, 1), BackupError, "it has begun already");
+    await assertRejects(() => world.restoreShards(backup, 1), BackupError, "it is already initialized");
   }));

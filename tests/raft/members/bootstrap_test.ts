@@ -30,7 +30,10 @@ Deno.test("a first start needs all nodes once, and then a majority (rule 5)", as
     assertEquals(world.leader(), null);
     const { state, waiting, clusterId } = world.status("n1") ?? {};
     assertEquals([state, clusterId], ["waiting", ""]);
-    assertMatch(waiting ?? "", /^n1 waits: a new cluster needs all of n1, n2, n3 once; no answer from n3 \(.+\)$/);
+    assertMatch(
+      waiting ?? "",
+      /^n1 waits: bootstrapping a new cluster needs all of n1, n2, n3; no answer from n3 \(.+\)$/,
+    );
     assertEquals(world.reports.filter((line) => line.startsWith("n1: n1 waits")).length, 1, "it says so once");
     await world.start("n3");
     await world.until("a leader", () => world.leader() !== null, 3_000);
@@ -194,7 +197,7 @@ Deno.test("two of three disks are lost while one node holds a draft: it is left 
     assertEquals(world.leader(), null);
     assertStringIncludes(
       world.status("n1")?.waiting ?? "",
-      "n1 and n3 have lost their disks since. If n2 never served, start all with empty directories",
+      "n1 and n3 have since lost their disks. If n2 never served, start all nodes with empty directories",
     );
     world.kill("n2");
     world.empty("n2");

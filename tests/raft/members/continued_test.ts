@@ -2,7 +2,7 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import { currentVersion } from "../../../raft/core/version.ts";
 import { recoverDataDirectory } from "../../../raft/admin/disk.ts";
-import { type ForeignNode, originFrom, whyNotBegin } from "../../../raft/members/continued.ts";
+import { type ForeignNode, originFrom, reasonNotToStart } from "../../../raft/members/continued.ts";
 import { readMeta, writeMeta } from "../../../raft/storage/meta.ts";
 import { dataDir, MembersWorld } from "./world.ts";
 
@@ -10,15 +10,18 @@ const own = { memberId: "n3#a", clusterId: "new", origin: originFrom(["old"]) };
 const former: ForeignNode = { nodeId: "n1#a", address: "a:1", clusterId: "old", hasLeader: true };
 
 Deno.test("a recovered node waits for a leader of the former cluster, and is to be emptied only if that has a majority", () => {
-  assertEquals(whyNotBegin(own, [{ ...former, hasLeader: false }]), "");
-  const dying = whyNotBegin(own, [former]);
+  assertEquals(reasonNotToStart(own, [{ ...former, hasLeader: false }]), "");
+  const dying = reasonNotToStart(own, [former]);
   assertMatch(
     dying,
-    /^n3 waits: cluster old, from which this directory comes, may be alive: n1 at a:1 is in it\. To go on/,
+    /^n3 waits: cluster old, from which this directory comes, may be alive: n1 at a:1 is in it\. To continue/,
   );
   assertEquals(dying.includes("empty"), false, dying);
-  const living = whyNotBegin(own, [former, { ...former, nodeId: "n2#a", address: "a:2", isConfirmed: true }]);
-  assertMatch(living, /is alive: n2 at a:2 is in it\. To take part there, start n3 with an empty directory\. To go on/);
+  const living = reasonNotToStart(own, [former, { ...former, nodeId: "n2#a", address: "a:2", isConfirmed: true }]);
+  assertMatch(
+    living,
+    /is alive: n2 at a:2 is in it\. To join that cluster, start n3 with an empty directory\. To continue/,
+  );
 });
 
 Deno.test("a learner that got no log before its cluster was recovered elsewhere waits, and says what to do", async () => {

@@ -91,7 +91,7 @@ Deno.test("remove refuses when the connected voters that stay are no majority", 
     const answer = await world.change(leader, "remove", other);
     assertStringIncludes(
       JSON.stringify(answer),
-      `too few voters would be left to decide anything: ${down} does not answer`,
+      `too few voters would be left for a quorum: ${down} does not answer`,
     );
     assertEquals(world.configuration(leader).voters.length, 3);
     await remove(world, down);

@@ -51,7 +51,7 @@ function viewOf(given: Case): LeaderView {
     hasCaughtUp: (id) => !behind.includes(id),
     newcomerInPlaceOf: (id) => newcomers[id] ?? null,
     confirmedAddress: (id) => reached[id] ?? null,
-    toldAddress: () => "",
+    configuredAddress: () => "",
   };
 }
 
@@ -147,7 +147,7 @@ const asked: readonly (Case & { readonly change: string; readonly found?: NodeId
   {
     title: "a member is not added again",
     ...{ members: three, change: "add n2 M", found: "n2#new" },
-    next: "n2 is a member already, at B; to move it: balsa member move n2 M",
+    next: "n2 is already a member, at B; to move it: balsa member move n2 M",
   },
   {
     title: "an address is not given twice",
@@ -168,7 +168,7 @@ const asked: readonly (Case & { readonly change: string; readonly found?: NodeId
   },
   {
     title: "what is there is not moved",
-    ...{ members: three, change: "move n2 B", found: "n2#b", next: "n2 is at B already" },
+    ...{ members: three, change: "move n2 B", found: "n2#b", next: "n2 is already at B" },
   },
   {
     title: "a node that is no member is not moved",
@@ -191,7 +191,7 @@ const asked: readonly (Case & { readonly change: string; readonly found?: NodeId
   {
     title: "none is removed if the connected voters that stay are no majority",
     ...{ members: three, silent: ["n3#c"], change: "remove n2" },
-    next: "too few voters would be left to decide anything: n3 does not answer. Start it first",
+    next: "too few voters would be left for a quorum: n3 does not answer. Start it first",
   },
   { title: "the last voter stays", members: "n1#a@A n2#b@B?", change: "remove n1", next: "n1 is the last voter" },
 ];
@@ -221,7 +221,7 @@ Deno.test("addresses that members have left are kept, newest first, until they a
 });
 
 Deno.test("an operator's address makes the one in the leader's own flags a former one: it is no proxy's", () => {
-  const view = { ...viewOf({ title: "", members: three }), toldAddress: (name: string) => `${name}'s flag` };
+  const view = { ...viewOf({ title: "", members: three }), configuredAddress: (name: string) => `${name}'s flag` };
   for (const found of ["n2#b", "n2#new"]) {
     const answer = changedMembership(view, { action: "move", name: "n2", address: "M" }, found);
     assertEquals("refused" in answer ? [] : answer.membership.formerAddresses.slice(0, 1), ["n2's flag"]);
@@ -239,11 +239,11 @@ Deno.test("a later version is used once all members are heard and understand it,
   assertEquals(after({ versions: { ...versions, "n4#d": 3 }, silent: ["n3#c"] }), {
     refused: "all members must understand version 4 for that; n4 runs version 3: start it with a newer Balsa; " +
       "n3 does not answer: start it, or remove it",
-    isForSilence: false,
+    isUnreachable: false,
   });
   assertEquals(after({ silent: ["n3#c"] }), {
     refused: "all members must understand version 4 for that; n3 does not answer: start it, or remove it",
-    isForSilence: true,
+    isUnreachable: true,
   });
 });
 

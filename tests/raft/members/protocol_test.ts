@@ -182,8 +182,8 @@ Deno.test("member protocol: values that no member would send are refused", () =>
   refuse(decodeRequest, [2, [3, ""], ["n1"]], "a member id of 0 characters");
   refuse(decodeRequest, [3, [[3, "n1#a"], "7f", [[], []]]], "it has no voters");
   refuse(decodeRequest, [5, "destroy", "n1", ""], "no such change of members");
-  refuse(decodeRequest, [8, 1, 0, 5], "0 to 5 is no range of entries");
-  refuse(decodeRequest, [8, 1, 6, 5], "6 to 5 is no range of entries");
+  refuse(decodeRequest, [8, 1, 0, 5], "0 to 5 is not a range of entries");
+  refuse(decodeRequest, [8, 1, 6, 5], "6 to 5 is not a range of entries");
   refuse(decodeRequest, [8, 1, 1, 2 ** 52 + 1], "2^52 is the limit");
   refuse(decodeReply, [1, [], "", "", null, "", 0, [["", 0, true]]], "a member id of 0 characters");
   refuse(decodeReply, [1, [], "", "", null, "", 2 ** 52 + 1, []], "2^52 is the limit");

@@ -65,7 +65,7 @@ Deno.test("an empty directory at another address does not take the place of a me
     await world.simulation.sleep(5_000);
     assertStringIncludes(
       world.status(spare)?.waiting ?? "",
-      `has n2 at ${world.peers.n2}; if this is its new place, run: balsa member move n2 ${elsewhere}`,
+      `has n2 at ${world.peers.n2}; if this is its new address, run: balsa member move n2 ${elsewhere}`,
     );
     const { voters, learners } = world.configuration(leader);
     assertEquals([voters.includes(former), learners], [true, []]);

@@ -82,7 +82,7 @@ Deno.test("shards status: a group that knows a newer configuration than the cont
   assertEquals(
     render([report(1, [ahead]), report(2, [status(2, {})])]).at(-1),
     [
-      "group 1: it knows configuration 9, and the controller only 7",
+      "group 1: it is at configuration 9, but the controller is only at 7",
     ].join(),
   );
 });

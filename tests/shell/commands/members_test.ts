@@ -83,17 +83,17 @@ Deno.test("members: a cluster grows, a member moves, and others leave; what make
     assertEquals(await table(), [`n1 ${n1} leader yes`, `n2 ${n2} voter yes`]);
 
     const refused: readonly (readonly [words: string[], reason: string])[] = [
-      [["member", "add", "n2", n2], `Cannot add n2: n2 is a member already, at ${n2}`],
+      [["member", "add", "n2", n2], `Cannot add n2: n2 is already a member, at ${n2}`],
       [
         ["member", "add", "n2", nowhere],
-        `n2 is a member already, at ${n2}; to move it: balsa member move n2 ${nowhere}`,
+        `n2 is already a member, at ${n2}; to move it: balsa member move n2 ${nowhere}`,
       ],
       [["member", "add", "n3", n2], `Cannot add n3: ${n2} is the address of member n2`],
       [["member", "add", "n3", nowhere], `no node answers at ${nowhere}`],
       [["member", "move", "n2", n1], `Cannot move n2: ${n1} is the address of member n1`],
       [["member", "move", "n3", nowhere], "the cluster has no member n3; its members are n1, n2"],
       [["member", "remove", "n3"], "the cluster has no member n3; its members are n1, n2"],
-      [["leader", "transfer", "n3"], "n3 is no voter; the voters are n1, n2"],
+      [["leader", "transfer", "n3"], "n3 is not a voter; the voters are n1, n2"],
       [["member", "list", "--cluster", "other", "--timeout", "50"], `this is cluster "balsa", not "other"`],
     ];
     for (const [words, reason] of refused) {

@@ -34,8 +34,8 @@ const mutants: readonly Mutant[] = [
     name: "former-node-goes-on",
     origin: "one address list leads to one cluster; Balsa's own",
     file: joining,
-    find: "if (next !== undefined && !this.#hasMetNext) {",
-    replace: "if (next !== undefined && this.#hasMetNext) {",
+    find: "if (next !== undefined && !this.#hasFoundSuccessor) {",
+    replace: "if (next !== undefined && this.#hasFoundSuccessor) {",
     whyItMatters: "a node that has met the cluster that continues its own goes on without it",
   },
   {
@@ -67,7 +67,7 @@ const mutants: readonly Mutant[] = [
     name: "way-back-not-told",
     origin: "flags are outdated once all others have moved; Balsa's own",
     file: joining,
-    find: `      if (way !== "") return way;\n`,
+    find: `      if (advice !== "") return advice;\n`,
     replace: "",
     whyItMatters: "a node that has lost its disk waits for ever at addresses without a node",
   },
@@ -75,8 +75,9 @@ const mutants: readonly Mutant[] = [
     name: "founded-without-the-silent",
     origin: "the quorum of a founding is all of its nodes; Consul's -bootstrap-expect asks for as many as are named",
     file: joining,
-    find: "    if (silent.length > 0) {\n      return `${name} waits: a new cluster needs all",
-    replace: "    if (silent.length > names.length) {\n      return `${name} waits: a new cluster needs all",
+    find: "    if (silent.length > 0) {\n      return `${name} waits: bootstrapping a new cluster needs all",
+    replace:
+      "    if (silent.length > names.length) {\n      return `${name} waits: bootstrapping a new cluster needs all",
     also: [
       {
         file: joining,
@@ -88,7 +89,7 @@ const mutants: readonly Mutant[] = [
         find: "    if (names[0] !== name) return",
         replace: "    if (names[0] !== name && found.length > 0) return",
       },
-      { file: joining, find: `      if (way !== "") return way;\n`, replace: "" },
+      { file: joining, find: `      if (advice !== "") return advice;\n`, replace: "" },
       {
         file: "raft/members/bootstrap.ts",
         find: `const own = await this.hold({ kind: "hold", draft });`,

@@ -55,7 +55,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     name: "later-change-forgotten",
     origin: "rule 1 of shards/machine/machine.ts",
     file: group,
-    find: "      coming.later.push(change);\n",
+    find: "      incoming.later.push(change);\n",
     replace: "",
     whyItMatters: "a shard that was to be passed on stays where it has come",
   },
@@ -108,7 +108,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     file: group,
     find: '      case "more":\n        return accepted;\n',
     replace: '      case "more": {\n' +
-      "        obligations.set(copyKey(piece), { shard, ...coming.source });\n" +
+      "        obligations.set(copyKey(chunk), { shard, ...incoming.source });\n" +
       "        return accepted;\n      }\n",
     whyItMatters: "the former owner drops the only copy while it is on its way",
   },
@@ -151,7 +151,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     origin: "everything that happens to a shard is a command in the group's log (shards/machine/machine.ts)",
     file: mover,
     find: "      if (isWanted() && !await leader.submit(",
-    replace: '      if (typeof answer !== "string") coming.take(answer);\n' +
+    replace: '      if (typeof answer !== "string") incoming.take(answer);\n' +
       "      if (isWanted() && !await leader.submit(",
     whyItMatters: "the leader takes a piece twice, and has another shard than its followers",
   },
@@ -167,7 +167,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     name: "coming-pieces-not-in-the-snapshot",
     origin: "a snapshot holds the whole state (Raft section 7)",
     file: snapshot,
-    find: "      content: copy.pieces,\n",
+    find: "      content: copy.chunks,\n",
     replace: "      content: [],\n",
     whyItMatters: "a replica that restores a snapshot lacks the pieces that came before",
   },

@@ -61,7 +61,7 @@ class Group {
       const copy = former?.copyFor({ shard, ...source }, source.since, this.id);
       if (copy === undefined || typeof copy === "string") continue;
       const piece = new CopyReaders(1_000_000).read(copy, bytes);
-      if (piece !== null) return this.run({ kind: "install", piece }) === "accepted";
+      if (piece !== null) return this.run({ kind: "install", chunk: piece }) === "accepted";
     }
     for (const obligation of obligations.values()) {
       const { shard, frozenAt, since, group } = obligation;
@@ -247,7 +247,7 @@ Deno.test("controller: one that knows no group waits for those that know it, bef
   controller.hear(stranger);
   assertEquals(controller.state.nextStep(60_000), null);
   const joined = configured(join(controller.state.latest!, addresses(3)));
-  assertStringIncludes(refusalOf(controller, transactionOf(writeOf(joined))) ?? "", "it knows none yet");
+  assertStringIncludes(refusalOf(controller, transactionOf(writeOf(joined))) ?? "", "it knows of no group yet");
   const history = [controller.state.latest!, configured(join(controller.state.latest!, addresses(1)))];
   settle([known], (number) => history[number] ?? null);
   controller.hear(known);

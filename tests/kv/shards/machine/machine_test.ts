@@ -36,7 +36,9 @@ Deno.test("group: a shard moves with value, session and command numbers, and rep
   assertEquals(one.append(1, session, 2, "late"), { kind: "elsewhere", number: 2 });
   assertEquals(two.append(1, session, 2, "early"), { kind: "elsewhere", number: 2 });
   assertEquals([one.value(1), two.value(1)], [null, null]);
-  for (const piece of one.pieces(2, 1, 2, 64)) assertEquals(two.run({ kind: "install", piece }).kind, "accepted");
+  for (const piece of one.pieces(2, 1, 2, 64)) {
+    assertEquals(two.run({ kind: "install", chunk: piece }).kind, "accepted");
+  }
   assertEquals(two.append(1, session, 1, "x".repeat(100)), { kind: "results", results: [1] });
   assertEquals(two.append(1, session, 2, "y"), { kind: "results", results: [2] });
   assertEquals(two.value(1), `${"x".repeat(100)}y`);
@@ -54,7 +56,7 @@ Deno.test("group: pieces that are repeated, misplaced, damaged or of another cop
   configureAll([one, two], configuration(2, 1, 2));
   const [first, second, ...rest] = one.pieces(2, 1, 2, 64);
   if (first === undefined || second === undefined) throw new Error("there should be several pieces");
-  const install = (piece: CopyChunk): GroupResult => two.run({ kind: "install", piece });
+  const install = (piece: CopyChunk): GroupResult => two.run({ kind: "install", chunk: piece });
   const notExpected: GroupResult = { kind: "refused", reason: "notExpected" };
   for (const wrong of [{ ...first, frozenAt: 1 }, { ...first, frozenAt: 3 }, second, { ...first, shard: 0 }]) {
     assertEquals(install(wrong), notExpected);

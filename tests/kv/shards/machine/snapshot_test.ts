@@ -37,7 +37,7 @@ Deno.test("group: a snapshot at any moment of a move restores the whole state, i
   configureAll([one, two, three], configuration(3, 1, 3), configuration(4, 1, 2));
   for (const piece of one.pieces(2, 1, 2, 40)) {
     await check(two);
-    two.run({ kind: "install", piece });
+    two.run({ kind: "install", chunk: piece });
   }
   await check(two);
   for (const group of [one, two, three, new Group(1)]) {

@@ -118,7 +118,7 @@ Deno.test("shards: only the right `admin` allows changes of groups, members and 
     assertEquals((await controller.query())?.shards, [1, 1, 1, 1], "who has what, every client may know");
     assertEquals((await controller.statuses()).length, 1);
     const text = await refusal(() => controller.join({ 2: groups.slice(1) }));
-    assertEquals(text, "Cannot change the sharded store's configuration: this takes a token with the right admin");
+    assertEquals(text, "Cannot change the sharded store's configuration: this requires a token with the admin right");
     await using others = store.tokens(shown);
     await refusal(() => others.remove("both"));
     for (

@@ -114,7 +114,7 @@ Deno.test("versions: a node that was downgraded too late stores and votes, serve
       assertEquals(
         waiting,
         "n2 waits: the cluster uses version 4, and this Balsa understands 3. Start the node with a newer one; until then it " +
-          "keeps what it is sent, and serves nothing",
+          "stores the entries that it receives, but serves nothing",
       );
       assertEquals(world.cluster.machines.get("n2")?.words.includes("v4"), false);
       // Once more, with its stored data.
