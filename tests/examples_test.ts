@@ -5,7 +5,7 @@
  * @module
  */
 import { assert, assertEquals } from "@std/assert";
-import { freePorts } from "./e2e/free_ports.ts";
+import { freePorts } from "./support/free_ports.ts";
 
 const root = new URL("../", import.meta.url);
 

@@ -5,11 +5,12 @@
  * @module
  */
 import { assert, assertEquals, assertStringIncludes, assertThrows } from "@std/assert";
-import { processesWith, until } from "../e2e/until.ts";
+import { until } from "../support/until.ts";
 import { pageHtml } from "./page.ts";
 import { missingPackages } from "./peers/processes.ts";
 import { tableText } from "./report.ts";
 import { benchArguments, peerNames, quickSizes } from "./sizes.ts";
+import { processesWith } from "../support/processes.ts";
 
 const root = new URL("../..", import.meta.url);
 

@@ -4,7 +4,7 @@
  * @module
  */
 import type { Clerk, TlsOptions } from "../../mod.ts";
-import { NodeProcesses } from "../e2e/node_processes.ts";
+import { NodeProcesses } from "../support/process_cluster.ts";
 import { measure, type Measurement, type Operation } from "./measure.ts";
 
 /** The value of most puts. */

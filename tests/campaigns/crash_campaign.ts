@@ -7,8 +7,8 @@
 import { SeededRandom } from "../../raft/testing/mod.ts";
 import { type NodeSettings, toArguments } from "../../shell/process/node_settings.ts";
 import { Load, type LoadReport } from "./load.ts";
-import { NodeProcesses, type NodeProcessesOptions } from "../e2e/node_processes.ts";
-import { until } from "../e2e/until.ts";
+import { NodeProcesses, type NodeProcessesOptions } from "../support/process_cluster.ts";
+import { until } from "../support/until.ts";
 
 /** What a campaign is to do. */
 export interface CrashCampaign {

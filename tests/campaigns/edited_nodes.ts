@@ -9,8 +9,8 @@
  * @module
  */
 import { connect } from "../../raft/mod.ts";
-import { freePorts } from "../e2e/free_ports.ts";
-import { until } from "../e2e/until.ts";
+import { freePorts } from "../support/free_ports.ts";
+import { until } from "../support/until.ts";
 
 interface Calls {
   readonly call: { add(argument: { readonly caller: string; readonly number: number }): Promise<number> };
@@ -101,23 +101,23 @@ async function callAll(caller: string): Promise<number> {
 
 try {
   for (const id of ids) start(id, "old", 0);
-  await until("a node serves", async () => (await statusOf("n1")).role !== undefined, 60_000);
+  await until("a node serves", async () => (await statusOf("n1")).role !== undefined);
   const callers = Array.from({ length: 16 }, (_, at) =>
     callAll(`c${at}`).catch((error) => {
       problems.push(`c${at}: ${error}`);
       return 0;
     }));
-  await until("the first calls are answered", () => latencies.length > 1000, 60_000);
+  await until("the first calls are answered", () => latencies.length > 1000);
   // The third step goes back to the old release.
   for (const [id, release] of [["n1", "now"], ["n2", "now"], ["n1", "old"], ["n1", "now"], ["n3", "now"]] as const) {
     await stop(id, "SIGTERM");
     start(id, release, 0);
     const before = latencies.length;
-    await until(`${id} runs ${release}`, async () => (await statusOf(id)).role !== undefined, 60_000);
-    await until("calls go on", () => latencies.length > before + 500, 60_000);
+    await until(`${id} runs ${release}`, async () => (await statusOf(id)).role !== undefined);
+    await until("calls go on", () => latencies.length > before + 500);
   }
   const upgradedCalls = latencies.length;
-  await until("version 4 is used", async () => (await statusOf("n1")).clusterVersion === 4, 60_000);
+  await until("version 4 is used", async () => (await statusOf("n1")).clusterVersion === 4);
   await sleep(2000);
   let kills = 0;
   for (const endMs = Date.now() + 1000 * Number(seconds); Date.now() < endMs; await sleep(2000)) {
@@ -132,7 +132,7 @@ try {
   await until("all nodes answer", async () => {
     const states = await Promise.all(ids.map((id) => ask(id, "/").catch(() => "")));
     return !states.includes("");
-  }, 60_000);
+  });
   const states = await Promise.all(ids.map((id) => ask(id, "/")));
   if (new Set(states).size > 1) problems.push("the replicas differ");
   const { callers: counted, versions } = JSON.parse(states[0] ?? "{}");

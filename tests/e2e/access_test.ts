@@ -2,9 +2,9 @@
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { Clerk, ClerkError, realPlatform, TokensClient } from "../../mod.ts";
 import { runProgram } from "../../shell/program.ts";
-import { TestCertificates } from "../raft/ports/certificates.ts";
+import { TestCertificates } from "../support/certificates.ts";
 import { RecordedOutput } from "../shell/fakes.ts";
-import { NodeProcesses } from "./node_processes.ts";
+import { NodeProcesses } from "../support/process_cluster.ts";
 
 const certificates = await TestCertificates.make();
 const tls = certificates.of("client");

@@ -4,8 +4,8 @@
  * @module
  */
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { freePorts } from "./free_ports.ts";
-import { until } from "./until.ts";
+import { freePorts } from "../support/free_ports.ts";
+import { until } from "../support/until.ts";
 
 const examples = new URL("../../examples/", import.meta.url);
 

@@ -6,8 +6,8 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import { replicate } from "../../mod.ts";
 import { openBackup, restoreBackup, saveBackup } from "../../raft/mod.ts";
-import { freePorts } from "./free_ports.ts";
-import { Machines } from "./machines.ts";
+import { freePorts } from "../support/free_ports.ts";
+import { Machines } from "../support/machines.ts";
 
 Deno.test("backups: a moment of a working cluster becomes a new cluster of three", async () => {
   await using machines = await Machines.make("n1", "n2", "n3");

@@ -1,7 +1,7 @@
 /** The single file that `deno task bundle` makes: it starts nodes and runs jobs, too, with nothing beside it. */
 import { assertEquals } from "@std/assert";
 import manifest from "../../deno.json" with { type: "json" };
-import { freePorts } from "./free_ports.ts";
+import { freePorts } from "../support/free_ports.ts";
 
 Deno.test("deno task bundle: one file that starts a cluster and talks to it, and runs a job", async () => {
   const directory = await Deno.makeTempDir({ prefix: "balsa-bundle " });

@@ -6,9 +6,9 @@
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { Door, environment } from "../kv/connect/gateway.ts";
 import { countSums } from "../kv/connect/sums.ts";
-import { freePorts } from "./free_ports.ts";
-import { Machines } from "./machines.ts";
-import { until } from "./until.ts";
+import { freePorts } from "../support/free_ports.ts";
+import { Machines } from "../support/machines.ts";
+import { until } from "../support/until.ts";
 
 const guide = await Deno.readTextFile(new URL("../../docs/deno_kv.md", import.meta.url));
 const program = guide.split("```ts\n")[1]?.split("```")[0] ?? "";

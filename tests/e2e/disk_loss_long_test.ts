@@ -5,8 +5,8 @@
  */
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import type { KvStatus } from "../../mod.ts";
-import { NodeProcesses } from "./node_processes.ts";
-import { until } from "./until.ts";
+import { NodeProcesses } from "../support/process_cluster.ts";
+import { until } from "../support/until.ts";
 
 async function names(directory: string): Promise<string[]> {
   const found: string[] = [];

@@ -5,7 +5,7 @@
  */
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { nodeCommandLine, toArguments } from "../../shell/process/node_settings.ts";
-import { NodeProcesses } from "./node_processes.ts";
+import { NodeProcesses } from "../support/process_cluster.ts";
 
 Deno.test("a process whose state differs ends within 1,000 entries with a line that says so; the others go on", async () => {
   const script = new URL("./diverging_node.ts", import.meta.url).href;

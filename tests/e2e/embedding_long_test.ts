@@ -5,9 +5,9 @@
  */
 import { assert, assertEquals } from "@std/assert";
 import { MembersClient, realPlatform } from "../../mod.ts";
-import { freePorts } from "./free_ports.ts";
+import { freePorts } from "../support/free_ports.ts";
 import { serveSources } from "./serve_sources.ts";
-import { until } from "./until.ts";
+import { until } from "../support/until.ts";
 
 const guide = await Deno.readTextFile(new URL("../../docs/embedding.md", import.meta.url));
 const program = guide.split("```ts\n")[1]?.split("```")[0] ?? "";

@@ -1,7 +1,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { Clerk } from "../../mod.ts";
-import { NodeProcesses } from "./node_processes.ts";
-import { until } from "./until.ts";
+import { NodeProcesses } from "../support/process_cluster.ts";
+import { until } from "../support/until.ts";
 
 const clerkCount = 8;
 const appendsPerClerk = 250;

@@ -2,8 +2,8 @@
 import { assert, assertEquals } from "@std/assert";
 import { ClerkError } from "../../mod.ts";
 import { nodeCommandLine } from "../../shell/process/node_settings.ts";
-import { NodeProcesses } from "./node_processes.ts";
-import { until } from "./until.ts";
+import { NodeProcesses } from "../support/process_cluster.ts";
+import { until } from "../support/until.ts";
 
 Deno.test("a heap of 64 MB and endless puts: writes are refused, deletes make room, no node falls", async () => {
   await using nodes = await NodeProcesses.start({

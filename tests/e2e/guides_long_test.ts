@@ -11,7 +11,7 @@
  * @module
  */
 import { assert, assertEquals } from "@std/assert";
-import { freePorts } from "./free_ports.ts";
+import { freePorts } from "../support/free_ports.ts";
 
 const root = new URL("../../", import.meta.url).pathname;
 

@@ -6,7 +6,7 @@
  */
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { buildRelease } from "../../tools/release.ts";
-import { freePorts } from "./free_ports.ts";
+import { freePorts } from "../support/free_ports.ts";
 import { serveJsr } from "./jsr.ts";
 
 const root = new URL("../../", import.meta.url);

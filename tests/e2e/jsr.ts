@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { freePorts } from "./free_ports.ts";
+import { freePorts } from "../support/free_ports.ts";
 
 const root = new URL("../../", import.meta.url);
 

@@ -1,8 +1,8 @@
 /** What runs under `balsa lock` has ended when the next holder begins, however balsa or its program are ended. On real processes. */
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { Lock } from "../../mod.ts";
-import { balsa, Machines } from "./machines.ts";
-import { until } from "./until.ts";
+import { balsa, Machines } from "../support/machines.ts";
+import { until } from "../support/until.ts";
 
 /** Long enough for a signal to arrive before it ends. */
 const leaseMs = 4_000;

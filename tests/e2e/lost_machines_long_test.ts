@@ -6,7 +6,7 @@
  * @module
  */
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
-import { Machines } from "./machines.ts";
+import { Machines } from "../support/machines.ts";
 
 Deno.test("O2, O9: two of three machines are lost, and empty ones start beside the last copy of the data", async () => {
   await using machines = await Machines.make("n1", "n2", "n3", "n4", "n5");

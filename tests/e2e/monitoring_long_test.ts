@@ -4,10 +4,10 @@
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import type { ClusterStatus } from "../../raft/service/status.ts";
 import { anonymousHello, encodeHello } from "../../raft/wire/hello.ts";
-import { freePorts } from "./free_ports.ts";
-import { Machines } from "./machines.ts";
-import { until } from "./until.ts";
-import { TestCertificates } from "../raft/ports/certificates.ts";
+import { freePorts } from "../support/free_ports.ts";
+import { Machines } from "../support/machines.ts";
+import { until } from "../support/until.ts";
+import { TestCertificates } from "../support/certificates.ts";
 import { BrowserPage } from "../runtimes/browser_page.ts";
 import { skipsChromium } from "../runtimes/chromium.ts";
 
@@ -36,7 +36,7 @@ async function untilReady(https: readonly string[]): Promise<void> {
   await until("all nodes to be ready", async () => {
     const answers = await Promise.all(https.map((http) => ask(http, "/readyz")));
     return answers.every(({ status }) => status === 200);
-  }, 30_000);
+  }, { timeoutMs: 30_000 });
 }
 
 Deno.test("watched: ready is a node with a leader; the check fails when a member is down", async () => {
@@ -53,7 +53,7 @@ Deno.test("watched: ready is a node with a leader; the check fails when a member
   assertStringIncludes(one.err, "n3 at ");
 
   await machines.end("SIGKILL", "n2");
-  await until("n1 to miss its leader", async () => (await ask(first, "/readyz")).status === 503, 10_000);
+  await until("n1 to miss its leader", async () => (await ask(first, "/readyz")).status === 503, { timeoutMs: 10_000 });
   assertStringIncludes((await ask(first, "/readyz")).text, "knows no leader");
   assertEquals([(await ask(first, "/livez")).status, (await ask(second, "/livez")).status], [200, 0]);
   assertMatch((await ask(first, "/metrics")).text, /^balsa_has_leader 0$/m);
@@ -145,7 +145,7 @@ Deno.test({
       await until("Prometheus to read all nodes", async () => {
         const found = await answer("query?query=sum(balsa_ready)");
         return found?.result[0]?.value[1] === "3";
-      }, 30_000);
+      }, { timeoutMs: 30_000 });
       assertEquals((await answer("alerts")).alerts, []);
       await machines.end("SIGKILL", "n2");
       let firing: string[] = [];
@@ -154,7 +154,7 @@ Deno.test({
         firing = alerts.filter(({ state }) => state === "firing")
           .map(({ labels }) => `${labels.alertname} ${labels.instance}`);
         return firing.includes(`BalsaNodeDown ${https[1]}`);
-      }, 30_000);
+      }, { timeoutMs: 30_000 });
     } finally {
       prometheus.kill();
       await prometheus.status;
@@ -219,7 +219,7 @@ Deno.test("watched: OpenTelemetry gets the metrics, and the log with its levels"
     const isWarned = lines.some((line) => /^WARN .* connectionRefused: /.test(line));
     const isInformed = lines.some((line) => /^INFO .* leaderChanged: /.test(line));
     return isWarned && isInformed && metrics.has("balsa_ready") && metrics.has("balsa_command_duration_seconds");
-  }, 20_000).catch((error) => {
+  }, { timeoutMs: 20_000 }).catch((error) => {
     throw new Error(`${error.message}; found ${[...metrics].join()} and ${lines.join("")}`);
   });
 });

@@ -5,9 +5,9 @@
  */
 import { assertEquals } from "@std/assert";
 import { SeededRandom } from "../../raft/testing/mod.ts";
-import { freePorts } from "./free_ports.ts";
-import { Machines } from "./machines.ts";
-import { until } from "./until.ts";
+import { freePorts } from "../support/free_ports.ts";
+import { Machines } from "../support/machines.ts";
+import { until } from "../support/until.ts";
 
 Deno.test("O12: all addresses change at once, and then one machine is replaced under its name at another address", async () => {
   await using machines = await Machines.make("n1", "n2", "n3");
@@ -58,7 +58,7 @@ Deno.test("O17: kill -9 while a cluster is founded, and while members are added,
     await until(`member ${change.join(" ")}`, async () => {
       const { code, err } = await machines.balsa("member", ...change, ...machines.servers(...names));
       return code === 0 || isDone.test(err);
-    }, 30_000);
+    }, { timeoutMs: 30_000 });
   };
   const add = again(["add", "n4", machines.addresses.n4 ?? ""], /n4 is already a member/);
   await pause(600);

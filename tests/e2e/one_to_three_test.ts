@@ -6,8 +6,8 @@
  */
 import { assertEquals, assertMatch } from "@std/assert";
 import { MembersClient } from "../../mod.ts";
-import { freePorts } from "./free_ports.ts";
-import { until } from "./until.ts";
+import { freePorts } from "../support/free_ports.ts";
+import { until } from "../support/until.ts";
 
 const program = (peers: Record<string, string>): string => `
   import { replicate } from "${new URL("../../mod.ts", import.meta.url)}";

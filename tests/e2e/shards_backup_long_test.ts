@@ -6,9 +6,9 @@
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { ClerkError, ShardClerk, ShardController, shardOf } from "../../kv/mod.ts";
 import { type NodeChild, startNode } from "../../shell/process/local_cluster.ts";
-import { freePorts } from "./free_ports.ts";
-import { balsa } from "./machines.ts";
-import { until } from "./until.ts";
+import { freePorts } from "../support/free_ports.ts";
+import { balsa } from "../support/machines.ts";
+import { until } from "../support/until.ts";
 
 const decoder = new TextDecoder();
 
@@ -123,7 +123,7 @@ Deno.test("shards: what has moved away leaves the disks of all servers of its ol
     for (const server of [1, 2, 3]) {
       await until("the older snapshot is small, too", async () => {
         return await snapshotBytesIn(`${directory}/store/g1-${server}`) < 2 * old + cap;
-      }, 10_000);
+      }, { timeoutMs: 10_000 });
     }
   } finally {
     await Deno.remove(directory, { recursive: true });

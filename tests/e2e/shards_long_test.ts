@@ -1,7 +1,7 @@
 /** `balsa shards start` as a user runs it, and the commands that change who has which shards meanwhile. */
 import { assertEquals, assertMatch } from "@std/assert";
 import { LocalShards } from "../../shell/process/local_cluster.ts";
-import { freePorts } from "./free_ports.ts";
+import { freePorts } from "../support/free_ports.ts";
 
 const decoder = new TextDecoder();
 

@@ -2,8 +2,8 @@
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { ShardClerk, ShardController, shardOf } from "../../kv/mod.ts";
 import { LocalShards, type NodeChild, startNode } from "../../shell/process/local_cluster.ts";
-import { freePorts } from "./free_ports.ts";
-import { until } from "./until.ts";
+import { freePorts } from "../support/free_ports.ts";
+import { until } from "../support/until.ts";
 
 const shardCount = 64;
 

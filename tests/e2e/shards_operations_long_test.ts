@@ -1,9 +1,9 @@
 /** The bad days of a sharded store, with the commands of its guide: every key stays where it can be read, or the operator is told. */
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { ShardClerk, type ShardConfiguration } from "../../kv/mod.ts";
-import { freePorts } from "./free_ports.ts";
-import { type CommandOutcome, Machines } from "./machines.ts";
-import { until } from "./until.ts";
+import { freePorts } from "../support/free_ports.ts";
+import { type CommandOutcome, Machines } from "../support/machines.ts";
+import { until } from "../support/until.ts";
 
 const keys = Array.from({ length: 60 }, (_, at) => `key ${at}`);
 

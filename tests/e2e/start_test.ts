@@ -5,8 +5,8 @@
  */
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { nodeCommandLine } from "../../shell/process/node_settings.ts";
-import { freePorts } from "./free_ports.ts";
-import { NodeProcesses } from "./node_processes.ts";
+import { freePorts } from "../support/free_ports.ts";
+import { NodeProcesses } from "../support/process_cluster.ts";
 
 const root = new URL("../../", import.meta.url);
 

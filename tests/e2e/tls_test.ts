@@ -1,10 +1,10 @@
 /** A cluster of processes that speaks TLS, and what those who have no certificate can do to it. */
 import { assertEquals } from "@std/assert";
 import { Clerk } from "../../mod.ts";
-import { TestCertificates } from "../raft/ports/certificates.ts";
-import { freePorts } from "./free_ports.ts";
+import { TestCertificates } from "../support/certificates.ts";
+import { freePorts } from "../support/free_ports.ts";
 import { longTimeoutCommandLine } from "./long_timeout_node.ts";
-import { NodeProcesses } from "./node_processes.ts";
+import { NodeProcesses } from "../support/process_cluster.ts";
 
 const certificates = await TestCertificates.make();
 

@@ -1,7 +1,7 @@
 /** Nodes of two clusters at the addresses that clients have: after a recovery, a restore, or a lost disk. On real processes. */
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
-import { Machines } from "./machines.ts";
-import { until } from "./until.ts";
+import { Machines } from "../support/machines.ts";
+import { until } from "../support/until.ts";
 
 const names = ["n1", "n2", "n3"];
 
@@ -69,7 +69,7 @@ Deno.test("two clusters: a node recovered by mistake waits while the others live
   await until(
     "one of both to lead",
     () => ["n1", "n2"].some((name) => machines.log(name).includes("leads term")),
-    20_000,
+    { timeoutMs: 20_000 },
   );
   const waiting = machines.log("n1").includes("leads term") ? "n2" : "n1";
   await machines.says(waiting, /waits: cluster \w+, which has the same origin and takes precedence/);
@@ -101,7 +101,9 @@ Deno.test("two clusters: a node that was alone once and has lost its disk founds
     await machines.done("member", "add", name, machines.addresses[name] ?? "", ...machines.servers("n1"));
   }
   await machines.lose("n1");
-  await until("another leader", () => ["n2", "n3"].some((name) => machines.log(name).includes("leads term")), 20_000);
+  await until("another leader", () => ["n2", "n3"].some((name) => machines.log(name).includes("leads term")), {
+    timeoutMs: 20_000,
+  });
   machines.start("n1", alone);
   await machines.says("n1", /start it with: --join \S+/);
   const contact = /--join (\S+)/.exec(machines.log("n1"))?.[1] ?? "";

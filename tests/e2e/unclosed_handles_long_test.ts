@@ -1,9 +1,9 @@
 /** Programs that close nothing: they end by themselves, but not while they wait for something. */
 import { assert, assertEquals } from "@std/assert";
 import { Clerk, KvServer, replicate } from "../../mod.ts";
-import { TestCertificates } from "../raft/ports/certificates.ts";
+import { TestCertificates } from "../support/certificates.ts";
 import type { Commands, Counter } from "../runtimes/unclosed_handles.ts";
-import { freePorts } from "./free_ports.ts";
+import { freePorts } from "../support/free_ports.ts";
 
 const certificates = await TestCertificates.make();
 const program = new URL("../runtimes/unclosed_handles.ts", import.meta.url).pathname;

@@ -7,8 +7,8 @@
 import { assert, assertEquals } from "@std/assert";
 import { Clerk, type KvStatus } from "../../mod.ts";
 import { firstVersion } from "../../raft/core/version.ts";
-import { freePorts } from "./free_ports.ts";
-import { until } from "./until.ts";
+import { freePorts } from "../support/free_ports.ts";
+import { until } from "../support/until.ts";
 
 /** Clerks in each client process. */
 const clerks = 4;
@@ -185,7 +185,7 @@ Deno.test("a store of the first release is upgraded under load, with one step ba
     const ids = Object.keys(nodes.peers);
     const servers = Object.values(nodes.peers);
     for (const id of ids) nodes.start(id, "first");
-    await until("a leader", async () => (await nodes.status("n1"))?.leader != null, 30_000);
+    await until("a leader", async () => (await nodes.status("n1"))?.leader != null, { timeoutMs: 30_000 });
 
     await using first = new ClientProcess(`${directory}/first_clients.ts`, "first", servers);
     await using later = new ClientProcess(`${directory}/now_clients.ts`, "now", servers);
@@ -194,7 +194,7 @@ Deno.test("a store of the first release is upgraded under load, with one step ba
       await until("calls to go on", () => {
         for (const { progress: { problem } } of [first, later]) assertEquals(problem, undefined);
         return [first, later].every(({ progress }, at) => progress.calls > (before[at] ?? 0) + 200);
-      }, 30_000);
+      }, { timeoutMs: 30_000 });
     };
     await goOn();
     const steps = [["n1", "now"], ["n2", "now"], ["n1", "first"], ["n3", "now"], ["n1", "now"]] as const;
@@ -204,7 +204,7 @@ Deno.test("a store of the first release is upgraded under load, with one step ba
       await until(`${id} to have caught up`, async () => {
         const status = await nodes.status(id);
         return status !== null && status.leader !== null && status.lastApplied > 0 && status.waiting === "";
-      }, 30_000);
+      }, { timeoutMs: 30_000 });
       await goOn();
     }
 

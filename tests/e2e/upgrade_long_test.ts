@@ -5,8 +5,8 @@ import { keepVersionsSince } from "../../kv/limits.ts";
 import { currentVersion } from "../../raft/core/version.ts";
 import { nodeCommandLine } from "../../shell/process/node_settings.ts";
 import { NextRelease, OtherRelease } from "./next_release.ts";
-import { NodeProcesses } from "./node_processes.ts";
-import { until } from "./until.ts";
+import { NodeProcesses } from "../support/process_cluster.ts";
+import { until } from "../support/until.ts";
 
 const clients = 4;
 /** No call takes longer, in milliseconds: a leader that is told to stop hands over. */

@@ -1,8 +1,8 @@
 /** What is about to end, and what is incomplete, is announced; and telling of it ends nothing. On real processes. */
 import { assertEquals, assertMatch } from "@std/assert";
 import { Child } from "../../shell/process/child.ts";
-import { freePorts } from "./free_ports.ts";
-import { balsa, Machines } from "./machines.ts";
+import { freePorts } from "../support/free_ports.ts";
+import { balsa, Machines } from "../support/machines.ts";
 
 Deno.test("announced: a certificate that expires soon, in the log, in status and as a metric", async () => {
   await using machines = await Machines.make("n1");

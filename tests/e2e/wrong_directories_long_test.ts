@@ -4,7 +4,7 @@
  * @module
  */
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
-import { Machines } from "./machines.ts";
+import { Machines } from "../support/machines.ts";
 
 Deno.test("O1, O5: a flag, and then a directory, belong to another cluster's node of the same name", async () => {
   await using machines = await Machines.make("n1", "n2", "n3");

@@ -17,7 +17,7 @@ import type { ServiceRequest } from "../../raft/service/protocol.ts";
 import { itemReply, type Refusal, refusalToCbor } from "../../raft/service/replies.ts";
 import { answerRequest, type Served } from "../../raft/service/server/requests.ts";
 import { Sessions } from "../../raft/service/server/sessions.ts";
-import { ManualClock } from "../manual_clock.ts";
+import { ManualClock } from "../support/manual_clock.ts";
 import { WireListener } from "../../raft/wire/listener.ts";
 import type { BodyWriter } from "../../raft/wire/rpc.ts";
 import { RpcServer } from "../../raft/wire/rpc_server.ts";

@@ -4,8 +4,8 @@
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { CoordinatorClient, CoordinatorServer, jobFromModule } from "../../mapreduce/mod.ts";
 import * as wordCount from "../../mapreduce/samples/word_count.ts";
-import { freePorts } from "../e2e/free_ports.ts";
-import { until } from "../e2e/until.ts";
+import { freePorts } from "../support/free_ports.ts";
+import { until } from "../support/until.ts";
 import { mapreduce } from "./command.ts";
 import { JobDirectory, sequentialLines } from "./job_runs.ts";
 

@@ -3,8 +3,9 @@
  */
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { eachLine } from "../../raft/encoding/text.ts";
-import { processesWith, until } from "../e2e/until.ts";
+import { until } from "../support/until.ts";
 import { JobDirectory } from "./job_runs.ts";
+import { processesWith } from "../support/processes.ts";
 
 const main = new URL("../../shell/main.ts", import.meta.url).href;
 const root = new URL("../../", import.meta.url);

@@ -5,6 +5,7 @@
  */
 import { type Job, runSequential } from "../../mapreduce/mod.ts";
 import { LocalJob, type LocalJobOptions } from "../../shell/mapreduce/local_job.ts";
+import { seededRandom } from "../support/seeded_random.ts";
 
 /** Returns the URL of a module next to the tests, or of a sample. */
 export function moduleOf(path: string): string {
@@ -103,11 +104,10 @@ function linesOf(text: string): string[] {
 
 /** Words of a small language, some much more frequent than others, with lines and punctuation. */
 function textOf(seed: number, words: number): string {
-  let state = seed + 1;
+  const random = seededRandom(seed);
   const parts: string[] = [];
   for (let index = 0; index < words; index++) {
-    state = (Math.imul(state, 1_103_515_245) + 12_345) & 0x7fffffff;
-    const rank = Math.floor(2000 * (state / 0x7fffffff) ** 4);
+    const rank = Math.floor(2000 * random() ** 4);
     parts.push(`${wordOf(rank)}${index % 11 === 10 ? ".\n" : " "}`);
   }
   return parts.join("");

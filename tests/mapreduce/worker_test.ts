@@ -10,7 +10,7 @@ import { type Clock, realClock } from "../../raft/mod.ts";
 import { realPlatform } from "../../raft/embed/open.ts";
 import { CallError } from "../../raft/service/client/call_error.ts";
 import { ServiceClient } from "../../raft/service/client/client.ts";
-import { freePorts } from "../e2e/free_ports.ts";
+import { freePorts } from "../support/free_ports.ts";
 import { countingJob, counts, Site } from "./site.ts";
 
 Deno.test("worker: one worker does a whole job", async () => {

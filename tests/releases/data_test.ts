@@ -16,7 +16,7 @@ import {
 } from "../../mod.ts";
 import { ConnectDoor, entriesOfShards, openShardsBackup } from "../../kv/mod.ts";
 import { adoptDataDirectory, type Listener, type Network, openBackup, restoreBackup } from "../../raft/mod.ts";
-import { until } from "../e2e/until.ts";
+import { until } from "../support/until.ts";
 import { program } from "./program.ts";
 import { releases } from "./releases.ts";
 

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { until } from "../e2e/until.ts";
+import { until } from "../support/until.ts";
 import { chromium, flags, removeProfile } from "./chromium.ts";
 
 /** The fields that are read of a reply or an event of the protocol. */

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { until } from "../e2e/until.ts";
+import { until } from "../support/until.ts";
 
 /** From Debian's package or another one on the PATH, or where this setting says. */
 export const chromium: string = Deno.env.get("CHROMIUM") ?? "chromium";

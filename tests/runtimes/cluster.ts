@@ -10,10 +10,10 @@ import { ConnectClient } from "../../kv/connect/http.ts";
 import { Clerk, KvServer, type NodeEvent, realPlatform, TokensClient } from "../../mod.ts";
 import { isDenoBefore } from "../../raft/ports/real_network.ts";
 import { TlsNetwork } from "../../raft/ports/tls_network.ts";
-import { until } from "../e2e/until.ts";
+import { until } from "../support/until.ts";
 import { bytesOf, mutation, write } from "../kv/connect/store.ts";
 import { networkContract } from "../raft/ports/network_contract.ts";
-import { until as untilNow } from "../raft/wire/until.ts";
+import { until as untilNow } from "../support/until.ts";
 
 const [, , directory = "", ...ports] = process.argv;
 const files = { cert: `${directory}/node.crt`, key: `${directory}/node.key`, ca: `${directory}/ca.crt` };

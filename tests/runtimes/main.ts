@@ -14,14 +14,14 @@ import { Clerk, KvServer, replicate } from "../../mod.ts";
 import { oldestDeno } from "../../raft/embed/open.ts";
 import { RealFileSystem } from "../../raft/ports/real_file_system.ts";
 import { runCrashCampaign } from "../campaigns/crash_campaign.ts";
-import { freePorts } from "../e2e/free_ports.ts";
-import { until } from "../e2e/until.ts";
+import { freePorts } from "../support/free_ports.ts";
+import { until } from "../support/until.ts";
 import { chromium, runInChromium } from "./chromium.ts";
 import type { Commands, Counter } from "./unclosed_handles.ts";
 import { traceHashes } from "./seeds.ts";
 import { buildPackage } from "../../tools/npm.ts";
 import { forBrowser, forNode, oldest, root } from "../../tools/targets.ts";
-import { TestCertificates } from "../raft/ports/certificates.ts";
+import { TestCertificates } from "../support/certificates.ts";
 
 /** What runs JavaScript. */
 interface Runtime {

@@ -13,8 +13,8 @@
  */
 import { Buffer } from "node:buffer";
 import { type ClientHttp2Session, connect } from "node:http2";
-import { freePorts } from "../../e2e/free_ports.ts";
-import { until } from "../../e2e/until.ts";
+import { freePorts } from "../../support/free_ports.ts";
+import { until } from "../../support/until.ts";
 import { fail, value } from "../load.ts";
 import type { Operation } from "../measure.ts";
 import { PeerProcesses } from "./processes.ts";

@@ -14,8 +14,8 @@
  *
  * @module
  */
-import { freePorts } from "../../e2e/free_ports.ts";
-import { until } from "../../e2e/until.ts";
+import { freePorts } from "../../support/free_ports.ts";
+import { until } from "../../support/until.ts";
 import { value } from "../load.ts";
 import type { Measurement } from "../measure.ts";
 import { outputOf, PeerProcesses } from "./processes.ts";

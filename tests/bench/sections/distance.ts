@@ -7,7 +7,7 @@ import { Clerk, KvServer } from "../../../kv/mod.ts";
 import type { Findings } from "../report.ts";
 import type { Sizes } from "../sizes.ts";
 import { type LineProfile, SlowLine } from "../slow_link.ts";
-import { freePorts } from "../../e2e/free_ports.ts";
+import { freePorts } from "../../support/free_ports.ts";
 
 const names = ["n1", "n2", "n3"] as const;
 

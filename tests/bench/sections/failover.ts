@@ -10,8 +10,8 @@ import { nodeCommandLine } from "../../../shell/process/node_settings.ts";
 import { fail, value } from "../load.ts";
 import type { Findings } from "../report.ts";
 import type { Sizes } from "../sizes.ts";
-import { NodeProcesses } from "../../e2e/node_processes.ts";
-import { until } from "../../e2e/until.ts";
+import { NodeProcesses } from "../../support/process_cluster.ts";
+import { until } from "../../support/until.ts";
 import { RealLink, type RealNetwork } from "../../lab/harness/real_link.ts";
 
 /** Puts under way at a time. */

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { freePorts } from "../../e2e/free_ports.ts";
+import { freePorts } from "../../support/free_ports.ts";
 import { untilListening } from "../bare_client.ts";
 import { cpuMsOf, LoadedCluster } from "../load.ts";
 import { PeerProcesses } from "../peers/processes.ts";

@@ -10,7 +10,7 @@ import { measure, type Operation } from "../measure.ts";
 import type { ProbeStatistics } from "../probe.ts";
 import type { Findings } from "../report.ts";
 import type { Sizes } from "../sizes.ts";
-import { until } from "../../e2e/until.ts";
+import { until } from "../../support/until.ts";
 
 async function aFollower({ nodes }: LoadedCluster): Promise<string> {
   const leader = await nodes.leader();

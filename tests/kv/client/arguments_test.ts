@@ -1,7 +1,7 @@
 /** Invalid arguments: the call fails at once, with a helpful message, and later calls still work. */
 import { assert, assertEquals, assertMatch, assertThrows } from "@std/assert";
 import { Barrier, Clerk, ClerkError, Election, Lock, ShardClerk } from "../../../kv/mod.ts";
-import { settle } from "../../manual_clock.ts";
+import { settle } from "../../support/manual_clock.ts";
 import { FakeCluster } from "../fake_cluster.ts";
 
 /** A value of any type, as it comes from `request.json()`. */

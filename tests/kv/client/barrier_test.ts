@@ -4,7 +4,7 @@ import type { Clerk } from "../../../kv/client/clerk.ts";
 import { ClerkError } from "../../../kv/client/errors.ts";
 import { assertCode } from "../assert_code.ts";
 import { FakeCluster } from "../fake_cluster.ts";
-import { seededRandom } from "../seeded_random.ts";
+import { seededRandom } from "../../support/seeded_random.ts";
 
 /** A cluster, and Clerks whose randomness differs. */
 async function withClerks(

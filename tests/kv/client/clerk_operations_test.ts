@@ -2,7 +2,7 @@ import { assert, assertEquals } from "@std/assert";
 import type { Clerk } from "../../../kv/client/clerk.ts";
 import { assertCode } from "../assert_code.ts";
 import { type Action, FakeCluster } from "../fake_cluster.ts";
-import { seededRandom } from "../seeded_random.ts";
+import { seededRandom } from "../../support/seeded_random.ts";
 
 async function withClerk(body: (cluster: FakeCluster, clerk: Clerk) => Promise<void>): Promise<void> {
   await using cluster = await FakeCluster.start(1);

@@ -4,7 +4,7 @@ import { ClerkError } from "../../../kv/client/errors.ts";
 import { KvMachine } from "../../../kv/machine/machine.ts";
 import { LeaseExpirer } from "../../../kv/server/leader_tasks.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
-import { ManualClock, settle } from "../../manual_clock.ts";
+import { ManualClock, settle } from "../../support/manual_clock.ts";
 import { FakeCluster } from "../fake_cluster.ts";
 import { SimulatedCluster } from "../../raft/testing/cluster_scenario.ts";
 

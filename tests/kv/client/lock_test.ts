@@ -3,10 +3,10 @@ import { ClerkError } from "../../../kv/client/errors.ts";
 import { Lock } from "../../../kv/client/lock.ts";
 import type { Operation } from "../../../kv/operations/mod.ts";
 import { checkLinearizability, HistoryRecorder, lockModel, specificationOf } from "../../../raft/testing/mod.ts";
-import { settle } from "../../manual_clock.ts";
+import { settle } from "../../support/manual_clock.ts";
 import { assertCode } from "../assert_code.ts";
 import { type Action, FakeCluster, operationsIn, type Seen, withClerks } from "../fake_cluster.ts";
-import { seededRandom } from "../seeded_random.ts";
+import { seededRandom } from "../../support/seeded_random.ts";
 
 Deno.test("Lock: one holder at a time, `await using` releases, and tokens grow", async () => {
   await withClerks(async (cluster, first, second) => {

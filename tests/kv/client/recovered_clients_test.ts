@@ -2,7 +2,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { Clerk, KvServer } from "../../../kv/mod.ts";
 import { recoverDataDirectory } from "../../../raft/mod.ts";
-import { freePorts } from "../../e2e/free_ports.ts";
+import { freePorts } from "../../support/free_ports.ts";
 
 Deno.test("recovery: what was lost gave out sessions, tokens and leases, and no new client gets them again", async () => {
   const parent = await Deno.makeTempDir({ prefix: "balsa-recovered-" });

@@ -4,7 +4,7 @@ import { Clerk, KvServer, type Value, type WatchEvent } from "../../../kv/mod.ts
 import { type Clock, realClock, realPlatform, type Timer } from "../../../raft/mod.ts";
 import { courseUnreliable, Simulation } from "../../../raft/testing/mod.ts";
 import { SimulatedCluster } from "../../raft/testing/cluster_scenario.ts";
-import { freeAddress } from "../../e2e/free_ports.ts";
+import { freeAddress } from "../../support/free_ports.ts";
 
 /** A copy of the watched keys that checks the order of the events. */
 class Follower {

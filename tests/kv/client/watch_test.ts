@@ -3,7 +3,7 @@ import { ClerkError, CompactedError } from "../../../kv/client/errors.ts";
 import type { Watch, WatchEvent } from "../../../kv/client/watch.ts";
 import { maxPageBytes } from "../../../kv/limits.ts";
 import { type Action, FakeCluster } from "../fake_cluster.ts";
-import { seededRandom } from "../seeded_random.ts";
+import { seededRandom } from "../../support/seeded_random.ts";
 
 /** The next events, as short texts. */
 async function take(watch: Watch, count: number): Promise<string[]> {

@@ -5,10 +5,10 @@
  */
 import { assertEquals } from "@std/assert";
 import { nodeCommandLine } from "../../../shell/process/node_settings.ts";
-import { freePorts } from "../../e2e/free_ports.ts";
-import { balsa } from "../../e2e/machines.ts";
-import { NodeProcesses } from "../../e2e/node_processes.ts";
-import { until } from "../../e2e/until.ts";
+import { freePorts } from "../../support/free_ports.ts";
+import { balsa } from "../../support/machines.ts";
+import { NodeProcesses } from "../../support/process_cluster.ts";
+import { until } from "../../support/until.ts";
 
 const root = new URL("../../../", import.meta.url);
 const nodeProcess = new URL("../../../shell/node_process.ts", import.meta.url).href;

@@ -4,9 +4,9 @@ import type { ClerkOptions, PutIfVersionResult } from "../../../kv/client/option
 import { ClerkError } from "../../../kv/client/errors.ts";
 import { maxKeyBytes } from "../../../kv/limits.ts";
 import { checkLinearizability, HistoryRecorder, versionedSpecification } from "../../../raft/testing/mod.ts";
-import { settle } from "../../manual_clock.ts";
+import { settle } from "../../support/manual_clock.ts";
 import { type Action, FakeCluster } from "../fake_cluster.ts";
-import { seededRandom } from "../seeded_random.ts";
+import { seededRandom } from "../../support/seeded_random.ts";
 
 async function withClerk(
   options: ClerkOptions,

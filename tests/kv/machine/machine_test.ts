@@ -12,7 +12,7 @@ import type { CborValue } from "../../../raft/encoding/cbor.ts";
 import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
 import { ShapeError } from "../../../raft/encoding/fields.ts";
 import { endFrame, frameOf } from "../../../raft/encoding/snapshot_frames.ts";
-import { seededRandom } from "../seeded_random.ts";
+import { seededRandom } from "../../support/seeded_random.ts";
 import { joined, restore, restored, snapshotOf } from "../snapshots.ts";
 import { bytesOf, itemFrom } from "../../raft/encoding/random_items.ts";
 

@@ -4,8 +4,8 @@ import { mergedSizes, type PrefixSize, type RangeAnswer } from "../../../kv/oper
 import type { RangeQuery } from "../../../kv/operations/queries.ts";
 import { KvMachine } from "../../../kv/machine/machine.ts";
 import { endOfPrefix, type Value } from "../../../kv/values.ts";
-import { setThresholds } from "../../simulation/thresholds.ts";
-import { seededRandom } from "../seeded_random.ts";
+import { setThresholds } from "../../support/thresholds.ts";
+import { seededRandom } from "../../support/seeded_random.ts";
 
 const everything: RangeQuery = {
   ...{ kind: "range", prefix: "", from: "", to: null, cursor: null, limit: 10_000, reverse: false, keysOnly: false },

@@ -6,7 +6,7 @@ import { type Outcome, Store, type WriteFailure } from "../../../kv/state/store.
 import { execute } from "../../../kv/operations/mod.ts";
 import type { Comparison, KeyWrite, Transaction } from "../../../kv/operations/transaction.ts";
 import type { Value } from "../../../kv/values.ts";
-import { seededRandom } from "../seeded_random.ts";
+import { seededRandom } from "../../support/seeded_random.ts";
 
 /** Runs a transaction without leases. */
 function transactOn(store: Store, transaction: Transaction): Outcome {

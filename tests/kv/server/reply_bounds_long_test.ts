@@ -12,7 +12,7 @@ import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
 import { ShapeError } from "../../../raft/encoding/fields.ts";
 import { listReply } from "../../../raft/service/replies.ts";
 import { wireLimits } from "../../../raft/wire/limits.ts";
-import { ManualClock } from "../../manual_clock.ts";
+import { ManualClock } from "../../support/manual_clock.ts";
 import { restored, snapshotOf } from "../snapshots.ts";
 
 const range = { kind: "range", prefix: "", from: "", to: null, cursor: null, reverse: false, keysOnly: false } as const;

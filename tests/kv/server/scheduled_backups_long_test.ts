@@ -2,9 +2,9 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import { KvServer } from "../../../kv/mod.ts";
 import { type NodeEvent, openBackup } from "../../../raft/mod.ts";
-import { freePorts } from "../../e2e/free_ports.ts";
-import { Machines } from "../../e2e/machines.ts";
-import { until } from "../../e2e/until.ts";
+import { freePorts } from "../../support/free_ports.ts";
+import { Machines } from "../../support/machines.ts";
+import { until } from "../../support/until.ts";
 
 /** A server that saves a backup every second unless told otherwise, and what it says. */
 interface Saving extends AsyncDisposable {
@@ -46,7 +46,7 @@ Deno.test("scheduled backups: the newest are kept, and each is whole", async () 
   await using place = await makePlace();
   {
     await using saving = await place.start({ keep: 2 });
-    await until("four backups", () => saving.said("backupSaved").length >= 4, 20_000);
+    await until("four backups", () => saving.said("backupSaved").length >= 4, { timeoutMs: 20_000 });
     assertEquals(saving.said("backupFailed"), []);
   }
   const kept = place.backups();
@@ -117,7 +117,7 @@ Deno.test("scheduled backups: three nodes that share a directory have one series
   for (const name of names) machines.start(name, { flags });
   await machines.put("color", "blue", ...names);
   const saved = (): string[] => names.flatMap((name) => machines.log(name).match(/backupSaved: .*/g) ?? []);
-  await until("three backups", () => new Set(saved()).size >= 3, 90_000);
+  await until("three backups", () => new Set(saved()).size >= 3, { timeoutMs: 90_000 });
   const kept = (): string[] =>
     [...Deno.readDirSync(directory)].map(({ name }) => name).filter((name) => name.startsWith("balsa-")).sort();
   await until("all but two to be deleted", () => kept().length === 2);

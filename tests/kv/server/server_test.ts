@@ -6,16 +6,8 @@ import { KvServer, type KvServerOptions } from "../../../kv/kv_server.ts";
 import { type CborValue, realClock, realPlatform } from "../../../raft/mod.ts";
 import { replyReader } from "../../../raft/service/replies.ts";
 import { RpcClient } from "../../../raft/wire/rpc_client.ts";
-import { freeAddress } from "../../e2e/free_ports.ts";
-
-/** Resolves when the condition holds; rejects if it does not hold in time. */
-async function until(what: string, holds: () => boolean): Promise<void> {
-  const giveUpMs = performance.now() + 20_000;
-  while (!holds()) {
-    assert(performance.now() < giveUpMs, `waited too long for: ${what}`);
-    await new Promise((resolve) => setTimeout(resolve, 5));
-  }
-}
+import { freeAddress } from "../../support/free_ports.ts";
+import { until } from "../../support/until.ts";
 
 /** Servers in this process, on TCP and in a temporary directory. */
 class LocalCluster implements AsyncDisposable {
@@ -58,7 +50,7 @@ class LocalCluster implements AsyncDisposable {
   /** Waits until all servers have applied the same entries, and checks that their states are equal. */
   async assertReplicasEqual(): Promise<void> {
     const applied = (): number[] => [...this.running.values()].map((server) => server.status().lastApplied);
-    await until("all servers have applied the same", () => new Set(applied()).size === 1);
+    await until("all servers have applied the same", () => new Set(applied()).size === 1, { timeoutMs: 20_000 });
     assertEquals(new Set([...this.running.values()].map((server) => server.status().hash)).size, 1);
   }
 
@@ -96,7 +88,7 @@ Deno.test("KvServer: three servers survive the loss of their leader under load, 
       done++;
     }
   });
-  await until("some appends", () => done >= 100);
+  await until("some appends", () => done >= 100, { timeoutMs: 20_000 });
   await cluster.stopServer(firstLeader);
   await Promise.all(writers);
   const expected = Array.from({ length: 50 }, (_, n) => `<${n}>`).join("");
@@ -116,7 +108,9 @@ Deno.test("KvServer: a server that missed a snapshot's worth of writes catches u
   for (let round = 0; round < 4; round++) {
     await Promise.all(Array.from({ length: 250 }, (_, n) => clerk.put(`key ${n}`, `value ${round} ${"x".repeat(50)}`)));
   }
-  await until("the leader has a snapshot", () => (cluster.leader?.status().snapshotIndex ?? 0) > 0);
+  await until("the leader has a snapshot", () => (cluster.leader?.status().snapshotIndex ?? 0) > 0, {
+    timeoutMs: 20_000,
+  });
   await cluster.startServer(behind, options);
   await cluster.assertReplicasEqual();
   assertEquals(cluster.running.get(behind)?.status().keys, 251);
@@ -164,7 +158,9 @@ Deno.test("KvServer: ranges, deletes and transactions on three servers, through 
   assertEquals(await clerk.deletePrefix("key 1"), 111);
   const { entries, index } = await clerk.range({ prefix: "key", limit: 1000, consistency: "stale" });
   assert(entries.length >= 389 && index > 40);
-  await until("the leader has a snapshot", () => (cluster.leader?.status().snapshotIndex ?? 0) > 0);
+  await until("the leader has a snapshot", () => (cluster.leader?.status().snapshotIndex ?? 0) > 0, {
+    timeoutMs: 20_000,
+  });
   await cluster.assertReplicasEqual();
   for (const id of Object.keys(cluster.peers)) await cluster.stopServer(id);
   for (const id of Object.keys(cluster.peers)) await cluster.startServer(id, options);
@@ -185,7 +181,7 @@ Deno.test("KvServer: a lock survives the loss of the leader, and expires when it
   assert(next.token > lost.token && lost.token > held.token);
   assertEquals((await clerk.lockState("kept")).token, held.token);
   assertEquals([held.isHeld, await held.release(), await next.release()], [true, true, true]);
-  await until("its holder knows that it is lost", () => lost.signal.aborted);
+  await until("its holder knows that it is lost", () => lost.signal.aborted, { timeoutMs: 20_000 });
 });
 
 Deno.test("KvServer: without a majority linearizable calls wait, and stale reads are answered", async () => {
@@ -193,7 +189,9 @@ Deno.test("KvServer: without a majority linearizable calls wait, and stale reads
   await using clerk = new Clerk(cluster.addresses);
   await clerk.put("k", "v");
   const [survivor = "", ...others] = [...cluster.running.keys()];
-  await until("the survivor has applied", () => cluster.running.get(survivor)?.status().keys === 1);
+  await until("the survivor has applied", () => cluster.running.get(survivor)?.status().keys === 1, {
+    timeoutMs: 20_000,
+  });
   for (const id of others) await cluster.stopServer(id);
   const failure = await assertRejects(() => clerk.get("k", { timeoutMs: 700 }), ClerkError);
   assertEquals(failure.code, "timeout");
@@ -243,7 +241,7 @@ Deno.test("KvServer: the leader rejects malformed requests, and a follower names
   const leader = cluster.leader;
   const follower = [...cluster.running.values()].find((server) => server.status().role === "follower");
   assert(leader !== undefined && follower !== undefined);
-  await until("the follower knows the leader", () => follower.status().leader === leader.id);
+  await until("the follower knows the leader", () => follower.status().leader === leader.id, { timeoutMs: 20_000 });
   const connect = (address: string): Promise<RpcClient> =>
     RpcClient.connect(realPlatform.network, address, { clock: realClock, timeoutMs: 5000 });
   const [toLeader, toFollower] = [await connect(leader.address), await connect(follower.address)];

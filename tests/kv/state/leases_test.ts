@@ -5,7 +5,7 @@ import type { KeyWrite } from "../../../kv/operations/transaction.ts";
 import { KvMachine, type KvMachineOptions } from "../../../kv/machine/machine.ts";
 import { ShapeError } from "../../../raft/encoding/fields.ts";
 import { realClock } from "../../../raft/ports/clock.ts";
-import { seededRandom } from "../seeded_random.ts";
+import { seededRandom } from "../../support/seeded_random.ts";
 import { restored, snapshotOf } from "../snapshots.ts";
 
 const startMs = 1_700_000_000_000;

@@ -2,7 +2,7 @@ import { assert, assertEquals, assertNotEquals, assertThrows } from "@std/assert
 import { keyOverheadBytes, maxValueBytes } from "../../../kv/limits.ts";
 import { type Outcome, Store, type WriteFailure } from "../../../kv/state/store.ts";
 import { continueHash, emptyHash } from "../../../kv/values.ts";
-import { seededRandom } from "../seeded_random.ts";
+import { seededRandom } from "../../support/seeded_random.ts";
 
 const bytesOf = (...values: number[]): Uint8Array => new Uint8Array(values);
 const failed = (reason: WriteFailure): Outcome => ({ kind: "failed", reason });

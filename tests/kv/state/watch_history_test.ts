@@ -3,7 +3,7 @@ import { type KeyChange, WatchHistory, type WatchReading } from "../../../kv/sta
 import type { Operation } from "../../../kv/operations/mod.ts";
 import type { KeyWrite } from "../../../kv/operations/transaction.ts";
 import { KvMachine } from "../../../kv/machine/machine.ts";
-import { seededRandom } from "../seeded_random.ts";
+import { seededRandom } from "../../support/seeded_random.ts";
 import { restored, snapshotOf } from "../snapshots.ts";
 
 const everything = { isPrefix: true, key: "" };

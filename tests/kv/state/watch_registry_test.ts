@@ -8,7 +8,7 @@ import {
 } from "../../../kv/state/watches.ts";
 import type { KvAnswer } from "../../../kv/operations/answers.ts";
 import { KvMachine } from "../../../kv/machine/machine.ts";
-import { ManualClock, settle } from "../../manual_clock.ts";
+import { ManualClock, settle } from "../../support/manual_clock.ts";
 
 /** A registry whose watches record their answers. */
 function registryWith(maxWaiting = 100, maxEvents = 64) {

@@ -9,7 +9,7 @@ import type { Platform } from "../../../raft/embed/platform.ts";
 import { type Clock, realClock, type Timer } from "../../../raft/ports/clock.ts";
 import { DenoNetwork } from "../../../raft/ports/real_network.ts";
 import { courseLongReordering, courseUnreliable, mergeFaults, SeededRandom } from "../../../raft/testing/mod.ts";
-import { freePorts } from "../../e2e/free_ports.ts";
+import { freePorts } from "../../support/free_ports.ts";
 import { RealLink, type RealNetwork } from "./real_link.ts";
 import type { LabWorld, Traffic } from "./world.ts";
 

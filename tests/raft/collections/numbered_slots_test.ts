@@ -1,6 +1,6 @@
 import { assertEquals } from "@std/assert";
 import { NumberedSlots } from "../../../raft/collections/numbered_slots.ts";
-import { seededRandom } from "../../kv/seeded_random.ts";
+import { seededRandom } from "../../support/seeded_random.ts";
 
 Deno.test("numbered slots behave like a Map, in any order of removal", () => {
   const random = seededRandom(5);

@@ -1,6 +1,6 @@
 import { assert, assertEquals } from "@std/assert";
 import { OrderedMap, type OrderedMapView } from "../../../raft/collections/ordered_map.ts";
-import { seededRandom } from "../../kv/seeded_random.ts";
+import { seededRandom } from "../../support/seeded_random.ts";
 
 function assertSame(view: OrderedMapView<number>, model: ReadonlyMap<string, number>, message: string): void {
   const sorted = [...model].sort(([a], [b]) => (a < b ? -1 : 1));

@@ -1,6 +1,6 @@
 import { assert, assertEquals } from "@std/assert";
 import { OrderedMap, type OrderedMapView } from "../../../raft/collections/ordered_map.ts";
-import { seededRandom } from "../../kv/seeded_random.ts";
+import { seededRandom } from "../../support/seeded_random.ts";
 
 function sortedPairs(model: Map<string, number>): [string, number][] {
   return [...model].sort(([a], [b]) => (a < b ? -1 : a > b ? 1 : 0));

@@ -8,17 +8,7 @@ import { assert, assertEquals } from "@std/assert";
 import { simpleConfiguration } from "../../../raft/core/configuration.ts";
 import type { Entry, NodeId } from "../../../raft/core/types.ts";
 import { TestCluster } from "./cluster.ts";
-
-/** Small, fast, seedable (mulberry32). */
-function randomOf(seed: number): () => number {
-  let state = seed >>> 0;
-  return () => {
-    state = (state + 0x6d2b79f5) >>> 0;
-    let mixed = Math.imul(state ^ (state >>> 15), state | 1);
-    mixed ^= mixed + Math.imul(mixed ^ (mixed >>> 7), mixed | 61);
-    return ((mixed ^ (mixed >>> 14)) >>> 0) / 2 ** 32;
-  };
-}
+import { seededRandom } from "../../support/seeded_random.ts";
 
 /** Checks election safety and state machine safety over the whole life of a cluster. */
 class History {
@@ -87,7 +77,7 @@ Deno.test("random schedules preserve every safety property, and the cluster reco
   const counts: Record<string, number> = {};
   let committed = 0;
   for (let seed = 1; seed <= 150; seed++) {
-    const random = randomOf(seed);
+    const random = seededRandom(seed);
     const ids = ["a", "b", "c", "d", "e"].slice(0, 1 + Math.floor(random() * 5));
     const cluster = new TestCluster(ids, {
       config: {

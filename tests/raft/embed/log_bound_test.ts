@@ -8,7 +8,7 @@ import { entryOverheadBytes } from "../../../raft/core/log.ts";
 import { NotDoneError } from "../../../raft/node/errors.ts";
 import { logBoundBytes, LogPace, urgentLogBytes } from "../../../raft/node/snapshots.ts";
 import type { SnapshotSource } from "../../../raft/node/state_machine.ts";
-import { ManualClock } from "../../manual_clock.ts";
+import { ManualClock } from "../../support/manual_clock.ts";
 import { Cluster, type Member } from "../node/support/cluster.ts";
 import { Journal } from "../node/support/journal.ts";
 

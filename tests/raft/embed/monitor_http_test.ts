@@ -6,7 +6,7 @@ import { answer, serveHttp } from "../../../raft/monitoring/http.ts";
 import { NodeMetrics } from "../../../raft/monitoring/metrics.ts";
 import type { ManagedNode } from "../../../raft/node/members_port.ts";
 import type { NodeStatus } from "../../../raft/node/status.ts";
-import { ManualClock } from "../../manual_clock.ts";
+import { ManualClock } from "../../support/manual_clock.ts";
 
 async function get(path: string, problem: string | null = null, method = "GET"): Promise<[number, string]> {
   const watched = {

@@ -2,8 +2,8 @@
 import { assert, assertEquals, assertMatch, assertRejects, assertStringIncludes } from "@std/assert";
 import { KvServer, MemoryPlatform, type NodeEvent, replicate, ShardServer } from "../../../mod.ts";
 import type { ClusterStatus } from "../../../raft/service/status.ts";
-import { freePorts } from "../../e2e/free_ports.ts";
-import { until } from "../../e2e/until.ts";
+import { freePorts } from "../../support/free_ports.ts";
+import { until } from "../../support/until.ts";
 
 /** A cluster of one in memory, but for its port for HTTP. */
 function options() {

@@ -9,7 +9,7 @@ import type { NodeStatus } from "../../../raft/node/status.ts";
 import { ReplicatedStateMachine } from "../../../raft/embed/replicated_state_machine.ts";
 import { type NodeOptions, NodeOptionsError, openRaft } from "../../../raft/embed/open.ts";
 import { Journal } from "../node/support/journal.ts";
-import { freeAddress } from "../../e2e/free_ports.ts";
+import { freeAddress } from "../../support/free_ports.ts";
 
 /** Calls back on every change of status, so that a test can wait for one. */
 class StatusWatch {

@@ -6,7 +6,7 @@ import { TlsNetwork } from "../../../raft/ports/tls_network.ts";
 import { dial } from "../../../raft/wire/connection.ts";
 import { anonymousHello, type Hello } from "../../../raft/wire/hello.ts";
 import { wireLimits } from "../../../raft/wire/limits.ts";
-import { TestCertificates } from "../ports/certificates.ts";
+import { TestCertificates } from "../../support/certificates.ts";
 
 const certificates = await TestCertificates.make();
 const platform = new MemoryPlatform();

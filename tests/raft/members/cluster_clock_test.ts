@@ -5,7 +5,7 @@ import { assert, assertAlmostEquals, assertEquals, assertMatch } from "@std/asse
 import { Clerk, KvServer, type NodeEvent } from "../../../mod.ts";
 import { ClusterClock } from "../../../raft/members/clocks.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
-import { ManualClock } from "../../manual_clock.ts";
+import { ManualClock } from "../../support/manual_clock.ts";
 
 const dayMs = 24 * 3_600_000;
 

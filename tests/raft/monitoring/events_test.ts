@@ -1,7 +1,7 @@
 /** Events of a node, and their log lines. */
 import { assertEquals, assertMatch } from "@std/assert";
 import { consoleLog, EventLog, jsonLine, type NodeEvent, textLine } from "../../../raft/monitoring/events.ts";
-import { ManualClock } from "../../manual_clock.ts";
+import { ManualClock } from "../../support/manual_clock.ts";
 
 const event: NodeEvent = {
   ...{ timeMs: 1_767_225_600_000, level: "warn", node: "n1", event: "peerLost", count: 1 },

@@ -8,7 +8,7 @@ import { simpleConfiguration } from "../../../raft/core/configuration.ts";
 import { InvariantError } from "../../../raft/core/invariant.ts";
 import { type Entry, type SnapshotMeta, zeroEntryId } from "../../../raft/core/types.ts";
 import { ApplyQueue } from "../../../raft/node/apply.ts";
-import { settle } from "../../manual_clock.ts";
+import { settle } from "../../support/manual_clock.ts";
 import { contextWith } from "./support/context.ts";
 
 const configuration = simpleConfiguration(["n1"]);

@@ -7,7 +7,7 @@ import { assertEquals, assertThrows } from "@std/assert";
 import { entryOverheadBytes } from "../../../raft/core/log.ts";
 import type { ProposalOutcome } from "../../../raft/core/message.ts";
 import { type CommandHost, Commands } from "../../../raft/node/commands.ts";
-import { ManualClock } from "../../manual_clock.ts";
+import { ManualClock } from "../../support/manual_clock.ts";
 
 /** Commands of a node that always takes them, and what their callers were told. */
 class Desk implements CommandHost {

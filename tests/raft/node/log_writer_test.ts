@@ -11,7 +11,7 @@ import type { PersistBatch } from "../../../raft/core/ready.ts";
 import type { LogIndex, NodeId } from "../../../raft/core/types.ts";
 import { LogWriter } from "../../../raft/node/log_writer.ts";
 import { DiskFullError } from "../../../raft/storage/storage.ts";
-import { settle } from "../../manual_clock.ts";
+import { settle } from "../../support/manual_clock.ts";
 import { contextWith } from "./support/context.ts";
 
 const configuration = simpleConfiguration(["n1", "n2", "n3"]);

@@ -10,7 +10,7 @@ import { crc32 } from "../../../raft/encoding/checksums.ts";
 import type { ClusterView, MembersPort } from "../../../raft/node/members_port.ts";
 import type { ProposeOutcome } from "../../../raft/node/commands.ts";
 import type { ReadIndexOutcome } from "../../../raft/node/reads.ts";
-import { settle } from "../../manual_clock.ts";
+import { settle } from "../../support/manual_clock.ts";
 import { Bench } from "./support/bench.ts";
 import { Cluster } from "./support/cluster.ts";
 

@@ -6,11 +6,11 @@
 import { assert, assertEquals } from "@std/assert";
 import type { RaftEvent } from "../../../raft/core/message.ts";
 import { Reads } from "../../../raft/node/reads.ts";
-import { seededRandom } from "./support/cluster.ts";
+import { SeededRandom } from "../../../raft/testing/seeded_random.ts";
 
 Deno.test("each round has a new context, also after a restart", () => {
   const contexts = new Set<number>();
-  const random = seededRandom(3);
+  const random = new SeededRandom(3);
   for (let process = 0; process < 20; process++) {
     const reads = new Reads(random, 100);
     for (let round = 0; round < 1_000; round++) {

@@ -9,7 +9,7 @@ import type { InstallSnapshot, PeerMessage, RaftEvent } from "../../../raft/core
 import type { SnapshotMeta } from "../../../raft/core/types.ts";
 import { SnapshotExchange } from "../../../raft/node/snapshots.ts";
 import type { ChunkOutcome, SnapshotChunk, Storage } from "../../../raft/storage/storage.ts";
-import { settle } from "../../manual_clock.ts";
+import { settle } from "../../support/manual_clock.ts";
 import { contextWith } from "./support/context.ts";
 
 const configuration = simpleConfiguration(["n1", "n2"]);

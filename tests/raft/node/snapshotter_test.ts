@@ -6,7 +6,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { simpleConfiguration } from "../../../raft/core/configuration.ts";
 import { Snapshotter, type SnapshotView } from "../../../raft/node/snapshots.ts";
-import { ManualClock, settle } from "../../manual_clock.ts";
+import { ManualClock, settle } from "../../support/manual_clock.ts";
 
 const snapshot = {
   last: { index: 1, term: 1 },

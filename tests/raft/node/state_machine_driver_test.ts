@@ -8,7 +8,7 @@ import { simpleConfiguration } from "../../../raft/core/configuration.ts";
 import { Commands } from "../../../raft/node/commands.ts";
 import { cborCodec, encodeSnapshotHeader, SnapshotFormatError } from "../../../raft/node/state_machine.ts";
 import { StateMachineDriver } from "../../../raft/node/state_machine_driver.ts";
-import { ManualClock } from "../../manual_clock.ts";
+import { ManualClock } from "../../support/manual_clock.ts";
 import { Journal } from "./support/journal.ts";
 
 function makeDriver(journal: Journal): StateMachineDriver<string, number, "all" | "impossible", readonly string[]> {

@@ -6,7 +6,7 @@ import type { Socket } from "../../../raft/ports/network.ts";
 import { fileSystemContract } from "./file_system_contract.ts";
 import { networkContract } from "./network_contract.ts";
 import { pattern } from "../storage/samples.ts";
-import { until } from "../wire/until.ts";
+import { until } from "../../support/until.ts";
 
 fileSystemContract("files in memory", () => {
   const fileSystem = new MemoryFileSystem("memory");

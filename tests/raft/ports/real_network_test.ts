@@ -2,9 +2,9 @@
 import { assertEquals, assertGreater, assertLess, assertRejects } from "@std/assert";
 import { DenoNetwork, NodeNetwork } from "../../../raft/ports/real_network.ts";
 import type { Network, Socket } from "../../../raft/ports/network.ts";
-import { freePorts } from "../../e2e/free_ports.ts";
+import { freePorts } from "../../support/free_ports.ts";
 import { networkContract } from "./network_contract.ts";
-import { until } from "../wire/until.ts";
+import { until } from "../../support/until.ts";
 
 /**
  * An address of which no other process makes use. A port that the system chooses could be given to another test once it is closed, or

@@ -1,7 +1,7 @@
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { defineThresholds } from "../../../raft/ports/thresholds.ts";
 import { SeededRandom } from "../../../raft/testing/mod.ts";
-import { setThresholds, shrinkThresholds } from "../../simulation/thresholds.ts";
+import { setThresholds, shrinkThresholds } from "../../support/thresholds.ts";
 
 const sample = defineThresholds("sample", { batch: { normal: 1000, tiny: 2 }, chunk: { normal: 5000, tiny: 8 } });
 

@@ -1,7 +1,7 @@
 /** Certificates and keys as mails, web pages and Windows bring them. */
 import { assertEquals, assertThrows } from "@std/assert";
 import { TlsFiles, TlsFilesError } from "../../../raft/ports/tls_files.ts";
-import { TestCertificates } from "./certificates.ts";
+import { TestCertificates } from "../../support/certificates.ts";
 
 const certificates = await TestCertificates.make();
 const files = certificates.of("node");

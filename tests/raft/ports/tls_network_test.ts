@@ -6,10 +6,10 @@ import { DenoNetwork } from "../../../raft/ports/real_network.ts";
 import { MemoryNetwork } from "../../../raft/ports/memory.ts";
 import type { Network, Socket } from "../../../raft/ports/network.ts";
 import { TlsNetwork } from "../../../raft/ports/tls_network.ts";
-import { TestCertificates } from "./certificates.ts";
-import { freePorts } from "../../e2e/free_ports.ts";
+import { TestCertificates } from "../../support/certificates.ts";
+import { freePorts } from "../../support/free_ports.ts";
 import { networkContract } from "./network_contract.ts";
-import { until } from "../wire/until.ts";
+import { until } from "../../support/until.ts";
 
 const certificates = await TestCertificates.make();
 const noHosts = "extendedKeyUsage=clientAuth";

@@ -9,7 +9,7 @@ import { type FeedAnswer, feedAnswers, feedQueries, type StateChunk } from "../.
 import { ReplicatedMap } from "../../../raft/replicate/replicated_map.ts";
 import { PlainState } from "../../../raft/replicate/state.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
-import { setThresholds } from "../../simulation/thresholds.ts";
+import { setThresholds } from "../../support/thresholds.ts";
 
 /** Returns an answer as a client receives it. */
 function received(answer: FeedAnswer): FeedAnswer {

@@ -9,7 +9,7 @@ import { StateCopy } from "../../../raft/replicate/state_copy.ts";
 import { CallError } from "../../../raft/service/client/call_error.ts";
 import type { ServiceCallOptions } from "../../../raft/service/client/options.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
-import { setThresholds } from "../../simulation/thresholds.ts";
+import { setThresholds } from "../../support/thresholds.ts";
 
 interface State {
   text: string;

@@ -8,6 +8,7 @@
 import type { Survives } from "../../../raft/testing/disk_directory.ts";
 import { CrashFileSystem } from "./crash_file_system.ts";
 import { found, openTiny, runWorkload } from "./full_run.ts";
+import { seededRandom } from "../../support/seeded_random.ts";
 
 type Files = Map<string, Uint8Array>;
 
@@ -36,17 +37,6 @@ export async function checkState(fileSystem: CrashFileSystem, allowed: readonly 
   }
 }
 
-/** Numbers in [0, 1) from a seed (mulberry32). */
-export function seeded(seed: number): () => number {
-  let state = seed;
-  return () => {
-    state = (state + 0x6d2b79f5) | 0;
-    let mixed = Math.imul(state ^ (state >>> 15), 1 | state);
-    mixed = (mixed + Math.imul(mixed ^ (mixed >>> 7), 61 | mixed)) ^ mixed;
-    return ((mixed ^ (mixed >>> 14)) >>> 0) / 2 ** 32;
-  };
-}
-
 /** Ways of losing power: nothing, everything, a prefix, or any subset of what was not synced survives. */
 export function waysToLosePower(
   seed: number,
@@ -59,7 +49,7 @@ export function waysToLosePower(
     { name: "bytes survive", survives: (kind) => kind !== "name" },
   ];
   for (let way = 0; way < random; way++) {
-    const next = seeded(seed * 1000 + way);
+    const next = seededRandom(seed * 1000 + way);
     const share = next();
     ways.push({ name: `a subset survives, seed ${seed}/${way}`, survives: () => next() < share });
     let left = Math.floor(next() * 8);

@@ -3,12 +3,12 @@ import { assert, assertEquals, assertGreaterOrEqual, assertLess, assertLessOrEqu
 import type { CborValue } from "../../../raft/encoding/cbor.ts";
 import { realClock } from "../../../raft/ports/clock.ts";
 import { DenoNetwork } from "../../../raft/ports/real_network.ts";
-import { ManualClock } from "../../manual_clock.ts";
+import { ManualClock } from "../../support/manual_clock.ts";
 import { anonymousHello, encodeHello } from "../../../raft/wire/hello.ts";
 import { encodeCall } from "../../../raft/wire/rpc.ts";
 import { RpcClient } from "../../../raft/wire/rpc_client.ts";
 import { EchoServer, readToEnd } from "./echo_server.ts";
-import { until } from "./until.ts";
+import { until } from "../../support/until.ts";
 
 const clientHello = encodeHello({ ...anonymousHello, clusterName: "balsa" });
 

@@ -1,7 +1,7 @@
 /** A connection's times: handshake, pings, silence, idleness, slow frames; on a clock that the test moves. */
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { CborError } from "../../../raft/encoding/cbor.ts";
-import { ManualClock } from "../../manual_clock.ts";
+import { ManualClock } from "../../support/manual_clock.ts";
 import { Connection } from "../../../raft/wire/connection.ts";
 import { pingFrame } from "../../../raft/wire/frame.ts";
 import { wireLimits } from "../../../raft/wire/limits.ts";

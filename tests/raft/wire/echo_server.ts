@@ -14,7 +14,7 @@ import { readAnyBody } from "../../../raft/wire/rpc.ts";
 import { RpcClient, type RpcOutcome } from "../../../raft/wire/rpc_client.ts";
 import { type RpcHandler, RpcServer } from "../../../raft/wire/rpc_server.ts";
 import { TcpTransport } from "../../../raft/wire/tcp_transport.ts";
-import { until } from "./until.ts";
+import { until } from "../../support/until.ts";
 
 /** What may differ from a plain echo server. */
 export interface EchoServerOptions {

@@ -5,7 +5,7 @@
 import { assert, assertEquals, assertLess } from "@std/assert";
 import { type CborValue, encodeCbor } from "../../../raft/encoding/cbor.ts";
 import { SeededRandom } from "../../../raft/testing/seeded_random.ts";
-import { ManualClock } from "../../manual_clock.ts";
+import { ManualClock } from "../../support/manual_clock.ts";
 import { anonymousHello, decodeHelloReply, encodeHello, type Hello } from "../../../raft/wire/hello.ts";
 import { encodeMessageFrame } from "../../../raft/wire/message_codec.ts";
 import { encodeCall } from "../../../raft/wire/rpc.ts";
@@ -13,7 +13,7 @@ import { mutate, randomBytes } from "../encoding/random_values.ts";
 import { EchoServer, readToEnd } from "./echo_server.ts";
 import { encodeFrame } from "./encode_frame.ts";
 import { sampleMessages } from "./sample_messages.ts";
-import { until } from "./until.ts";
+import { until } from "../../support/until.ts";
 
 const client: Hello = { ...anonymousHello, clusterName: "balsa" };
 const peer: Hello = { ...client, role: "peer", nodeId: "n2", targetNodeId: "n1" };

@@ -2,7 +2,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { currentVersion } from "../../../raft/core/version.ts";
 import { NodeMetrics } from "../../../raft/monitoring/metrics.ts";
-import { ManualClock } from "../../manual_clock.ts";
+import { ManualClock } from "../../support/manual_clock.ts";
 import type { Connection } from "../../../raft/wire/connection.ts";
 import {
   anonymousHello,

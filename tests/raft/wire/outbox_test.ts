@@ -5,7 +5,7 @@ import { CborError } from "../../../raft/encoding/cbor.ts";
 import { encodePart, frameHeaderBytes, isPart, numberOfPing, PartAssembler } from "../../../raft/wire/frame.ts";
 import { decodeMessage, encodeMessageFrame } from "../../../raft/wire/message_codec.ts";
 import { Outbox } from "../../../raft/wire/outbox.ts";
-import { ManualClock } from "../../manual_clock.ts";
+import { ManualClock } from "../../support/manual_clock.ts";
 
 const maxBytes = 4 * 1024 * 1024;
 

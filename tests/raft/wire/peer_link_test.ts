@@ -1,7 +1,7 @@
 /** The way to one peer, with the test as the network and the clock. */
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import type { Message } from "../../../raft/core/message.ts";
-import { ManualClock } from "../../manual_clock.ts";
+import { ManualClock } from "../../support/manual_clock.ts";
 import {
   anonymousHello,
   decodeHello,

@@ -1,7 +1,7 @@
 /** How a server deals with a client that reads slowly, with the test as the network and the clock. */
 import { assert, assertEquals } from "@std/assert";
 import type { CborValue } from "../../../raft/encoding/cbor.ts";
-import { ManualClock } from "../../manual_clock.ts";
+import { ManualClock } from "../../support/manual_clock.ts";
 import { Connection } from "../../../raft/wire/connection.ts";
 import { anonymousHello } from "../../../raft/wire/hello.ts";
 import { wireLimits } from "../../../raft/wire/limits.ts";

@@ -4,13 +4,13 @@ import { crc32 } from "node:zlib";
 import { type CborValue, encodeCbor } from "../../../raft/encoding/cbor.ts";
 import { realClock } from "../../../raft/ports/clock.ts";
 import { DenoNetwork } from "../../../raft/ports/real_network.ts";
-import { ManualClock } from "../../manual_clock.ts";
+import { ManualClock } from "../../support/manual_clock.ts";
 import { encodeHelloReply } from "../../../raft/wire/hello.ts";
 import { decodeCall, encodeCall, readAnyBody } from "../../../raft/wire/rpc.ts";
 import { RpcClient, RpcConnectError, type RpcOutcome } from "../../../raft/wire/rpc_client.ts";
 import { callOnce, EchoServer } from "./echo_server.ts";
 import { microtasks, ScriptedNetwork, type ScriptedSocket } from "./scripted_network.ts";
-import { until } from "./until.ts";
+import { until } from "../../support/until.ts";
 
 const options = { clock: realClock, timeoutMs: 5_000 };
 

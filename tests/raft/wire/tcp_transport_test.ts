@@ -4,7 +4,7 @@ import { currentVersion } from "../../../raft/core/version.ts";
 import type { PeerMessage } from "../../../raft/core/message.ts";
 import { type Clock, realClock, realRandom } from "../../../raft/ports/clock.ts";
 import { DenoNetwork } from "../../../raft/ports/real_network.ts";
-import { ManualClock } from "../../manual_clock.ts";
+import { ManualClock } from "../../support/manual_clock.ts";
 import { anonymousHello, encodeHello, type Hello, type HelloReply } from "../../../raft/wire/hello.ts";
 import { type WireLimits, wireLimits } from "../../../raft/wire/limits.ts";
 import { WireListener } from "../../../raft/wire/listener.ts";
@@ -12,8 +12,8 @@ import { encodeMessageFrame } from "../../../raft/wire/message_codec.ts";
 import { TcpTransport } from "../../../raft/wire/tcp_transport.ts";
 import { readToEnd } from "./echo_server.ts";
 import { encodeFrame } from "./encode_frame.ts";
-import { until } from "./until.ts";
-import { freeAddress } from "../../e2e/free_ports.ts";
+import { until } from "../../support/until.ts";
+import { freeAddress } from "../../support/free_ports.ts";
 
 /** What may differ from a plain {@link TalkingNode}. */
 interface TalkingNodeOptions {

@@ -3,8 +3,8 @@ import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { KvServer } from "../../../kv/mod.ts";
 import { checkNode } from "../../../raft/mod.ts";
 import { runProgram } from "../../../shell/program.ts";
-import { freePorts } from "../../e2e/free_ports.ts";
-import { balsa } from "../../e2e/machines.ts";
+import { freePorts } from "../../support/free_ports.ts";
+import { balsa } from "../../support/machines.ts";
 import { RecordedOutput } from "../fakes.ts";
 
 /** Checks a node with this file of settings, in which `DIR` is a new directory. */

@@ -6,7 +6,7 @@ import { KvServer } from "../../../kv/mod.ts";
 import { LineRunner } from "../../../shell/repl/line_runner.ts";
 import { choosePorts } from "../../../shell/process/local_cluster.ts";
 import { runProgram } from "../../../shell/program.ts";
-import { until } from "../../e2e/until.ts";
+import { until } from "../../support/until.ts";
 import { fakeContext, RecordedOutput } from "../fakes.ts";
 
 Deno.test("members: a table of names, addresses, roles, who answers and how far the logs are; or JSON", async () => {

@@ -15,7 +15,7 @@ import { SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import { Counters } from "../counters.ts";
 import { runScenario, type Scenario } from "../scenario.ts";
 import type { RunOptions, SeedReport } from "../seed_report.ts";
-import { shrinkThresholds } from "../thresholds.ts";
+import { shrinkThresholds } from "../../support/thresholds.ts";
 import { Violation, violationOf } from "../violation.ts";
 import { addToken } from "./administration.ts";
 import { prefixes } from "./arguments.ts";

@@ -14,7 +14,7 @@ import { dataDir, Machines } from "../recoveries/machines.ts";
 import { Counters } from "../counters.ts";
 import { runScenario, type Scenario } from "../scenario.ts";
 import type { RunOptions, SeedReport } from "../seed_report.ts";
-import { shrinkThresholds } from "../thresholds.ts";
+import { shrinkThresholds } from "../../support/thresholds.ts";
 import { Violation } from "../violation.ts";
 import { leaseMs, Program } from "./clients.ts";
 

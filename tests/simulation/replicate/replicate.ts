@@ -21,7 +21,7 @@ import { type SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import { Counters } from "../counters.ts";
 import { runScenario, type Scenario } from "../scenario.ts";
 import type { RunOptions, SeedReport } from "../seed_report.ts";
-import { setThresholds, shrinkThresholds } from "../thresholds.ts";
+import { setThresholds, shrinkThresholds } from "../../support/thresholds.ts";
 import { Violation } from "../violation.ts";
 import { Caller, patient, patientMs } from "./caller.ts";
 import { FeedMonitor } from "./feed_monitor.ts";

@@ -7,7 +7,7 @@
  */
 import { checkLinearizability, Simulation, SimulationError } from "../../../raft/testing/mod.ts";
 import type { RunOptions, SeedReport } from "../seed_report.ts";
-import { shrinkThresholds } from "../thresholds.ts";
+import { shrinkThresholds } from "../../support/thresholds.ts";
 import { Violation } from "../violation.ts";
 import { forgetGroup, giveUpNewOwner } from "./forgotten_group.ts";
 import { checkOwnProtocol } from "./own_protocol.ts";

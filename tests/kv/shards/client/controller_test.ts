@@ -10,7 +10,7 @@ import { Attempts } from "../../../../kv/shards/server/mover.ts";
 import { firstConfiguration } from "../../../../kv/shards/config.ts";
 import type { GroupStatus } from "../../../../kv/shards/protocol.ts";
 import { Simulation } from "../../../../raft/testing/mod.ts";
-import { ManualClock } from "../../../manual_clock.ts";
+import { ManualClock } from "../../../support/manual_clock.ts";
 import { ShardedWorld } from "../../../simulation/shards/sharded_world.ts";
 
 Deno.test("controller: it accepts only the next configuration, and no other key", () => {

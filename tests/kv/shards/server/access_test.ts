@@ -13,7 +13,7 @@ import { Connections } from "../../../../kv/shards/connections.ts";
 import { dropToCbor, fetchToCbor } from "../../../../kv/shards/protocol.ts";
 import { MembersClient, MembersError, MemoryPlatform, realPlatform, TokensClient } from "../../../../raft/mod.ts";
 import { TlsNetwork } from "../../../../raft/ports/tls_network.ts";
-import { TestCertificates } from "../../../raft/ports/certificates.ts";
+import { TestCertificates } from "../../../support/certificates.ts";
 
 const none = { read: false, write: false, admin: false, prefix: null };
 

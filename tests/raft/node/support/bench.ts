@@ -9,10 +9,10 @@ import type { Entry } from "../../../../raft/core/types.ts";
 import { RaftNode } from "../../../../raft/node/node.ts";
 import type { Applier, RaftNodeOptions } from "../../../../raft/node/options.ts";
 import type { Storage } from "../../../../raft/storage/storage.ts";
-import { ManualClock, settle } from "../../../manual_clock.ts";
+import { ManualClock, settle } from "../../../support/manual_clock.ts";
 import type { Transport } from "../../../../raft/wire/transport.ts";
-import { seededRandom } from "./cluster.ts";
 import { MemoryStorage } from "../../storage/memory_storage.ts";
+import { SeededRandom } from "../../../../raft/testing/seeded_random.ts";
 
 /** A node whose writes finish when the test says so, and whose messages are only recorded. */
 export class Bench {
@@ -74,7 +74,7 @@ export class Bench {
       [Symbol.asyncDispose]: () => storage[Symbol.asyncDispose](),
     };
     return RaftNode.start({
-      ...{ id: "n1", storage: slow, transport, clock, random: seededRandom(7), applier },
+      ...{ id: "n1", storage: slow, transport, clock, random: new SeededRandom(7), applier },
       onStopped: (reason) => this.stopped.push(reason),
       ...options,
     });

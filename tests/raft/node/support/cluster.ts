@@ -7,10 +7,11 @@ import { simpleConfiguration } from "../../../../raft/core/configuration.ts";
 import type { MachineOptions } from "../../../../raft/node/options.ts";
 import { ReplicatedStateMachine } from "../../../../raft/embed/replicated_state_machine.ts";
 import type { Storage, WriteBatch } from "../../../../raft/storage/storage.ts";
-import { ManualClock } from "../../../manual_clock.ts";
+import { ManualClock } from "../../../support/manual_clock.ts";
 import { Journal } from "./journal.ts";
 import { LocalNetwork } from "./local_network.ts";
 import { MemoryStorage } from "../../storage/memory_storage.ts";
+import { SeededRandom } from "../../../../raft/testing/seeded_random.ts";
 
 /** A replicated {@link Journal}. */
 export type Replica = ReplicatedStateMachine<string, number, "all" | "impossible", readonly string[]>;
@@ -27,17 +28,6 @@ export interface Member {
   readonly batches: WriteBatch[];
   /** Makes every further write fail. */
   breakDisk: (error: Error) => void;
-}
-
-/** Pseudo-random numbers, the same ones every time. */
-export function seededRandom(seed: number): { next(): number } {
-  let state = seed;
-  return {
-    next() {
-      state = (Math.imul(state, 1_664_525) + 1_013_904_223) >>> 0;
-      return state / 2 ** 32;
-    },
-  };
 }
 
 /** Members by name, and the network between them. */
@@ -84,7 +74,7 @@ export class Cluster implements AsyncDisposable {
       storage: observed(storage, batches, () => fault),
       transport: this.network.transport(id),
       clock: this.clock,
-      random: seededRandom(this.#seed++),
+      random: new SeededRandom(this.#seed++),
     }, { ...this.#options, machine: journal, onStopped: (reason) => stopped.push(reason) });
     const breakDisk = (error: Error): void => {
       fault = error;

@@ -8,7 +8,7 @@ import { Raft } from "../../../../raft/core/raft.ts";
 import type { NodeContext } from "../../../../raft/node/context.ts";
 import { defaultTiming } from "../../../../raft/node/timing.ts";
 import type { Storage } from "../../../../raft/storage/storage.ts";
-import { ManualClock } from "../../../manual_clock.ts";
+import { ManualClock } from "../../../support/manual_clock.ts";
 import { testConfig } from "../../core/cluster.ts";
 import { MemoryStorage } from "../../storage/memory_storage.ts";
 

@@ -9,7 +9,7 @@ import { ServiceClient } from "../../../../raft/service/client/client.ts";
 import { Service } from "../../../../raft/service/server/server.ts";
 import { Simulation } from "../../../../raft/testing/simulation.ts";
 import { ChangingCluster } from "../../../kv/changing_cluster.ts";
-import { ManualClock } from "../../../manual_clock.ts";
+import { ManualClock } from "../../../support/manual_clock.ts";
 import { Line, LineCluster, names, peers, protocol } from "../line_cluster.ts";
 
 const addresses = Object.values(peers);

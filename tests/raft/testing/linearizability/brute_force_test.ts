@@ -12,7 +12,7 @@ import {
   specificationOf,
   versionedSpecification,
 } from "../../../../raft/testing/linearizability/mod.ts";
-import { seededRandom } from "../../../kv/seeded_random.ts";
+import { seededRandom } from "../../../support/seeded_random.ts";
 import {
   isLinearizableByDefinition,
   type Replay,

@@ -9,7 +9,7 @@ import {
   specificationOf,
   type Verdict,
 } from "../../../../raft/testing/linearizability/mod.ts";
-import { seededRandom } from "../../../kv/seeded_random.ts";
+import { seededRandom } from "../../../support/seeded_random.ts";
 import { generate } from "./generate.ts";
 import { append, get, put, type Sketch, sketch } from "./sketch.ts";
 

@@ -6,7 +6,7 @@ import {
   historyOf,
   type Operation,
 } from "../../../../raft/testing/linearizability/mod.ts";
-import { seededRandom } from "../../../kv/seeded_random.ts";
+import { seededRandom } from "../../../support/seeded_random.ts";
 import { generate } from "./generate.ts";
 import { below, pick } from "./random.ts";
 

@@ -1,6 +1,6 @@
 import { assert, assertEquals } from "@std/assert";
 import { checkLinearizability, type HistoryEvent, historyOf } from "../../../../raft/testing/linearizability/mod.ts";
-import { seededRandom } from "../../../kv/seeded_random.ts";
+import { seededRandom } from "../../../support/seeded_random.ts";
 import { generate, type GenerateOptions } from "./generate.ts";
 
 /** Sizes that a swarm run checks all day: 10,000 calls on ten keys, and 1,000 on one key by 30 clients. */

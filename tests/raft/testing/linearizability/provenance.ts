@@ -5,7 +5,6 @@
  * @module
  */
 import type { HistoryEvent } from "../../../../raft/testing/linearizability/mod.ts";
-import { seededRandom } from "../../../kv/seeded_random.ts";
 import { registers } from "./generate.ts";
 import { locks, versionedRegisters } from "./objects.ts";
 import { below, pick } from "./random.ts";
@@ -45,7 +44,7 @@ const registerFunctions = [
 
 /** The history of that number. */
 export function provenHistory(number: number): ProvenHistory {
-  const random = seededRandom(number);
+  const random = mulberry32(number);
   const object = pick(random, objectNames);
   const made = random() < 1 / 3 ? "correct" : pick(random, waysToBeWrong);
   const isSmall = random() < 0.5;
@@ -84,4 +83,15 @@ function spoiled(events: HistoryEvent[], made: string, random: () => number): re
 function textsOf(random: () => number): { readonly texts?: readonly string[] } {
   const texts = pick(random, textSets);
   return texts === undefined ? {} : { texts };
+}
+
+/** Fixes the numbered histories that docs/proof.md compares with Porcupine; another generator would change them all. */
+function mulberry32(seed: number): () => number {
+  let state = seed | 0;
+  return () => {
+    state = (state + 0x6d2b79f5) | 0;
+    let mixed = Math.imul(state ^ (state >>> 15), 1 | state);
+    mixed = (mixed + Math.imul(mixed ^ (mixed >>> 7), 61 | mixed)) ^ mixed;
+    return ((mixed ^ (mixed >>> 14)) >>> 0) / 4294967296;
+  };
 }

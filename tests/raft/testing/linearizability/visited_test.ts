@@ -4,7 +4,7 @@ import {
   type TakenSet,
   VisitedConfigurations,
 } from "../../../../raft/testing/linearizability/configurations.ts";
-import { seededRandom } from "../../../kv/seeded_random.ts";
+import { seededRandom } from "../../../support/seeded_random.ts";
 import { below } from "./random.ts";
 
 const requiredCount = 100;

@@ -108,7 +108,7 @@ export class Machines implements AsyncDisposable {
 
   /** Waits until a node says something. */
   async says(as: string, pattern: RegExp): Promise<void> {
-    await until(`${as} to say ${pattern}`, () => pattern.test(this.log(as)), 30_000)
+    await until(`${as} to say ${pattern}`, () => pattern.test(this.log(as)), { timeoutMs: 30_000 })
       .catch((error) => {
         throw new Error(`${error.message}; it said: ${this.log(as)}`);
       });
@@ -211,7 +211,7 @@ export class Machines implements AsyncDisposable {
       found = members.filter(({ role, isHeard }) => role === "voter" && isHeard).map(({ name }) => name).sort();
       return members.length === names.length && found.join() === names.toSorted().join();
     };
-    await until(`the voters ${names.join(", ")}`, isReached, 30_000).catch((error) => {
+    await until(`the voters ${names.join(", ")}`, isReached, { timeoutMs: 30_000 }).catch((error) => {
       throw new Error(`${error.message}; they are ${found.join(", ")}`);
     });
   }

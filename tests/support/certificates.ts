@@ -3,8 +3,8 @@
  *
  * @module
  */
-import type { TlsOptions } from "../../../raft/ports/tls_files.ts";
-import { makeCertificates } from "../../../shell/cli/tls.ts";
+import type { TlsOptions } from "../../raft/ports/tls_files.ts";
+import { makeCertificates } from "../../shell/cli/tls.ts";
 
 /** Options of a certificate. */
 export interface CertificateWishes {

@@ -145,7 +145,7 @@ export class NodeProcesses implements AsyncDisposable {
         if (status?.role === "leader") leader = id;
       }
       return leader !== null;
-    }, timeoutMs);
+    }, { timeoutMs });
     return leader ?? "";
   }
 

@@ -4,7 +4,7 @@
  * @module
  */
 import { setImmediate } from "node:timers";
-import type { Clock, Timer } from "../raft/ports/clock.ts";
+import type { Clock, Timer } from "../../raft/ports/clock.ts";
 
 /** Turns of the event loop that a call and its reply take over a network in memory, with room to spare. */
 const settlingTurns = 20;
