@@ -13,7 +13,6 @@ import { TlsNetwork } from "../../raft/ports/tls_network.ts";
 import { until } from "../support/until.ts";
 import { bytesOf, mutation, write } from "../kv/connect/store.ts";
 import { networkContract } from "../raft/ports/network_contract.ts";
-import { until as untilNow } from "../support/until.ts";
 
 const [, , directory = "", ...ports] = process.argv;
 const files = { cert: `${directory}/node.crt`, key: `${directory}/node.key`, ca: `${directory}/ca.crt` };
@@ -30,7 +29,7 @@ if (tls === undefined) {
     network: new TlsNetwork(realPlatform.network, tls),
     listenAddress: "127.0.0.1:0",
     deadAddress: "127.0.0.1:1",
-    until: untilNow,
+    until: until,
     [Symbol.asyncDispose]: () => Promise.resolve(),
   }));
 }

@@ -14,7 +14,7 @@ import { fileSystemContract } from "../raft/ports/file_system_contract.ts";
 import { networkContract } from "../raft/ports/network_contract.ts";
 import { owner } from "../raft/storage/samples.ts";
 import { storageContract } from "../raft/storage/storage_contract.ts";
-import { until } from "../raft/wire/until.ts";
+import { until } from "../support/until.ts";
 import "../kv/machine/machine_test.ts";
 import "../kv/operations/queries_test.ts";
 import "../raft/embed/monitor_http_test.ts";
