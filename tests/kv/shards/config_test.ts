@@ -36,12 +36,12 @@ function loads(configuration: ShardConfiguration): number[] {
 }
 
 /** Returns the number of moves that any even distribution over the new groups needs. */
-function leastMoves(before: ShardConfiguration, after: ShardConfiguration): number {
+function minMoves(before: ShardConfiguration, after: ShardConfiguration): number {
   const counts = groupsOf(after).map((group) => before.shards.filter((owner) => owner === group).length)
     .sort((left, right) => right - left);
   const share = Math.floor(after.shards.length / counts.length);
   const extra = after.shards.length % counts.length;
-  const staying = counts.reduce((sum, count, place) => sum + Math.min(count, share + (place < extra ? 1 : 0)), 0);
+  const staying = counts.reduce((sum, count, rank) => sum + Math.min(count, share + (rank < extra ? 1 : 0)), 0);
   return after.shards.length - staying;
 }
 
@@ -71,7 +71,7 @@ Deno.test("configurations: random changes keep shares even, and move as few shar
       const counts = loads(configuration);
       assertEquals(Math.max(...counts) - Math.min(...counts) <= 1, true);
       const moved = configuration.shards.filter((owner, shard) => owner !== before.shards[shard]).length;
-      assertEquals(moved, leastMoves(before, configuration));
+      assertEquals(moved, minMoves(before, configuration));
       assertEquals(configurationFromCbor(decodeCbor(encodeCbor(configurationToCbor(configuration)))), configuration);
     }
   }
@@ -111,7 +111,7 @@ Deno.test("configurations: an impossible change returns its reason", () => {
   assertEquals(configuration, before);
 });
 
-Deno.test("configurations: a new owner finds the copy to fetch, also after the last group had left", () => {
+Deno.test("configurations: a new owner finds the copy to fetch, even after the last group has left", () => {
   const first = firstConfiguration(4, "store");
   assertEquals(copyAfter(first, 0), null);
   const one = changed(join(first, groups(1, 2), { 1: "ann", 2: "bob" }));
@@ -126,7 +126,7 @@ Deno.test("configurations: a new owner finds the copy to fetch, also after the l
   }
 });
 
-Deno.test("configurations: a number is used once, and a group that was given up never comes back", () => {
+Deno.test("configurations: group numbers are not reused, and a group that was given up cannot rejoin", () => {
   const one = changed(join(firstConfiguration(4), groups(1, 2), { 1: "ann", 2: "bob" }));
   const left = changed(leave(one, [1]));
   assertEquals(join(left, groups(1), { 1: "eve" }), { kind: "usedNumber", group: 1 });
@@ -135,10 +135,12 @@ Deno.test("configurations: a number is used once, and a group that was given up 
   assertEquals([lost.shards, lost.known[1]?.givenUpAt], [[2, 2, 2, 2], 2]);
   assertEquals(join(lost, groups(1), { 1: "ann" }), { kind: "givenUp", group: 1 });
   assertEquals(configurationFromCbor(configurationToCbor(lost)), lost);
-  // It may have left before, but another group must take its shards.
+  // A group can be given up after it has left, but another group must remain to take its shards.
   assertEquals(changed(giveUp(left, 1)).known[1]?.givenUpAt, 3);
   assertEquals([giveUp(lost, 1).kind, giveUp(lost, 2).kind, giveUp(lost, 3).kind], [
-    ...["unchanged", "noGroups", "unknownGroup"],
+    "unchanged",
+    "noGroups",
+    "unknownGroup",
   ]);
 });
 

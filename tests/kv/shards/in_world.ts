@@ -20,7 +20,7 @@ export async function inWorld(
   }, { timeoutMs: 300_000 });
 }
 
-/** Returns the number of the configuration that a change has made. */
+/** Returns the number of the configuration that a change has created. */
 export function numberOf(change: ShardChange): number {
   if (change.kind !== "changed") throw new Error(`not changed: ${change.kind}`);
   return change.configuration.number;

@@ -1,4 +1,4 @@
-/** What a group or the controller encodes stays within the limits of CBOR, and no configuration can stop a group. */
+/** Messages of groups and the controller stay within the limits of CBOR, and no configuration can stop a group. */
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { transactionOf } from "../../../kv/client/options.ts";
 import { KvMachine } from "../../../kv/machine/machine.ts";
@@ -28,7 +28,7 @@ Deno.test("shard limits: a group answers the controller with several unfinished 
   assertEquals(answerFrom(value).moves.length, moves.length);
 });
 
-Deno.test("shard limits: a long gap in the configurations is filled in parts", () => {
+Deno.test("shard limits: a long gap in the configurations is filled in batches", () => {
   const moves = [{ shard: 0, at: 2 ** 39, from: 1, to: 2 }];
   const first = configurationsBetween(configuration(1, 1), configuration(2 ** 40, 2), moves, 2);
   assertEquals(first.map(({ number, shards }) => [number, ...shards]), [[2, 1], [3, 1]]);

@@ -1,9 +1,9 @@
-/** The protocol page of the sharded store is enough to write a client; this one was written from it. */
+/** The header of `kv/shards/protocol.ts` is enough to write a client: `tiny_client.ts` was written from it alone. */
 import { assertEquals } from "@std/assert";
 import { KvServer, ShardClerk, ShardController, ShardServer } from "../../../kv/mod.ts";
 import { TinyClient } from "./tiny_client.ts";
 
-Deno.test("shards: a client written from the protocol page writes and reads, also while shards move", async () => {
+Deno.test("shards: a client written from the protocol description writes and reads, even while shards move", async () => {
   const dir = await Deno.makeTempDir({ prefix: "balsa-shards-page-" });
   try {
     const start = { listen: "127.0.0.1:0", peers: { n1: "127.0.0.1:0" }, id: "n1" };

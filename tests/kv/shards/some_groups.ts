@@ -35,7 +35,8 @@ export class Group {
   append(shard: number, session: number, firstSerial: number, value: string): GroupResult {
     const operation = { kind: "append", key: "k", value } as const;
     return this.run({
-      ...{ kind: "shard", shard },
+      kind: "shard",
+      shard,
       command: { kind: "batch", session, firstSerial, lowestSerial: 1, commands: [operation] },
     });
   }
@@ -54,19 +55,19 @@ export class Group {
     return [...groupSlices(this.machine.group, this.machine.state)];
   }
 
-  /** Returns the copy of a shard that this configuration took away, for group `by`. */
-  pieces(by: GroupId, shard: number, frozenAt: number, pieceBytes: number, since = frozenAt): CopyChunk[] {
+  /** Returns the chunks of the copy that configuration `frozenAt` took away, as requested by group `by`. */
+  chunks(by: GroupId, shard: number, frozenAt: number, chunkBytes: number, since = frozenAt): CopyChunk[] {
     const copy = this.machine.copyFor({ shard, frozenAt }, since, by);
     if (typeof copy === "string") throw new Error(`no copy of shard ${shard}: ${copy}`);
-    const readers = new CopyReaders(pieceBytes);
-    const pieces: CopyChunk[] = [];
+    const readers = new CopyReaders(chunkBytes);
+    const chunks: CopyChunk[] = [];
     for (let offset = 0;;) {
-      const piece = readers.read(copy, offset);
-      if (piece === null) throw new Error(`nothing at ${offset}`);
-      assertEquals(new CopyReaders(pieceBytes).read(copy, offset), piece);
-      pieces.push(piece);
-      if (piece.isLast) return pieces;
-      offset += piece.bytes.length;
+      const chunk = readers.read(copy, offset);
+      if (chunk === null) throw new Error(`nothing at ${offset}`);
+      assertEquals(new CopyReaders(chunkBytes).read(copy, offset), chunk);
+      chunks.push(chunk);
+      if (chunk.isLast) return chunks;
+      offset += chunk.bytes.length;
     }
   }
 }
@@ -100,9 +101,9 @@ export function configureAll(groups: readonly Group[], ...configurations: readon
   }
 }
 
-/** Moves a shard from one group to another, as of that configuration. */
-export function hand(from: Group, to: Group, shard: number, frozenAt: number, since = frozenAt): void {
-  for (const piece of from.pieces(to.machine.group, shard, frozenAt, 1_000, since)) {
-    assertEquals(to.run({ kind: "install", chunk: piece }).kind, "accepted");
+/** Moves the copy that was frozen at `frozenAt` from one group to another. */
+export function transfer(from: Group, to: Group, shard: number, frozenAt: number, since = frozenAt): void {
+  for (const chunk of from.chunks(to.machine.group, shard, frozenAt, 1_000, since)) {
+    assertEquals(to.run({ kind: "install", chunk }).kind, "accepted");
   }
 }

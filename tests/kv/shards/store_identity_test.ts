@@ -1,4 +1,4 @@
-/** The ids of stores, and the sequence numbers that their shards begin with. */
+/** Store ids, and the sequence numbers at which a store's shards start. */
 import { assert, assertEquals } from "@std/assert";
 import { groupCommandCodec } from "../../../kv/shards/commands.ts";
 import { firstConfiguration, maxShardCount } from "../../../kv/shards/config.ts";
@@ -21,14 +21,14 @@ function storeAt(timeMs: number, former?: string): string {
   return newStoreId({ clock: { ...realClock, wallMs: () => timeMs }, random: realRandom }, former);
 }
 
-Deno.test("store ids: of related stores exactly one supersedes the other, and of unrelated ones neither", () => {
+Deno.test("store ids: of two related stores exactly one supersedes the other; unrelated stores supersede neither", () => {
   const original = "id of an earlier release";
   const first = storeAt(nowMs, original);
   const second = storeAt(nowMs + 1, original);
   const fromFirst = storeAt(nowMs + 2, first);
   const stores = [original, first, second, fromFirst];
   for (const [at, store] of stores.entries()) {
-    assertEquals(stores.map((other) => supersedes(store, other)), stores.map((_, place) => place < at), store);
+    assertEquals(stores.map((other) => supersedes(store, other)), stores.map((_, index) => index < at), store);
     assert(!supersedes(store, storeAt(0)) && !supersedes(storeAt(2 * nowMs), store));
   }
   assertEquals(stores.map((store) => continues(fromFirst, store)), [true, true, false, false]);
@@ -48,7 +48,7 @@ Deno.test("store ids: the lineage is bounded, and keeps the newest stores", () =
   assert(store.length < 600, store);
 });
 
-Deno.test("sequence numbers: the formulas are replicated, and the sum over all shards stays exact", () => {
+Deno.test("sequence numbers: the replicated formulas are unchanged, and the sum over all shards stays a safe integer", () => {
   assertEquals(firstShardSequence(256, nowMs), 3_534_796_800_000);
   const saved = firstShardSequence(256, nowMs) + 5;
   assertEquals(restoredSequence(storeAt(nowMs + 10), 256, saved, nowMs), saved + 2 ** 38 + 160);
@@ -63,7 +63,7 @@ Deno.test("sequence numbers: the formulas are replicated, and the sum over all s
   }
 });
 
-Deno.test("sequence numbers: only a scoped configuration makes new shards begin at a time-based number", () => {
+Deno.test("sequence numbers: only a scoped configuration makes new shards start at a time-based number", () => {
   for (const isScoped of [false, true]) {
     const machine = new ShardGroupMachine(1);
     for (const [index, next] of [firstConfiguration(2), configuration(1, 1, 1)].entries()) {

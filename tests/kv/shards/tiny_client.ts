@@ -1,6 +1,6 @@
 /**
- * A client of a sharded store, written from the protocol page `kv/shards/protocol.ts` alone: plain sockets, and the
- * part of CBOR that it needs.
+ * A client of a sharded store, written only from the protocol description in `kv/shards/protocol.ts`. It uses plain
+ * sockets and implements the subset of CBOR that it needs.
  *
  * @module
  */
@@ -103,7 +103,7 @@ class Wire implements Disposable {
     const bytes = new Uint8Array(length);
     for (let at = 0; at < length;) {
       const count = await this.#socket.read(bytes.subarray(at));
-      if (count === null) throw new Error("the server has hung up");
+      if (count === null) throw new Error("the server closed the connection");
       at += count;
     }
     return bytes;
@@ -122,10 +122,10 @@ export class TinyClient {
 
   async put(key: string, value: string): Promise<void> {
     const shard = await this.#shardOf(key);
-    const place = this.#sessions.get(shard) ?? [(await this.#call(shard, [1, [1]]))[1] as number, 0];
-    this.#sessions.set(shard, place);
-    const serial = ++place[1];
-    await this.#call(shard, [1, [2, place[0], serial, serial, [[1, key, value]]]]);
+    const session = this.#sessions.get(shard) ?? [(await this.#call(shard, [1, [1]]))[1] as number, 0];
+    this.#sessions.set(shard, session);
+    const serial = ++session[1];
+    await this.#call(shard, [1, [2, session[0], serial, serial, [[1, key, value]]]]);
   }
 
   async get(key: string): Promise<Item> {

@@ -1,4 +1,7 @@
-/** What the swarm's scenes in `replaced_stores.ts` leave out: mistakes that are taken back, and stores that are not related. */
+/**
+ * Cases that the swarm's scenes in `simulation/shards/replaced_stores.ts` omit: operator errors that are reverted, and
+ * unrelated stores.
+ */
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { ClerkError } from "../../../kv/client/errors.ts";
 import { BackupError } from "../../../raft/admin/backup.ts";
@@ -10,7 +13,7 @@ async function onStage(test: (stage: Stage) => Promise<void>): Promise<void> {
   await simulation.run(() => test(new Stage(simulation)), { timeoutMs: 300_000 });
 }
 
-Deno.test("two stores: a group serves without a controller and with an empty one, not with another store's, and again with its own", () =>
+Deno.test("two stores: a group serves with no controller or an empty one, stops with another store's, and resumes with its own", () =>
   onStage(async (stage) => {
     const world = stage.start(1, 2);
     await stage.bootstrap(world);
@@ -37,7 +40,7 @@ Deno.test("two stores: a group serves without a controller and with an empty one
     await serves();
   }));
 
-Deno.test("a new store: a watch from index 1 gets all changes, and one of an idle shard survives a move", () =>
+Deno.test("a new store: a watch from index 1 gets all changes, and a watch of an idle shard survives a move", () =>
   onStage(async (stage) => {
     const world = stage.start(1, 2);
     await stage.bootstrap(world);
@@ -55,7 +58,7 @@ Deno.test("a new store: a watch from index 1 gets all changes, and one of an idl
     assertEquals((await next).value?.kind, "put");
   }));
 
-Deno.test("two stores: unrelated ones are both listed, and a client stays with one", () =>
+Deno.test("two stores: unrelated stores are both listed, and a client sticks to one of them", () =>
   onStage(async (stage) => {
     const worlds = [stage.start(1), stage.start(1)] as const;
     for (const [at, world] of worlds.entries()) {
@@ -73,7 +76,7 @@ Deno.test("two stores: unrelated ones are both listed, and a client stays with o
     await assertRejects(() => clerk.get("store"), ClerkError);
   }));
 
-Deno.test("two stores: calls that were not sent go to a rebuilt store, and a backup is not restored into it", () =>
+Deno.test("two stores: unsent calls go to a rebuilt store, and a backup cannot be restored into it", () =>
   onStage(async (stage) => {
     const world = stage.start(1);
     await stage.bootstrap(world);

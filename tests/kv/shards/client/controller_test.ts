@@ -1,4 +1,4 @@
-/** The rules of a controller, the checks before a join, and the limits of requests between groups. */
+/** The controller's request rules, the checks before a join, and the limits on requests between groups. */
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { ClerkError } from "../../../../kv/client/errors.ts";
 import { transactionOf } from "../../../../kv/client/options.ts";
@@ -13,7 +13,7 @@ import { Simulation } from "../../../../raft/testing/mod.ts";
 import { ManualClock } from "../../../support/manual_clock.ts";
 import { ShardedWorld } from "../../../simulation/shards/sharded_world.ts";
 
-Deno.test("controller: it accepts only the next configuration, and no other key", () => {
+Deno.test("controller: accepts only the next configuration, and no other key", () => {
   const refusal = (operation: Operation): string | null => {
     const command = { kind: "batch", session: 1, firstSerial: 1, lowestSerial: 1, commands: [operation] } as const;
     return validateControllerRequest({ kind: "execute", command, entry: new Uint8Array() });
@@ -36,7 +36,7 @@ Deno.test("controller: it accepts only the next configuration, and no other key"
   assertEquals([read("shards/latest"), read("color") === null], [null, false]);
 });
 
-Deno.test("controller: reading it writes nothing, and an ordinary client gets an error with advice", async () => {
+Deno.test("controller: reads write nothing, and an ordinary client gets an error with advice", async () => {
   using simulation = new Simulation({ seed: 1 });
   const world = new ShardedWorld(simulation, { groups: [1], servers: 1 });
   await simulation.run(async () => {
@@ -55,27 +55,33 @@ Deno.test("controller: reading it writes nothing, and an ordinary client gets an
   });
 });
 
-Deno.test("introduction: a majority must answer, belong to one cluster and this store, and follow its controller", () => {
+Deno.test("join check: a majority must answer, belong to one cluster and to this store, and follow its controller", () => {
   const silent = { address: "a:1", status: null, reason: "a:1 does not answer", isOther: false };
   const at = (address: string, part: Partial<GroupStatus> = {}): Introduction => {
     const status = { group: 3, id: "a", clusterId: "ann", store: "s", role: "leader", isServing: true, problem: "" };
-    const figures = { number: 0, obligations: 0, logBytes: 0, snapshotBytes: 0, shards: [] };
-    return { address, status: { ...status, ...figures, ...part }, reason: "", isOther: false };
+    const counters = { number: 0, obligations: 0, logBytes: 0, snapshotBytes: 0, shards: [] };
+    return { address, status: { ...status, ...counters, ...part }, reason: "", isOther: false };
   };
-  const judged = (store: string | null, ...introductions: Introduction[]): string => {
+  const outcomeOf = (store: string | null, ...introductions: Introduction[]): string => {
     const identity = identityFrom(3, introductions, store);
     return typeof identity === "string" ? identity : identity.kind;
   };
-  assertEquals(judged("s", at("b:1"), at("c:1", { store: "" }), silent), "ann");
-  assertEquals(judged("s", at("b:1"), silent), "silentGroup");
-  assertEquals(judged("s", at("b:1"), at("c:1"), { ...silent, isOther: true }), "foreignGroup");
-  assertEquals(judged("s", at("b:1"), at("c:1", { clusterId: "bob" })), "foreignGroup");
-  assertEquals([judged("s", at("b:1", { store: "t" })), judged(null, at("b:1"))], ["foreignGroup", "foreignGroup"]);
-  assertEquals([judged("s", at("b:1", { store: "" })), judged(null, at("b:1", { store: "" }))], ["silentGroup", "ann"]);
-  assertEquals(judged("s", at("b:1", { clusterId: "" })), "silentGroup");
+  assertEquals(outcomeOf("s", at("b:1"), at("c:1", { store: "" }), silent), "ann");
+  assertEquals(outcomeOf("s", at("b:1"), silent), "silentGroup");
+  assertEquals(outcomeOf("s", at("b:1"), at("c:1"), { ...silent, isOther: true }), "foreignGroup");
+  assertEquals(outcomeOf("s", at("b:1"), at("c:1", { clusterId: "bob" })), "foreignGroup");
+  assertEquals([outcomeOf("s", at("b:1", { store: "t" })), outcomeOf(null, at("b:1"))], [
+    "foreignGroup",
+    "foreignGroup",
+  ]);
+  assertEquals([outcomeOf("s", at("b:1", { store: "" })), outcomeOf(null, at("b:1", { store: "" }))], [
+    "silentGroup",
+    "ann",
+  ]);
+  assertEquals(outcomeOf("s", at("b:1", { clusterId: "" })), "silentGroup");
 });
 
-Deno.test("attempts: each group has its own slots; failed steps pause, and a silent group gets one request at a time", () => {
+Deno.test("attempts: each group has its own slots; failed steps back off, and an unreachable group gets one request at a time", () => {
   const clock = new ManualClock();
   const attempts = new Attempts(clock, 100);
   const begin = (group: number, ...names: readonly string[]) => names.filter((name) => attempts.begin(group, name));

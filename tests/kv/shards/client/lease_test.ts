@@ -5,7 +5,7 @@ import { inWorld, numberOf } from "../in_world.ts";
 
 const keys = Array.from({ length: 20 }, (_, at) => `key ${at}`);
 
-Deno.test("shards: the keys of a lease exist while it is held, also across moves, and are deleted by its release", async () => {
+Deno.test("shards: a lease's keys exist while it is held, even across moves, and are deleted when it is released", async () => {
   await inWorld({ groups: [1, 2] }, async (world, simulation) => {
     const controller = world.controller();
     await controller.join(world.groups(1));
@@ -30,7 +30,7 @@ Deno.test("shards: the keys of a lease exist while it is held, also across moves
   });
 });
 
-Deno.test("shards: the keys of a dead holder are deleted in time, also after a leader has died or the shard has moved", async () => {
+Deno.test("shards: a dead holder's keys expire on time, even after a leader has died or the shard has moved", async () => {
   await inWorld({ groups: [1, 2], maxRaftState: 2_000 }, async (world, simulation) => {
     const controller = world.controller();
     await controller.join(world.groups(1, 2));
@@ -47,14 +47,14 @@ Deno.test("shards: the keys of a dead holder are deleted in time, also after a l
     world.start(leader);
     assertEquals(await reader.count(), keys.length);
     await simulation.sleep(3_000);
-    // They are deleted without any call of a client.
+    // The keys are deleted without any client call.
     await world.settled(number, [1, 2]);
-    const figures = world.namesOf(2).map((name) => world.server(name)?.status().keys);
-    assertEquals(figures, [0, 0, 0]);
+    const keyCounts = world.namesOf(2).map((name) => world.server(name)?.status().keys);
+    assertEquals(keyCounts, [0, 0, 0]);
   });
 });
 
-Deno.test("shards: a lease that is lost with a group ends at all shards, and its signal is aborted", async () => {
+Deno.test("shards: a lease that is lost with a group is released at all shards, and its signal is aborted", async () => {
   await inWorld({ groups: [1, 2] }, async (world) => {
     const controller = world.controller();
     await controller.join(world.groups(1, 2));

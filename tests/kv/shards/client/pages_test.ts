@@ -1,4 +1,4 @@
-/** The pages of several shards as one. */
+/** Merging the pages of several shards into one. */
 import { assertEquals } from "@std/assert";
 import type { KeyAndVersion, Page } from "../../../../kv/client/options.ts";
 import { shardOf } from "../../../../kv/shards/config.ts";

@@ -1,6 +1,6 @@
 /**
- * Watches of several shards, in virtual time: no change is repeated, and every gap is reported, also across moves and
- * losses.
+ * Watches across shards, in virtual time: no change is repeated and every gap is reported, even across moves and data
+ * loss.
  */
 import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { ClerkError, CompactedError } from "../../../../kv/client/errors.ts";
@@ -8,11 +8,11 @@ import type { Watch, WatchEvent } from "../../../../kv/client/watch.ts";
 import { shardOf } from "../../../../kv/shards/config.ts";
 import { inWorld, numberOf } from "../in_world.ts";
 
-/** The next events, as short texts. */
-async function told(watch: Watch, count: number): Promise<string[]> {
-  const texts: string[] = [];
-  while (texts.length < count) texts.push(textOf((await watch.next()).value));
-  return texts;
+/** Returns the next events as short strings. */
+async function nextEvents(watch: Watch, count: number): Promise<string[]> {
+  const events: string[] = [];
+  while (events.length < count) events.push(textOf((await watch.next()).value));
+  return events;
 }
 
 function textOf(event: WatchEvent | undefined): string {
@@ -35,47 +35,47 @@ Deno.test("shards: a watch of a key follows its shard without a gap, while other
     const clerk = world.clerk();
     const watch = world.clerk().watch({ key: "watched" });
     await watch.started;
-    let isOver = false;
+    let isDone = false;
     const noise = (async () => {
-      for (let turn = 0; !isOver; turn++) await clerk.put("other", `${turn}`);
+      for (let turn = 0; !isDone; turn++) await clerk.put("other", `${turn}`);
     })();
     const events: string[] = [];
     for (const [turn, group] of [2, 1, 2].entries()) {
       await clerk.put("watched", `before ${turn}`);
-      events.push(...await told(watch, 1));
-      const next = told(watch, 1);
+      events.push(...await nextEvents(watch, 1));
+      const next = nextEvents(watch, 1);
       // The watch now waits at the server.
       await simulation.sleep(100);
       await controller.move(0, group);
       await simulation.sleep(500);
-      await clerk.put("watched", `behind ${turn}`);
+      await clerk.put("watched", `after ${turn}`);
       events.push(...await next);
     }
-    isOver = true;
+    isDone = true;
     await noise;
-    const expected = [0, 1, 2].flatMap((turn) => [`watched=before ${turn}`, `watched=behind ${turn}`]);
+    const expected = [0, 1, 2].flatMap((turn) => [`watched=before ${turn}`, `watched=after ${turn}`]);
     assertEquals(events, expected);
     await clerk.delete("watched");
-    assertEquals(await told(watch, 1), ["watched deleted"]);
+    assertEquals(await nextEvents(watch, 1), ["watched deleted"]);
   });
 });
 
-Deno.test("shards: a watch of a key that changes all the time misses nothing while its shard moves back and forth", async () => {
+Deno.test("shards: a watch of a constantly changing key misses nothing while its shard moves back and forth", async () => {
   await inWorld({ groups: [1, 2], shardCount: 1 }, async (world, simulation) => {
     const controller = world.controller();
     await controller.join(world.groups(1, 2));
     const clerk = world.clerk();
     const watches = [{ key: "count" }, { prefix: "" }].map((target) => world.clerk().watch(target));
     await Promise.all(watches.map(({ started }) => started));
-    let isOver = false;
+    let isDone = false;
     const counts = Promise.all(Array.from({ length: 2 }, async () => {
-      while (!isOver) await clerk.increment("count");
+      while (!isDone) await clerk.increment("count");
     }));
     const seen = watches.map(async (watch) => {
       let last = 0;
       for await (const event of watch) {
         assertEquals(event.kind === "put" && event.version, ++last);
-        if (isOver && event.kind === "put" && event.value === await clerk.get("count")) return last;
+        if (isDone && event.kind === "put" && event.value === await clerk.get("count")) return last;
       }
       return 0;
     });
@@ -83,7 +83,7 @@ Deno.test("shards: a watch of a key that changes all the time misses nothing whi
       await controller.move(0, group);
       await simulation.sleep(500);
     }
-    isOver = true;
+    isDone = true;
     await counts;
     await clerk.increment("count");
     const [one = 0, all] = await Promise.all(seen);
@@ -107,14 +107,14 @@ Deno.test("shards: a watch that has missed changes because of a move fails, or y
     await controller.settled();
     const { code, firstIndex } = await assertRejects(() => strict.next(), CompactedError);
     assertEquals([code, firstIndex > 1], ["compacted", true]);
-    assertEquals(await told(lenient, 1), ["[a=1 b=1]"]);
+    assertEquals(await nextEvents(lenient, 1), ["[a=1 b=1]"]);
     assertEquals((await following.next()).value, { value: "1", version: 1 });
     await clerk.put("a", "2");
-    assertEquals(await told(lenient, 1), ["a=2"]);
+    assertEquals(await nextEvents(lenient, 1), ["a=2"]);
     assertEquals((await following.next()).value, { value: "2", version: 2 });
     await clerk.transaction({ then: [{ kind: "put", key: "a", value: "3" }, { kind: "delete", key: "b" }] });
     const from = clerk.watch({ key: "a" }, { fromIndex: firstIndex });
-    assertEquals(await told(from, 2), ["a=2", "a=3"]);
+    assertEquals(await nextEvents(from, 2), ["a=2", "a=3"]);
   });
 });
 
@@ -127,13 +127,13 @@ Deno.test("shards: a watch of a prefix covers all shards, with one snapshot of a
     for (const key of keys) await clerk.put(key, "1");
     await clerk.put("other", "1");
     const watch = clerk.watch({ prefix: "k" }, { snapshot: "first" });
-    assertEquals(await told(watch, 1), [`[${keys.map((key) => `${key}=1`).join(" ")}]`]);
+    assertEquals(await nextEvents(watch, 1), [`[${keys.map((key) => `${key}=1`).join(" ")}]`]);
     const number = numberOf(await controller.join(world.groups(2)));
     await world.settled(number, [1, 2]);
     await Promise.all([...keys, "other"].map((key) => clerk.put(key, "2")));
-    assertEquals((await told(watch, keys.length)).sort(), keys.map((key) => `${key}=2`));
+    assertEquals((await nextEvents(watch, keys.length)).sort(), keys.map((key) => `${key}=2`));
     for (const value of ["3", "4", "5"]) await clerk.put("k11", value);
-    assertEquals(await told(watch, 3), ["k11=3", "k11=4", "k11=5"]);
+    assertEquals(await nextEvents(watch, 3), ["k11=3", "k11=4", "k11=5"]);
     const waiting = watch.next();
     await watch.return();
     assertEquals((await waiting).done, true);
@@ -158,34 +158,34 @@ Deno.test("shards: a watch reports that data was lost with a group", async () =>
     const strict = keys.map((key) => clerk.watch({ key }));
     const all = clerk.watch({ prefix: "" }, { snapshot: "first" });
     await Promise.all(strict.map(({ started }) => started));
-    assertEquals(await told(all, 1), ["[a=new b=new]"]);
+    assertEquals(await nextEvents(all, 1), ["[a=new b=new]"]);
     for (const name of world.namesOf(2)) world.kill(name);
     const { shards } = await clerk.configuration();
-    const living = keys.find((key) => shards[shardOf(key, shards.length)] === 1) ?? "";
-    await clerk.put(living, "newer");
-    assertEquals(await told(all, 1), [`${living}=newer`], "a group that is dead holds up its own keys only");
+    const liveKey = keys.find((key) => shards[shardOf(key, shards.length)] === 1) ?? "";
+    await clerk.put(liveKey, "newer");
+    assertEquals(await nextEvents(all, 1), [`${liveKey}=newer`], "a dead group blocks only its own keys");
     const lost = all.next();
     await controller.giveUp(2);
     await controller.settled();
-    assertEquals(textOf((await lost).value), `[${living}=newer]`);
-    const [kept, gone] = living === "a" ? strict : strict.toReversed();
+    assertEquals(textOf((await lost).value), `[${liveKey}=newer]`);
+    const [kept, gone] = liveKey === "a" ? strict : strict.toReversed();
     await assertRejects(async () => await gone?.next(), CompactedError);
-    assertEquals(textOf((await kept?.next())?.value), `${living}=newer`);
+    assertEquals(textOf((await kept?.next())?.value), `${liveKey}=newer`);
   });
 });
 
-Deno.test("shards: writes do not stand behind thousands of watches", async () => {
+Deno.test("shards: writes are not queued behind thousands of watches", async () => {
   await inWorld({ groups: [1], shardCount: 256 }, async (world, simulation) => {
     await world.controller().join(world.groups(1));
     const clerk = world.clerk();
-    // Each has a query at each shard. One connection may have 4,096 requests in progress.
+    // Each watch has a query at each shard. One connection may have 4,096 requests in flight.
     const watches = Array.from({ length: 17 }, (_, n) => clerk.watch({ prefix: `${n}/` }));
     await Promise.all(watches.map(({ started }) => started));
     const next = watches.map((watch) => watch.next());
     await simulation.sleep(1_000);
-    const beganMs = simulation.nowMs;
+    const startMs = simulation.nowMs;
     for (let n = 0; n < 10; n++) await clerk.put(`${n}/key`, "");
-    const tookMs = simulation.nowMs - beganMs;
+    const tookMs = simulation.nowMs - startMs;
     assert(tookMs < 250, `${tookMs} ms`);
     assertEquals(
       (await Promise.all(next.slice(0, 10))).map(({ value }) => textOf(value)),

@@ -36,7 +36,7 @@ Deno.test("shards: a restored controller learns from its groups what it has miss
     ]);
     await controller.settled(0, { timeoutMs: 10_000 });
     assertEquals(await Promise.all(keys.map((key) => reader.get(key))), values);
-    // A second time, with the same backup.
+    // Restore a second time from the same backup.
     await world.restoreController(backup);
     await simulation.sleep(5_000);
     await controller.leave([1], { timeoutMs: 10_000 });
@@ -45,7 +45,7 @@ Deno.test("shards: a restored controller learns from its groups what it has miss
   });
 });
 
-Deno.test("shards: a group that was lost with the controller can be given up before that accepts other changes", async () => {
+Deno.test("shards: a group that was lost along with the controller can be given up before the controller accepts other changes", async () => {
   await inWorld({ groups: [1, 2, 3], servers: 1, shardCount: 12 }, async (world, simulation) => {
     const controller = world.controller();
     await controller.join(world.groups(1, 2));
@@ -68,7 +68,7 @@ Deno.test("shards: a group that was lost with the controller can be given up bef
   });
 });
 
-Deno.test("shards: of several groups that were lost with the controller each can be given up, one after the other", async () => {
+Deno.test("shards: several groups that were lost along with the controller can be given up one after another", async () => {
   await inWorld({ groups: [1, 2, 3], servers: 1, shardCount: 12 }, async (world) => {
     const controller = world.controller();
     await controller.join(world.groups(1, 2, 3));
@@ -82,7 +82,7 @@ Deno.test("shards: of several groups that were lost with the controller each can
   });
 });
 
-/** Returns the groups that serve a shard, by what each of their servers would answer. */
+/** Returns the groups that serve a shard, according to their servers' status. */
 function servingGroups(world: ShardedWorld, shard: number): number[] {
   const rows = world.servers.filter((server) =>
     server.groupStatus().isServing &&
@@ -91,7 +91,7 @@ function servingGroups(world: ShardedWorld, shard: number): number[] {
   return rows.map(({ group }) => group);
 }
 
-Deno.test("shards: a group that alone knew a newer configuration, and was given up meanwhile, stops serving when it is back", async () => {
+Deno.test("shards: the only group with a newer configuration is given up while partitioned, and stops serving when it returns", async () => {
   await inWorld({ groups: [1, 2], servers: 1, shardCount: 12 }, async (world, simulation) => {
     const controller = world.controller();
     await controller.join(world.groups(1, 2));
@@ -100,18 +100,18 @@ Deno.test("shards: a group that alone knew a newer configuration, and was given 
     for (const key of keys) await clerk.put(key, key);
     const witness = await world.witness();
     const backup = await world.backup();
-    // Only group 2 hears of the next configuration.
-    const unite = world.separate([1], world.controllerNames);
+    // Only group 2 receives the next configuration.
+    const heal = world.separate([1], world.controllerNames);
     await controller.move(shards.indexOf(2), 1);
     await simulation.sleep(500);
     assertEquals(world.server("g2-1")?.groupStatus().number, 2);
     const others = [...world.controllerNames, ...world.namesOf(1), "client 1"];
     const reconnect = world.separate([2], others);
-    unite();
+    heal();
     await world.restoreController(backup);
     assertEquals((await controller.giveUp(2, { timeoutMs: 20_000 })).kind, "changed");
     await controller.settled(0, { timeoutMs: 10_000 });
-    assertEquals(servingGroups(world, shards.lastIndexOf(2)), [1, 2], "it cannot know");
+    assertEquals(servingGroups(world, shards.lastIndexOf(2)), [1, 2], "group 2 cannot know yet that it was given up");
     reconnect();
     await simulation.sleep(1_000);
     for (const shard of shards.keys()) assertEquals(servingGroups(world, shard), [1], `shard ${shard}`);
@@ -124,7 +124,7 @@ Deno.test("shards: a group that alone knew a newer configuration, and was given 
   });
 });
 
-Deno.test("shards: a group that joined in a configuration that was lost gets no shard which is another one's now", async () => {
+Deno.test("shards: a group that joined in a lost configuration gets no shard that now belongs to another group", async () => {
   await inWorld({ groups: [1, 2, 3, 4], servers: 1, shardCount: 12 }, async (world, simulation) => {
     const controller = world.controller();
     await controller.join(world.groups(1, 2));
@@ -132,20 +132,20 @@ Deno.test("shards: a group that joined in a configuration that was lost gets no 
     const clerk = world.clerk(20_000);
     for (const key of keys) await clerk.put(key, key);
     const backup = await world.backup();
-    const unite = world.separate([1, 2, 4], world.controllerNames);
+    const heal = world.separate([1, 2, 4], world.controllerNames);
     await controller.join(world.groups(3));
     await controller.move(0, 3);
-    // The client knows more than the controller will for some time.
+    // The client now has a newer configuration than the restored controller will have.
     assertEquals((await clerk.configuration()).number, 3);
     await simulation.sleep(500);
     const reconnect = world.separate([3], world.controllerNames);
-    unite();
+    heal();
     await world.restoreController(backup);
-    // The new group is to get the same shards, and is slower.
-    const hurry = world.separate([4], [...world.namesOf(1), ...world.namesOf(2)]);
+    // The new group is assigned the same shards, but is slower to fetch them.
+    const unblock = world.separate([4], [...world.namesOf(1), ...world.namesOf(2)]);
     assertEquals((await controller.join(world.groups(4), { timeoutMs: 20_000 })).kind, "changed");
     await simulation.sleep(2_000);
-    hurry();
+    unblock();
     const { shards } = await controller.settled(0, { timeoutMs: 10_000 });
     for (const [shard, owner] of shards.entries()) assertEquals(servingGroups(world, shard), [owner], `shard ${shard}`);
     assertEquals(await Promise.all(keys.map((key) => clerk.get(key))), keys);
@@ -158,7 +158,7 @@ Deno.test("shards: a group that joined in a configuration that was lost gets no 
   });
 });
 
-Deno.test("shards: of two groups that are to replace the same lost copy, one by a lost configuration, only the owner gets it", async () => {
+Deno.test("shards: if two groups try to replace the same lost copy, one because of a lost configuration, only the owner gets it", async () => {
   await inWorld({ groups: [1, 2, 3, 4], servers: 1, shardCount: 3 }, async (world, simulation) => {
     const controller = world.controller();
     await controller.join(world.groups(1, 2));
@@ -166,14 +166,14 @@ Deno.test("shards: of two groups that are to replace the same lost copy, one by 
     await controller.settled();
     const clerk = world.clerk(20_000);
     for (const key of keys) await clerk.put(key, key);
-    // Group 3 is to get shard 2 of group 2, and is lost before it has fetched it.
-    const unite = world.separate([2, 3]);
+    // Group 3 is assigned shard 2 from group 2, and is lost before it has fetched it.
+    const heal = world.separate([2, 3]);
     await controller.join(world.groups(3));
     await simulation.sleep(500);
     world.turnOff(3);
-    unite();
+    heal();
     const backup = await world.backup();
-    // Only group 4 hears that it is to take over.
+    // Only group 4 learns that it should take over.
     const undo = [1, 2].map((group) => world.separate([group], world.controllerNames));
     await controller.join(world.groups(4));
     await controller.giveUp(3);
@@ -183,12 +183,12 @@ Deno.test("shards: of two groups that are to replace the same lost copy, one by 
     world.separate([4], world.controllerNames);
     for (const one of undo) one();
     await world.restoreController(backup);
-    const hurry = world.separate([1, 2]);
+    const unblock = world.separate([1, 2]);
     assertEquals((await controller.giveUp(3, { timeoutMs: 20_000 })).kind, "changed");
     assertEquals((await controller.query())?.shards, [1, 2, 1]);
     for (const to of [2, 1]) await controller.move(0, to);
     await simulation.sleep(2_000);
-    hurry();
+    unblock();
     await controller.settled(0, { timeoutMs: 10_000 });
     assertEquals(await Promise.all(keys.map((key) => clerk.get(key))), keys);
     assertEquals(servingGroups(world, 2), [1]);

@@ -1,4 +1,6 @@
-/** A controller that lacks configurations gets them back from the groups, whatever they had done; no shard gets two owners. */
+/**
+ * A controller recovers missing configurations from the groups, whatever state they are in; no shard gets two owners.
+ */
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { transactionOf } from "../../../../kv/client/options.ts";
 import type { Operation } from "../../../../kv/operations/mod.ts";
@@ -30,7 +32,7 @@ import { SeededRandom } from "../../../../raft/testing/mod.ts";
 const shardCount = 4;
 const addresses = (group: GroupId): Record<GroupId, string[]> => ({ [group]: [`g${group}:1`] });
 
-/** A group, with what its leader would do. */
+/** A group's state machine, with the steps that its leader would perform. */
 class Group {
   readonly machine: ShardGroupMachine;
   #index = 0;
@@ -60,8 +62,8 @@ class Group {
       const former = groups.find(({ id }) => id === source.group)?.machine;
       const copy = former?.copyFor({ shard, ...source }, source.since, this.id);
       if (copy === undefined || typeof copy === "string") continue;
-      const piece = new CopyReaders(1_000_000).read(copy, bytes);
-      if (piece !== null) return this.run({ kind: "install", chunk: piece }) === "accepted";
+      const chunk = new CopyReaders(1_000_000).read(copy, bytes);
+      if (chunk !== null) return this.run({ kind: "install", chunk }) === "accepted";
     }
     for (const obligation of obligations.values()) {
       const { shard, frozenAt, since, group } = obligation;
@@ -90,19 +92,19 @@ class Controller {
     return this.machine.apply(operation, { sequence: ++this.#sequence, clusterTimeMs: 1 });
   }
 
-  hear({ id, machine }: Group): void {
+  receiveAnswer({ id, machine }: Group): void {
     const { configuration } = machine.state;
     const moves = unfinishedMovesOf(id, machine.state);
     this.run(answerOf(id, { clusterId: "new", configuration, moves }));
   }
 
-  /** Takes all steps that are possible after it has asked for so long. */
+  /** Runs all recovery steps that are possible after the question has been open for `askingMs`. */
   advance(askingMs = 0): void {
     for (let step = this.state.nextStep(askingMs); step !== null; step = this.state.nextStep(askingMs)) this.run(step);
   }
 }
 
-/** Lets all groups take all configurations and finish all moves. */
+/** Makes all groups apply all configurations and finish all moves. */
 function settle(groups: readonly Group[], at: (number: number) => ShardConfiguration | null): void {
   for (let isBusy = true; isBusy;) {
     isBusy = false;
@@ -126,7 +128,7 @@ function configured(change: ShardChange): ShardConfiguration {
   return change.configuration;
 }
 
-Deno.test("controller: from the groups' answers it gets configurations with which every shard comes to its one owner", () => {
+Deno.test("controller: the configurations recovered from the groups' answers bring every shard to exactly one owner", () => {
   let restoredBehind = 0;
   for (let seed = 1; seed <= 400; seed++) {
     const random = new SeededRandom(seed);
@@ -138,7 +140,7 @@ Deno.test("controller: from the groups' answers it gets configurations with whic
       const command = { kind: "plain", commands: [{ kind: "put", key: "k", value: `${shard}` }] } as const;
       groups[0]!.run({ kind: "shard", shard, command });
     }
-    // Changes, steps of groups and moves in any order; some groups are away for long.
+    // Changes, configuration steps and moves happen in any order; some groups are offline for a long time.
     const rates = groups.map(() => random.pick([0.02, 0.3, 1]));
     for (let turn = random.integer(80); turn >= 0; turn--) {
       const latest = history.at(-1)!;
@@ -155,24 +157,24 @@ Deno.test("controller: from the groups' answers it gets configurations with whic
     if (restored < known) restoredBehind++;
     const controller = new Controller(history.slice(0, restored + 1));
     const hint = `seed ${seed}: ${history.map(({ shards }) => shards.join("")).join(" ")}, restored at ${restored}`;
-    const heard = new Set<GroupId>();
+    const answered = new Set<GroupId>();
     // Groups answer in any order, until no more answers are needed.
     for (const group of groups.toSorted(() => random.next() - 0.5)) {
-      // Only groups that know nothing newer can be left out.
-      const newest = Math.max(-1, ...groups.filter(({ id }) => heard.has(id)).map(({ number }) => number));
+      // Only groups without a newer configuration can be left out.
+      const newest = Math.max(-1, ...groups.filter(({ id }) => answered.has(id)).map(({ number }) => number));
       controller.advance(newest === known ? 2_000 : 0);
       if (!controller.state.isAsking) continue;
-      controller.hear(group);
-      heard.add(group.id);
+      controller.receiveAnswer(group);
+      answered.add(group.id);
     }
     controller.advance(2_000);
     const { latest, isAsking } = controller.state;
     assertEquals([isAsking, latest], [false, history[known]], hint);
-    // A group that has left, and was not needed, may find that it does not fit any more.
+    // A group that has left, and whose answer was not needed, may no longer match the recovered configurations.
     const following = groups.filter(({ id, number, machine: { state } }) => {
       const owned = (shards: readonly GroupId[] = []) => shards.map((owner) => owner === id);
       const [found, own] = [owned(controller.state.at(number)?.shards), owned(state.configuration?.shards)];
-      if (heard.has(id) || latest!.shards.includes(id)) assertEquals(found, own, `${hint}, group ${id}`);
+      if (answered.has(id) || latest!.shards.includes(id)) assertEquals(found, own, `${hint}, group ${id}`);
       return found.join() === own.join();
     });
     settle(following, (number) => controller.state.at(number));
@@ -192,12 +194,12 @@ Deno.test("controller: from the groups' answers it gets configurations with whic
 /** Returns why a controller's servers refuse an operation; null if they do not. */
 function refusalOf({ state }: Controller, operation: Operation): string | null {
   const command = { kind: "batch", session: 1, firstSerial: 1, lowestSerial: 1, commands: [operation] } as const;
-  const objection = controllerRules(state).objection?.({ kind: "execute", command, entry: new Uint8Array() }) ?? null;
-  if (objection === null || typeof objection === "string") return objection;
-  return "message" in objection ? `${objection.kind}: ${objection.message}` : objection.kind;
+  const refusal = controllerRules(state).objection?.({ kind: "execute", command, entry: new Uint8Array() }) ?? null;
+  if (refusal === null || typeof refusal === "string") return refusal;
+  return "message" in refusal ? `${refusal.kind}: ${refusal.message}` : refusal.kind;
 }
 
-Deno.test("controller: a restored one accepts changes when all groups have answered", () => {
+Deno.test("controller: after a restore it accepts changes once all groups have answered", () => {
   const first = firstConfiguration(shardCount, "store");
   const both = configured(join(first, { ...addresses(1), ...addresses(2) }));
   const groups = [new Group(1), new Group(2)];
@@ -205,17 +207,17 @@ Deno.test("controller: a restored one accepts changes when all groups have answe
   const [one, two] = groups as [Group, Group];
   const change = transactionOf(writeOf(configured(move(both, 0, 2))));
 
-  const founded = new Controller([first, both], false);
-  assertEquals([refusalOf(founded, change), founded.state.nextStep(0)], [null, null]);
+  const original = new Controller([first, both], false);
+  assertEquals([refusalOf(original, change), original.state.nextStep(0)], [null, null]);
   const restored = new Controller([first, both]);
   assertStringIncludes(refusalOf(restored, change) ?? "", "unavailable: this controller continues an older one");
   restored.advance();
   assertEquals(askingIn(String(restored.machine.state.store.read(questionKey).value)), "new");
   assertStringIncludes(refusalOf(restored, change) ?? "", "waiting for group 1, 2");
-  restored.hear(one);
+  restored.receiveAnswer(one);
   restored.advance();
   assertStringIncludes(refusalOf(restored, change) ?? "", "waiting for group 2");
-  restored.hear(two);
+  restored.receiveAnswer(two);
   restored.advance(1_000);
   assertStringIncludes(refusalOf(restored, change) ?? "", "unavailable");
   restored.advance(2_000);
@@ -223,7 +225,7 @@ Deno.test("controller: a restored one accepts changes when all groups have answe
   assertEquals(askingIn(String(restored.machine.state.store.read(questionKey).value)), null);
 });
 
-Deno.test("controller: an empty one asks on an operator's word, and gets the whole store back", () => {
+Deno.test("controller: an empty controller queries the groups at an operator's request, and recovers the whole store", () => {
   const first = firstConfiguration(shardCount, "store");
   const history = [first, configured(join(first, addresses(1)))];
   history.push(configured(join(history[1]!, addresses(2))));
@@ -234,28 +236,28 @@ Deno.test("controller: an empty one asks on an operator's word, and gets the who
   const recovery = transactionOf(recoveryOf());
   assertEquals([refusalOf(empty, recovery), empty.run(recovery)], [null, 1]);
   empty.advance();
-  for (const group of groups) empty.hear(group);
+  for (const group of groups) empty.receiveAnswer(group);
   empty.advance(2_000);
   assertEquals([empty.state.isAsking, empty.state.latest, empty.state.at(0)], [false, history[2], first]);
   assertEquals(empty.run(recovery), 0);
 });
 
-Deno.test("controller: one that knows no group waits for those that know it, before it takes another store's first group", () => {
+Deno.test("controller: a controller that knows of no group waits for its own groups before it accepts a new first group", () => {
   const controller = new Controller([firstConfiguration(shardCount, "store")]);
   controller.run(controller.state.nextStep(0)!);
-  const [known, stranger] = [new Group(1), new Group(3)];
-  controller.hear(stranger);
+  const [known, outsider] = [new Group(1), new Group(3)];
+  controller.receiveAnswer(outsider);
   assertEquals(controller.state.nextStep(60_000), null);
   const joined = configured(join(controller.state.latest!, addresses(3)));
   assertStringIncludes(refusalOf(controller, transactionOf(writeOf(joined))) ?? "", "it knows of no group yet");
   const history = [controller.state.latest!, configured(join(controller.state.latest!, addresses(1)))];
   settle([known], (number) => history[number] ?? null);
-  controller.hear(known);
+  controller.receiveAnswer(known);
   controller.advance(2_000);
   assertEquals([controller.state.isAsking, controller.state.latest], [false, history[1]]);
 });
 
-Deno.test("controller: lost configurations have each unfinished move at its number, and other changes as early as possible", () => {
+Deno.test("controller: reconstructed configurations place each unfinished move at its number, and other changes as early as possible", () => {
   const below = { ...configured(join(firstConfiguration(3), { ...addresses(1), ...addresses(2) })), shards: [1, 1, 1] };
   const above = { ...below, number: 5, shards: [2, 2, 1] };
   const moves = [{ shard: 0, at: 4, from: 1, to: 2 }, { shard: 2, at: 3, from: 2, to: 1 }];

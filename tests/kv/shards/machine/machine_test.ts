@@ -1,4 +1,4 @@
-/** A group as a state machine: its commands, its snapshots, and the pieces of its shards. */
+/** A group as a state machine: its commands, its snapshots, and the chunks of its shards. */
 import { assertEquals } from "@std/assert";
 import { maxStoreBytes } from "../../../../kv/limits.ts";
 import { type CopyChunk } from "../../../../kv/shards/commands.ts";
@@ -15,7 +15,7 @@ import {
 } from "../../../../kv/shards/protocol.ts";
 import type { Operation } from "../../../../kv/operations/mod.ts";
 import { encodeCbor } from "../../../../raft/encoding/cbor.ts";
-import { configuration, configureAll, Group, hand, known, servers, threeGroups } from "../some_groups.ts";
+import { configuration, configureAll, Group, known, servers, threeGroups, transfer } from "../some_groups.ts";
 
 Deno.test("group: only the next configuration of the same store is accepted", () => {
   const { one } = threeGroups();
@@ -30,14 +30,14 @@ Deno.test("group: only the next configuration of the same store is accepted", ()
   assertEquals(one.bytes(), before);
 });
 
-Deno.test("group: a shard moves with value, session and command numbers, and repeated writes are recognized", () => {
+Deno.test("group: a shard moves with its values, sessions and sequence numbers, and retried writes are deduplicated", () => {
   const { one, two, session } = threeGroups();
   configureAll([one, two], configuration(2, 1, 2));
   assertEquals(one.append(1, session, 2, "late"), { kind: "elsewhere", number: 2 });
   assertEquals(two.append(1, session, 2, "early"), { kind: "elsewhere", number: 2 });
   assertEquals([one.value(1), two.value(1)], [null, null]);
-  for (const piece of one.pieces(2, 1, 2, 64)) {
-    assertEquals(two.run({ kind: "install", chunk: piece }).kind, "accepted");
+  for (const chunk of one.chunks(2, 1, 2, 64)) {
+    assertEquals(two.run({ kind: "install", chunk }).kind, "accepted");
   }
   assertEquals(two.append(1, session, 1, "x".repeat(100)), { kind: "results", results: [1] });
   assertEquals(two.append(1, session, 2, "y"), { kind: "results", results: [2] });
@@ -51,12 +51,12 @@ Deno.test("group: a shard moves with value, session and command numbers, and rep
   assertEquals(two.machine.state.obligations.size, 0);
 });
 
-Deno.test("group: pieces that are repeated, misplaced, damaged or of another copy are refused", () => {
+Deno.test("group: chunks that are repeated, misplaced, corrupt or from another copy are refused", () => {
   const { one, two } = threeGroups();
   configureAll([one, two], configuration(2, 1, 2));
-  const [first, second, ...rest] = one.pieces(2, 1, 2, 64);
-  if (first === undefined || second === undefined) throw new Error("there should be several pieces");
-  const install = (piece: CopyChunk): GroupResult => two.run({ kind: "install", chunk: piece });
+  const [first, second, ...rest] = one.chunks(2, 1, 2, 64);
+  if (first === undefined || second === undefined) throw new Error("there should be several chunks");
+  const install = (chunk: CopyChunk): GroupResult => two.run({ kind: "install", chunk });
   const notExpected: GroupResult = { kind: "refused", reason: "notExpected" };
   for (const wrong of [{ ...first, frozenAt: 1 }, { ...first, frozenAt: 3 }, second, { ...first, shard: 0 }]) {
     assertEquals(install(wrong), notExpected);
@@ -64,17 +64,17 @@ Deno.test("group: pieces that are repeated, misplaced, damaged or of another cop
   assertEquals([install(first).kind, install(first)], ["accepted", notExpected]);
   assertEquals(install({ ...second, isLast: true }), { kind: "refused", reason: "damaged" });
   assertEquals(two.machine.state.gaining.get(1)?.bytes, 0);
-  for (const piece of [first, second, ...rest]) assertEquals(install(piece).kind, "accepted");
+  for (const chunk of [first, second, ...rest]) assertEquals(install(chunk).kind, "accepted");
   assertEquals(two.value(1), "x".repeat(100));
   assertEquals(install(first), notExpected);
 });
 
-Deno.test("group: a shard that was lost twice has two copies; each new owner gets the right one, and a drop deletes only the one that it names", () => {
+Deno.test("group: a shard that was lost twice has two copies, and a drop deletes only the copy that it names", () => {
   const { one, two } = threeGroups();
   configureAll([one, two], configuration(2, 1, 2));
-  hand(one, two, 1, 2);
+  transfer(one, two, 1, 2);
   configureAll([one, two], configuration(3, 1, 1));
-  hand(two, one, 1, 3);
+  transfer(two, one, 1, 3);
   configureAll([one], configuration(4, 1, 2));
   assertEquals([...one.machine.state.lost.keys()], ["1/2", "1/4"]);
   one.run({ kind: "drop", shard: 1, frozenAt: 2, since: 2 });
@@ -82,7 +82,7 @@ Deno.test("group: a shard that was lost twice has two copies; each new owner get
   assertEquals([...one.machine.state.lost.keys()], ["1/4"]);
 });
 
-Deno.test("group: copies that were dropped leave the disk with the last of them, or earlier if they are half of it; small change waits", () => {
+Deno.test("group: a snapshot is due after the last copy is dropped, or earlier if half of the data was dropped, but not for a few bytes", () => {
   const group = new Group(1);
   configureAll([group], firstConfiguration(8), configuration(1, 1, 1, 1, 1, 1, 1, 1, 1));
   for (let shard = 0; shard < 8; shard++) group.append(shard, group.openSession(shard), 1, "x".repeat(1_100));
@@ -108,29 +108,30 @@ Deno.test("group: copies that were dropped leave the disk with the last of them,
 Deno.test("group: a change of ownership waits until the shard is fetched; changes of other shards do not wait", () => {
   const { one, two, three, session } = threeGroups();
   const all = [one, two, three];
-  // Shard 1 gets other owners and returns before any group has fetched it; shard 0 moves meanwhile.
+  // Shard 1 changes owner several times and returns before any group has fetched it; shard 0 moves in the meantime.
   configureAll(all, configuration(2, 1, 2), configuration(3, 1, 3), configuration(4, 2, 2), configuration(5, 2, 1));
-  hand(one, two, 0, 4);
+  transfer(one, two, 0, 4);
   assertEquals(two.openSession(0) > 0, true);
   assertEquals([
     three.machine.copyFor({ shard: 1, frozenAt: 4 }, 4, 2),
     three.machine.copyFor({ shard: 1, frozenAt: 5 }, 5, 1),
   ], [
-    ...["coming", "gone"],
+    "coming",
+    "gone",
   ]);
   assertEquals([...one.machine.state.lost.keys()], ["1/2", "0/4"]);
-  hand(one, two, 1, 2);
+  transfer(one, two, 1, 2);
   assertEquals([two.value(1), two.machine.state.gaining.get(1)?.source.frozenAt], [null, 4]);
-  hand(two, three, 1, 3);
+  transfer(two, three, 1, 3);
   assertEquals([three.value(1), three.machine.state.gaining.size], [null, 0]);
-  hand(three, two, 1, 4);
+  transfer(three, two, 1, 4);
   assertEquals(two.value(1), null);
-  hand(two, one, 1, 5);
+  transfer(two, one, 1, 5);
   assertEquals(one.value(1), "x".repeat(100));
   assertEquals(one.append(1, session, 2, "y"), { kind: "results", results: [2] });
 });
 
-Deno.test("group: it executes no command in a term whose leader has not checked the newest configuration", () => {
+Deno.test("group: no command is executed in a term whose leader has not checked for a newer configuration", () => {
   const { one, session } = threeGroups();
   const operation = { kind: "append", key: "k", value: "y" } as const;
   const command = { kind: "batch", session, firstSerial: 2, lowestSerial: 1, commands: [operation] } as const;
@@ -152,7 +153,7 @@ function afterLoss(isTaken: boolean) {
   const { one, two, three } = groups;
   configureAll([one, two, three], configuration(2, 1, 2));
   if (isTaken) {
-    hand(one, two, 1, 2);
+    transfer(one, two, 1, 2);
     one.run({ kind: "drop", shard: 1, frozenAt: 2, since: 2 });
   }
   const change = giveUp({ ...configuration(2, 1, 2), groups: { 2: ["b:1"], 3: ["c:1"] } }, 2);
@@ -164,7 +165,7 @@ function afterLoss(isTaken: boolean) {
 
 const replacement = { group: 1, frozenAt: 2, since: 3 };
 
-Deno.test("group: all shards together share the leader's quota, and a moved shard frees its part", async () => {
+Deno.test("group: all shards share the leader's quota, and a moved shard frees its part", async () => {
   const [one, two] = [new Group(1), new Group(2)];
   configureAll([one, two], firstConfiguration(2), configuration(1, 1, 1));
   const sessions = [one.openSession(0), one.openSession(1)] as const;
@@ -176,34 +177,34 @@ Deno.test("group: all shards together share the leader's quota, and a moved shar
   assertEquals(again.append(1, sessions[1], 2, "x".repeat(6_000)), full);
   configureAll([one, two], configuration(2, 2, 1));
   assertEquals(one.append(1, sessions[1], 2, "x".repeat(6_000)), full);
-  hand(one, two, 0, 2);
+  transfer(one, two, 0, 2);
   assertEquals(one.run({ kind: "drop", shard: 0, frozenAt: 2, since: 2 }), { kind: "accepted" });
   assertEquals(one.append(1, sessions[1], 3, "x".repeat(6_000)), { kind: "results", results: [1] });
   // The quota does not move with the shard.
   assertEquals(two.machine.state.serving.get(0)?.store.state.store.quotaBytes, maxStoreBytes);
 });
 
-Deno.test("group: copies of shards that had no owner for a while are for those that they get then", () => {
+Deno.test("group: the copies of shards that had no owner for a while go only to their next owners", () => {
   const { one, two } = threeGroups();
   for (const group of [one, two]) group.run({ kind: "versions", above: 1 });
   const none: ShardConfiguration = { ...configuration(3, 0, 0), groups: {}, abandoned: [1, 2] };
-  // Group 2 still fetches shard 1 when the last groups leave.
+  // Group 2 is still fetching shard 1 when the last groups leave.
   configureAll([one, two], configuration(2, 1, 2), none);
   assertEquals(one.machine.copyFor({ shard: 0, frozenAt: 3 }, 3, 2), "behind");
   configureAll([one, two], configuration(4, 2, 3));
-  hand(one, two, 1, 2);
-  const askers = (group: Group, shard: number, since = 3): unknown[] =>
+  transfer(one, two, 1, 2);
+  const repliesTo = (group: Group, shard: number, since = 3): unknown[] =>
     [1, 2, 3].map((by) => {
       const copy = group.machine.copyFor({ shard, frozenAt: 3 }, since, by);
       return typeof copy === "string" ? copy : copy.to;
     });
-  assertEquals([askers(one, 0), askers(two, 1)], [["another", 2, "another"], ["another", "another", 3]]);
+  assertEquals([repliesTo(one, 0), repliesTo(two, 1)], [["another", 2, "another"], ["another", "another", 3]]);
   const lost = {
     ...configuration(5, 3, 3),
     known: { ...known, 2: { ...known[2], givenUpAt: 5 } },
   } as ShardConfiguration;
   configureAll([one], lost);
-  assertEquals([askers(one, 0)[1], askers(one, 0, 5)[2]], ["givenUp", 2]);
+  assertEquals([repliesTo(one, 0)[1], repliesTo(one, 0, 5)[2]], ["givenUp", 2]);
   assertEquals(one.run({ kind: "drop", shard: 0, frozenAt: 3, since: 3 }), { kind: "refused", reason: "givenUp" });
 });
 
@@ -214,7 +215,7 @@ Deno.test("group: a copy for a lost group is sent only to the shard's new owner"
   // The lost group comes back without the new configuration.
   assertEquals(one.machine.copyFor({ shard: 1, frozenAt: 2 }, 2, 2), "givenUp");
   assertEquals(one.run({ kind: "drop", shard: 1, frozenAt: 2, since: 2 }), { kind: "refused", reason: "givenUp" });
-  hand(one, three, 1, 2, 3);
+  transfer(one, three, 1, 2, 3);
   assertEquals(three.value(1), "x".repeat(100));
   assertEquals(three.append(1, session, 2, "y"), { kind: "results", results: [2] });
   // The lost group may have used ids that no other group has seen.
@@ -240,7 +241,8 @@ Deno.test('group: the answer "gone" does not replace a regular copy', () => {
   configureAll([two], configuration(2, 1, 2));
   const before = two.bytes();
   assertEquals(two.run({ kind: "replace", shard: 1, frozenAt: 2, source: null }), {
-    ...{ kind: "refused", reason: "notExpected" },
+    kind: "refused",
+    reason: "notExpected",
   });
   assertEquals(two.bytes(), before);
 });
@@ -255,7 +257,7 @@ Deno.test("group: a copy for a lost group is not sent to a group that was given 
   assertEquals(typeof one.machine.copyFor({ shard: 1, frozenAt: 2 }, 4, 1), "object");
 });
 
-Deno.test("former owners: the replacement for a lost copy, also if earlier copies are lost too", async () => {
+Deno.test("former owners: a replacement for a lost copy is found, even if earlier copies are lost too", async () => {
   const first = join(firstConfiguration(1), servers);
   const configurations = [firstConfiguration(1)];
   const add = (change: typeof first): ShardConfiguration => {
@@ -284,7 +286,7 @@ Deno.test("former owners: the replacement for a lost copy, also if earlier copie
   );
 });
 
-Deno.test("group: a shard keeps versions wherever the group's log says so, whatever the copy says that it comes from", () => {
+Deno.test("group: the group's log decides whether a shard keeps versions, not the copy that the shard arrives in", () => {
   const { one, two, three } = threeGroups();
   const write = (group: Group, operation: Operation): GroupResult =>
     group.run({ kind: "shard", shard: 1, command: { kind: "plain", commands: [operation] } });
@@ -297,42 +299,39 @@ Deno.test("group: a shard keeps versions wherever the group's log says so, whate
   for (const group of [one, two]) assertEquals(group.run({ kind: "versions", above: 1 }), { kind: "accepted" });
   assertEquals([recreate(one), recreate(one), one.machine.versionToKeep], [2, 3, null]);
   configureAll([one, two, three], configuration(2, 1, 2));
-  hand(one, two, 1, 2);
+  transfer(one, two, 1, 2);
   assertEquals(recreate(two), 4);
-  // Members of an older release would read over the number.
+  // Members running an older release would ignore the version floor in the copy.
   configureAll([one, two, three], configuration(3, 1, 3));
-  hand(two, three, 1, 3);
+  transfer(two, three, 1, 3);
   assertEquals([recreate(three), recreate(three)], [1, 1]);
   three.run({ kind: "versions", above: three.machine.versionToKeep ?? 0 });
-  assertEquals(recreate(three), 5, "above all that this replica knows of");
+  assertEquals(recreate(three), 5, "above every version that this replica has seen");
 });
 
 Deno.test("group: requests and replies survive encoding and decoding, and invalid ones are rejected", () => {
-  const piece: CopyChunk = {
-    ...{
-      shard: 3,
-      frozenAt: 7,
-      offset: 10,
-      bytes: new Uint8Array([1, 2]),
-      isLast: true,
-    },
+  const chunk: CopyChunk = {
+    shard: 3,
+    frozenAt: 7,
+    offset: 10,
+    bytes: new Uint8Array([1, 2]),
+    isLast: true,
   };
-  assertEquals(chunkFromReply(3, chunkReply(piece)), piece);
+  assertEquals(chunkFromReply(3, chunkReply(chunk)), chunk);
   assertEquals(chunkFromReply(3, [4, "not here"]), null);
   assertEquals(chunkFromReply(3, notGivenReply("coming")), "coming");
   const status = {
-    ...{
-      group: 2,
-      id: "a",
-      clusterId: "c",
-      store: "s",
-      role: "leader",
-      isServing: true,
-      problem: "none",
-      number: 4,
-      obligations: 1,
-    },
-    ...{ logBytes: 2, snapshotBytes: 3 },
+    group: 2,
+    id: "a",
+    clusterId: "c",
+    store: "s",
+    role: "leader",
+    isServing: true,
+    problem: "none",
+    number: 4,
+    obligations: 1,
+    logBytes: 2,
+    snapshotBytes: 3,
     shards: [{ shard: 0, state: "serving", keys: 1, bytes: 2, peer: 0, frozenAt: 0 }],
   };
   assertEquals(groupStatusFromReply(groupStatusReply(status)), status);

@@ -1,4 +1,4 @@
-/** Snapshots of a group, and of several as one. */
+/** Snapshots of one group, and merged snapshots of several groups. */
 import { assertEquals, assertRejects, assertThrows } from "@std/assert";
 import {
   groupSlices,
@@ -9,7 +9,7 @@ import {
 } from "../../../../kv/shards/machine/snapshot.ts";
 import { ShardGroupMachine } from "../../../../kv/shards/machine/machine.ts";
 import { ShapeError } from "../../../../raft/encoding/fields.ts";
-import { configuration, configureAll, Group, hand, threeGroups } from "../some_groups.ts";
+import { configuration, configureAll, Group, threeGroups, transfer } from "../some_groups.ts";
 
 Deno.test("group: a snapshot at any moment of a move restores the whole state, in chunks of any size", async () => {
   const { one, two, three } = threeGroups();
@@ -35,9 +35,9 @@ Deno.test("group: a snapshot at any moment of a move restores the whole state, i
   await check(one);
   // The snapshot also contains later changes of ownership.
   configureAll([one, two, three], configuration(3, 1, 3), configuration(4, 1, 2));
-  for (const piece of one.pieces(2, 1, 2, 40)) {
+  for (const chunk of one.chunks(2, 1, 2, 40)) {
     await check(two);
-    two.run({ kind: "install", chunk: piece });
+    two.run({ kind: "install", chunk });
   }
   await check(two);
   for (const group of [one, two, three, new Group(1)]) {
@@ -46,13 +46,13 @@ Deno.test("group: a snapshot at any moment of a move restores the whole state, i
   }
 });
 
-/** Joins bytes, and cuts them anywhere. */
+/** Concatenates the parts, and yields the result in chunks of `length` bytes. */
 async function* cut(parts: Iterable<Uint8Array>, length: number): AsyncGenerator<Uint8Array> {
   const all = new Uint8Array([...parts].flatMap((part) => [...part]));
   for (let at = 0; at < all.length; at += length) yield await Promise.resolve(all.slice(at, at + length));
 }
 
-Deno.test("group: the shards of several groups make one snapshot, each once, with the session of a call that waits for its answer", async () => {
+Deno.test("group: a merged snapshot contains each shard once, with the sessions that deduplicate calls in flight", async () => {
   const { one, two, session } = threeGroups();
   configureAll([one, two], configuration(2, 1, 2));
   const merged = new MergedSnapshot();
@@ -61,10 +61,10 @@ Deno.test("group: the shards of several groups make one snapshot, each once, wit
     bytes.push(...await Array.fromAsync(merged.add(cut(group.bytes(), 11))));
     return [...merged.shards].sort();
   };
-  // Shard 1 is on its way: neither group serves it.
+  // Shard 1 is moving: neither group serves it.
   assertEquals([await add(one), await add(two)], [[0], [0]]);
   await assertRejects(() => indexOfSnapshot(cut([...bytes, ...new MergedSnapshot().end()], 99)), ShapeError);
-  hand(one, two, 1, 2);
+  transfer(one, two, 1, 2);
   assertEquals([await add(two), await add(one)], [[0, 1], [0, 1]]);
   bytes.push(...merged.end());
   const { configuration: found, offsets } = await indexOfSnapshot(cut(bytes, 13));

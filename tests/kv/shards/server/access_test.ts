@@ -70,7 +70,7 @@ async function refusal(call: () => Promise<unknown>, code: ClerkErrorCode = "for
   return error.message;
 }
 
-Deno.test("shards: a token allows its keys in all groups, also after moves, and nothing after its removal", async () => {
+Deno.test("shards: a token grants access to its keys in all groups, even after moves, and to nothing after its removal", async () => {
   await using store = await Store.start();
   await using first = store.tokens();
   assertStringIncludes(await refusal(() => first.add({ ...none, name: "app", read: true }), "invalid"), "right admin");
@@ -78,7 +78,7 @@ Deno.test("shards: a token allows its keys in all groups, also after moves, and 
   await using tokens = store.tokens(ops);
   await using app = store.clerk(await tokens.add({ ...none, name: "app", read: true, write: true, prefix: "app/" }));
   await using reader = store.clerk(await tokens.add({ ...none, name: "reader", read: true }));
-  await using stranger = store.clerk();
+  await using anonymous = store.clerk();
   const keys = Array.from({ length: 20 }, (_, at) => `app/${at}`);
   await Promise.all(keys.map((key) => app.put(key, "1")));
 
@@ -88,12 +88,12 @@ Deno.test("shards: a token allows its keys in all groups, also after moves, and 
   for (const key of keys) {
     assertEquals(await reader.get(key), "1");
     assertStringIncludes(await refusal(() => reader.put(key, "2")), "the token reader lacks the right write");
-    assertStringIncludes(await refusal(() => stranger.get(key)), "this cluster requires a token");
-    await refusal(() => stranger.put(key, "2"));
+    assertStringIncludes(await refusal(() => anonymous.get(key)), "this cluster requires a token");
+    await refusal(() => anonymous.put(key, "2"));
   }
   assertEquals(await app.count({ prefix: "app/" }), keys.length);
   assertStringIncludes(await refusal(() => app.put("color", "blue")), 'only for keys that begin with "app/"');
-  await refusal(() => stranger.watch({ key: "app/1" }, { snapshot: "first" }).started);
+  await refusal(() => anonymous.watch({ key: "app/1" }, { snapshot: "first" }).started);
 
   await using watch = app.watch({ key: "app/1" }, { snapshot: "first" });
   const events = watch[Symbol.asyncIterator]();
@@ -106,35 +106,35 @@ Deno.test("shards: a token allows its keys in all groups, also after moves, and 
   await refusal(() => events.next());
 });
 
-Deno.test("shards: only the right `admin` allows changes of groups, members and tokens, and fetching a shard's data", async () => {
+Deno.test("shards: changing groups, members and tokens, and fetching a shard's data, require the admin right", async () => {
   await using store = await Store.start();
   const { platform, controllers, groups } = store;
   await using first = store.tokens();
   const ops = await first.add({ ...none, name: "ops", admin: true });
   await using tokens = store.tokens(ops);
   const token = await tokens.add({ ...none, name: "both", read: true, write: true });
-  for (const shown of [undefined, token]) {
-    await using controller = store.controller(shown);
-    assertEquals((await controller.query())?.shards, [1, 1, 1, 1], "who has what, every client may know");
+  for (const presented of [undefined, token]) {
+    await using controller = store.controller(presented);
+    assertEquals((await controller.query())?.shards, [1, 1, 1, 1], "every client may read the shard assignment");
     assertEquals((await controller.statuses()).length, 1);
     const text = await refusal(() => controller.join({ 2: groups.slice(1) }));
     assertEquals(text, "Cannot change the sharded store's configuration: this requires a token with the admin right");
-    await using others = store.tokens(shown);
+    await using others = store.tokens(presented);
     await refusal(() => others.remove("both"));
     for (
       const [addresses, name] of [[controllers, "shard-controller"], [groups.slice(0, 1), "shard-group-1"]] as const
     ) {
-      const members = new MembersClient(addresses, { ...platform, clusterName: name, token: shown });
+      const members = new MembersClient(addresses, { ...platform, clusterName: name, token: presented });
       await assertRejects(() => members.lead(), MembersError, "admin");
     }
-    await using connections = new ClosingConnections({ ...platform, connectTimeoutMs: 1_000, token: shown });
+    await using connections = new ClosingConnections({ ...platform, connectTimeoutMs: 1_000, token: presented });
     const [address = ""] = groups;
     for (const request of [fetchToCbor({ shard: 0, source, offset: 0, by: null }, 6), dropToCbor(0, source)]) {
       const reply = await connections.ask({ address, clusterName: "shard-group-1" }, request, 1_000);
       assertEquals(Array.isArray(reply) && reply[0], 10, "forbidden");
     }
   }
-  // The commands for other clusters' tokens fail, and tell which ones to use.
+  // The token commands of ordinary clusters fail, and name the commands to use instead.
   await using usual = new TokensClient(controllers, { ...platform, token: ops });
   await assertRejects(() => usual.list(), Error, "balsa shards token");
 });

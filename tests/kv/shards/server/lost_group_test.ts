@@ -41,7 +41,7 @@ for (const shardCount of [64, 256]) {
   });
 }
 
-Deno.test("shards: groups that wait for a dead one still take the next configurations, and their own shards move; 64 shards", async () => {
+Deno.test("shards: groups that wait for a dead group still apply new configurations, and their own shards move; 64 shards", async () => {
   await inWorld({ groups: [1, 2, 3, 4], servers: 1, shardCount: 64 }, async (world, simulation) => {
     const controller = world.controller();
     await controller.join(world.groups(1, 2, 3));
@@ -55,7 +55,7 @@ Deno.test("shards: groups that wait for a dead one still take the next configura
     await controller.leave([2]);
     await simulation.sleep(1_000);
     const living = keys.filter((_, shard) => shards[shard] !== 1);
-    // A group that does not know their former owner.
+    // A new client, which does not know the former owners of the shards.
     const reader = world.clerk(20_000);
     assertEquals(await Promise.all(living.map((key) => reader.get(key))), living);
     for (const name of world.namesOf(1)) world.start(name);
@@ -105,7 +105,7 @@ Deno.test("shards: a group with a used number and empty directories gets no shar
     await controller.join(world.groups(3));
     await controller.settled();
     assertEquals(await Promise.all(keys.map((key) => clerk.get(key))), keys);
-    // A running group with other directories is another group too: no client reads its empty shards.
+    // A running group with different directories counts as a different group too: no client reads its empty shards.
     world.wipe(2);
     await simulation.sleep(3_000);
     const reader = world.clerk(2_000);
@@ -118,7 +118,7 @@ Deno.test("shards: a group with a used number and empty directories gets no shar
   });
 });
 
-Deno.test("shards: after a lost group is given up, shards that only it had start empty, as announced, and no group waits for it; 64 shards", async () => {
+Deno.test("shards: after a lost group is given up, its shards start empty as announced, and no group waits for it; 64 shards", async () => {
   await inWorld({ groups: [1, 2, 3], servers: 3, shardCount: 64 }, async (world, simulation) => {
     const controller = world.controller();
     await controller.join(world.groups(1, 2, 3));
@@ -176,7 +176,7 @@ Deno.test("shards: no data is lost with a group that dies before it has fetched 
     const clerk = world.clerk(20_000);
     for (const key of keys) await clerk.put(key, key);
     await controller.settled();
-    // It joins, and dies before it fetches anything. Its shards go to other groups, and one of their former owners is lost too.
+    // Group 3 joins, is cut off from the former owners of its shards, and dies before it has fetched anything.
     const joining = controller.join(world.groups(3));
     for (const name of world.namesOf(3)) simulation.network.block("g1-1", name);
     for (const name of world.namesOf(3)) simulation.network.block("g2-1", name);

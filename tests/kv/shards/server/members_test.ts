@@ -1,4 +1,4 @@
-/** The members of a shard group change as those of any cluster do. */
+/** The membership of a shard group changes like that of any cluster. */
 import { assertEquals } from "@std/assert";
 import { KvServer } from "../../../../kv/kv_server.ts";
 import { addressesOf } from "../../../../kv/shards/server/addresses.ts";
@@ -42,7 +42,7 @@ Deno.test("shards: the addresses of a group follow its members, and keep those t
   assertEquals(next([moved], { "b:1": null }), ["new:1"]);
   assertEquals(next([a, b], { "a:1": "a", "b:1": "b", "c:1": "c" }), ["a:1", "b:1"]);
   assertEquals(next([a, b, c], { "a:1": "a" }), ["a:1", "b:1", "c:1"]);
-  // One that is down may come back where it was; nothing is dropped before all are found.
+  // A member that is down may come back at its old address, so nothing is dropped until all members are found.
   const down = member("b", "b:1", false);
   assertEquals(next([a, down, c], { "a:1": "a", "b:1": null, "c:1": "c" }), ["a:1", "b:1", "c:1"]);
   assertEquals(next([a, member("b", "new:1", false), c], { "a:1": "a", "b:1": null, "c:1": "c" }), [
@@ -50,7 +50,7 @@ Deno.test("shards: the addresses of a group follow its members, and keep those t
     "b:1",
     "c:1",
   ]);
-  // Clients have other addresses than members.
+  // Clients use different addresses than the members do.
   assertEquals(next([a, b], { "public:1": "a", "public:2": "b" }), ["public:1", "public:2"]);
   assertEquals(next([a, down], { "public:1": "a", "public:2": null }), ["public:1", "public:2"]);
 });

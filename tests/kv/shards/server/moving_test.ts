@@ -44,11 +44,11 @@ Deno.test("shards: clients append while shards move and leaders die; each append
   await inWorld({ groups: [1, 2, 3], maxRaftState: 2_000 }, async (world, simulation) => {
     const controller = world.controller();
     await controller.join(world.groups(1, 2));
-    let isOver = false;
+    let isDone = false;
     const clients = Array.from({ length: 5 }, async (_, client) => {
       const clerk = world.clerk();
       for (let turn = 0;; turn++) {
-        if (isOver) return turn;
+        if (isDone) return turn;
         await clerk.append(`key ${client}`, `${client}.${turn};`);
         await clerk.append("shared", `${client}.${turn};`);
       }
@@ -74,14 +74,14 @@ Deno.test("shards: clients append while shards move and leaders die; each append
       }
       await simulation.sleep(1_500);
     }
-    isOver = true;
+    isDone = true;
     const turns = await Promise.all(clients);
     const reader = world.clerk();
     const shared = await reader.get("shared");
     for (const [client, count] of turns.entries()) {
       const expected = Array.from({ length: count }, (_, turn) => `${client}.${turn};`);
       assertEquals(await reader.get(`key ${client}`), expected.join(""));
-      const found = shared.split(";").filter((piece) => piece.startsWith(`${client}.`)).map((piece) => `${piece};`);
+      const found = shared.split(";").filter((part) => part.startsWith(`${client}.`)).map((part) => `${part};`);
       assertEquals(found, expected);
       assertEquals(count > 10, true);
     }
@@ -89,7 +89,7 @@ Deno.test("shards: clients append while shards move and leaders die; each append
   });
 });
 
-Deno.test("shards: a large shard moves in pieces, and the move survives a change of both leaders", async () => {
+Deno.test("shards: a large shard moves in chunks, and the move survives a change of both leaders", async () => {
   await inWorld({ groups: [1, 2], shardCount: 1, maxRaftState: 100_000 }, async (world, simulation) => {
     const controller = world.controller();
     await controller.join(world.groups(1));
@@ -110,8 +110,8 @@ Deno.test("shards: a large shard moves in pieces, and the move survives a change
     assertEquals((await clerk.get("key 7")).length, value.length + 5);
     for (const key of keys) assertEquals(await clerk.get(key), `${key}${value}`);
     await world.settled(number, [1, 2]);
-    const figures = [1, 2].map((group) => world.server(world.namesOf(group)[0] ?? "")?.status().keys);
-    assertEquals(figures, [0, keys.length]);
+    const keyCounts = [1, 2].map((group) => world.server(world.namesOf(group)[0] ?? "")?.status().keys);
+    assertEquals(keyCounts, [0, keys.length]);
   });
 });
 
@@ -134,7 +134,7 @@ Deno.test("shards: when the last group leaves, the next one gets its data", asyn
   });
 });
 
-Deno.test("shards: when all groups leave at once, they are settled only when the last one has all data", async () => {
+Deno.test("shards: when all groups leave in quick succession, they are settled only when the last one has all the data", async () => {
   await inWorld({ groups: [1, 2], servers: 1 }, async (world) => {
     const controller = world.controller();
     await controller.join(world.groups(1, 2));
@@ -149,7 +149,7 @@ Deno.test("shards: when all groups leave at once, they are settled only when the
   });
 });
 
-Deno.test("shards: ranges, counts and prefixes over all shards; a transaction within one", async () => {
+Deno.test("shards: ranges, counts and prefix deletes span all shards; a transaction is limited to one shard", async () => {
   await inWorld({ groups: [1, 2], servers: 1, shardCount: 5 }, async (world) => {
     const controller = world.controller();
     await controller.join(world.groups(1, 2));
@@ -180,7 +180,7 @@ Deno.test("shards: ranges, counts and prefixes over all shards; a transaction wi
   });
 });
 
-Deno.test("shards: an unreachable server does not cost a timeout for each piece of a shard", async () => {
+Deno.test("shards: an unreachable server does not cost a timeout for each chunk of a shard", async () => {
   await inWorld({ groups: [1, 2], shardCount: 1, pieceBytes: 100 }, async (world, simulation) => {
     const controller = world.controller();
     await controller.join(world.groups(1));
@@ -196,7 +196,7 @@ Deno.test("shards: an unreachable server does not cost a timeout for each piece 
   });
 });
 
-Deno.test("shards: the error of a call with several parts names its whole timeout, not what was left of it", async () => {
+Deno.test("shards: the error of a multi-step call reports its whole timeout, not the remainder", async () => {
   await inWorld({ groups: [1, 2] }, async (world, simulation) => {
     const controller = world.controller();
     await controller.join(world.groups(1, 2));

@@ -6,7 +6,7 @@ import { inWorld, numberOf } from "../in_world.ts";
 
 for (const isUpgraded of [true, false]) {
   const title = isUpgraded
-    ? "a group that waits to raise its version does so for a shard that keeps versions"
+    ? "a group with a pending upgrade raises its version early for a shard that keeps versions"
     : "a shard that keeps versions still moves to a group of an older release";
   Deno.test(`shards: ${title}`, () => {
     let version = keepVersionsSince - 1;
