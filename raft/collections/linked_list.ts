@@ -7,13 +7,13 @@
 /** An item of a {@link LinkedList}. It can be in one list at a time. Only the list changes these properties. */
 export interface Linked<Item> {
   /** The previous item. */
-  earlier: Item | null;
+  previous: Item | null;
   /** The next item. */
-  later: Item | null;
+  next: Item | null;
 }
 
 /**
- * A list in order of insertion that can remove any item in constant time.
+ * An insertion-ordered list that can remove any item in constant time.
  *
  * It is used instead of a Set to reduce garbage collection. A Set that is used as a queue repeatedly allocates a new
  * hash table, and each old table references the next one and its former items. Once an old table is promoted to the old
@@ -31,29 +31,29 @@ export class LinkedList<Item extends Linked<Item>> {
 
   /** Appends an item, which must not be in a list. */
   add(item: Item): void {
-    item.earlier = this.#newest;
+    item.previous = this.#newest;
     if (this.#newest === null) this.#oldest = item;
-    else this.#newest.later = item;
+    else this.#newest.next = item;
     this.#newest = item;
   }
 
   /** Removes an item; does nothing if it is not in a list. */
   remove(item: Item): void {
-    const { earlier, later } = item;
-    if (earlier !== null) earlier.later = later;
-    else if (this.#oldest === item) this.#oldest = later;
-    if (later !== null) later.earlier = earlier;
-    else if (this.#newest === item) this.#newest = earlier;
-    item.earlier = null;
-    item.later = null;
+    const { previous, next } = item;
+    if (previous !== null) previous.next = next;
+    else if (this.#oldest === item) this.#oldest = next;
+    if (next !== null) next.previous = previous;
+    else if (this.#newest === item) this.#newest = previous;
+    item.previous = null;
+    item.next = null;
   }
 
   /** Yields the items in order. The current item may be removed during the iteration. */
   *[Symbol.iterator](): IterableIterator<Item> {
     for (let item = this.#oldest; item !== null;) {
-      const { later } = item;
+      const { next } = item;
       yield item;
-      item = later;
+      item = next;
     }
   }
 }

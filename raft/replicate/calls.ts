@@ -8,21 +8,21 @@ import type { ObjectResult } from "./object_machine.ts";
 import { decodePlain, encodePlain } from "./state.ts";
 import type { ServiceCallOptions } from "../service/client/options.ts";
 
-/** The error of a command that has thrown. It has changed nothing. */
+/** The error of a command that threw. The state is unchanged. */
 export class CommandError extends Error {
   /** The class name, for logs. */
   override readonly name = "CommandError";
-  /** The `code` of the error that the command has thrown, if that is a text or a number. */
+  /** The `code` of the error that the command threw, if it is a string or a number. */
   readonly code: string | number | undefined;
 
-  /** Made by the caller's node. */
+  /** Creates the error. */
   constructor(message?: string, options?: ErrorOptions & { readonly code?: string | number | undefined }) {
     super(message, options);
     this.code = options?.code;
   }
 }
 
-/** A command as callers see it; with options for a single call after the argument. */
+/** A command as callers see it. Per-call options can follow the argument. */
 export interface ReplicatedCall<Argument extends readonly unknown[], Result> {
   (argument: Argument[0], options: ServiceCallOptions): Promise<Result>;
   (...argument: Argument): Promise<Result>;

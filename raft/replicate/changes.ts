@@ -1,10 +1,11 @@
 /**
- * What a command has changed, so that other replicas can repeat it without running the command: writes in their order,
- * as plain CBOR (`codec.ts`). Each is
+ * The changes that a command made, encoded so that other replicas can replay them without running the command: a sequence of
+ * writes, as plain CBOR (`codec.ts`). Each write is
  *
  *     code, [key, …] | null, …
  *
- * The keys lead from the state to the object; null is the object of the write before, also of another command.
+ * The keys are the path from the root of the state to the object. Null means the object of the previous write, even if that
+ * write belongs to another command.
  *
  * | code | what follows |
  * |---|---|
@@ -14,15 +15,15 @@
  * | 3 clear | |
  * | 4 splice | `[index, number of removed items]`, inserted items |
  * | 5 order | the former index of each item of an array |
- * | 6 assign | the new content of a Date, of bytes, or what has changed in a ReplicatedMap |
+ * | 6 assign | the new content of a Date or a Uint8Array, or the changes to a ReplicatedMap |
  *
- * These stand alone:
+ * These codes have no path:
  *
  * | code | what follows |
  * |---|---|
- * | 7 maps | new ReplicatedMaps, which the writes that follow take in this order: a snapshot (`state.ts`) of their list |
+ * | 7 maps | new ReplicatedMaps, which the following writes consume in order: a snapshot (`state.ts`) of their list |
  * | 8 initial | the initial state, as a snapshot |
- * | 9 check | the digest of the state so far; 0 before it has one |
+ * | 9 check | the digest that the state must have at this point; 0 before it has one |
  *
  * @module
  */
@@ -30,7 +31,7 @@ import { CborReader } from "../encoding/cbor_reader.ts";
 import type { CborWriter } from "../encoding/cbor_writer.ts";
 import { defineThresholds } from "../ports/thresholds.ts";
 import { PlainReader, PlainWriter } from "./codec.ts";
-import { allOf, type Container, hasKey, putKey, readKey, removeKey, restore } from "./container.ts";
+import { type Container, entriesOf, hasKey, putKey, readKey, removeKey, restore } from "./container.ts";
 import {
   assignOpaque,
   copyOpaque,
@@ -50,20 +51,20 @@ const checkCode = 9;
 
 /** One write. */
 export interface Change {
-  /** The object of the state that is written; null for a part of another change. */
+  /** The state object that is written; null for a write that was derived from another change. */
   readonly container: object | null;
   /** One of {@link changeCodes}. */
   readonly code: number;
-  /** The keys that lead to the object. */
+  /** The path to the object. */
   readonly keys: readonly unknown[];
-  /** What follows in the table above. */
+  /** The operands; see the table above. */
   readonly first?: unknown;
   readonly second?: unknown;
-  /** What the object had in place of {@link second}, as the other replicas have it. */
+  /** The value that {@link second} replaces, as the other replicas have it. */
   readonly old?: unknown;
 }
 
-/** Returns the keys that lead from the state to a place. Items of arrays may have moved since the place was seen. */
+/** Returns the path from the root of the state to a place. Array items may have moved since the place was recorded. */
 export function keysTo(place: Place): unknown[] {
   const keys: unknown[] = [];
   for (let at = place; typeof at.parent !== "string"; at = at.parent) {
@@ -78,24 +79,24 @@ export function keysTo(place: Place): unknown[] {
 export interface ChangeWriter {
   /** Receives the writes. */
   readonly to: CborWriter;
-  /** The object of the last write; null if the next one must name its own. */
+  /** The object of the last write; null if the next write needs an explicit path. */
   last: object | null;
 }
 
-/** How {@link writeChanges} and {@link repeatChanges} handle a whole state. */
-export interface WholeState {
-  /** Returns the bytes of a state: see `state.ts`. */
+/** Encodes and decodes a whole state, for {@link writeChanges} and {@link replayChanges}. */
+export interface StateCodec {
+  /** Encodes a state; see `state.ts`. */
   readonly encode: (root: object) => Uint8Array;
-  /** Returns the state of such bytes. */
+  /** Decodes a state. */
   readonly decode: (bytes: Uint8Array) => object;
 }
 
-/** Appends the writes of a command that has ended. Throws a {@link StateError} if they have more than `maxBytes`. */
+/** Appends the writes of a finished command. Throws a {@link StateError} if they exceed `maxBytes`. */
 export function writeChanges(
   changeWriter: ChangeWriter,
   changes: readonly Change[],
   maxBytes: number,
-  { encode }: Pick<WholeState, "encode">,
+  { encode }: Pick<StateCodec, "encode">,
 ): void {
   const { to } = changeWriter;
   const begin = to.length;
@@ -104,7 +105,7 @@ export function writeChanges(
   const writer = new PlainWriter(to, maps);
   const write = (change: Change): void => {
     const { container, code, keys, first, second } = change;
-    const smaller = code === changeCodes.set ? differences(change) : null;
+    const smaller = code === changeCodes.set ? diff(change) : null;
     if (smaller !== null) return smaller.forEach(write);
     to.integer(code);
     if (container !== null && container === last) to.null();
@@ -137,22 +138,22 @@ export function writeInitial(to: CborWriter, state: Uint8Array): void {
   to.bytes(state);
 }
 
-/** Appends the digest of the state that the next changes need. */
+/** Appends the digest that the state must have before the following changes. */
 export function writeCheck(to: CborWriter, digest: number): void {
   to.integer(checkCode);
   to.integer(digest);
 }
 
-/** What {@link repeatChanges} works on. */
-export interface Repeating extends Pick<WholeState, "decode"> {
+/** The state that {@link replayChanges} modifies. */
+export interface ReplayTarget extends Pick<StateCodec, "decode"> {
   /** The state. */
   root: object;
   /** Called with the digest that the state must have at this point. */
   readonly check: (digest: number) => void;
 }
 
-/** Repeats writes on an equal state. Throws if they do not fit it, and undoes those before. */
-export function repeatChanges(bytes: Uint8Array, state: Repeating): void {
+/** Replays writes on an equal state. If a write does not match the state, undoes the earlier ones and throws. */
+export function replayChanges(bytes: Uint8Array, state: ReplayTarget): void {
   const reader = new CborReader(bytes, 0, { copyBytes: true });
   const maps: LargeCollection[] = [];
   const plain = new PlainReader(reader, maps);
@@ -168,12 +169,12 @@ export function repeatChanges(bytes: Uint8Array, state: Repeating): void {
       else {
         if (!reader.skipNull()) {
           target = state.root;
-          for (let count = reader.array(); count > 0; count--) target = innerOf(target, plain.read(1));
+          for (let count = reader.array(); count > 0; count--) target = childOf(target, plain.read(1));
         }
         // Values are at least at this depth of the state.
         const first = code === changeCodes.clear ? undefined : plain.read(1);
         const second = hasSecond(code) ? plain.read(1) : undefined;
-        inverses.push(repeat(code, target, first, second));
+        inverses.push(replay(code, target, first, second));
       }
     }
   } catch (error) {
@@ -183,7 +184,7 @@ export function repeatChanges(bytes: Uint8Array, state: Repeating): void {
   }
 }
 
-function innerOf(container: unknown, key: unknown): unknown {
+function childOf(container: unknown, key: unknown): unknown {
   if (container instanceof Map) return container.get(key);
   return typeof container === "object" && container !== null ? Reflect.get(container, key as string) : undefined;
 }
@@ -192,37 +193,40 @@ function hasSecond(code: number): boolean {
   return code === changeCodes.set || code === changeCodes.splice;
 }
 
-/** Returns the inverse. It puts a deleted key last, on all replicas alike. */
-function repeat(code: number, target: unknown, first: unknown, second: unknown): () => void {
-  if (Array.isArray(target)) return repeatOnArray(code, target, first, second);
+/**
+ * Applies one write and returns its inverse. The inverse restores a deleted key at the end, identically on all
+ * replicas.
+ */
+function replay(code: number, target: unknown, first: unknown, second: unknown): () => void {
+  if (Array.isArray(target)) return replayOnArray(code, target, first, second);
   if (isOpaque(target)) {
-    if (code !== changeCodes.assign) throw misfit(code, target);
+    if (code !== changeCodes.assign) throw mismatch(code, target);
     const before = copyOpaque(target);
     if (target instanceof LargeCollection) target.repeat(first as unknown[]);
     else assignOpaque(target, first as object);
     return () => assignOpaque(target, before);
   }
-  if (typeof target !== "object" || target === null) throw misfit(code, target);
+  if (typeof target !== "object" || target === null) throw mismatch(code, target);
   const container = target as Container;
   const isSet = container instanceof Set;
   switch (code) {
     case isSet ? changeCodes.add : changeCodes.set:
     case changeCodes.delete: {
-      const [isThere, old] = [hasKey(container, first), readKey(container, first)];
+      const [exists, old] = [hasKey(container, first), readKey(container, first)];
       if (code === changeCodes.delete) removeKey(container, first);
       else putKey(container, first, second);
-      return () => isThere ? putKey(container, first, old) : removeKey(container, first);
+      return () => exists ? putKey(container, first, old) : removeKey(container, first);
     }
     case changeCodes.clear: {
-      const all = allOf(container);
+      const all = entriesOf(container);
       restore(container, []);
       return () => restore(container, all);
     }
   }
-  throw misfit(code, target);
+  throw mismatch(code, target);
 }
 
-function repeatOnArray(code: number, items: unknown[], first: unknown, second: unknown): () => void {
+function replayOnArray(code: number, items: unknown[], first: unknown, second: unknown): () => void {
   if (code === changeCodes.set && (first as number) < items.length) {
     const [at, old] = [first as number, items[first as number]];
     items[at] = second;
@@ -240,33 +244,33 @@ function repeatOnArray(code: number, items: unknown[], first: unknown, second: u
     for (const [at, from] of (first as number[]).entries()) items[at] = before[from];
     return () => restore(items, [...before.entries()]);
   }
-  throw misfit(code, items);
+  throw mismatch(code, items);
 }
 
-function misfit(code: number, target: unknown): StateError {
+function mismatch(code: number, target: unknown): StateError {
   const found = typeof target === "object" && target !== null ? target.constructor?.name ?? "an object" : typeof target;
-  return new StateError(`Cannot repeat a change of kind ${code} on ${found}`);
+  return new StateError(`Cannot replay a change of kind ${code} on ${found}`);
 }
 
-// What is new when a command replaces a whole object by a changed copy, as in `todos = todos.filter(…)` or
-// `accounts = { ...accounts, ann: 5 }`. The log then gets the difference, not the copy.
+// Diffing, for commands that replace a whole object with a modified copy, as in `todos = todos.filter(…)` or `accounts
+// = { ...accounts, ann: 5 }`. The log then gets the difference instead of the copy.
 
 const thresholds = defineThresholds("changes", {
   /** Objects with fewer entries are written as a whole. */
   minCompared: { normal: 8, tiny: 1 },
 });
 
-/** Returns writes that have the same effect as the replacement of an object; null if that is simpler. */
-function differences({ keys, first: key, second: value, old }: Change): Change[] | null {
+/** Returns writes that have the same effect as replacing an object; null if the replacement itself is simpler. */
+function diff({ keys, first: key, second: value, old }: Change): Change[] | null {
   if (!isContainer(old) || !isContainer(value) || typeOf(old) !== typeOf(value)) return null;
   const inner = [...keys, key];
   if (Array.isArray(old) && Array.isArray(value)) {
-    return old.length < thresholds.minCompared ? null : differentItems(inner, old, value);
+    return old.length < thresholds.minCompared ? null : diffItems(inner, old, value);
   }
-  return sizeOf(old) < thresholds.minCompared ? null : differentKeys(inner, old as Container, value as Container);
+  return sizeOf(old) < thresholds.minCompared ? null : diffKeys(inner, old as Container, value as Container);
 }
 
-function differentItems(keys: readonly unknown[], old: readonly unknown[], value: readonly unknown[]): Change[] | null {
+function diffItems(keys: readonly unknown[], old: readonly unknown[], value: readonly unknown[]): Change[] | null {
   if (old.length === value.length) {
     const changes: Change[] = [];
     for (const [at, item] of value.entries()) {
@@ -276,23 +280,23 @@ function differentItems(keys: readonly unknown[], old: readonly unknown[], value
     }
     return changes;
   }
-  const most = Math.min(old.length, value.length);
+  const shared = Math.min(old.length, value.length);
   let [start, end] = [0, 0];
-  while (start < most && isSame(old[start], value[start])) start++;
-  while (end < most - start && isSame(old.at(-1 - end), value.at(-1 - end))) end++;
+  while (start < shared && isSame(old[start], value[start])) start++;
+  while (end < shared - start && isSame(old.at(-1 - end), value.at(-1 - end))) end++;
   const items = value.slice(start, value.length - end);
   return [{ container: null, code: changeCodes.splice, keys, first: [start, old.length - start - end], second: items }];
 }
 
-/** Keys that stay must have the same order, and new ones must come last. */
-function differentKeys(keys: readonly unknown[], old: Container, value: Container): Change[] | null {
+/** A diff is possible only if the remaining keys keep their order, and new keys come last. */
+function diffKeys(keys: readonly unknown[], old: Container, value: Container): Change[] | null {
   const changes: Change[] = [];
   const kept: unknown[] = [];
-  for (const [key] of allOf(old)) {
+  for (const [key] of entriesOf(old)) {
     if (hasKey(value, key)) kept.push(key);
     else changes.push({ container: null, code: changeCodes.delete, keys, first: key });
   }
-  for (const [at, [key, item]] of allOf(value).entries()) {
+  for (const [at, [key, item]] of entriesOf(value).entries()) {
     const isKept = at < kept.length;
     if (isKept ? !Object.is(kept[at], key) : hasKey(old, key)) return null;
     const before = isKept ? readKey(old, key) : undefined;
@@ -326,7 +330,7 @@ function isSame(left: unknown, right: unknown): boolean {
     const items = right as unknown[];
     return left.length === items.length && left.every((item, at) => isSame(item, items[at]));
   }
-  const [before, after] = [allOf(left), allOf(right)];
+  const [before, after] = [entriesOf(left), entriesOf(right)];
   return before.length === after.length &&
     before.every(([key, item], at) => Object.is(key, after[at]?.[0]) && isSame(item, after[at]?.[1]));
 }

@@ -1,16 +1,16 @@
 /**
- * Encodes plain values as strict CBOR (`raft/encoding`). Null, booleans, texts, byte strings and finite numbers are
- * encoded as themselves. Everything else is an array that begins with its kind:
+ * Encodes plain values as strict CBOR (`raft/encoding`). Null, booleans, strings, byte strings and finite numbers are
+ * encoded as themselves. Everything else is an array whose first item is its kind:
  *
  * | kind | what follows |
  * |---|---|
- * | 0 object, 2 Map | keys and values in turn, in their order |
+ * | 0 object, 2 Map | alternating keys and values, in order |
  * | 1 array, 3 Set | the items |
  * | 4 Date | milliseconds since the Unix epoch, or NaN |
- * | 5 bigint | its decimal digits as a text |
- * | 6 number | `NaN`, `Infinity`, `-Infinity` or `-0` as a text |
+ * | 5 bigint | its decimal digits as a string |
+ * | 6 number | `NaN`, `Infinity`, `-Infinity` or `-0` as a string |
  * | 7 undefined | |
- * | 8 text with lone surrogates | its UTF-16 code units as bytes, the lower one first |
+ * | 8 string with lone surrogates | its UTF-16 code units as bytes, little-endian |
  * | 9 large collection, in the state only | |
  *
  * Equal values have equal bytes; the order of keys matters. The entries of large collections are stored elsewhere: see
@@ -73,7 +73,7 @@ export class PlainWriter {
   readonly #writer: CborWriter;
   readonly #large: LargeCollection[] | undefined;
 
-  /** Adds the large collections of the values to `large`; refuses them without it. */
+  /** Appends the large collections that it finds to `large`. Without `large`, it rejects them. */
   constructor(writer: CborWriter, large: LargeCollection[] | undefined) {
     this.#writer = writer;
     this.#large = large;
@@ -220,19 +220,19 @@ function cannotDecode(why: string): CborError {
   return new CborError(`Cannot decode a plain value: ${why}`);
 }
 
-// Bytes as texts, with one byte in each character. Texts are immutable, and a million of them are far less work for the
-// garbage collector than a million byte arrays.
+// Bytes as Latin-1 strings, one byte per character. Strings are immutable, and a million of them are far less work for
+// the garbage collector than a million byte arrays.
 
 const { latin1Slice } = Buffer.prototype;
 
 let textBytes = new Uint8Array(4096);
 
-/** Returns bytes as a text. */
+/** Converts bytes to a Latin-1 string. */
 export function textOfBytes(bytes: Uint8Array): string {
   return latin1Slice.call(bytes, 0, bytes.length);
 }
 
-/** Returns the bytes of such a text; valid until the next call. */
+/** Converts a Latin-1 string back to bytes, which are valid until the next call. */
 export function bytesOfText(text: string): Uint8Array {
   if (text.length > textBytes.length) textBytes = new Uint8Array(2 * text.length);
   for (let at = 0; at < text.length; at++) textBytes[at] = text.charCodeAt(at);

@@ -1,10 +1,10 @@
 /**
- * Uses a replicated state from a process that is no member, such as one of ten web servers beside three nodes.
+ * Uses a replicated state from a process that is not a member, such as one of ten web servers in front of three nodes.
  *
- * The process holds a copy of the state (`state_copy.ts`, which states the guarantees). A read asks the cluster what has
- * changed, applies that to the copy, and runs on the copy. So it needs no log entry, and little is sent.
+ * The process holds a copy of the state; `state_copy.ts` lists the guarantees. A read fetches the latest changes from
+ * the cluster, applies them to the copy, and runs on the copy. So it needs no log entry, and transfers little data.
  *
- * @example A web server of the bank in `replicate.ts`
+ * @example A client of the bank in `replicate.ts`
  * ```ts
  * import { connect, replicate } from "@balsa/balsa";
  *
@@ -39,10 +39,13 @@ export type ConnectOptions =
   & Pick<ServiceClientOptions, "clusterName" | "tls" | "token" | "timeoutMs" | "onWaiting">
   & Partial<Pick<ServiceClientOptions, "network" | "clock" | "random">>;
 
-/** A replicated state as a process uses it that is no member: like the node, without its status. */
+/** A replicated state as seen from a process that is not a member: like a node, but without `status`. */
 export type Connected<App> = Pick<App, Extract<keyof App, "call" | "read" | "follow">> & AsyncDisposable;
 
-/** Connects to nodes of a replicated state, `HOST:PORT`; at least one. The first call opens a connection. */
+/**
+ * Connects to a replicated state. `addresses` are its nodes, `HOST:PORT`; at least one. The first call opens a
+ * connection.
+ */
 export function connect<App extends { readonly call: unknown }>(
   addresses: readonly string[],
   options: ConnectOptions = {},
@@ -53,15 +56,15 @@ export function connect<App extends { readonly call: unknown }>(
   const copy = new StateCopy(client, settings);
   const connected: Connected<Replicated<unknown, unknown>> = {
     call: callsOf((name, argument, callOptions) => client.execute({ kind: "call", name, argument }, callOptions)),
-    read: async (look, readOptions) => {
+    read: async (selector, readOptions) => {
       if (readOptions?.consistency !== "stale" || !copy.hasState) await copy.update(readOptions);
-      return copy.read(look) as never;
+      return copy.read(selector) as never;
     },
-    follow: (look, { signal } = {}) =>
+    follow: (selector, { signal } = {}) =>
       new Follow(
         {
-          begin: (signal) => copy.update({ signal }),
-          read: () => copy.read(look) as never,
+          catchUp: (signal) => copy.update({ signal }),
+          read: () => copy.read(selector) as never,
           nextChange: (signal) => copy.nextChange(signal),
         },
         copy.closed,

@@ -37,13 +37,13 @@ export function removeKey(container: Container, key: unknown): void {
 }
 
 /** Returns all keys in order, each with its value; for an array, the indexes and items. */
-export function allOf(container: object): (readonly [unknown, unknown])[] {
+export function entriesOf(container: object): (readonly [unknown, unknown])[] {
   return container instanceof Map || container instanceof Set || Array.isArray(container)
     ? [...container.entries()]
     : Object.entries(container);
 }
 
-/** Replaces the whole content, also of an array. Does not write to frozen objects. */
+/** Replaces the whole contents of a container or an array. Does not write to frozen objects. */
 export function restore(container: object, all: readonly (readonly [unknown, unknown])[]): void {
   if (container instanceof Map || container instanceof Set) container.clear();
   else if (Array.isArray(container)) Reflect.set(container, "length", 0);

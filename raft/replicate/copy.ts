@@ -1,22 +1,22 @@
 /**
- * Copies plain values, and refuses everything else with an error that names the path. Copied objects have no prototype,
- * so `__proto__` and `constructor` are ordinary keys.
+ * Copies plain values, and rejects everything else with an error that includes the path. Copied objects have no
+ * prototype, so `__proto__` and `constructor` are ordinary keys.
  *
  * A command sees the state through proxies (`proxies.ts`). A proxy in a value is copied as its command sees it.
  *
  * @module
  */
-import { allOf, type Properties } from "./container.ts";
+import { entriesOf, type Properties } from "./container.ts";
 
-/** An invalid command, argument or result. Every replica refuses it alike, and the state is unchanged. */
+/** An invalid command, argument or result. Every replica rejects it in the same way, and the state is unchanged. */
 export class StateError extends Error {
   /** The class name, for logs. */
   override readonly name = "StateError";
 }
 
 /**
- * The outcome of a command depends on the machine, for example after a stack overflow, and other replicas may have
- * executed it. The node must stop. After a restart it executes the command again.
+ * The outcome of a command depends on the host, for example after a stack overflow, and other replicas may have
+ * executed it successfully. The node must stop. After a restart it executes the command again.
  */
 export class StateBrokenError extends Error {
   override readonly name = "StateBrokenError";
@@ -24,27 +24,24 @@ export class StateBrokenError extends Error {
 
 /** A collection that can be copied in constant time, however many entries it has. */
 export abstract class LargeCollection {
-  /**
-   * A 32-bit integer that is equal for equal contents. Different contents have the same one with a probability of
-   * 2^-32.
-   */
+  /** A 32-bit digest of the contents. Different contents collide with a probability of 2^-32. */
   abstract readonly digest: number;
   /** Returns a collection with the same entries, in constant time. */
   abstract copy(): LargeCollection;
-  /** Replaces all entries by those of another collection, in constant time. */
+  /** Replaces all entries with those of another collection, in constant time. */
   abstract assign(other: LargeCollection): void;
   /** Records all changes from now on. */
   abstract record(): void;
-  /** Returns what has changed since {@link record}, as plain values; empty if nothing has. */
+  /** Returns the changes since {@link record}, as plain values; empty if there are none. */
   abstract recorded(): readonly unknown[];
-  /** Repeats what an equal collection has recorded. */
+  /** Replays the changes that an equal collection recorded. */
   abstract repeat(recorded: readonly unknown[]): void;
 }
 
 /**
- * What the state stores without looking at its properties. A command gets a copy, and the state takes its content when
- * the command has succeeded. A proxy would not do, because the objects' own methods and the platform's functions refuse
- * it.
+ * An object that the state stores without inspecting its properties. A command gets a copy, whose contents are written
+ * back when the command succeeds. A proxy would not work, because the objects' own methods and the platform's functions
+ * reject proxies.
  */
 export type Opaque = Date | Uint8Array | LargeCollection;
 
@@ -59,7 +56,7 @@ export function copyOpaque(value: Opaque): Opaque {
   return value instanceof Uint8Array ? value.slice() : value.copy();
 }
 
-/** Copies the content of `source`, which has the same type, to `target`. Bytes of another length are not copied. */
+/** Copies the content of `source`, which has the same type, to `target`. A Uint8Array of a different length is not copied. */
 export function assignOpaque(target: Opaque, source: object): void {
   if (target instanceof Date) target.setTime((source as Date).getTime());
   else if (target instanceof LargeCollection) target.assign(source as LargeCollection);
@@ -80,17 +77,18 @@ export function isSameOpaque(left: Opaque, right: object): boolean {
 export const maxDepth = 100;
 
 /**
- * Most properties, items and members of one copied value. An encoded array has two items for each, of 65,536 at most.
+ * Maximum number of properties, items and members in one copied value. Each takes up to two of the 65,536 items of a
+ * CBOR array.
  */
 export const maxCopied = 30_000;
 
-/** What a command or read sees of the state, where that differs from the state's objects. */
+/** A command's or read's view of the state, where it differs from the stored objects. */
 export interface View {
-  /** Throws if the command or read has ended. */
+  /** Throws if the command or read has finished. */
   assertOpen(): void;
   /** Keys and members that are marked as deleted but still in `container`. */
   deletedFrom(container: object): ReadonlySet<unknown> | undefined;
-  /** The command's object that is used in place of `original`; undefined if there is none. */
+  /** The command's own object that stands in for `original`; undefined if there is none. */
   standInFor(original: object): object | undefined;
 }
 
@@ -115,11 +113,11 @@ export interface Place {
   readonly depth: number;
   /** The value, if it is an object. */
   readonly value?: object;
-  /** The object of the state that a command has found here. */
+  /** The state object that a command found at this position. */
   readonly target?: object;
 }
 
-/** The position as text: `state.accounts["ann b."][3]`. */
+/** Formats a position as a path: `state.accounts["ann b."][3]`. */
 export function pathOf({ parent, key }: Place): string {
   if (typeof parent === "string") return parent;
   const isName = typeof key === "string" && /^[\p{L}_$][\p{L}\d_$]*$/u.test(key);
@@ -141,7 +139,8 @@ export function scalarKey(key: unknown, place: Place): unknown {
 }
 
 /**
- * Returns what a proxy tells about itself; undefined for other values. Throws if the proxy's command or read has ended.
+ * Returns the {@link ProxyInfo} of a proxy; undefined for other values. Throws if the proxy's command or read has
+ * finished.
  */
 function proxyInfoOf(value: unknown): ProxyInfo | undefined {
   if (typeof value !== "object" || value === null) return undefined;
@@ -151,11 +150,11 @@ function proxyInfoOf(value: unknown): ProxyInfo | undefined {
 }
 
 /**
- * Returns an empty object of the same type. Bytes already have their length, and large collections their entries.
+ * Returns an empty object of the same type. A Uint8Array already has its length, and a large collection its entries.
  * Throws if the state cannot store the type.
  */
 export function emptyLike(value: unknown, place: Place): object {
-  if (typeof value !== "object" || value === null) throw cannotKeep(place, `a ${typeof value}`);
+  if (typeof value !== "object" || value === null) throw cannotStore(place, `a ${typeof value}`);
   const prototype = Object.getPrototypeOf(value);
   if (prototype === null || prototype === Object.prototype) return Object.create(null);
   if (prototype === Array.prototype && Array.isArray(value)) return [];
@@ -166,12 +165,12 @@ export function emptyLike(value: unknown, place: Place): object {
   if (value instanceof LargeCollection) return value.copy();
   const empty = emptyLikeForeign(value, prototype);
   if (empty !== null) return empty;
-  throw cannotKeep(place, value instanceof Promise ? "a promise" : `an instance of ${prototype.constructor?.name}`);
+  throw cannotStore(place, value instanceof Promise ? "a promise" : `an instance of ${prototype.constructor?.name}`);
 }
 
 /**
- * The same for an object of another context, whose prototypes are others: `node:vm`, Jest and Vitest run programs in one
- * of their own, where `response.json()` and `structuredClone` return such objects.
+ * Like {@link emptyLike}, for an object from another realm, which has different prototypes. `node:vm`, Jest and Vitest
+ * run programs in a separate realm, where `response.json()` and `structuredClone` return such objects.
  */
 function emptyLikeForeign(value: object, prototype: object): object | null {
   // The prototypes of classes inherit these properties.
@@ -188,7 +187,8 @@ function emptyLikeForeign(value: object, prototype: object): object | null {
 
 /**
  * Returns a copy of `value` and the number of its properties, items and members. An object is copied into `empty`,
- * which {@link emptyLike} has returned. `allowsGetters`: whether a getter is replaced by its present value.
+ * which comes from {@link emptyLike}. With `allowsGetters`, a getter is replaced by its current value; otherwise it is
+ * an error.
  */
 export function copyAt(
   value: unknown,
@@ -209,10 +209,10 @@ export function copyPlain<Value>(value: Value, what: string): Value {
   return (isScalar(value) ? value : copyAt(value, { parent: what, depth: 1 }).copy) as Value;
 }
 
-/** Gives the objects of a copy their usual prototype. `copy` must belong to the caller alone. */
+/** Gives the objects in a copy the standard prototype. The caller must own `copy` exclusively. */
 export function withPrototypes<Value>(copy: Value): Value {
   if (typeof copy !== "object" || copy === null || isOpaque(copy)) return copy;
-  for (const [, inner] of allOf(copy)) withPrototypes(inner);
+  for (const [, inner] of entriesOf(copy)) withPrototypes(inner);
   if (Object.getPrototypeOf(copy) === null) Object.setPrototypeOf(copy, Object.prototype);
   return copy;
 }
@@ -248,7 +248,7 @@ class Copier {
   }
 
   #properties(value: object, place: Place, view: View | null, copy: Properties): void {
-    if (Object.getOwnPropertySymbols(value).length > 0) throw cannotKeep(place, "an object with a symbol as a key");
+    if (Object.getOwnPropertySymbols(value).length > 0) throw cannotStore(place, "an object with a symbol as a key");
     const keys = Object.keys(value);
     this.#count(keys.length, place);
     const deleted = view?.deletedFrom(value);
@@ -269,7 +269,7 @@ class Copier {
     this.#count(value.length, place);
     for (let at = 0; at < value.length; at++) {
       const item = value[at];
-      if (item === undefined && !(at in value)) throw cannotKeep({ parent: place, key: at, depth: 0 }, "a hole");
+      if (item === undefined && !(at in value)) throw cannotStore({ parent: place, key: at, depth: 0 }, "a hole");
       copy.push(this.#inner(item, place, at, view));
     }
   }
@@ -304,7 +304,7 @@ class Copier {
   }
 }
 
-function cannotKeep(place: Place, what: string): StateError {
+function cannotStore(place: Place, what: string): StateError {
   return new StateError(
     `${
       pathOf(place)

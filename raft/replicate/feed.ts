@@ -1,10 +1,10 @@
 /**
- * Publishes the changes of a node's state: to followers in its own process, and to `connect()` clients
+ * Publishes the changes of a node's state: to `follow()` iterators in the same process, and to `connect()` clients
  * (`feed_protocol.ts`).
  *
  * - The history is a gapless sequence of changes that ends at the current state. It is bounded in bytes and in items, and
  *   so is each answer. The cost of an answer does not depend on the length of the history.
- * - A query that may wait gets "none" only after the node has confirmed that it is up to date. So a lagging follower does
+ * - A long-poll query gets "none" only after the node has confirmed that it is up to date. So a lagging follower does
  *   not make a client reload.
  * - Only a query for id 0 starts a transfer of the whole state; see `transfers.ts`.
  *
@@ -22,14 +22,18 @@ const thresholds = defineThresholds("feed", {
   /** Maximum size of the history, in bytes and in changes. The newest changes are kept whatever their size. */
   historyBytes: { normal: 4 * 1024 * 1024, tiny: 256 },
   historyItems: { normal: 65_536, tiny: 2 },
-  /** An answer ends after this many bytes or changes. Each has two CBOR items, and an array at most 65,536. */
+  /**
+   * An answer is closed after this many bytes or changes. Each change takes two of the 65,536 items of a CBOR array.
+   */
   answerBytes: { normal: 512 * 1024, tiny: 32 },
   answerItems: { normal: 8192, tiny: 1 },
   /** Maximum number of waiting queries. */
   maxWaiting: { normal: 10_000, tiny: 2 },
 });
 
-/** The share of its limits to which a full history is cut. Many changes go at once, because a long array is slow to shift. */
+/**
+ * A full history is trimmed to this fraction of its limits. Trimming is batched, because shifting a long array is slow.
+ */
 const keptShare = 0.75;
 
 const none = { kind: "none" } as const;
@@ -40,7 +44,7 @@ interface WaitingQuery {
   readonly timer: Timer;
 }
 
-/** Remembers the last changes, and answers queries about the state. */
+/** Keeps a history of recent changes, and answers queries about the state. */
 export class Feed implements Waiting<FeedQuery, FeedAnswer> {
   readonly #clock: Clock;
   readonly #transfers: Transfers;
@@ -48,7 +52,7 @@ export class Feed implements Waiting<FeedQuery, FeedAnswer> {
   #id = 0;
   /** The id of the state before {@link #history}. */
   #baseId = 0;
-  /** The last changes, oldest first. */
+  /** Recent changes, oldest first. */
   #history: KeptChanges[] = [];
   #historyBytes = 0;
   /** How many changes were dropped from the history. */
@@ -57,7 +61,7 @@ export class Feed implements Waiting<FeedQuery, FeedAnswer> {
   readonly #positions = new Map<number, number>();
   readonly #pool = new Pool();
   readonly #waiting = new Set<WaitingQuery>();
-  /** Set while something waits for the next change in this process. */
+  /** Set while something in this process is waiting for the next change. */
   #change: PromiseWithResolvers<void> | null = null;
 
   /** `freeze` returns the current state, or null before there is one. */
@@ -71,7 +75,7 @@ export class Feed implements Waiting<FeedQuery, FeedAnswer> {
     return (this.#change ??= Promise.withResolvers()).promise;
   }
 
-  /** The state has changed, and is that of `id` now. Without `changes` it was replaced. */
+  /** Announces that the state now has the id `id`. `changes` is null if the state was replaced as a whole. */
   publish(id: number, changes: Uint8Array | null): void {
     if (changes === null || id === 0) {
       this.#history = [];
@@ -79,7 +83,7 @@ export class Feed implements Waiting<FeedQuery, FeedAnswer> {
       this.#positions.clear();
       this.#baseId = id;
     } else {
-      // A copy: the changes are a part of the log entry, and would keep all of it in memory.
+      // Copy the changes: they are a view into the log entry, and would keep all of it in memory.
       this.#history.push({ id, changes: this.#pool.copy(changes, 0, changes.length) });
       this.#historyBytes += changes.length;
       if (this.#exceeds(1, 0)) this.#dropOldest();
@@ -93,7 +97,7 @@ export class Feed implements Waiting<FeedQuery, FeedAnswer> {
     for (const waiting of [...this.#waiting]) this.#answer(waiting, this.answer(waiting.query));
   }
 
-  /** Whether the history without its first `count` changes exceeds that share of its limits. */
+  /** Whether the history without its first `count` changes exceeds the fraction `share` of its limits. */
   #exceeds(share: number, count: number): boolean {
     return this.#historyBytes > share * thresholds.historyBytes ||
       this.#history.length - count > share * thresholds.historyItems;

@@ -2,16 +2,17 @@
  * The queries with which a `connect()` client keeps its copy of the state up to date, and their answers.
  *
  * ```text
- * query  = [0, id]                               what has changed since the state `id`? May wait. Id 0 starts a transfer
+ * query  = [0, id]                               the changes since state `id`; may long-poll. Id 0 starts a transfer
  *        | [1, transfer, at]                     chunk number `at` of a transfer
- * answer = [0, isLast, [id, changes, …]]         each leads to the state of its id
+ * answer = [0, isLast, [id, changes, …]]         each set of changes, with the id of the resulting state
  *        | [1, id, transfer, at, false, bytes]   a chunk of the whole state `id`
  *        | [1, id, 2^32 + crc, at, true, bytes]  the last chunk, with the CRC-32 of all chunks
  *        | [2]                                   unknown id or transfer, no state yet, or too many transfers
  * ```
  *
- * An id is that of the log entry with the last changes (`raft/service/server/changes_entry.ts`). It is random, so it names one
- * state on all nodes of all clusters. 0 names no state: it follows a command that all nodes ran.
+ * A state's id is the id of the log entry with its last changes (`raft/service/server/changes_entry.ts`). It is random,
+ * so it identifies one state across all nodes of all clusters. The id 0 identifies no state: it follows a command that
+ * every node executed.
  *
  * Nodes of release 13b5482 number their transfers from 1 and send that number in place of the checksum. They answer an
  * unknown id with a first chunk. Clients of that release ignore the third field of the last chunk.
@@ -26,7 +27,7 @@ export type FeedQuery =
   | { readonly kind: "since"; readonly id: number }
   | { readonly kind: "chunk"; readonly transfer: number; readonly at: number };
 
-/** Its answer. */
+/** The answer to a {@link FeedQuery}. */
 export type FeedAnswer =
   | { readonly kind: "changes"; readonly isLast: boolean; readonly changes: readonly KeptChanges[] }
   | StateChunk
@@ -37,7 +38,7 @@ export interface StateChunk {
   readonly kind: "chunk";
   /** The id of the state. */
   readonly id: number;
-  /** Addresses the next chunk; meaningless in the last one. */
+  /** The transfer id with which to request the next chunk; meaningless in the last chunk. */
   readonly transfer: number;
   /** The number of this chunk, from 0. */
   readonly at: number;
@@ -49,7 +50,7 @@ export interface StateChunk {
 
 /** Changes that lead to the state of `id`. */
 export interface KeptChanges {
-  /** Names the state. */
+  /** The id of the resulting state. */
   readonly id: number;
   /** See `changes.ts`. */
   readonly changes: Uint8Array;

@@ -1,5 +1,5 @@
 /**
- * Follows a part of the state: yields it now, and after each change that alters it.
+ * Follows a part of the state: yields its current value, and a new value after each change to it.
  *
  * @module
  */
@@ -7,23 +7,23 @@ import { encodeCopy, textOfBytes } from "./codec.ts";
 import { copyPlain, type LargeCollection, withPrototypes } from "./copy.ts";
 import type { Clock, Timer } from "../ports/clock.ts";
 
-/** What a {@link Follow} follows. */
+/** The source of a {@link Follow}. */
 export interface Followed<Answer> {
   /** Resolves when {@link read} sees everything that was acknowledged before the call. */
-  readonly begin: (signal: AbortSignal) => Promise<void>;
-  /** Returns a copy of the answer as it is now. */
+  readonly catchUp: (signal: AbortSignal) => Promise<void>;
+  /** Returns a copy of the current answer. */
   readonly read: () => Answer;
   /**
-   * Resolves when the state has changed since the call. Rejects when this process has lost contact with the cluster, so
-   * that the state may be out of date, and when `signal` is aborted.
+   * Resolves when the state has changed since the call. Rejects if `signal` is aborted, or if this process has lost
+   * contact with the cluster, so that the state may be out of date.
    */
   readonly nextChange: (signal: AbortSignal) => Promise<void>;
 }
 
-/** The answers of a `follow`. */
+/** The async iterator that `follow` returns. */
 export class Follow<Answer> implements AsyncIterableIterator<Answer, undefined>, AsyncDisposable {
   readonly #followed: Followed<Answer>;
-  readonly #ending = new AbortController();
+  readonly #abort = new AbortController();
   readonly #signal: AbortSignal;
   /** Resolves when the state can be read. */
   readonly #ready: Promise<void>;
@@ -31,25 +31,27 @@ export class Follow<Answer> implements AsyncIterableIterator<Answer, undefined>,
   #last: string | null = null;
   #change: Promise<void> | null = null;
   /** Settles with the last call of {@link next}, so that calls run one at a time. */
-  #turn: Promise<unknown> = Promise.resolve();
+  #queue: Promise<unknown> = Promise.resolve();
 
   /**
-   * Made by `follow`. One of the signals ends it.
+   * Created by `follow`. Aborting any of the signals ends the iteration.
    *
    * @internal
    */
   constructor(followed: Followed<Answer>, ...signals: readonly (AbortSignal | undefined)[]) {
     this.#followed = followed;
-    this.#signal = AbortSignal.any([this.#ending.signal, ...signals.filter((signal) => signal !== undefined)]);
-    this.#ready = followed.begin(this.#signal);
+    this.#signal = AbortSignal.any([this.#abort.signal, ...signals.filter((signal) => signal !== undefined)]);
+    this.#ready = followed.catchUp(this.#signal);
     // A failure also rejects the first `next`.
     this.#ready.catch(() => {});
   }
 
-  /** Returns the next answer. Rejects when the node is cut off, and with what the function throws; both end it. */
+  /**
+   * Returns the next answer. Rejects if the node is partitioned or the read function throws; both end the iteration.
+   */
   next(): Promise<IteratorResult<Answer, undefined>> {
-    const result = this.#turn.then(() => this.#next());
-    this.#turn = result.catch(() => this.#ending.abort());
+    const result = this.#queue.then(() => this.#next());
+    this.#queue = result.catch(() => this.#abort.abort());
     return result;
   }
 
@@ -62,9 +64,9 @@ export class Follow<Answer> implements AsyncIterableIterator<Answer, undefined>,
         // The next call reports a failure.
         change.catch(() => {});
         const answer = this.#followed.read();
-        const text = textOf(answer);
-        if (text === this.#last) continue;
-        this.#last = text;
+        const fingerprint = fingerprintOf(answer);
+        if (fingerprint === this.#last) continue;
+        this.#last = fingerprint;
         return { done: false, value: withPrototypes(answer) };
       }
     } catch (error) {
@@ -73,60 +75,62 @@ export class Follow<Answer> implements AsyncIterableIterator<Answer, undefined>,
     return { done: true, value: undefined };
   }
 
-  /** Ends it, also while a call of {@link next} waits. */
+  /** Ends the iteration, even while a call of {@link next} is pending. */
   return(): Promise<IteratorResult<Answer, undefined>> {
-    this.#ending.abort();
+    this.#abort.abort();
     return Promise.resolve({ done: true, value: undefined });
   }
 
-  /** The object itself. */
+  /** Returns this iterator. */
   [Symbol.asyncIterator](): this {
     return this;
   }
 
-  /** Ends it. */
+  /** Ends the iteration. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.return();
   }
 }
 
-/** Returns a text that differs for different answers; for ReplicatedMaps with a probability of 2^-32 it does not. */
-function textOf(answer: unknown): string {
+/**
+ * Returns a string that identifies an answer. ReplicatedMaps are compared by digest, and collide with a probability of
+ * 2^-32.
+ */
+function fingerprintOf(answer: unknown): string {
   const maps: LargeCollection[] = [];
   const bytes = encodeCopy(copyPlain(answer, "answer"), maps);
   return `${textOfBytes(bytes)} ${maps.map(({ digest }) => digest).join()}`;
 }
 
-/** What a {@link LostContact} works with. */
-export interface LostContactOptions {
-  /** Measures time. */
+/** Options of a {@link ContactMonitor}. */
+export interface ContactMonitorOptions {
   readonly clock: Clock;
   /** Whether there is no contact with the cluster now. */
   readonly isLost: () => boolean;
-  /** How long that may last, in milliseconds. */
+  /** How long contact may be lost before waits fail, in milliseconds. */
   readonly limitMs: number;
-  /** Returns the error for those who wait. */
+  /** Returns the error with which waits fail. */
   readonly error: () => Error;
 }
 
-/** How often contact is checked while a follower waits, in milliseconds. */
+/** How often contact is checked while something is waiting, in milliseconds. */
 const checkMs = 250;
 
-/** Ends waits when a process has lost contact with its cluster for too long. */
-export class LostContact {
-  readonly #options: LostContactOptions;
+/** Fails pending waits when a process has been out of contact with its cluster for too long. */
+export class ContactMonitor {
+  readonly #options: ContactMonitorOptions;
   readonly #waiting = new Set<(error: Error) => void>();
   #timer: Timer | null = null;
   /** When contact was lost, in monotonic milliseconds; null if there is contact. */
   #lostAtMs: number | null = null;
 
-  /** Checks nothing while nothing waits. */
-  constructor(options: LostContactOptions) {
+  /** The monitor runs only while something is waiting. */
+  constructor(options: ContactMonitorOptions) {
     this.#options = options;
   }
 
-  /** Whether anything waits. */
-  get isAwaited(): boolean {
+  /** Whether any wait is pending. */
+  get hasWaiters(): boolean {
     return this.#waiting.size > 0;
   }
 
@@ -154,8 +158,8 @@ export class LostContact {
     });
   }
 
-  /** Ends all waits with an error. */
-  end(error: Error): void {
+  /** Fails all pending waits. */
+  failAll(error: Error): void {
     for (const fail of [...this.#waiting]) fail(error);
   }
 
@@ -164,7 +168,7 @@ export class LostContact {
     const nowMs = clock.monotonicMs();
     this.#lostAtMs = isLost() ? this.#lostAtMs ?? nowMs : null;
     if (this.#lostAtMs !== null && nowMs - this.#lostAtMs >= limitMs) {
-      this.end(error());
+      this.failAll(error());
     }
     if (this.#waiting.size > 0) {
       this.#timer ??= clock.after(checkMs, () => {

@@ -6,18 +6,17 @@
 import { StateError } from "./copy.ts";
 import type { NodeOptions } from "../embed/open.ts";
 
-/** The nodes of this process, also after a hot reload that has loaded this module again. */
+/** The nodes of this process by data directory. Global, so that it survives a hot reload of this module. */
 const nodes: Map<string, string> = Reflect.get(globalThis, Symbol.for("balsa.nodes")) ?? new Map();
 Reflect.set(globalThis, Symbol.for("balsa.nodes"), nodes);
 
-/** Notes that this process runs a node. Throws a {@link StateError} if it runs the same one already. */
+/** Registers a node in this process. Throws a {@link StateError} if a node is already running on the same directory. */
 export function claimProcess({ id, dataDir }: Pick<NodeOptions, "id" | "dataDir">): Disposable {
   if (nodes.has(dataDir)) {
     throw new StateError(
-      `Cannot start node ${id}: this process runs ${
-        nodes.get(dataDir)
-      } on ${dataDir} already, perhaps since before a hot ` +
-        "reload. Keep the node, `globalThis.app ??= await replicate(…)`, or close it first, `await app[Symbol.asyncDispose]()`",
+      `Cannot start node ${id}: this process is already running ${nodes.get(dataDir)} on ${dataDir}, perhaps from ` +
+        "before a hot reload. Reuse the node with `globalThis.app ??= await replicate(…)`, or close it first with " +
+        "`await app[Symbol.asyncDispose]()`",
     );
   }
   nodes.set(dataDir, id);
@@ -28,33 +27,33 @@ export function claimProcess({ id, dataDir }: Pick<NodeOptions, "id" | "dataDir"
   };
 }
 
-/** How long after the signal the server's last requests may still call the node, in milliseconds. */
-const lastRequestsMs = 500;
+/** The grace period after the signal in which the server's last requests may still use the node, in milliseconds. */
+const gracePeriodMs = 500;
 
-/** How often to look whether the main module has been evaluated, in milliseconds. */
+/** How often to check whether the main module has been evaluated, in milliseconds. */
 const pollMs = 100;
 
 /**
- * Closes a node at SIGTERM if `deno serve` runs the program. That closes the server, and then waits until nothing else
- * is open. A program that `deno run` runs is ended by the system, or closes its nodes itself.
+ * Closes a node on SIGTERM if the program runs under `deno serve`, which closes its server and then waits until nothing
+ * else is open. Under `deno run`, the signal terminates the process, or the program closes its nodes itself.
  */
 export function closeWithServer(node: AsyncDisposable): void {
   if (typeof Deno === "undefined") return;
   const close = (): void => {
     Deno.removeSignalListener("SIGTERM", close);
-    setTimeout(() => void node[Symbol.asyncDispose](), lastRequestsMs);
+    setTimeout(() => void node[Symbol.asyncDispose](), gracePeriodMs);
   };
   isServed().then((isServed) => isServed && Deno.addSignalListener("SIGTERM", close), () => {});
 }
 
-/** Whether the main module exports the handler of a server. */
+/** Whether the main module exports a `fetch` handler. */
 async function isServed(): Promise<boolean> {
   const main = await import(Deno.mainModule);
   for (;;) {
     try {
       return typeof main.default?.fetch === "function";
     } catch (error) {
-      // The module still waits for this node, or for something else.
+      // The main module is still in a top-level await, possibly for this node.
       if (!(error instanceof ReferenceError)) throw error;
     }
     await new Promise<void>((resolve) => Deno.unrefTimer(setTimeout(resolve, pollMs)));

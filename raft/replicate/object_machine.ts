@@ -1,14 +1,14 @@
 /**
  * Serves a state and its commands as a machine of the service layer. Commands are encoded as `[0, state]`, which sets
- * the initial state, and `[1, name, argument]`. Results are `[0, value]`, `[1, message]` or `[1, message, code]` for a
- * command that has thrown, and `[2, message]` for an invalid one.
+ * the initial state, and `[1, name, argument]`. Results are `[0, value]` on success, `[1, message]` or `[1, message,
+ * code]` if the command threw, and `[2, message]` if it was invalid.
  *
- * The leader runs each command once, on a copy of the state ({@link ObjectMachine.running}), and all replicas repeat
- * what it has changed. Until all members understand that (`raft/core/version.ts`), the log has the commands themselves,
- * and every replica runs them ({@link ObjectMachine.apply}).
+ * The leader runs each command once, on a speculative copy of the state ({@link ObjectMachine.running}), and all
+ * replicas replay its changes. Until all members support that (`raft/core/version.ts`), the log contains the commands
+ * themselves, and every replica runs them ({@link ObjectMachine.apply}).
  *
- * The initial state is the first command of the log. If each program used its own, a new version with another initial
- * state would begin with a different one.
+ * The initial state is the first command in the log. If each node took it from its own program, a new version of the
+ * program could start from a different state.
  *
  * @module
  */
@@ -32,7 +32,7 @@ import type {
 } from "../service/served_machine.ts";
 import { truncate, truncatedMessageOf } from "../encoding/truncate.ts";
 
-/** What a command gets besides the state and its argument. */
+/** The context that a command receives, after the state and its argument. */
 export interface ReplicatedContext {
   /** The cluster's time in milliseconds since the Unix epoch. Unlike `Date.now()`, it never goes back. */
   readonly clusterTimeMs: number;
@@ -41,14 +41,14 @@ export interface ReplicatedContext {
 }
 
 /**
- * Changes the state, or throws and leaves it unchanged. (A method type, so that commands may declare the type of their
- * argument.)
+ * Changes the state, or throws and leaves it unchanged. (Declared as a method, so that commands can narrow the type of
+ * their argument.)
  */
 export type ReplicatedCommand<State> = {
   command(state: State, argument: unknown, context: ReplicatedContext): CommandResult;
 }["command"];
 
-/** What a command can return: not a promise, because commands are not async. Await before the call. */
+/** The return type of a command. It cannot be a promise, because commands are synchronous: await before the call. */
 export type CommandResult = string | number | bigint | boolean | null | undefined | void | NotAPromise;
 
 /** An object without the method `then`. */
@@ -65,14 +65,14 @@ export type ObjectResult =
   | {
     readonly kind: "threw" | "wrong";
     readonly message: string;
-    /** The error's `code`, if that is a text or a number. */
+    /** The error's `code`, if it is a string or a number. */
     readonly code?: string | number;
   };
 
-/** Most bytes of the initial state, which is a part of a log entry. */
+/** Maximum size of the initial state in bytes, because it must fit into a log entry. */
 const maxInitialBytes = 1024 * 1024;
 
-/** Returns why an initial state is refused; null if it is not. */
+/** Returns why an initial state is rejected, or null. */
 export function initialProblem(state: Uint8Array): string | null {
   return state.length <= maxInitialBytes ? null : tooLarge(state.length);
 }
@@ -82,7 +82,7 @@ function tooLarge(bytes: number): string {
     "commands";
 }
 
-/** Most bytes of a result, and most characters of an error message. */
+/** Maximum size of a result in bytes, and maximum lengths of an error message and an error code in characters. */
 const maxResultBytes = 1024 * 1024;
 const maxMessageLength = 2000;
 const maxCodeLength = 200;
@@ -98,7 +98,7 @@ export class ObjectMachine<State extends object>
   readonly state: PlainState<State>;
   /** Checksums of the commands. */
   readonly sources: CommandSources;
-  /** Tells of changes. */
+  /** Publishes the changes of the state. */
   readonly waiting: Feed;
   readonly #commands: Readonly<Record<string, ReplicatedCommand<State>>>;
   #isInitialized = false;
@@ -121,7 +121,10 @@ export class ObjectMachine<State extends object>
     return this.#isInitialized;
   }
 
-  /** Executes a command of an old log entry, as release 88bbc65 did: what an entry does never changes. */
+  /**
+   * Executes a command of an old log entry exactly as release 88bbc65 did, because the meaning of an entry never
+   * changes.
+   */
   apply(command: ObjectCommand, { sequence, clusterTimeMs }: CommandContext): ObjectResult {
     if (command.kind === "initialize") {
       if (!this.#isInitialized) this.state.decode(command.state);
@@ -134,7 +137,7 @@ export class ObjectMachine<State extends object>
     if (run === undefined) {
       throw new ShapeError(
         `${
-          this.#lacks("this version of the program", command.name)
+          this.#missingCommand("this version of the program", command.name)
         }. If another version has it, start this node with ` +
           "that one",
       );
@@ -144,7 +147,7 @@ export class ObjectMachine<State extends object>
       const value = this.state.run((state) => {
         const argument = decodePlain(command.argument);
         const returned = deterministic(() => run(state, argument, context));
-        // The state refuses the promise, and handles its rejection.
+        // `PlainState.run` rejects the promise as a result, and handles its rejection.
         if (returned instanceof Promise) return returned as never;
         return encodeResult(returned);
       });
@@ -161,11 +164,11 @@ export class ObjectMachine<State extends object>
     const state = this.state.copy();
     let isInitialized = this.#isInitialized;
     let isCheckDue = isChecked && isInitialized;
-    // Result and changes of a command must fit into a log entry, with those of others.
-    let restBytes = maxResultBytes;
-    const recorder = { to: new CborWriter(), last: null as object | null, maxBytes: () => restBytes };
+    // The result and the changes of a command must fit into a log entry, together with those of other commands.
+    let remainingBytes = maxResultBytes;
+    const recorder = { to: new CborWriter(), last: null as object | null, maxBytes: () => remainingBytes };
     const keep = (result: Uint8Array): Uint8Array => {
-      restBytes = maxResultBytes - result.length;
+      remainingBytes = maxResultBytes - result.length;
       return result;
     };
     return {
@@ -199,7 +202,9 @@ export class ObjectMachine<State extends object>
   ): ObjectResult {
     const run = Object.hasOwn(this.#commands, name) ? this.#commands[name] : undefined;
     if (run === undefined) {
-      const message = `${this.#lacks("the program of the leader", name)}. Start every node with the same program`;
+      const message = `${
+        this.#missingCommand("the program of the leader", name)
+      }. Start every node with the same program`;
       return { kind: "wrong", message };
     }
     try {
@@ -207,7 +212,7 @@ export class ObjectMachine<State extends object>
       state.run((state) => {
         const context = { clusterTimeMs, random: Math.random };
         const returned = run.call(this.#commands, state, decodePlain(argument), context);
-        // The state refuses the promise, and handles its rejection.
+        // `PlainState.run` rejects the promise as a result, and handles its rejection.
         if (returned instanceof Promise) return returned as never;
         value = keep(returned === undefined ? encodedUndefined : encodeResult(returned));
         return undefined;
@@ -221,18 +226,18 @@ export class ObjectMachine<State extends object>
     }
   }
 
-  /** Replicas stop at a command that their program lacks. */
+  /** Rejects an unknown command before it enters the log, where it would stop the replicas. */
   refusalOf(command: ObjectCommand): ObjectResult | null {
     if (command.kind === "initialize" || Object.hasOwn(this.#commands, command.name)) return null;
-    return { kind: "wrong", message: this.#lacks("the program of the leader", command.name) };
+    return { kind: "wrong", message: this.#missingCommand("the program of the leader", command.name) };
   }
 
-  /** Returns the command that sets the initial state, unless that is done. */
+  /** Returns the command that sets the initial state, or null if it is already set. */
   firstCommand(): ObjectCommand | null {
     return this.#isInitialized ? null : { kind: "initialize", state: this.state.encode() };
   }
 
-  /** Tells other nodes which commands this program has; see {@link MemberPrograms}. */
+  /** Reports this program's commands to other nodes; see `MemberPrograms`. */
   figures(): { readonly commands: string } {
     return { commands: JSON.stringify(this.sources) };
   }
@@ -245,16 +250,18 @@ export class ObjectMachine<State extends object>
     return true;
   }
 
-  #lacks(who: string, name: string): string {
+  #missingCommand(who: string, name: string): string {
     return `${who} has no command ${JSON.stringify(name)}; it has ${Object.keys(this.#commands).join(", ") || "none"}`;
   }
 
-  /** Tells processes that are no members about the state. */
+  /** Answers the queries of `connect()` clients. */
   query(query: FeedQuery): FeedAnswer {
     return this.waiting.answer(query);
   }
 
-  /** Covers the whole state, so that the next checkpoint finds a replica that restored or computed another one. */
+  /**
+   * Covers the whole state, so that the next checkpoint detects a replica that restored or computed a different state.
+   */
   digest(): number {
     return this.state.digest();
   }
@@ -335,12 +342,12 @@ function write(to: CborWriter, kind: number, ...fields: readonly (string | numbe
   }
 }
 
-/** Returns an error's message. A command may throw any value, and reading its text must not stop the node. */
+/** Returns an error's message. A command may throw any value, and converting it to a string must not stop the node. */
 function messageOf(error: unknown): string {
   return truncatedMessageOf(error, maxMessageLength) ?? "The command threw a value that cannot be converted to text";
 }
 
-/** Returns an error's `code`, by which programs tell errors apart. */
+/** Returns an error's `code`, which programs use to distinguish errors. */
 function codeOf(error: unknown): string | number | undefined {
   try {
     const code = typeof error === "object" && error !== null ? Reflect.get(error, "code") : undefined;

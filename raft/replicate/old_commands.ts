@@ -1,6 +1,6 @@
 /**
- * What log entries from before cluster version 4 need: they have the commands themselves, by name, and every replica runs
- * them. So all must come to the same result, and all members must have the command.
+ * Support for log entries from before cluster version 4. They contain the commands themselves, by name, and every
+ * replica runs them. So commands must be deterministic, and all members must have them.
  *
  * @module
  */
@@ -9,11 +9,11 @@ import { CallError } from "../service/client/call_error.ts";
 import type { ClusterStatus, MemberReport } from "../service/status.ts";
 import { StateError } from "./copy.ts";
 
-// While all replicas run a command, functions that return different values on each node throw an error that names the
-// replacement. So every replica refuses the command at the first try, and no replica diverges later.
+// While every replica runs a command, nondeterministic functions throw an error that suggests a replacement. So all
+// replicas reject the command on its first call, instead of diverging later.
 //
 // This does not cover functions that a module has stored (`const { random } = Math`), the current time as formatted by
-// `Intl.DateTimeFormat`, and values that depend on the machine: time zone, locale, and the last digit of `Math.sin` and
+// `Intl.DateTimeFormat`, and values that depend on the host: time zone, locale, and the last digit of `Math.sin` and
 // similar functions.
 
 function refusal(name: string, instead: string): () => never {
@@ -32,27 +32,30 @@ const noUuid = refusal("crypto.randomUUID()", "context.random()");
 const noValues = refusal("crypto.getRandomValues()", "context.random()");
 const noTemporal = new Proxy({}, { get: refusal("Temporal.Now", "context.clusterTimeMs") });
 
-/** Makes dates from arguments only. */
+/** A `Date` constructor that requires arguments. */
 const DateWithoutNow: DateConstructor = new Proxy(Date, {
   construct: (target, values, self): Date =>
     values.length === 0 ? noDate() : Reflect.construct(target, values, self === DateWithoutNow ? target : self),
   apply: noDate,
 });
 
-// The globals are getters, which would take longer than everything else here.
+// These globals are getters, which would take longer than everything else here, so read them once.
 const { crypto, performance } = globalThis;
 /** Not every runtime has Temporal, and the types lack it. */
 const temporal: { Now?: unknown } = Reflect.get(globalThis, "Temporal") ?? {};
 
 /**
  * Returns the object that owns the function: the prototype, unless the function was replaced on `object` itself.
- * Setting it on `object` would mean to delete it again, which is slow.
+ * Setting it on `object` would require deleting it afterwards, which is slow.
  */
 function holderOf<Owner extends object>(object: Owner, name: keyof Owner): Owner {
   return Object.hasOwn(object, name) ? object : Object.getPrototypeOf(object);
 }
 
-/** Runs a command. Clocks and randomness throw meanwhile, and name `context.random()` and `context.clusterTimeMs`. */
+/**
+ * Runs a command with clocks and randomness disabled. Their errors point to `context.random()` and
+ * `context.clusterTimeMs`.
+ */
 export function deterministic<Result>(command: () => Result): Result {
   const timer = holderOf(performance, "now");
   const uuids = holderOf(crypto, "randomUUID");
@@ -104,7 +107,7 @@ export function randomFrom(index: number, term: number): () => number {
   };
   // Neighbouring seeds differ in a few bits. After these rounds, the states differ in half of them.
   for (let round = 0; round < 15; round++) next();
-  // 53 bits, like Math.random, because ids are made of them.
+  // 53 bits, like Math.random, because programs derive ids from these numbers.
   return () => ((next() >>> 5) * 2 ** 26 + (next() >>> 6)) / 2 ** 53;
 }
 
@@ -118,9 +121,9 @@ export function sourcesOf(commands: Readonly<Record<string, unknown>>): CommandS
 
 /**
  * Compares the commands of this program with those of the other members, which may run another version of it. A member
- * stops at a command that its program lacks. If its program has another function by the same name, its state differs from
- * then on, and it stops as soon as the replicas compare their states. So each node has the names of its commands in its
- * status, each with a checksum of its source, and a node asks all members before it calls a command for the first time.
+ * stops when it applies a command that its program lacks. If it has a different function under the same name, its state
+ * diverges, and it stops as soon as the replicas compare their states. So each node lists its commands in its status,
+ * each with a checksum of its source, and a node checks all members before it calls a command for the first time.
  */
 export interface MemberProgramsOptions {
   /** This program's commands. */
@@ -140,24 +143,23 @@ interface Program {
 /** See {@link MemberProgramsOptions}. */
 export class MemberPrograms {
   readonly #options: MemberProgramsOptions;
-  /** Commands that no member was found to lack. */
+  /** Commands that all responding members have. */
   readonly #shared = new Set<string>();
-  /** The question to all members, which calls made at the same time share. */
+  /** The pending status request to all members, shared by concurrent calls. */
   #asking: Promise<readonly Program[]> | null = null;
 
-  /** Has not asked yet. */
   constructor(options: MemberProgramsOptions) {
     this.#options = options;
   }
 
-  /** Whether {@link check} need not be called. The leader refuses a command that its program lacks. */
+  /** Whether {@link check} can be skipped. That includes unknown commands, which the leader rejects. */
   isShared(name: string): boolean {
     return this.#shared.has(name) || !Object.hasOwn(this.#options.sources, name);
   }
 
   /**
-   * Rejects if a member lacks the command. Members that do not answer are taken to have it, because calls must not
-   * depend on them.
+   * Rejects if a member lacks the command. Unresponsive members are assumed to have it, because calls must not depend
+   * on them.
    */
   async check(name: string): Promise<void> {
     this.#asking ??= this.#ask().finally(() => this.#asking = null);
@@ -170,7 +172,7 @@ export class MemberPrograms {
     );
   }
 
-  /** Asks all members at once for all commands, because a member that does not answer costs a second. */
+  /** Checks all commands on all members in one round, because an unresponsive member costs a second. */
   async #ask(): Promise<readonly Program[]> {
     const { sources, clusterStatus, warn } = this.#options;
     const programs = (await clusterStatus()).members.flatMap(programOf);
@@ -180,8 +182,8 @@ export class MemberPrograms {
       const differing = programs.filter(({ commands }) => commands.get(name) !== source);
       if (differing.length === 0) continue;
       warn(
-        `The command ${name} has another source on ${namesOf(differing)}. If it does anything else there, ` +
-          "the replicas will differ, and nodes will stop: give what is new a new name",
+        `The command ${name} has different source code on ${namesOf(differing)}. If it behaves differently there, ` +
+          "the replicas will diverge and nodes will stop: give the changed command a new name",
       );
     }
     return programs;

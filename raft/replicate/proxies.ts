@@ -19,13 +19,13 @@ import {
 } from "./copy.ts";
 import type { Transaction } from "./transaction.ts";
 
-/** What the proxy handlers for all parts of the state have in common: they refuse operations that no part supports. */
+/** The base of all proxy handlers. It rejects the operations that no part of the state supports. */
 export abstract class StateHandler<Target extends object> implements ProxyInfo {
   /** The command or read that the proxy belongs to. */
   readonly view: Transaction;
   /** The object of the state. */
   readonly target: Target;
-  /** Its position; for an item of an array, the one at which the command first saw it. */
+  /** The object's position; for an array item, the position at which the command first saw it. */
   readonly place: Place;
 
   constructor(view: Transaction, target: Target, place: Place) {
@@ -63,8 +63,8 @@ export abstract class StateHandler<Target extends object> implements ProxyInfo {
   }
 }
 
-// Arrays of the state. Methods that only read run on the proxy, item by item. Those that change the array are
-// implemented here, so that one inverse undoes the whole call, and items that only move stay the same objects.
+// Arrays in the state. Read-only methods run on the proxy, item by item. Mutating methods are implemented here, so that
+// one inverse undoes the whole call, and items that only move keep their identity.
 
 type Compare = (left: unknown, right: unknown) => number;
 
@@ -75,7 +75,9 @@ export class ArrayHandler extends StateHandler<unknown[]> implements ProxyHandle
     this.view.assertOpen();
     const found: unknown = Reflect.get(this.target, key);
     if (typeof found === "function") return this.#method(key, proxy) ?? found;
-    return typeof found === "object" && typeof key === "string" ? this.view.see(found, this.place, Number(key)) : found;
+    return typeof found === "object" && typeof key === "string"
+      ? this.view.wrap(found, this.place, Number(key))
+      : found;
   }
 
   has(_target: unknown[], key: string | symbol): boolean {
@@ -90,7 +92,7 @@ export class ArrayHandler extends StateHandler<unknown[]> implements ProxyHandle
 
   getOwnPropertyDescriptor(_target: unknown[], key: string | symbol): PropertyDescriptor | undefined {
     const descriptor = Reflect.getOwnPropertyDescriptor(this.target, key);
-    return descriptor && { ...descriptor, value: this.view.see(descriptor.value, this.place, key) };
+    return descriptor && { ...descriptor, value: this.view.wrap(descriptor.value, this.place, key) };
   }
 
   set(_target: unknown[], key: string | symbol, value: unknown): boolean {
@@ -99,7 +101,7 @@ export class ArrayHandler extends StateHandler<unknown[]> implements ProxyHandle
     if (key === "length") this.#setLength(Number(value));
     else if (Object.hasOwn(target, key)) this.#replace(Number(key), value);
     else if (key === String(target.length)) this.#splice(target.length, 0, [value]);
-    else if (this.#canHaveHoleAt(key)) this.#setBesideHoles(Number(key), value);
+    else if (this.#canHaveHoleAt(key)) this.#setSparse(Number(key), value);
     else {throw this.cannot(
         `set [${String(key)}]`,
         `the array has ${target.length} items, and no holes or other properties`,
@@ -123,18 +125,18 @@ export class ArrayHandler extends StateHandler<unknown[]> implements ProxyHandle
   }
 
   /**
-   * Whether an index may be missing while the command runs. The built-in methods need that when a program calls them on
-   * the proxy, as lodash does: `Array.prototype.splice.call(list, …)`.
+   * Whether the array may temporarily have a hole at this index while the command runs. The built-in methods need that
+   * when a program calls them on the proxy, as lodash does: `Array.prototype.splice.call(list, …)`.
    */
   #canHaveHoleAt(key: string | symbol): boolean {
     return this.view.kind === "command" && typeof key === "string" && /^\d{1,9}$/.test(key) &&
       Number(key) <= this.target.length + maxCopied;
   }
 
-  #setBesideHoles(at: number, value: unknown): void {
+  #setSparse(at: number, value: unknown): void {
     const { view, target } = this;
     const { length } = target;
-    const copy = view.take(value, target, this.place, at);
+    const copy = view.prepareValue(value, target, this.place, at);
     if (at < length) {
       view.record(target, this.place, "set", at, copy);
       view.onUndo(() => delete target[at]);
@@ -157,7 +159,7 @@ export class ArrayHandler extends StateHandler<unknown[]> implements ProxyHandle
 
   #replace(at: number, value: unknown): void {
     const { view, target } = this;
-    const copy = view.take(value, target, this.place, at);
+    const copy = view.prepareValue(value, target, this.place, at);
     const old = target[at];
     view.record(target, this.place, "set", at, copy, old);
     view.release(old, target);
@@ -165,18 +167,18 @@ export class ArrayHandler extends StateHandler<unknown[]> implements ProxyHandle
     target[at] = copy;
   }
 
-  /** Removes `count` items at an index and inserts copies of others. Returns the removed items. */
+  /** Removes `count` items at an index and inserts copies of `items`. Returns the removed items. */
   #splice(at: number, count: number, items: readonly unknown[]): unknown[] {
     const { view, target } = this;
     view.assertWritable();
-    const copies = items.map((item, offset) => view.take(item, target, this.place, at + offset));
-    const fewer = Math.min(count, target.length - at);
-    view.record(target, this.place, "splice", [at, fewer], copies);
-    const removed = exchange(target, at, fewer, copies);
-    view.onUndo(() => exchange(target, at, copies.length, removed));
+    const copies = items.map((item, offset) => view.prepareValue(item, target, this.place, at + offset));
+    const removedCount = Math.min(count, target.length - at);
+    view.record(target, this.place, "splice", [at, removedCount], copies);
+    const removed = fastSplice(target, at, removedCount, copies);
+    view.onUndo(() => fastSplice(target, at, copies.length, removed));
     for (const item of removed) view.release(item, target);
     view.grow(target, copies.length - removed.length);
-    return removed.map((item, offset) => view.see(item, this.place, at + offset));
+    return removed.map((item, offset) => view.wrap(item, this.place, at + offset));
   }
 
   #method(key: string | symbol, proxy: unknown): unknown {
@@ -219,8 +221,8 @@ export class ArrayHandler extends StateHandler<unknown[]> implements ProxyHandle
     const wanted = Math.trunc(Number(values[1])) || 0;
     const { length } = this.target;
     const at = start < 0 ? Math.max(0, length + start) : Math.min(start, length);
-    const most = values.length === 0 ? 0 : length - at;
-    const count = values.length < 2 ? most : Math.min(most, Math.max(0, wanted));
+    const maxCount = values.length === 0 ? 0 : length - at;
+    const count = values.length < 2 ? maxCount : Math.min(maxCount, Math.max(0, wanted));
     return this.#splice(at, count, values.slice(2));
   }
 
@@ -228,11 +230,11 @@ export class ArrayHandler extends StateHandler<unknown[]> implements ProxyHandle
     this.view.assertWritable();
     const { target, view } = this;
     const before = [...target];
-    // The comparison gets what the command sees, and the objects of the state move with it. One object of the command
-    // may stand for several of them.
+    // The comparator receives the items as the command sees them, and the stored objects are reordered to match. One of
+    // the command's objects may stand in for several stored objects.
     const originals = new Map<unknown, unknown[]>();
     const visibleItems = before.map((item, at) => {
-      const visible = view.see(item, this.place, at);
+      const visible = view.wrap(item, this.place, at);
       if (!isScalar(visible)) originals.set(visible, [...originals.get(visible) ?? [], item]);
       return visible;
     });
@@ -250,30 +252,36 @@ export class ArrayHandler extends StateHandler<unknown[]> implements ProxyHandle
     view.assertWritable();
     const before = [...target];
     view.record(target, this.place, "order", formerIndexes(before, items));
-    view.onUndo(() => place(target, before));
-    place(target, items);
+    view.onUndo(() => overwrite(target, before));
+    overwrite(target, items);
   }
 }
 
-/** Returns where each item was. Equal scalars may change places; a Map would take -0 for 0. */
+/**
+ * Returns the former index of each item. Equal scalars are interchangeable, but -0 needs its own key: a Map treats it
+ * as 0.
+ */
 function formerIndexes(before: readonly unknown[], items: readonly unknown[]): number[] {
-  const nameOf = (item: unknown): unknown => Object.is(item, -0) ? formerIndexes : item;
+  const keyOf = (item: unknown): unknown => Object.is(item, -0) ? formerIndexes : item;
   const indexes = new Map<unknown, number[]>();
   for (let at = before.length - 1; at >= 0; at--) {
-    const name = nameOf(before[at]);
+    const name = keyOf(before[at]);
     const found = indexes.get(name);
     if (found === undefined) indexes.set(name, [at]);
     else found.push(at);
   }
-  return items.map((item) => indexes.get(nameOf(item))?.pop() ?? 0);
+  return items.map((item) => indexes.get(keyOf(item))?.pop() ?? 0);
 }
 
-function place(target: unknown[], items: readonly unknown[]): void {
+function overwrite(target: unknown[], items: readonly unknown[]): void {
   for (const [at, item] of items.entries()) target[at] = item;
 }
 
-/** Like `Array.prototype.splice`, which takes 20 µs at either end of 2,000 items; the other methods take 0.1 µs. */
-function exchange(target: unknown[], at: number, count: number, items: readonly unknown[]): unknown[] {
+/**
+ * Like `Array.prototype.splice`, but faster at the ends: there, splice takes 20 µs on 2,000 items, and push or shift
+ * 0.1 µs.
+ */
+function fastSplice(target: unknown[], at: number, count: number, items: readonly unknown[]): unknown[] {
   if (count === 0 && at === target.length) target.push(...items);
   else if (count === 0 && at === 0) target.unshift(...items);
   else if (count === 1 && items.length === 0 && at === target.length - 1) return [target.pop()];
@@ -282,7 +290,7 @@ function exchange(target: unknown[], at: number, count: number, items: readonly 
   return [];
 }
 
-/** What the proxy handlers of objects, Maps and Sets have in common: they read and write ordered keys. */
+/** The base of the proxy handlers for objects, Maps and Sets, which all read and write ordered keys. */
 export abstract class KeyedHandler<Target extends Container> extends StateHandler<Target> {
   /** Whether the command sees this key. */
   hasKey(key: unknown): boolean {
@@ -292,19 +300,19 @@ export abstract class KeyedHandler<Target extends Container> extends StateHandle
 
   /** Returns the value of a key as the command sees it. */
   readKey(key: unknown): unknown {
-    return this.hasKey(key) ? this.view.see(readKey(this.target, key), this.place, key) : undefined;
+    return this.hasKey(key) ? this.view.wrap(readKey(this.target, key), this.place, key) : undefined;
   }
 
   /** Puts a copy of `value` into the state. */
   writeKey(key: unknown, value: unknown): void {
     const { view, target } = this;
     view.assertWritable();
-    const copy = view.take(value, target, this.place, key);
-    const isThere = this.hasKey(key);
-    const old = isThere ? readKey(target, key) : undefined;
+    const copy = view.prepareValue(value, target, this.place, key);
+    const exists = this.hasKey(key);
+    const old = exists ? readKey(target, key) : undefined;
     if (target instanceof Set) view.record(target, this.place, "add", key);
     else view.record(target, this.place, "set", key, copy, old);
-    if (isThere) {
+    if (exists) {
       view.release(old, target);
       view.onUndo(() => putKey(target, key, old));
     } else {
@@ -328,14 +336,14 @@ export abstract class KeyedHandler<Target extends Container> extends StateHandle
   }
 }
 
-// Maps and Sets of the state. Their built-in methods refuse a proxy, so the handlers implement them.
+// Maps and Sets in the state. Their built-in methods reject a proxy as `this`, so the handlers implement them.
 
 type AnyMap = Map<unknown, unknown>;
 type AnySet = Set<unknown>;
 
-/** What Maps and Sets have in common. */
+/** The base of the handlers for Maps and Sets. */
 abstract class CollectionHandler<Target extends AnyMap | AnySet> extends KeyedHandler<Target> {
-  /** Created at the first use, because most commands use few collections. */
+  /** Created on first use, because most commands use few collections. */
   #methods: object | null = null;
 
   /** Returns the methods; `proxy` is their `this`. */
@@ -427,8 +435,8 @@ export class MapHandler extends CollectionHandler<AnyMap> {
 
 /** The proxy handler of a Set. */
 export class SetHandler extends CollectionHandler<AnySet> {
-  override get(shown: AnySet, key: string | symbol, proxy: unknown): unknown {
-    const found = super.get(shown, key, proxy);
+  override get(target: AnySet, key: string | symbol, proxy: unknown): unknown {
+    const found = super.get(target, key, proxy);
     if (found !== undefined || !Object.hasOwn(Set.prototype, key)) return found;
     // `union`, `isSubsetOf` and similar methods do not change the Set.
     return (...values: unknown[]): unknown => {
@@ -460,9 +468,9 @@ export class SetHandler extends CollectionHandler<AnySet> {
   }
 }
 
-// `console.log` looks past a proxy, at its target, which may lack what the command has just written. So the targets are
-// objects that show what the proxy would. Deno and Node call this function with the proxy as `this`.
-const shown = {
+// `console.log` bypasses a proxy and prints its target, which may lack the command's latest writes. So the proxy
+// targets are placeholders with a custom inspect function, which Deno and Node call with the proxy as `this`.
+const inspectable = {
   [Symbol.for("nodejs.util.inspect.custom")](this: unknown): unknown {
     try {
       return withPrototypes(copyPlain(this, "state"));
@@ -471,15 +479,22 @@ const shown = {
     }
   },
 };
-const shownObject: object = Object.create(shown);
-const shownArray: unknown[] = Object.setPrototypeOf([], Object.assign(Object.create(Array.prototype), shown));
+const objectPlaceholder: object = Object.create(inspectable);
+const arrayPlaceholder: unknown[] = Object.setPrototypeOf(
+  [],
+  Object.assign(Object.create(Array.prototype), inspectable),
+);
 
 /** Returns a proxy for a part of the state that is not {@link Opaque}. */
-export function makeProxy(transaction: Transaction, target: object, place: Place): object {
-  if (Array.isArray(target)) return new Proxy(shownArray, new ArrayHandler(transaction, target, place));
-  if (target instanceof Map) return new Proxy(shownObject as typeof target, new MapHandler(transaction, target, place));
-  if (target instanceof Set) return new Proxy(shownObject as typeof target, new SetHandler(transaction, target, place));
-  return new Proxy(shownObject as Properties, new ObjectHandler(transaction, target as Properties, place));
+export function createProxy(transaction: Transaction, target: object, place: Place): object {
+  if (Array.isArray(target)) return new Proxy(arrayPlaceholder, new ArrayHandler(transaction, target, place));
+  if (target instanceof Map) {
+    return new Proxy(objectPlaceholder as typeof target, new MapHandler(transaction, target, place));
+  }
+  if (target instanceof Set) {
+    return new Proxy(objectPlaceholder as typeof target, new SetHandler(transaction, target, place));
+  }
+  return new Proxy(objectPlaceholder as Properties, new ObjectHandler(transaction, target as Properties, place));
 }
 
 class ObjectHandler extends KeyedHandler<Properties> implements ProxyHandler<Properties> {

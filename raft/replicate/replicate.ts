@@ -1,7 +1,7 @@
 /**
- * Replicates a state of your own: an object, and functions that change it.
+ * Replicates your own state: an object, and functions that change it.
  *
- * @example A bank on one node; name more peers for one that survives failures
+ * @example A bank on one node; add more peers to survive failures
  * ```ts
  * import { replicate } from "@balsa/balsa";
  *
@@ -35,7 +35,7 @@
 import { assignedVariable } from "./assigned_variable.ts";
 import { callsOf, type ReplicatedCalls } from "./calls.ts";
 import { StateError, withPrototypes } from "./copy.ts";
-import { Follow, LostContact } from "./follow.ts";
+import { ContactMonitor, Follow } from "./follow.ts";
 import { claimProcess, closeWithServer } from "./host_process.ts";
 import { initialProblem, ObjectMachine, type ReplicatedCommand } from "./object_machine.ts";
 import { MemberPrograms } from "./old_commands.ts";
@@ -67,16 +67,18 @@ export { CallError, type CallErrorReason } from "../service/client/call_error.ts
 
 /** Options of {@link replicate}: the node, the state and its commands. */
 export interface ReplicateOptions<State extends object, Commands> extends ServiceOptions {
-  /** Returns the initial state; used once in the life of a cluster. */
+  /** Returns the initial state. Used only once, when the cluster is bootstrapped. */
   readonly state: () => State;
   /**
-   * Functions that change the state, by name. They run on the leader. A command that throws changes nothing. It changes the
-   * state that it gets, not a variable: `({ visits }, by) => visits += by` changes nothing, either.
+   * Functions that change the state, by name. They run on the leader. A command that throws changes nothing. A command
+   * must mutate the state object: assigning to a destructured variable, as in `({ visits }, by) => visits += by`, has
+   * no effect.
    */
   readonly commands: Commands;
   /**
-   * After an upgrade from a release in which all nodes ran the commands: how long all members must have run this one
-   * before the cluster makes use of it, in milliseconds; 10 minutes by default. Until then they can go back.
+   * After an upgrade from a release in which every node ran the commands: how long all members must have run the new
+   * release before the cluster switches to running them on the leader, in milliseconds; 10 minutes by default. Until
+   * then, members can be rolled back.
    */
   readonly upgradeAfterMs?: number | undefined;
 }
@@ -84,20 +86,22 @@ export interface ReplicateOptions<State extends object, Commands> extends Servic
 /** One node of a replicated state. */
 export interface Replicated<State, Commands> extends AsyncDisposable {
   /**
-   * Executes a command exactly once, called on any node, and resolves with its result. Rejects with a
-   * {@link CommandError} if it throws, with a {@link StateError} if it does something that commands cannot, such as
-   * putting an instance of a class into the state, and with a {@link CallError} if no answer arrives in time.
+   * Executes a command exactly once, and resolves with its result. Can be called on any node. Rejects with a
+   * {@link CommandError} if the command throws, with a {@link StateError} if it does something that commands may not
+   * do, such as storing a class instance in the state, and with a {@link CallError} if it times out.
    */
   readonly call: ReplicatedCalls<Commands>;
   /**
-   * Reads the state, on any node, after everything that was acknowledged before. The answer is a copy. Rejects with the
-   * error that `look` throws, and with a `NotDoneError` if no leader confirms the read in time.
+   * Reads the state with the selector function `look`, on any node. The read sees everything that was acknowledged
+   * before it, and the answer is a copy. Rejects with the error that `look` throws, or with a `NotDoneError` if no
+   * leader confirms the read in time.
    */
   read<Answer>(look: ReadFunction<State, Answer>, options?: ServiceReadOptions): Promise<CopiedAnswer<Answer>>;
   /**
-   * Yields the answer now, as {@link read} returns it, and again after each change that alters it. Several changes that
-   * come together yield one answer. Rejects with a {@link CallError} when the node has been cut off for as long as a call
-   * may take, so that the last answer may be out of date. Ends when the node is closed, or when `signal` is aborted.
+   * Yields the current answer, as {@link read} returns it, and a new one after each change that affects it. Changes in
+   * quick succession may yield a single answer. Rejects with a {@link CallError} when the node has been partitioned for
+   * longer than the call timeout, because the last answer may then be out of date. Finishes when the node is closed or
+   * `signal` is aborted.
    */
   follow<Answer>(
     look: ReadFunction<State, Answer>,
@@ -108,8 +112,8 @@ export interface Replicated<State, Commands> extends AsyncDisposable {
 }
 
 /**
- * Starts one node of a replicated state. Resolves when the node runs, possibly before the cluster has a leader. Calls
- * wait for a leader.
+ * Starts one node of a replicated state. Resolves when the node is running, possibly before the cluster has a leader.
+ * Calls wait for a leader.
  */
 export async function replicate<
   State extends object,
@@ -117,14 +121,14 @@ export async function replicate<
 >(
   options: ReplicateOptions<State, Commands> & {
     readonly state: () => StorableState<State>;
-    /** A command can call another one: `this.other(state)`. It then needs the type of its result. */
+    /** A command can call another one with `this.other(state)`. It then needs an explicit return type. */
     readonly commands: ThisType<Commands>;
   },
 ): Promise<Replicated<State, Commands>> {
   const { state, commands, platform } = options;
   if (typeof state !== "function" || typeof commands !== "object" || commands === null) {
     throw new StateError(
-      "Cannot replicate: give `state`, a function that returns an object, and `commands`, functions by name",
+      "Cannot replicate: `state` must be a function that returns an object, and `commands` an object of functions",
     );
   }
   const functions = commands as Record<string, ReplicatedCommand<State>>;
@@ -133,8 +137,8 @@ export async function replicate<
     const variable = assignedVariable(String(command));
     if (variable === null) continue;
     console.warn(
-      `The command ${name} assigns its variable ${variable}, which does not change the state. Write state.${variable}, ` +
-        `and the parameter state instead of { ${variable} }`,
+      `The command ${name} assigns to its variable ${variable}, which does not change the state. Replace the parameter ` +
+        `{ ${variable} } with state, and assign to state.${variable}`,
     );
   }
   if (platform !== undefined) return await serveObject(machine, options);
@@ -166,15 +170,17 @@ export async function serveObject<State extends object, Commands>(
     clusterStatus: () => service.clusterStatus(closing.signal),
     warn: (message) => service.tell === undefined ? console.warn(message) : service.tell("commandDiffers", message),
   });
-  const contact = new LostContact({
-    ...{ clock, limitMs: timeoutMs },
+  const contact = new ContactMonitor({
+    clock,
+    limitMs: timeoutMs,
     isLost: () => service.node.activeLeader === null,
-    error: () => new CallError("notDone", "timeout", `${id} is cut off; ${service.obstacle || "it has no leader"}`),
+    error: () =>
+      new CallError("notDone", "timeout", `${id} is cut off; ${service.unavailableReason || "it has no leader"}`),
   });
 
   /**
-   * Sets the initial state. Several callers may send it at the same time, and the first one counts. So no caller
-   * depends on another one's timeout.
+   * Sets the initial state. Several callers may send it concurrently, and the first one wins. So no caller depends on
+   * another caller's timeout.
    */
   async function initialize(callOptions?: ServiceCallOptions): Promise<void> {
     if (machine.isInitialized) return;
@@ -188,7 +194,7 @@ export async function serveObject<State extends object, Commands>(
     await service.caughtUp({ timeoutMs, ...readOptions });
   }
 
-  // Processes that are no members cannot set it.
+  // Initialize eagerly, because `connect()` clients cannot set the initial state.
   void initialize({ timeoutMs: Infinity, signal: closing.signal }).catch(() => {});
   return {
     call: callsOf(async (name, argument, callOptions) => {
@@ -196,15 +202,15 @@ export async function serveObject<State extends object, Commands>(
       if (service.node.clusterVersion < changesVersion && !programs.isShared(name)) await programs.check(name);
       return await client.execute({ kind: "call", name, argument }, callOptions);
     }),
-    async read(look, readOptions) {
+    async read(selector, readOptions) {
       await upToDate(readOptions);
-      return withPrototypes(machine.state.read(look as (state: State) => never));
+      return withPrototypes(machine.state.read(selector as (state: State) => never));
     },
-    follow: (look, { signal } = {}) =>
+    follow: (selector, { signal } = {}) =>
       new Follow(
         {
-          begin: (signal) => upToDate({ signal }),
-          read: () => machine.state.read(look as (state: State) => never),
+          catchUp: (signal) => upToDate({ signal }),
+          read: () => machine.state.read(selector as (state: State) => never),
           nextChange: (signal) => contact.during(machine.waiting.changed, signal),
         },
         closing.signal,

@@ -1,36 +1,36 @@
 /**
  * An ordered map for large collections in a replicated state.
  *
- * The entries are in a tree that copies share (`OrderedMap`), so a copy takes constant time, with ten entries or a
- * million. A command changes a copy, a command that throws leaves the old tree, and a snapshot is a copy that is read
- * later. Values are stored encoded (`codec.ts`), so they are immutable and ready for snapshots.
+ * The entries are in a copy-on-write tree (`OrderedMap`), so a copy takes constant time, whether the map has ten
+ * entries or a million. A command changes a copy, a command that throws leaves the old tree in place, and a snapshot is
+ * a copy that is read later. Values are stored encoded (`codec.ts`), so they are immutable and ready for snapshots.
  *
  * @module
  */
 import { OrderedMap } from "../collections/ordered_map.ts";
 import { finishMix, mixWord } from "../encoding/checksums.ts";
 import { bytesOfText, decodePlain, encodePlain, textOfBytes } from "./codec.ts";
-import { allOf } from "./container.ts";
+import { entriesOf } from "./container.ts";
 import { isOpaque, LargeCollection, StateError } from "./copy.ts";
 
-// Converts keys to texts with the same order. Numbers come before texts. A number becomes the 8 bytes of its float64,
-// one per character, with bits flipped so that greater numbers have greater bytes.
+// An order-preserving encoding of keys as strings. Numbers sort before strings. A number becomes the 8 bytes of its
+// float64, one per character, with bits flipped so that greater numbers have greater bytes.
 
-/** Most characters of a text key. */
+/** Maximum length of a string key. */
 const maxKeyLength = 1000;
 
 const numberMark = "n";
-const textMark = "t";
+const stringMark = "t";
 
 const signBit = 1 << 31;
 
 const float = new DataView(new ArrayBuffer(8));
 const floatBytes = new Uint8Array(float.buffer);
 
-/** Converts a key to its text. Throws a {@link StateError} on an invalid key. */
-export function textOfKey(key: unknown): string {
-  if (typeof key === "string" && key.length <= maxKeyLength && key.isWellFormed()) return textMark + key;
-  if (typeof key === "number" && !Number.isNaN(key)) return numberMark + textOfNumber(key);
+/** Encodes a key. Throws a {@link StateError} on an invalid key. */
+export function encodeKey(key: unknown): string {
+  if (typeof key === "string" && key.length <= maxKeyLength && key.isWellFormed()) return stringMark + key;
+  if (typeof key === "number" && !Number.isNaN(key)) return numberMark + encodeNumber(key);
   const found = typeof key === "string" ? `a text of ${key.length} characters` : `a ${typeof key}`;
   throw new StateError(
     `Cannot use ${found} as a key of a ReplicatedMap: keys are numbers, and well-formed texts of at most ${maxKeyLength} ` +
@@ -38,35 +38,35 @@ export function textOfKey(key: unknown): string {
   );
 }
 
-/** Converts a text back to its key. */
-export function keyOfText(text: string): string | number {
-  if (text.startsWith(textMark)) return text.slice(1);
+/** Decodes a key. */
+export function decodeKey(text: string): string | number {
+  if (text.startsWith(stringMark)) return text.slice(1);
   for (let at = 0; at < 8; at++) floatBytes[at] = text.charCodeAt(at + 1);
   flipBits(float.getInt32(0) < 0 ? 0 : -1);
   return float.getFloat64(0);
 }
 
-function textOfNumber(number: number): string {
+function encodeNumber(number: number): string {
   float.setFloat64(0, number === 0 ? 0 : number); // -0 and 0 are the same key.
   flipBits(float.getInt32(0) < 0 ? -1 : 0);
   return textOfBytes(floatBytes);
 }
 
-/** Flips the sign bit, and with `mask` -1 the other bits, too, as for negative numbers. */
+/** Flips the sign bit. With `mask` -1, which is for negative numbers, it flips all other bits, too. */
 function flipBits(mask: 0 | -1): void {
   float.setInt32(0, float.getInt32(0) ^ (mask | signBit));
   float.setInt32(4, float.getInt32(4) ^ mask);
 }
 
-/** Most bytes of a value, because a snapshot has it in one frame. */
+/** Maximum size of a value in bytes, because a snapshot stores it in one frame. */
 const maxValueBytes = 1024 * 1024;
 
-/** Most entries that one command can change: a CBOR array has up to 65,536 items, two for each. */
+/** Maximum number of entries that one command can change. Each takes two of the 65,536 items of a CBOR array. */
 const maxRecorded = 30_000;
 
 type AnyMap = ReplicatedMap<string | number, unknown>;
 
-/** Yields the current entries for a snapshot, beginning at the encoded key `from`: encoded keys, ascending, and values. */
+/** Yields the current encoded entries for a snapshot, in ascending order from the encoded key `from`. */
 export let encodedEntries: (map: AnyMap, from: string) => IterableIterator<readonly [text: string, value: string]>;
 
 /** Sets an entry of {@link encodedEntries}. */
@@ -83,13 +83,13 @@ export interface ReplicatedRange<Key> {
 }
 
 /**
- * An ordered map in a replicated state that may have a million entries. Numbers come first, then texts by their UTF-16
- * code units, both as `<` compares them.
+ * An ordered map for a replicated state, which scales to a million entries. Numbers sort first, then strings by their
+ * UTF-16 code units, both as `<` compares them.
  *
- * Values can only be replaced: {@link get} returns a copy whose objects and arrays are frozen, and {@link set} takes a
- * new value.
+ * Values are immutable and can only be replaced: {@link get} returns a copy whose objects and arrays are frozen, and
+ * {@link set} stores a new value.
  *
- * @example Orders by their numbers
+ * @example Orders by number
  * ```ts
  * import { replicate, ReplicatedMap } from "@balsa/balsa";
  *
@@ -123,16 +123,16 @@ export interface ReplicatedRange<Key> {
  * ```
  */
 export class ReplicatedMap<Key extends string | number, Value> extends LargeCollection {
-  /** Encoded values by the texts of their keys. */
+  /** Encoded values by encoded key. */
   #entries = new OrderedMap<string>();
   /** Sum of the digests of all entries, modulo 2^32. */
   #digest = 0;
-  /** What has changed since {@link record}: new values by the texts of their keys, undefined for removed entries. */
+  /** The changes since {@link record}: new values by encoded key, undefined for removed entries. */
   #changes: Map<string, string | undefined> | null = null;
   /** Whether all entries were replaced before {@link #changes}. */
   #isReplaced = false;
 
-  /** Makes a map with these entries. */
+  /** Creates a map with these entries. */
   constructor(entries: Iterable<readonly [Key, Value]> = []) {
     super();
     for (const [key, value] of entries) this.set(key, value);
@@ -150,28 +150,28 @@ export class ReplicatedMap<Key extends string | number, Value> extends LargeColl
 
   /** Returns the value of a key, or undefined. */
   get(key: Key): Readonly<Value> | undefined {
-    const value = this.#entries.get(textOfKey(key));
+    const value = this.#entries.get(encodeKey(key));
     return value === undefined ? undefined : valueOf(value);
   }
 
   /** Whether the map has a key. */
   has(key: Key): boolean {
-    return this.#entries.get(textOfKey(key)) !== undefined;
+    return this.#entries.get(encodeKey(key)) !== undefined;
   }
 
-  /** Sets the value of a key to a copy of `value`, which must be plain and may have up to 1 MiB. */
+  /** Sets the value of a key to a copy of `value`, which must be plain and at most 1 MiB. */
   set(key: Key, value: Value): this {
     const bytes = encodePlain(value, "value") as Uint8Array;
     if (bytes.length > maxValueBytes) {
       throw new StateError(`The value of ${key} has ${bytes.length} bytes: ${maxValueBytes} is the limit`);
     }
-    this.#put(textOfKey(key), textOfBytes(bytes));
+    this.#put(encodeKey(key), textOfBytes(bytes));
     return this;
   }
 
   /** Removes an entry. Returns whether it existed. */
   delete(key: Key): boolean {
-    return this.#remove(textOfKey(key));
+    return this.#remove(encodeKey(key));
   }
 
   /** Removes all entries. */
@@ -179,14 +179,14 @@ export class ReplicatedMap<Key extends string | number, Value> extends LargeColl
     this.assign(new ReplicatedMap<Key, Value>());
   }
 
-  /** Yields the entries in order, as they were when the iteration began. */
+  /** Yields the entries in order, as they were when the iteration started. */
   *entries(range?: ReplicatedRange<Key>): IterableIterator<[Key, Readonly<Value>]> {
-    for (const [text, value] of this.#range(range)) yield [keyOfText(text) as Key, valueOf(value)];
+    for (const [text, value] of this.#range(range)) yield [decodeKey(text) as Key, valueOf(value)];
   }
 
   /** Yields the keys in order. Faster than {@link entries}. */
   *keys(range?: ReplicatedRange<Key>): IterableIterator<Key> {
-    for (const [text] of this.#range(range)) yield keyOfText(text) as Key;
+    for (const [text] of this.#range(range)) yield decodeKey(text) as Key;
   }
 
   /** Yields the values in the order of their keys. */
@@ -206,10 +206,10 @@ export class ReplicatedMap<Key extends string | number, Value> extends LargeColl
     return copy;
   }
 
-  /** Replaces all entries by those of another map, in constant time. */
+  /** Replaces all entries with those of another map, in constant time. */
   assign(other: ReplicatedMap<Key, Value>): void {
     if (this.#changes !== null) {
-      assertFew(other.size);
+      assertRecordable(other.size);
       this.#isReplaced = true;
       this.#changes = new Map(other.#range());
     }
@@ -226,7 +226,7 @@ export class ReplicatedMap<Key extends string | number, Value> extends LargeColl
   recorded(): readonly unknown[] {
     const changes = this.#changes ?? new Map<string, string | undefined>();
     if (changes.size === 0 && !this.#isReplaced) return [];
-    assertFew(changes.size);
+    assertRecordable(changes.size);
     const recorded: unknown[] = [this.#isReplaced];
     for (const [text, value] of changes) {
       recorded.push(text, value === undefined ? undefined : bytesOfText(value).slice());
@@ -247,7 +247,7 @@ export class ReplicatedMap<Key extends string | number, Value> extends LargeColl
   #range(
     { from, to, reverse = false }: ReplicatedRange<Key> = {},
   ): IterableIterator<readonly [text: string, value: string]> {
-    const [first, end] = [from === undefined ? "" : textOfKey(from), to === undefined ? undefined : textOfKey(to)];
+    const [first, end] = [from === undefined ? "" : encodeKey(from), to === undefined ? undefined : encodeKey(to)];
     const entries = this.#entries.snapshotView();
     return reverse ? entries.rangeBack(first, end) : entries.range(first, end);
   }
@@ -273,7 +273,7 @@ export class ReplicatedMap<Key extends string | number, Value> extends LargeColl
   }
 }
 
-function assertFew(entries: number): void {
+function assertRecordable(entries: number): void {
   if (entries <= maxRecorded) return;
   throw new StateError(
     `A command can change ${maxRecorded} entries of a ReplicatedMap at once, not ${entries}: divide the work between ` +
@@ -295,9 +295,11 @@ function valueOf<Value>(value: string): Readonly<Value> {
   return frozen(decodePlain(bytesOfText(value))) as Readonly<Value>;
 }
 
-/** Freezes a value, so that a change that would be lost throws. Maps, Sets, Dates and bytes cannot be frozen. */
+/**
+ * Freezes a value, so that a mutation throws instead of being lost. Maps, Sets, Dates and Uint8Arrays cannot be frozen.
+ */
 function frozen(value: unknown): unknown {
   if (typeof value !== "object" || value === null || isOpaque(value)) return value;
-  for (const [, inner] of allOf(value)) frozen(inner);
+  for (const [, inner] of entriesOf(value)) frozen(inner);
   return Object.freeze(value);
 }

@@ -18,13 +18,14 @@
  * }
  * ```
  *
- * During a command everything behaves like ordinary objects. At its end, the objects that it has put in are copied into
- * the state. They share nothing with the program, and an object that was put in twice becomes two.
+ * During a command, the state behaves like ordinary objects. When the command finishes, the objects that it has stored
+ * are copied into the state. They then share nothing with the program, and an object that was stored twice becomes two
+ * objects.
  *
- * Differences to ordinary objects:
+ * Differences from ordinary objects:
  *
  * - A property that is set to undefined is deleted.
- * - Keys of Maps and members of Sets are texts, numbers and other scalars, never objects.
+ * - Keys of Maps and members of Sets are strings, numbers and other scalars, never objects.
  * - Objects have no prototype: use `Object.hasOwn(accounts, name)`, not `accounts.hasOwnProperty(name)`.
  *
  * @module
@@ -35,9 +36,9 @@ import { CborWriter } from "../encoding/cbor_writer.ts";
 import { mixWord } from "../encoding/checksums.ts";
 import { endFrame, frameOf, FrameReader } from "../encoding/snapshot_frames.ts";
 import { defineThresholds } from "../ports/thresholds.ts";
-import { type ChangeWriter, repeatChanges, type Repeating, writeChanges } from "./changes.ts";
+import { type ChangeWriter, replayChanges, type ReplayTarget, writeChanges } from "./changes.ts";
 import { bytesOfText, decodePlain, encodeCopy, textOfBytes } from "./codec.ts";
-import { allOf } from "./container.ts";
+import { entriesOf } from "./container.ts";
 import {
   copyAt,
   copyPlain,
@@ -48,26 +49,26 @@ import {
   StateError,
   withPrototypes,
 } from "./copy.ts";
-import { makeProxy } from "./proxies.ts";
+import { createProxy } from "./proxies.ts";
 import { encodedEntries, putEncoded, ReplicatedMap } from "./replicated_map.ts";
 import { Transaction } from "./transaction.ts";
 
-// The whole state as bytes, in slices that are encoded during the iteration. Equal states have equal bytes, whatever
+// The encoding of the whole state, in slices that are produced lazily. Equal states have equal bytes, regardless of
 // their history; the order of keys is part of the state.
 //
 // The ReplicatedMaps come first, in the order in which the state contains them: frames (`raft/encoding/snapshot_frames.ts`) of
 // `[key, value, key, value, …]`, keys ascending. An empty frame `[]` ends each map. The rest follows as one value
-// (`codec.ts`), because it has only some thousand entries.
+// (`codec.ts`), because it has only a few thousand entries.
 
 const thresholds = defineThresholds("stateSlices", {
-  /** A frame ends after this many bytes or entries. The rest of the state is cut into slices of the same size. */
+  /** A frame is closed after this many bytes or entries. The rest of the state is cut into slices of the same size. */
   bytes: { normal: 64 * 1024, tiny: 64 },
   entries: { normal: 4096, tiny: 1 },
 });
 
-/** Where a slice of a {@link FrozenState} begins. */
+/** Where a slice of a {@link FrozenState} starts. */
 export interface SlicePosition {
-  /** The index of a ReplicatedMap; their count for the rest of the state. */
+  /** The index of a ReplicatedMap, or the number of maps for the rest of the state. */
   readonly map: number;
   /** The first encoded key in that map. */
   readonly key: string;
@@ -78,7 +79,9 @@ export interface SlicePosition {
 /** The position of the first slice. */
 export const firstSlice: SlicePosition = { map: 0, key: "", offset: 0 };
 
-/** A state as it was at one moment. It shares the entries of its ReplicatedMaps with the live state until those change. */
+/**
+ * A point-in-time copy of a state. It shares the entries of its ReplicatedMaps with the live state until they change.
+ */
 export class FrozenState {
   readonly #maps: readonly ReplicatedMap<string, unknown>[];
   readonly #plain: Uint8Array;
@@ -104,7 +107,7 @@ export class FrozenState {
     const plain = this.#plain;
     for (let offset = from.offset; offset < plain.length;) {
       const next = { map: this.#maps.length, key: "", offset: offset + thresholds.bytes };
-      // The end of the frames and the first bytes after it have one position, so they are one slice.
+      // The end frame and the first bytes after it share one position, so they must be in one slice.
       const bytes = plain.subarray(offset, next.offset);
       yield [offset === 0 ? afterEndFrame(bytes) : bytes, next.offset < plain.length ? next : null];
       offset = next.offset;
@@ -156,7 +159,7 @@ export class StateReader {
   readonly #plain = new CborWriter();
   readonly #frames = new FrameReader((item) => this.#take(item), (bytes) => this.#plain.raw(bytes));
 
-  /** Takes the next bytes, which are valid only during the call. */
+  /** Consumes the next bytes, which are valid only during the call. */
   push(bytes: Uint8Array): void {
     this.#frames.push(bytes);
   }
@@ -165,7 +168,9 @@ export class StateReader {
   end(): object {
     const root = decodePlain(this.#plain.finish(), this.#maps);
     if (typeof root !== "object" || root === null) throw new CborError("Cannot decode the state: it must be an object");
-    if (this.#maps.length > 0) throw new CborError("Cannot decode the state: a ReplicatedMap has no place in it");
+    if (this.#maps.length > 0) {
+      throw new CborError("Cannot decode the state: it has a ReplicatedMap that nothing refers to");
+    }
     return root;
   }
 
@@ -186,7 +191,7 @@ export class StateReader {
   }
 }
 
-/** Returns the slices of a state as one array. Throws a {@link StateError} if it would have more than `maxBytes`. */
+/** Returns the slices of a state as one array. Throws a {@link StateError} if it would exceed `maxBytes`. */
 function encodeState(root: object, maxBytes = Infinity): Uint8Array {
   const bytes = new CborWriter();
   for (const slice of bytesOf(new FrozenState(root))) {
@@ -207,7 +212,7 @@ function decodeState(bytes: Uint8Array): object {
   return reader.end();
 }
 
-/** A 32-bit integer that is equal for equal states. Different states have the same one with a probability of 2^-32. */
+/** Returns a 32-bit digest of a state. Different states collide with a probability of 2^-32. */
 export function digestOfState(root: object): number {
   const maps: LargeCollection[] = [];
   const bytes = encodeCopy(root, maps);
@@ -223,14 +228,14 @@ export { decodePlain, encodePlain } from "./codec.ts";
 export { copyPlain } from "./copy.ts";
 
 /**
- * Most properties, items and members of the whole state, without those of ReplicatedMaps. A snapshot encodes them in
- * one piece, and more would stall the node.
+ * Maximum number of properties, items and members in the whole state, excluding the entries of ReplicatedMaps. A
+ * snapshot encodes them in a single step, and more would stall the node.
  */
 export const maxEntries = 10_000;
 
-/** Where {@link PlainState.run} records what a command has changed. */
+/** Where {@link PlainState.run} records a command's changes. */
 export interface ChangeRecorder extends ChangeWriter {
-  /** Returns how many bytes they may have. Called after the command. */
+  /** Returns the size limit of the changes, in bytes. Called after the command. */
   readonly maxBytes: () => number;
 }
 
@@ -245,7 +250,7 @@ export class PlainState<State extends object> {
   constructor(initial: State) {
     const { copy, entries } = copyAt(initial, { parent: "state", depth: 1 }, undefined, false);
     if (isScalar(copy)) throw new StateError("The state must be an object");
-    const transaction = new Transaction(entries, "command", makeProxy);
+    const transaction = new Transaction(entries, "command", createProxy);
     transaction.finish(maxEntries);
     this.#root = copy as object;
     this.#entries = entries;
@@ -260,16 +265,16 @@ export class PlainState<State extends object> {
    * Runs a command on the state and returns a plain copy of its result. If it throws, all its writes are undone and the
    * error is rethrown.
    *
-   * Without `changes`, all replicas run the command, because it is in an old log entry. Then this throws a
-   * {@link StateBrokenError} if the command has overflowed the stack, whose size depends on the machine. A command that
-   * catches that error itself is not detected.
+   * Without `changes`, the command comes from an old log entry, and every replica runs it. In that case a stack
+   * overflow throws a {@link StateBrokenError}, because the stack size depends on the host. An overflow that the
+   * command catches itself is not detected.
    */
   run<Result>(command: (state: State) => Result, changes?: ChangeRecorder): Result {
     const isOld = changes === undefined;
-    const transaction = new Transaction(this.entries, isOld ? "oldCommand" : "command", makeProxy);
-    const result = this.#during(transaction, () => {
+    const transaction = new Transaction(this.entries, isOld ? "oldCommand" : "command", createProxy);
+    const result = this.#within(transaction, () => {
       try {
-        const result = copyResult(command(transaction.see(this.#root, "state") as State));
+        const result = copyResult(command(transaction.wrap(this.#root, "state") as State));
         transaction.finish(maxEntries);
         if (changes !== undefined) writeTo(changes, transaction);
         transaction.commit();
@@ -284,23 +289,23 @@ export class PlainState<State extends object> {
   }
 
   /**
-   * Repeats what {@link run} has recorded on an equal state. Returns false, and changes nothing, if that does not fit.
-   * Throws a {@link StateBrokenError} if the state is known to be another one.
+   * Replays the changes that {@link run} recorded on an equal state. Returns false, and changes nothing, if they do not
+   * match this state. Throws a {@link StateBrokenError} if a digest shows that the state has diverged.
    */
   repeat(changes: Uint8Array): boolean {
-    invariant(!this.#isRunning, "cannot repeat changes during a command");
-    const repeating: Repeating = {
+    invariant(!this.#isRunning, "cannot replay changes during a command");
+    const target: ReplayTarget = {
       root: this.#root,
       decode: decodeState,
-      check: (digest) => assertSameState(digestOfState(repeating.root), digest),
+      check: (digest) => assertSameState(digestOfState(target.root), digest),
     };
     try {
-      repeatChanges(changes, repeating);
+      replayChanges(changes, target);
     } catch (error) {
       if (error instanceof StateBrokenError) throw error;
       return false;
     }
-    this.#root = repeating.root;
+    this.#root = target.root;
     this.#entries = null;
     return true;
   }
@@ -311,16 +316,16 @@ export class PlainState<State extends object> {
   }
 
   /** Reads the state and returns a plain copy of the answer. Writing throws. */
-  read<Answer>(look: (state: State) => Answer): Answer {
-    const transaction = new Transaction(0, "read", makeProxy);
-    return this.#during(transaction, () => {
-      const answer = copyResult(look(transaction.see(this.#root, "state") as State));
+  read<Answer>(selector: (state: State) => Answer): Answer {
+    const transaction = new Transaction(0, "read", createProxy);
+    return this.#within(transaction, () => {
+      const answer = copyResult(selector(transaction.wrap(this.#root, "state") as State));
       transaction.assertUnchanged();
       return answer;
     });
   }
 
-  #during<Result>(transaction: Transaction, action: () => Result): Result {
+  #within<Result>(transaction: Transaction, action: () => Result): Result {
     if (this.#isRunning) {
       throw new StateError("Cannot run a command or read inside another one: use the state that it was given");
     }
@@ -339,7 +344,7 @@ export class PlainState<State extends object> {
     }
   }
 
-  /** A 32-bit integer that is equal for equal states. */
+  /** Returns a 32-bit digest of the state. */
   digest(): number {
     return digestOfState(this.#root);
   }
@@ -349,7 +354,7 @@ export class PlainState<State extends object> {
     return bytesOf(this.freeze());
   }
 
-  /** Returns the current state for encoding it later, from any position and repeatedly. */
+  /** Returns a point-in-time copy that can be encoded later, from any position and repeatedly. */
   freeze(): FrozenState {
     invariant(!this.#isRunning, "cannot take a snapshot during a command");
     return new FrozenState(this.#root);
@@ -362,7 +367,7 @@ export class PlainState<State extends object> {
   }
 
   /**
-   * Replaces the whole state by the one that `reader` has received. Throws if that is incomplete or invalid, and then
+   * Replaces the whole state with the one that `reader` has received. Throws if that is incomplete or invalid, and then
    * changes nothing.
    */
   restore(reader: StateReader): void {
@@ -371,7 +376,7 @@ export class PlainState<State extends object> {
     this.#entries = null;
   }
 
-  /** Replaces the whole state by the result of {@link encode}. Throws on other bytes, and then changes nothing. */
+  /** Replaces the whole state with the result of {@link encode}. Throws on other bytes, and then changes nothing. */
   decode(bytes: Uint8Array): void {
     const reader = new StateReader();
     reader.push(bytes);
@@ -379,7 +384,7 @@ export class PlainState<State extends object> {
   }
 }
 
-/** The platform's function refuses every proxy, and so all that a command finds in the state. */
+/** The platform's `structuredClone` rejects proxies, and therefore every object that a command finds in the state. */
 let clone = globalThis.structuredClone;
 const cloneOfState: typeof clone = new Proxy(clone, {
   apply(_, self, [value, ...options]) {
@@ -398,9 +403,9 @@ const cloneOfState: typeof clone = new Proxy(clone, {
 function writeTo(recorder: ChangeRecorder, transaction: Transaction): void {
   const { to } = recorder;
   const begin = to.length;
-  const most = recorder.maxBytes();
+  const maxBytes = recorder.maxBytes();
   try {
-    writeChanges(recorder, transaction.changes, most, { encode: (root) => encodeState(root, most) });
+    writeChanges(recorder, transaction.changes, maxBytes, { encode: (root) => encodeState(root, maxBytes) });
   } catch (error) {
     to.reset(begin);
     throw error;
@@ -410,22 +415,22 @@ function writeTo(recorder: ChangeRecorder, transaction: Transaction): void {
 function assertSameState(found: number, expected: number): void {
   if (found >>> 0 === expected) return;
   throw new StateBrokenError(
-    "This node has another state than the leader had. Commands in its log, from before cluster version 4, may have run " +
-      "here with another version of the program. Start the node once with the version that ran before, and then with the " +
-      "new one. If that does not help, move its data directory away: an empty node gets the state from the others",
+    "This node's state differs from the leader's. Commands in its log from before cluster version 4 may have run here " +
+      "with another version of the program. Start the node once with the previous version, and then with the new one. " +
+      "If that does not help, move its data directory away: an empty node gets the state from the others",
   );
 }
 
 function copyResult<Result>(result: Result): Result {
   if (!(result instanceof Promise)) return copyPlain(result, "result");
-  // The rest of the async function finds the state closed. That error concerns no caller.
+  // The rest of the async function will fail, because the state is closed by then. No caller needs that error.
   result.catch(() => {});
   throw new StateError(
     "Commands and reads cannot be async: await before the call, and pass the result as an argument",
   );
 }
 
-/** Undoes a command. Throws {@link StateBrokenError} if its outcome depends on the machine. */
+/** Undoes a command. Throws {@link StateBrokenError} if its outcome depends on the host. */
 function undo(transaction: Transaction, error: unknown): void {
   try {
     transaction.undo();
@@ -434,7 +439,7 @@ function undo(transaction: Transaction, error: unknown): void {
   }
   if (transaction.kind === "oldCommand" && isOverflow(error)) {
     throw new StateBrokenError(
-      "A command has overflowed the stack. The stack's size depends on the machine, so other replicas may have executed " +
+      "A command has overflowed the stack. The stack size depends on the host, so other replicas may have executed " +
         "it. Make it less recursive, and start the node with the new version",
       { cause: error },
     );
@@ -453,5 +458,5 @@ function isOverflow(error: unknown): boolean {
 
 function countEntries(value: unknown): number {
   if (isScalar(value) || isOpaque(value)) return 0;
-  return allOf(value as object).reduce((sum, [, inner]) => sum + 1 + countEntries(inner), 0);
+  return entriesOf(value as object).reduce((sum, [, inner]) => sum + 1 + countEntries(inner), 0);
 }

@@ -1,13 +1,14 @@
 /**
  * The copy of the state that a `connect()` client holds.
  *
- * - The copy is always a state that the cluster had. It changes only by the changes that follow its id, or by a complete
- *   load whose chunks have one id and the right checksum. Within one cluster it never goes back.
+ * - The copy is always a state that the cluster once had. It changes only by applying the changes that follow its id,
+ *   or by a complete load whose chunks have one id and the right checksum. Within one cluster it never goes back in
+ *   time.
  * - {@link StateCopy.update} resolves only on a complete answer to a query that was sent after the call.
- * - A caller's signal and timeout end that caller only. One caller at a time drives the load; when it leaves, the next one
- *   continues at the same chunk. So a load may take longer than any timeout.
- * - Only a linearizable read can make the copy reload: its id is older than the history, or from another cluster.
- * - Followers fail when no node has answered for `timeoutMs`.
+ * - A caller's signal and timeout affect only that caller. One caller at a time drives the load; when it gives up, the
+ *   next caller resumes at the same chunk. So a load may take longer than any single timeout.
+ * - Only a linearizable read can make the copy reload, when its id is older than the history or from another cluster.
+ * - `follow()` iterators fail when no node has answered for `timeoutMs`.
  *
  * One case cannot be checked: nodes of release 13b5482 in a cluster before version 4 send neither an id nor a checksum.
  *
@@ -21,17 +22,17 @@ import type { ServiceClient } from "../service/client/client.ts";
 import { type ClientSettings, type ServiceCallOptions, timeoutProblem } from "../service/client/options.ts";
 import { withPrototypes } from "./copy.ts";
 import type { FeedAnswer, FeedQuery, StateChunk } from "./feed_protocol.ts";
-import { LostContact } from "./follow.ts";
+import { ContactMonitor } from "./follow.ts";
 import { PlainState, StateReader } from "./state.ts";
 
 const thresholds = defineThresholds("stateCopy", {
   /** How long a node may hold a query for changes, in milliseconds; at most a quarter of `timeoutMs`. */
   waitMs: { normal: 10_000, tiny: 100 },
-  /** How often followers fetch the whole state while it has no id, in milliseconds. */
+  /** How often `follow()` fetches the whole state while the state has no id, in milliseconds. */
   pollMs: { normal: 1_000, tiny: 100 },
 });
 
-/** The range of pauses before a query is repeated that a node could not answer, in milliseconds. */
+/** The minimum and maximum backoff before retrying a query that a node could not answer, in milliseconds. */
 const minPauseMs = 20;
 const maxPauseMs = 500;
 
@@ -41,7 +42,7 @@ type Settings = Pick<ClientSettings, "clock" | "random" | "timeoutMs">;
 /** The signal and the deadline of one caller. */
 type Caller = ServiceCallOptions & Required<Pick<ServiceCallOptions, "sinceMs" | "timeoutMs">>;
 
-/** Where the copy was when a query was sent. */
+/** The position of the copy when a query was sent. */
 interface Origin {
   readonly id: number;
   readonly epoch: number;
@@ -59,7 +60,7 @@ interface Load {
   checksum: number;
 }
 
-/** A copy of the state, updated on demand and while anything follows it. */
+/** A copy of the state, updated on demand, and continuously while a `follow()` is active. */
 export class StateCopy {
   readonly #client: FeedClient;
   readonly #settings: Settings;
@@ -69,19 +70,19 @@ export class StateCopy {
   #id = 0;
   /** Incremented when the id is discarded, which invalidates the answers in flight. */
   #epoch = 0;
-  /** How many changes were applied. Concurrent answers overlap, and this says by how much. */
+  /** How many changes were applied. Used to skip the overlap between concurrent answers. */
   #applied = 0;
   #load: Load | null = null;
   /** The numbers of the last load that was started, and of the last that was completed. */
   #started = 0;
   #completed = 0;
-  /** Whether a caller drives the load. */
+  /** Whether a caller is driving the load. */
   #isLoading = false;
-  /** Wakes the callers that pause or wait for the load. */
+  /** Wakes the callers that are backing off or waiting for the load. */
   readonly #paused = new Set<() => void>();
   #change = Promise.withResolvers<void>();
-  readonly #contact: LostContact;
-  /** Ends the wait for changes; null while nothing follows. */
+  readonly #contact: ContactMonitor;
+  /** Aborts the wait for changes; null while no `follow()` is active. */
   #following: AbortController | null = null;
   /** When a node last answered, in monotonic milliseconds. */
   #answeredMs = 0;
@@ -91,7 +92,7 @@ export class StateCopy {
     this.#client = client;
     this.#settings = settings;
     const { clock, timeoutMs } = settings;
-    this.#contact = new LostContact({
+    this.#contact = new ContactMonitor({
       clock,
       limitMs: 0,
       isLost: () => clock.monotonicMs() - this.#answeredMs >= timeoutMs,
@@ -109,12 +110,12 @@ export class StateCopy {
     return this.#closing.signal;
   }
 
-  /** Runs a read on the copy as it is. */
-  read<Answer>(look: (state: never) => Answer): Answer {
-    return withPrototypes(this.#state.read(look as (state: object) => Answer));
+  /** Runs a read on the copy, without updating it first. */
+  read<Answer>(selector: (state: never) => Answer): Answer {
+    return withPrototypes(this.#state.read(selector as (state: object) => Answer));
   }
 
-  /** Ends followers and pauses. Closing the client then fails the callers. */
+  /** Stops `follow()` iterators and wakes paused callers. Closing the client then fails those callers. */
   close(): void {
     this.#closing.abort(new Error("the client was closed"));
     this.#wake();
@@ -125,7 +126,7 @@ export class StateCopy {
     const problem = timeoutProblem(timeoutMs);
     if (problem !== null) throw new CallError("notDone", "invalid", problem);
     const caller = { signal, timeoutMs, sinceMs: this.#settings.clock.monotonicMs() };
-    // A load that started before this call may lack what was acknowledged since.
+    // A load that started before this call may miss writes that were acknowledged since.
     const started = this.#started;
     while (this.#completed <= started) {
       if (this.#id > 0) {
@@ -163,10 +164,10 @@ export class StateCopy {
     // Other answers may have brought some or all of these changes.
     const known = this.#applied - origin.applied;
     if (known > answer.changes.length) return answer.isLast;
-    // The two answers came from clusters that were restored from one backup.
+    // A mismatch means that the two answers came from different clusters that were restored from one backup.
     if ((answer.changes[known - 1]?.id ?? origin.id) !== this.#id) return false;
     for (const { id, changes } of answer.changes.slice(known)) {
-      if (!this.#repeat(changes)) {
+      if (!this.#replay(changes)) {
         this.#discardId();
         return false;
       }
@@ -176,11 +177,11 @@ export class StateCopy {
     return answer.isLast;
   }
 
-  #repeat(changes: Uint8Array): boolean {
+  #replay(changes: Uint8Array): boolean {
     try {
       return this.#state.repeat(changes);
     } catch {
-      // The state differs from the one that the changes need.
+      // The copy is not the state that the changes were computed on.
       return false;
     }
   }
@@ -191,7 +192,7 @@ export class StateCopy {
     this.#change = Promise.withResolvers();
   }
 
-  /** Continues the load until it is complete, or the caller leaves. */
+  /** Continues the load until it is complete, or the caller gives up. */
   async #drive(caller: Caller): Promise<void> {
     const pauses = new Backoff(minPauseMs, maxPauseMs, this.#settings.random);
     const completed = this.#completed;
@@ -203,7 +204,7 @@ export class StateCopy {
           ? { kind: "since", id: 0 }
           : { kind: "chunk", transfer: load.last.transfer, at: load.last.at + 1 };
         if (this.#receive(load, await this.#ask(query, caller))) continue;
-        // There is no state yet, the node has too many transfers, or another node answers that lacks this one.
+        // There is no state yet, the node has too many transfers, or the answer came from a node without this transfer.
         this.#load = null;
         await this.#pause(caller, pauses.next());
       }
@@ -234,7 +235,7 @@ export class StateCopy {
     return true;
   }
 
-  /** Resolves after `delayMs`, or at {@link #wake}. Rejects when the caller's signal is aborted or its time is up. */
+  /** Resolves after `delayMs`, or at {@link #wake}. Rejects when the caller's signal is aborted or it times out. */
   async #pause({ signal, sinceMs, timeoutMs }: Caller, delayMs: number): Promise<void> {
     const { clock } = this.#settings;
     const leftMs = sinceMs + timeoutMs - clock.monotonicMs();
@@ -264,30 +265,30 @@ export class StateCopy {
 
   /** See `Followed.nextChange`. */
   nextChange(signal: AbortSignal): Promise<void> {
-    // The time in which nothing followed does not count as silence.
+    // Time without an active `follow()` does not count as silence.
     if (this.#following === null) this.#answeredMs = this.#settings.clock.monotonicMs();
     const change = this.#contact.during(this.#change.promise, signal);
     change.catch(() => {
-      if (this.#contact.isAwaited) return;
+      if (this.#contact.hasWaiters) return;
       // The answer is not needed any more, and waiting for it would keep the process alive.
       this.#following?.abort();
       this.#following = null;
     });
     if (this.#following === null) {
       const following = this.#following = new AbortController();
-      this.#follow(following).catch((error) => following.signal.aborted || this.#contact.end(error));
+      this.#follow(following).catch((error) => following.signal.aborted || this.#contact.failAll(error));
     }
     return change;
   }
 
-  /** Waits for changes as long as anything follows. Has no timeout of its own: see {@link #contact}. */
+  /** Waits for changes as long as a `follow()` is active. It has no timeout; {@link #contact} detects silence. */
   async #follow(following: AbortController): Promise<void> {
     const { clock, random, timeoutMs } = this.#settings;
     const signal = AbortSignal.any([following.signal, this.closed]);
     const waitMs = Math.min(thresholds.waitMs, Math.ceil(timeoutMs / 4));
     const pauses = new Backoff(minPauseMs, maxPauseMs, random);
     try {
-      while (this.#contact.isAwaited && !following.signal.aborted) {
+      while (this.#contact.hasWaiters && !following.signal.aborted) {
         const origin = this.#origin();
         const answer = origin.id > 0 ? await this.#waitForChanges(origin.id, waitMs, signal) : null;
         if (answer?.kind === "changes") {
@@ -295,7 +296,8 @@ export class StateCopy {
           pauses.reset();
           continue;
         }
-        // A node may lack an id that the leader has, as after a snapshot. Before cluster version 4 there are no ids.
+        // A node may lack an id that the leader has, for example after a snapshot. Before cluster version 4 there are
+        // no ids.
         await sleep(clock, Math.min(waitMs, answer === null ? thresholds.pollMs : pauses.next()), signal);
         await this.update({ signal, timeoutMs: Infinity });
       }
@@ -304,12 +306,15 @@ export class StateCopy {
     }
   }
 
-  /** Asks any node for changes. While its answer is overdue, polls the leader, so that one dead node fails no follower. */
+  /**
+   * Long-polls any node for changes. While the answer is overdue, also polls with linearizable reads, so that one dead
+   * node does not fail a `follow()`.
+   */
   async #waitForChanges(id: number, waitMs: number, signal: AbortSignal): Promise<FeedAnswer> {
     const { clock } = this.#settings;
     let timer: Timer;
     const poll = (): void => {
-      // A failure shows as lost contact.
+      // A failure is reported as lost contact.
       this.update({ signal }).catch(() => {});
       timer = clock.after(waitMs, poll);
     };

@@ -5,22 +5,25 @@
  */
 import type { LargeCollection } from "./copy.ts";
 
-/** A type that says more than the error that it causes. */
+/** The primitive types. */
 export type Scalar = string | number | bigint | boolean | symbol | null | undefined;
 
-/** A state without what cannot be stored: instances of classes, and functions. */
+/** The state's type, with functions and methods replaced by an error message, because they cannot be stored. */
 export type StorableState<State> = unknown extends State ? State
   : State extends Scalar | Date | Uint8Array | LargeCollection ? State
-  : State extends (...values: never) => unknown ? "The state cannot have functions, nor instances of classes"
+  : State extends (...values: never) => unknown ? "The state cannot contain functions or class instances"
   : State extends ReadonlyMap<infer Key, infer Value> ? Map<Key, StorableState<Value>>
   : State extends ReadonlySet<unknown> ? State
   : { [Key in keyof State]: StorableState<State[Key]> };
 
-/** An empty list whose type is not known, as in `{ todos: [] }`. TypeScript lets nothing in; this says what to do. */
+/**
+ * An empty array of unknown type, as in `{ todos: [] }`. TypeScript rejects every item; this type makes the error
+ * explain the fix.
+ */
 export type UntypedList = never[] & {
-  /** Refuses everything. */
+  /** Rejects every item. */
   push(item: "Give the empty list its type, as in `todos: [] as Todo[]`"): number;
-  /** Refuses everything. */
+  /** Rejects every item. */
   unshift(item: "Give the empty list its type, as in `todos: [] as Todo[]`"): number;
 };
 
@@ -42,7 +45,7 @@ export type ReadonlyState<State> = unknown extends State ? State
   : State extends readonly unknown[] ? { [Key in keyof State]: ReadonlyState<State[Key]> }
   : { readonly [Key in keyof State]: ReadonlyState<State[Key]> };
 
-/** An answer of a read. It is a copy, which the caller may change. */
+/** The answer of a read. It is a copy, which the caller may modify. */
 export type CopiedAnswer<Answer> = unknown extends Answer ? Answer
   : Answer extends Scalar | Date | Uint8Array | LargeCollection | ((...values: never) => unknown) ? Answer
   : Answer extends Map<infer Key, infer Value> ? Map<Key, CopiedAnswer<Value>>
@@ -50,5 +53,7 @@ export type CopiedAnswer<Answer> = unknown extends Answer ? Answer
   : Answer extends readonly unknown[] ? { [Key in keyof Answer]: CopiedAnswer<Answer[Key]> }
   : { -readonly [Key in keyof Answer]: CopiedAnswer<Answer[Key]> };
 
-/** A function that reads the state. (A method type, so that it may declare the type of the state.) */
+/**
+ * A selector: a function that reads the state. (Declared as a method, so that it can declare the type of the state.)
+ */
 export type ReadFunction<State, Answer> = { look(state: ReadonlyState<State>): Answer }["look"];

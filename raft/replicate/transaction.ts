@@ -1,21 +1,21 @@
 /**
  * One command or read on the state. A write takes effect at once, and its inverse is recorded. When the command throws,
- * the inverses run backwards. So a command's cost depends on what it touches, not on the size of the state.
+ * the inverses run in reverse order. So a command's cost depends on what it touches, not on the size of the state.
  *
  * Three things are deferred until the command has succeeded:
  *
- * - **Copies of objects that it puts into the state.** Until then the command uses its own objects, as usual:
- *   `(lists[name] ??= []).push(item)` works, because the state has an empty object in that place, which stands for the
- *   command's. At the end the object is copied into the state, and the command's own gets its former content back. It
- *   may be a constant of the program, and must not differ between replicas.
- * - **Changes of Dates, Uint8Arrays and ReplicatedMaps.** The command changes a copy: see `copy.ts`.
- * - **Deletions** from objects, Maps and Sets. Restoring a key at its place among 10,000 others would mean to write
- *   them all again. A key that is only marked as deleted keeps its place.
+ * - **Copying the objects that the command stores in the state.** Until then the command keeps using its own objects,
+ *   so `(lists[name] ??= []).push(item)` works: the state holds an empty placeholder, and the command's object stands
+ *   in for it. At the end the object is copied into the placeholder, and the command's own object is reset to its
+ *   former contents. That matters because it may be a constant of the program, which must not differ between replicas.
+ * - **Changes to Dates, Uint8Arrays and ReplicatedMaps.** The command changes a copy; see `copy.ts`.
+ * - **Deletions** from objects, Maps and Sets. Restoring a key to its position among 10,000 others would require
+ *   rewriting all of them. A key that is only marked as deleted keeps its position.
  *
  * @module
  */
 import { type Change, changeCodes, keysTo } from "./changes.ts";
-import { allOf, type Container, removeKey, restore } from "./container.ts";
+import { type Container, entriesOf, removeKey, restore } from "./container.ts";
 import {
   assignOpaque,
   copyAt,
@@ -34,57 +34,56 @@ import {
   type View,
 } from "./copy.ts";
 
-/** Makes the proxy for `target`. */
-export type MakeProxy = (transaction: Transaction, target: object, place: Place) => object;
+/** Creates the proxy for `target`. */
+export type CreateProxy = (transaction: Transaction, target: object, place: Place) => object;
 
 /** What a transaction is for. */
 export type TransactionKind =
   | "read"
-  /** A command that runs here only. Its changes are recorded, for the other replicas. */
+  /** A command that runs only on this node. Its changes are recorded for the other replicas. */
   | "command"
   /**
-   * A command that every replica runs, because its log entry is of a release before cluster version 4. What such an
-   * entry does never changes, so it keeps the mistakes of that release.
+   * A command that every replica runs, because its log entry predates cluster version 4. The meaning of such an entry
+   * never changes, so this mode preserves the bugs of that release.
    */
   | "oldCommand";
 
-/** An object of the command that is used in place of one of the state. */
+/** An object that the command uses in place of a state object. */
 interface StandIn {
   readonly value: object;
-  /** Where the command has put it, or where it has found the {@link Opaque} object of which this is a copy. */
+  /** Where the command stored the object, or where it found the {@link Opaque} object that this is a copy of. */
   readonly place: Place;
-  /** Whether it is such a copy. */
+  /** Whether it is a copy of an opaque object. */
   readonly isCopy: boolean;
 }
 
 /** The proxies, writes and undo log of one command or read. */
 export class Transaction implements View {
-  /** What the transaction is for. */
   readonly kind: TransactionKind;
-  readonly #makeProxy: MakeProxy;
+  readonly #createProxy: CreateProxy;
   /** Properties, items and members of the whole state. */
   #entries: number;
   #isOpen = true;
-  /** Whether the command has returned and its objects are being copied. Their getters must not write any more. */
-  #isEnding = false;
+  /** Whether the command has returned and its objects are being copied. Their getters must no longer write. */
+  #isFinishing = false;
   /** Inverses of the writes, oldest first. */
   readonly #undoLog: (() => void)[] = [];
-  /** The proxy of each object; only one, so that `===` works. */
+  /** The proxy of each object, cached so that `===` works. */
   readonly #proxies = new Map<object, object>();
-  /** By the object of the state. */
+  /** Keyed by the state object. */
   #standIns: Map<object, StandIn> | null = null;
-  /** What the command got for {@link Opaque} objects of the state. */
+  /** The copies that the command received for {@link Opaque} state objects. */
   #copies: Set<object> | null = null;
-  /** Restores the command's own objects as they were when it put them in. */
+  /** Functions that reset the command's own objects to their contents at the time they were stored. */
   #contents: Map<object, () => void> | null = null;
   #deleted: Map<Container, Set<unknown>> | null = null;
-  /** Containers whose whole content is in the undo log, so that keys can be deleted at once. */
+  /** Containers whose whole content is in the undo log, so that keys can be deleted immediately. */
   #saved: Set<Container> | null = null;
   /** Objects that were removed from the state. The command may still write to them; their entries do not count. */
   #detached: Set<object> | null = null;
   /** Opaque objects of the state, each with the command's copy. */
   readonly #changed: (readonly [Opaque, object])[] = [];
-  /** What a command has changed, in order. */
+  /** The command's changes, in order. */
   readonly #changes: Change[] = [];
   #lastChange: Change | null = null;
   /** Whether the command has changed an object after it was removed from the state. */
@@ -92,10 +91,10 @@ export class Transaction implements View {
   /** Arrays that may have holes. */
   #sparse: Map<unknown[], Place> | null = null;
 
-  constructor(entries: number, kind: TransactionKind, makeProxy: MakeProxy) {
+  constructor(entries: number, kind: TransactionKind, createProxy: CreateProxy) {
     this.#entries = entries;
     this.kind = kind;
-    this.#makeProxy = makeProxy;
+    this.#createProxy = createProxy;
   }
 
   /** Properties, items and members of the whole state; valid right after {@link finish}. */
@@ -108,11 +107,11 @@ export class Transaction implements View {
     throw new StateError("Cannot use a part of the state after its command or read has ended: return what you need");
   }
 
-  /** Throws unless this is a command that still runs. */
+  /** Throws unless this is a command that is still running. */
   assertWritable(): void {
     this.assertOpen();
     if (this.kind === "read") throw new StateError("Cannot change the state in a read: use a command");
-    if (this.#isEnding) throw new StateError("Cannot change the state in a getter: it runs after the command");
+    if (this.#isFinishing) throw new StateError("Cannot change the state in a getter: it runs after the command");
   }
 
   /** Makes every proxy throw from now on. */
@@ -120,21 +119,23 @@ export class Transaction implements View {
     this.#isOpen = false;
   }
 
-  /** Returns what the command gets for `value`, which the state has at `key` of `parent`. */
-  see(value: unknown, parent: Place | string, key?: unknown): unknown {
+  /**
+   * Returns the object that the command sees for `value`, which is stored at `key` of `parent`: a proxy or a stand-in.
+   */
+  wrap(value: unknown, parent: Place | string, key?: unknown): unknown {
     if (typeof value !== "object" || value === null) return value;
     const standIn = this.#standIns?.get(value);
     if (standIn !== undefined) return standIn.value;
     let proxy = this.#proxies.get(value);
     if (proxy !== undefined) return proxy;
     const place = { parent, key, depth: typeof parent === "string" ? 1 : parent.depth + 1, target: value };
-    if (isOpaque(value)) return this.#seeCopy(value, place);
-    proxy = this.#makeProxy(this, value, place);
+    if (isOpaque(value)) return this.#wrapOpaque(value, place);
+    proxy = this.#createProxy(this, value, place);
     this.#proxies.set(value, proxy);
     return proxy;
   }
 
-  #seeCopy(original: Opaque, place: Place): object {
+  #wrapOpaque(original: Opaque, place: Place): object {
     const copy = copyOpaque(original);
     if (this.kind === "command") {
       if (copy instanceof LargeCollection) copy.record();
@@ -169,14 +170,15 @@ export class Transaction implements View {
     this.#changes.push(this.#lastChange);
   }
 
-  /** What the command has changed, in order; valid between {@link finish} and {@link commit}. */
+  /** The command's changes, in order; valid between {@link finish} and {@link commit}. */
   get changes(): readonly Change[] {
-    // A replaced object is compared with the new one. That is wrong if the other replicas have it in another form.
+    // A replaced object is diffed against the new one. The diff would be wrong if the other replicas have a different
+    // old object.
     const canCompare = !this.#hasChangedRemoved && this.#deleted === null;
     return canCompare ? this.#changes : this.#changes.map((change) => ({ ...change, old: undefined }));
   }
 
-  /** An array may have holes from now on. {@link finish} refuses those that are left. */
+  /** Allows temporary holes in an array. {@link finish} rejects any that remain. */
   allowHoles(array: unknown[], place: Place): void {
     this.#sparse ??= new Map();
     this.#sparse.set(array, place);
@@ -188,10 +190,10 @@ export class Transaction implements View {
   }
 
   /**
-   * Returns what the state stores for `value` at `key` of `container`: a scalar itself, or an object that is still
-   * empty.
+   * Returns the value to store for `value` at `key` of `container`: a scalar as it is, or an empty placeholder for an
+   * object.
    */
-  take(value: unknown, container: object, place: Place, key: unknown): unknown {
+  prepareValue(value: unknown, container: object, place: Place, key: unknown): unknown {
     if (isScalar(value)) return value;
     const at: Place = { parent: place, key, depth: place.depth + 1 };
     const original = emptyLike(value, at);
@@ -201,19 +203,19 @@ export class Transaction implements View {
     return original;
   }
 
-  /** Records the content of an object of the command, and of all objects in it. */
+  /** Records the contents of one of the command's own objects, recursively. */
   #recordContent(value: unknown, depth: number): void {
-    // Deeper objects are refused at the end.
+    // Deeper objects are rejected at the end.
     if (typeof value !== "object" || value === null || depth > maxDepth || this.#contents?.has(value)) return;
-    // Changes of what the command has found in the state belong to the state.
+    // Objects that the command found in the state are not reset: their changes belong to the state.
     if (this.#copies?.has(value) || Reflect.get(value, proxyKey) !== undefined) return;
     this.#contents ??= new Map();
     if (isOpaque(value)) {
       const before = copyOpaque(value);
       this.#contents.set(value, () => assignOpaque(value, before));
     } else {
-      const all = allOf(value);
-      this.#contents.set(value, () => hasOnly(value, all) || restore(value, all));
+      const all = entriesOf(value);
+      this.#contents.set(value, () => hasContents(value, all) || restore(value, all));
       for (const [, inner] of all) this.#recordContent(inner, depth + 1);
     }
   }
@@ -229,12 +231,12 @@ export class Transaction implements View {
     }
   }
 
-  /** `container` has `count` more entries. */
+  /** Records that `container` has `count` more entries. */
   grow(container: object, count: number): void {
     if (!this.#detached?.has(container)) this.#entries += count;
   }
 
-  /** `value` was removed from `container`. */
+  /** Records that `value` was removed from `container`. */
   release(value: unknown, container: object): void {
     if (!isScalar(value) && !this.#detached?.has(container)) this.#entries -= this.#detach(value);
   }
@@ -247,7 +249,7 @@ export class Transaction implements View {
     if (isOpaque(value)) return 0;
     const deleted = this.deletedFrom(value);
     let entries = 0;
-    for (const [key, inner] of allOf(value)) if (!deleted?.has(key)) entries += 1 + this.#detach(inner);
+    for (const [key, inner] of entriesOf(value)) if (!deleted?.has(key)) entries += 1 + this.#detach(inner);
     return entries;
   }
 
@@ -267,7 +269,7 @@ export class Transaction implements View {
   /** Records the whole content of a container, and deletes the marked keys. A key that is added again comes last. */
   save(container: Container): void {
     if (this.#saved?.has(container)) return;
-    const all = allOf(container);
+    const all = entriesOf(container);
     this.onUndo(() => restore(container, all));
     this.#saved ??= new Set();
     this.#saved.add(container);
@@ -279,7 +281,7 @@ export class Transaction implements View {
    * Copies the command's objects into the state. Throws if the result is not a valid state. {@link commit} must follow.
    */
   finish(maxEntries: number): void {
-    this.#isEnding = true;
+    this.#isFinishing = true;
     for (const [original, { value, place, isCopy }] of this.#standIns ?? []) {
       if (this.#detached?.has(original)) continue;
       if (original instanceof Uint8Array && original.length !== (value as Uint8Array).length) {
@@ -323,9 +325,7 @@ export class Transaction implements View {
     for (const [container, keys] of this.#deleted ?? []) for (const key of keys) removeKey(container, key);
   }
 
-  /**
-   * Restores the state as it was before the command, and the command's own objects as they were when it put them in.
-   */
+  /** Rolls back the state, and resets the command's own objects to their contents at the time they were stored. */
   undo(): void {
     for (let inverse = this.#undoLog.pop(); inverse !== undefined; inverse = this.#undoLog.pop()) inverse();
     this.#restoreOwn();
@@ -333,8 +333,8 @@ export class Transaction implements View {
 }
 
 /** Whether `all` is the exact content of `value`, in this order. */
-function hasOnly(value: object, all: readonly (readonly [unknown, unknown])[]): boolean {
-  const now = allOf(value);
+function hasContents(value: object, all: readonly (readonly [unknown, unknown])[]): boolean {
+  const now = entriesOf(value);
   return now.length === all.length &&
     now.every(([key, inner], at) => Object.is(key, all[at]?.[0]) && Object.is(inner, all[at]?.[1]));
 }

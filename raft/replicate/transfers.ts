@@ -1,11 +1,11 @@
 /**
  * Sends the whole state to `connect()` clients, in chunks.
  *
- * - A transfer is addressed by the id of its state, or by a random number if that is 0. So a client that changes nodes
- *   gets further chunks of the same state, or none.
+ * - A transfer is identified by the id of its state, or by a random number if that id is 0. So a client that switches
+ *   nodes gets either further chunks of the same state, or none.
  * - A transfer starts from the current state, so a load is linearizable.
  * - All clients of one state share a transfer. It holds the frozen state and the position of each chunk, not the chunks.
- * - The number of transfers is bounded. A new one never displaces one that is in use: its client is refused and retries.
+ * - The number of transfers is bounded. A new one never evicts one that is in use: the new client is refused and retries.
  * - A chunk exceeds `chunkBytes` by at most one slice, whatever the size of the state.
  *
  * @module
@@ -18,13 +18,13 @@ import type { StateChunk } from "./feed_protocol.ts";
 import { firstSlice, type FrozenState, type SlicePosition } from "./state.ts";
 
 const thresholds = defineThresholds("transfers", {
-  /** A chunk ends after this many bytes. */
+  /** A chunk is closed after this many bytes. */
   chunkBytes: { normal: 512 * 1024, tiny: 256 },
   /** Maximum number of frozen states. */
   maxTransfers: { normal: 8, tiny: 1 },
   /**
-   * A transfer without a request for this long makes way for a new one, in milliseconds. Below the default timeout, so
-   * that abandoned transfers do not fail a read.
+   * A transfer that has been idle for this long can be evicted, in milliseconds. Below the default timeout, so that
+   * abandoned transfers do not fail a read.
    */
   idleMs: { normal: 8_000, tiny: 500 },
   /** A transfer without a request for this long is dropped, in milliseconds. */
@@ -34,9 +34,9 @@ const thresholds = defineThresholds("transfers", {
 interface Transfer {
   readonly id: number;
   readonly state: FrozenState;
-  /** For each chunk that can be requested: where it begins, and the checksum of those before it. */
+  /** For each chunk that can be requested: its start position, and the checksum of all earlier chunks. */
   readonly chunks: { readonly from: SlicePosition; readonly checksum: number }[];
-  /** Clients that have started and not finished. An estimate, because requests are repeated and clients give up. */
+  /** Clients that have started and not finished. An estimate, because requests are retried and clients give up. */
   clients: number;
   /** The time of the last request, in monotonic milliseconds. */
   usedMs: number;
@@ -60,7 +60,10 @@ export class Transfers {
     this.#freeze = freeze;
   }
 
-  /** Called when the state has changed. Drops expired transfers, which would retain ever more of what is replaced. */
+  /**
+   * Called when the state has changed. Drops expired transfers, which would otherwise retain more and more replaced
+   * data.
+   */
   advance(id: number): void {
     this.#id = this.#current = id;
     for (const [address, { usedMs }] of this.#transfers) {

@@ -6,53 +6,54 @@
  * request  = [1, entry]                                     execute; the entry's bytes go into the log unchanged
  *          | [2, consistency, [query, …]]                   consistency: 0 linearizable, 1 lease, 2 stale
  *          | [3]                                            the node's status: a map, see status.ts
- *          | [4, waitMs, query]                             as 2, for one query that may wait for an answer: 0 to 30,000 ms
- *          | [5, view]                                      the next piece of a view of the whole state, see views.ts; 0 for a new one
- *          | [6, view, query]                               the same of what a query selects; since version 6
+ *          | [4, waitMs, query]                             long poll: like 2, for one query that may wait 0 to 30,000 ms
+ *          | [5, view]                                      the next chunk of a view of the whole state (views.ts); 0 opens a view
+ *          | [6, view, query]                               like 5, for the part that the query selects; since version 6
  * entry    = [1]                                            open a session
  *          | [2, session, first, lowest, [command | null, …]]   commands with the serial numbers first, first + 1, …;
- *                                                           null for one that the client gave up; the client has the
- *                                                           results of all below `lowest`
+ *                                                           null for an abandoned command; the client has the results
+ *                                                           of all serial numbers below `lowest`
  *          | [3, [command, …]]                              commands without a session: executed each time they arrive
- *          | [4, [command, …]]                              commands about tokens without a session, see tokens.ts
+ *          | [4, [command, …]]                              access token commands, without a session, see tokens.ts
  *          | [5, …] | [6, …] | [7, …]                       only in the log, see changes_entry.ts
  * reply    = [0, …]                                         done:
- *            [0, session]                                     of an opened session
- *            [0, [result | null, …]]                          of commands; null for one below `lowest`, or given up
- *            [0, [answer, …]]                                 of queries
- *            [0, answer]                                      of a query that may wait
- *            [0, status]                                      of the node
- *            [0, [view, isLast, bytes]]                       of a view
+ *            [0, session]                                     for an opened session
+ *            [0, [result | null, …]]                          for commands; null if below `lowest`, or abandoned
+ *            [0, [answer, …]]                                 for queries
+ *            [0, answer]                                      for a long poll
+ *            [0, status]                                      for a status request
+ *            [0, [view, isLast, bytes]]                       for a view
  *          | [1, name | null, address | null]               not the leader; the leader's name and address
  *          | [2, text]                                      may have been executed, or may be later
  *          | [3, text]                                      not executed: this node cannot do it now; try again, here or elsewhere
- *          | [4, text]                                      not executed: the request is invalid; do not repeat it
+ *          | [4, text]                                      not executed: the request is invalid; do not retry
  *          | [5]                                            not executed: the session has expired, open another one; or the
  *                                                           serial numbers are too far ahead of `lowest`
- *          | [6, text]                                      not executed: too many commands wait; try again later
+ *          | [6, text]                                      not executed: too many commands are pending; try again later
  *          | [7, text]                                      not executed: the leader's disk is full; try again later
- *          | [8, text]                                      too many queries wait at this node
+ *          | [8, text]                                      too many long polls at this node
  *          | [9, number]                                    not executed: another group serves the shard, as of the
  *                                                           configuration with this number
  *          | [10, text]                                     not executed: the client's token does not allow it, or it has none
- *          | [11, text]                                     may have been executed, but the node cannot reply; do not repeat
- *                                                           it. Only to clients of version 7 or later; others get [0, [null]]
+ *          | [11, text]                                     may have been executed, but the node cannot reply; do not retry.
+ *                                                           Only to clients of version 7 or later; others get [0, [null]]
  * ```
  *
  * A reply may have fewer results or answers than requested if they are large, but at least one. The client then asks
- * for the rest. A connection that closes without a reply means the same as 2.
+ * for the rest. A connection that closes without a reply is equivalent to reply 2.
  *
- * **Where to, and how long.** Only the leader executes commands, and names itself in the reply 1 of the others. Every member
- * answers queries, linearizable ones too: a follower first asks the leader how far it must have read. A reply has no time limit of
- * its own: a command is answered when a majority has it on disk, and a leader that has lost its majority answers 2 to all that wait
- * once it steps down. So give up on a node that is silent for a few seconds, and treat that as a 2.
+ * **Routing and timeouts.** Only the leader executes commands; other nodes redirect to it with reply 1. Every member
+ * answers queries, including linearizable ones: a follower first gets a read index from the leader. The server sets no
+ * deadline for a reply: a command is answered when a majority has it on disk, and a leader that has lost its majority
+ * sends reply 2 for all pending commands when it steps down. So give up on a node that is silent for a few seconds, and
+ * treat that as reply 2.
  *
- * **Exactly once.** A client sends a batch of commands again, byte for byte, to any node and as often as needed, until
- * it has a reply. Serial numbers are 1, 2, 3 and so on in each session. Any number of batches may be under way; the
- * highest serial number is less than `lowest + 8192`. The cluster keeps a session's results from `lowest` on. A session
- * expires after an hour without a command; when there are more than 200,000, the one idle longest expires. A batch that
- * is answered with 5 may be sent in a new session only if every earlier attempt was answered, and not with 2. Otherwise
- * it may have been executed.
+ * **Exactly once.** A client resends a batch of commands, byte for byte, to any node and as often as needed, until it
+ * has a reply. Serial numbers are 1, 2, 3 and so on in each session. Any number of batches may be in flight, as long as
+ * the highest serial number is less than `lowest + 8192`. The cluster keeps a session's results from `lowest` on. A
+ * session expires after an hour without a command; beyond 200,000 sessions, the least recently used one expires. A
+ * batch that gets reply 5 may be resent in a new session only if every earlier attempt got a reply other than 2.
+ * Otherwise it may have been executed.
  *
  * @module
  */
@@ -67,7 +68,7 @@ import type { Protocol } from "./served_machine.ts";
 import { type TokenCommand, tokenCommands, type TokensResult } from "./tokens.ts";
 import { type BodyReading, type BodyWriter, readAnyBody } from "../wire/rpc.ts";
 
-/** A command of a client for the log: the machine's own commands with their session, and those about sessions and tokens. */
+/** A client's log entry: commands for the machine, with or without a session, or a session or token command. */
 export type SessionCommand<Command> =
   /** Opens a session. */
   | { readonly kind: "open" }
@@ -79,12 +80,12 @@ export type SessionCommand<Command> =
     readonly firstSerial: number;
     /** The client has the results of all commands below this one; <= firstSerial. */
     readonly lowestSerial: number;
-    /** Null for a command that the client gave up before it can have been executed. */
+    /** Null for a command that the client abandoned while it was certainly not executed. */
     readonly commands: readonly (Command | null)[];
   }
   /** Commands without a session: executed each time they arrive. */
   | { readonly kind: "plain"; readonly commands: readonly Command[] }
-  /** Commands about tokens, without a session. */
+  /** Access token commands, without a session. */
   | { readonly kind: "tokens"; readonly commands: readonly TokenCommand[] };
 
 /** The result of a {@link SessionCommand}. */
@@ -92,7 +93,7 @@ export type SessionResult<Result> =
   | { readonly kind: "opened"; readonly session: number }
   | { readonly kind: "results"; readonly results: readonly (Result | null)[] }
   | { readonly kind: "tokens"; readonly results: readonly TokensResult[] }
-  /** Of each batch of a leader's entry; null if it does not count, and its commands must run again. */
+  /** The results of each batch of a speculative entry; null if the entry is void and its commands must run again. */
   | { readonly kind: "changes"; readonly results: readonly (readonly (Result | null)[])[] | null }
   | { readonly kind: "expired" };
 
@@ -102,20 +103,20 @@ export type ServiceRequest<Command, Query> =
   | { readonly kind: "read"; readonly consistency: Consistency; readonly queries: readonly Query[] }
   | { readonly kind: "status" }
   | { readonly kind: "wait"; readonly waitMs: number; readonly query: Query }
-  /** The whole state, or what the query selects. */
+  /** A view of the whole state, or of the part that the query selects. */
   | { readonly kind: "view"; readonly view: number; readonly query?: Query }
   /** Valid CBOR, but not a valid request. */
   | { readonly kind: "badRequest"; readonly problem: string };
 
-/** Most commands or queries in one request. */
+/** Maximum number of commands or queries in one request. */
 export const maxBatch = 1024;
 
-/** The longest that a query may wait, in milliseconds. */
+/** Maximum wait of a long-poll query, in milliseconds. */
 export const maxWaitMs = 30_000;
 
 const executeCode = 1;
 const readCode = 2;
-/** The code of a request for the status. */
+/** The code of a status request. */
 export const statusCode = 3;
 const waitCode = 4;
 const viewCode = 5;
@@ -135,7 +136,7 @@ const sharedWriter = new CborWriter(4096);
 export class ServiceProtocol<Command, Result, Query, Answer> implements CommandCodec<SessionCommand<Command>> {
   readonly #protocol: Protocol<Command, Result, Query, Answer>;
 
-  /** Makes the protocol of a machine. */
+  /** Wraps a machine's protocol. */
   constructor(protocol: Protocol<Command, Result, Query, Answer>) {
     this.#protocol = protocol;
   }
@@ -276,12 +277,16 @@ function writeOpen(writer: CborWriter): void {
 }
 
 /** The session and serial numbers of a batch. */
-type BatchPlace = Pick<
+type BatchPosition = Pick<
   Extract<SessionCommand<never>, { readonly kind: "batch" }>,
   "session" | "firstSerial" | "lowestSerial"
 >;
 
-function writeBatchHead(writer: CborWriter, { session, firstSerial, lowestSerial }: BatchPlace, count: number): void {
+function writeBatchHead(
+  writer: CborWriter,
+  { session, firstSerial, lowestSerial }: BatchPosition,
+  count: number,
+): void {
   writer.array(5);
   writer.integer(batchCode);
   writer.integer(session);
@@ -297,12 +302,16 @@ function writePlainHead(writer: CborWriter, code: number, count: number): void {
 }
 
 /** Returns a writer of a request that executes `count` commands; `items` are their bytes. */
-export function executeRequest(place: BatchPlace | "plain" | "tokens", count: number, items: Uint8Array): BodyWriter {
+export function executeRequest(
+  position: BatchPosition | "plain" | "tokens",
+  count: number,
+  items: Uint8Array,
+): BodyWriter {
   return (writer) => {
     writer.array(2);
     writer.integer(executeCode);
-    if (typeof place === "string") writePlainHead(writer, place === "plain" ? plainCode : tokensCode, count);
-    else writeBatchHead(writer, place, count);
+    if (typeof position === "string") writePlainHead(writer, position === "plain" ? plainCode : tokensCode, count);
+    else writeBatchHead(writer, position, count);
     writer.raw(items);
   };
 }
@@ -318,7 +327,7 @@ export function readRequest(consistency: Consistency, count: number, items: Uint
   };
 }
 
-/** Returns a writer of a request with a query that may wait up to `waitMs` milliseconds; `item` are its bytes. */
+/** Returns a writer of a long-poll request that may wait up to `waitMs` milliseconds; `item` is the encoded query. */
 export function waitRequest(waitMs: number, item: Uint8Array): BodyWriter {
   return (writer) => {
     writer.array(3);
@@ -331,12 +340,12 @@ export function waitRequest(waitMs: number, item: Uint8Array): BodyWriter {
 /** The body of a request for the node's status. */
 export const statusRequest: CborValue = [statusCode];
 
-/** Returns the body of a request for the next piece of a view; 0 for a new view. */
+/** Returns the body of a request for the next chunk of a view; 0 for a new view. */
 export function viewRequest(view: number): CborValue {
   return [viewCode, view];
 }
 
-/** The same for what a query selects; only for nodes of {@link excerptsSince} or later. */
+/** Like {@link viewRequest}, for the part of the state that a query selects. Requires version {@link excerptsSince}. */
 export function excerptRequest<Query>(view: number, query: Query, shape: Shape<Query>): BodyWriter {
   return (writer) => {
     writer.array(3);
@@ -346,5 +355,5 @@ export function excerptRequest<Query>(view: number, query: Query, shape: Shape<Q
   };
 }
 
-/** The first version of nodes that know {@link excerptRequest}; see `core/version.ts`. */
+/** The first version that supports {@link excerptRequest}; see `core/version.ts`. */
 export const excerptsSince = 6;

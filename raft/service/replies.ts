@@ -15,7 +15,7 @@ import type { RequestFailure } from "../wire/rpc_server.ts";
 
 /** A reply for a command or query that was not executed, or may not have been. */
 export type Refusal =
-  /** Not executed: ask the leader, if one is named. */
+  /** Not executed: retry at the leader, if known. */
   | { readonly kind: "notLeader"; readonly leader: string | null; readonly address: string | null }
   /** Not executed: the session has expired. */
   | { readonly kind: "expired" }
@@ -84,14 +84,17 @@ export function itemReply<Item>(item: Item, shape: Shape<Item>): BodyWriter {
 
 /** The size of replies. */
 export const replyThresholds: { readonly bytes: number } = defineThresholds("replies", {
-  /** Bytes after which a reply takes no further results or answers, an eighth of the frame limit. The client asks for the rest. */
+  /**
+   * A reply is closed after this many bytes of results or answers, an eighth of the frame limit. The client requests
+   * the rest.
+   */
   bytes: { normal: 1024 * 1024, tiny: 16 },
 });
 
 /** The first version of clients that understand the reply `failed`. */
 const failedSince = 7;
 
-/** Returns the reply to a request that has failed with an unexpected error. No client repeats the request after it. */
+/** Returns the reply to a request that failed with an unexpected error. Clients do not retry such a request. */
 export function failureReply({ message, clientVersion }: RequestFailure<unknown>, isCommand: boolean): CborValue {
   if (!isCommand) return refusalToCbor({ kind: "badRequest", message });
   // To older clients, a result of null means that the command may have been executed and its result is lost.
@@ -101,7 +104,7 @@ export function failureReply({ message, clientVersion }: RequestFailure<unknown>
 /** Returns a writer of a reply with results or answers, as many as fit. */
 export function listReply<Item>(items: readonly (Item | null)[], shape: Shape<Item>): BodyWriter {
   return (writer) => {
-    const count = fitting(items, shape);
+    const count = countThatFits(items, shape);
     writer.array(2);
     writer.integer(doneCode);
     writer.array(count);
@@ -113,7 +116,7 @@ export function listReply<Item>(items: readonly (Item | null)[], shape: Shape<It
   };
 }
 
-function fitting<Item>(items: readonly (Item | null)[], shape: Shape<Item>): number {
+function countThatFits<Item>(items: readonly (Item | null)[], shape: Shape<Item>): number {
   if (shape.bytesOf === undefined) return items.length;
   let bytes = 0;
   for (let count = 0; count < items.length; count++) {
@@ -162,7 +165,7 @@ function readItem<Item>(reader: CborReader, shape: Shape<Item>): Item | ShapeErr
     return shape.read(reader);
   } catch (error) {
     if (!(error instanceof ShapeError || error instanceof CborError)) throw error;
-    // Skipping the item throws if it is damaged, not only of an unexpected form.
+    // Skipping throws if the item is invalid CBOR, as opposed to merely having an unexpected shape.
     reader.rewind(begin);
     reader.skip();
     return error instanceof ShapeError ? error : new ShapeError(error.message);
@@ -184,9 +187,9 @@ function readReply<Done>(reader: CborReader, readDone: (reader: CborReader) => D
   return { kind, message: reader.text() };
 }
 
-/** What a node knows of the members. */
+/** A node's view of the membership. */
 interface Members {
-  /** What a node that is not a member waits for; empty for a member. */
+  /** Why a node that is not a member is waiting; empty for a member. */
   readonly waiting: string;
   /** Why the cluster's version cannot be raised. */
   readonly versionProblem: string;
@@ -197,7 +200,7 @@ interface Members {
 /** Returns the reply for a command or query that was not executed. */
 export function refusalOf(reason: NotDoneReason, leader: NodeId | null, members: Members): Refusal {
   if (leader === null && (reason === "notLeader" || reason === "notCaughtUp") && members.waiting !== "") {
-    // The client waits for the same thing as the node.
+    // Pass on the reason why the node is waiting.
     return { kind: "unavailable", message: members.waiting };
   }
   switch (reason) {
@@ -209,7 +212,7 @@ export function refusalOf(reason: NotDoneReason, leader: NodeId | null, members:
     case "notUnderstood":
       return { kind: "badRequest", message: members.versionProblem };
     case "overloaded":
-      return { kind: "overloaded", message: "too many commands wait to be committed" };
+      return { kind: "overloaded", message: "too many commands are waiting to be committed" };
     case "diskFull":
       return { kind: "diskFull", message: "the leader's disk is full" };
     case "tooLarge":

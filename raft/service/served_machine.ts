@@ -18,22 +18,23 @@ export interface Protocol<Command, Result, Query, Answer> {
   /** Answers to queries. */
   readonly answer: Shape<Answer>;
   /**
-   * Returns what a result counts towards the limit on all results that sessions keep; `result.bytesOf` by default. Replicas
-   * expire sessions by it, so it must never change for a machine that has stored data.
+   * Returns the size that a result counts towards the limit on all results that sessions keep; `result.bytesOf` by
+   * default. Session expiry depends on it, so it must never change for a machine that has stored data.
    */
   readonly keptBytesOf?: (result: Result) => number;
   /** Whether a command takes a millisecond or more, so that it must not share a log entry with others. */
   readonly isLong?: (command: Command) => boolean;
   /**
-   * Returns the keys that a command or query concerns, or prefixes of keys that it does not name; nothing if that does
-   * not cover it. A token for some keys allows only what this covers.
+   * Returns the keys that a command or query accesses, or their prefixes for a range. Returns an empty array if the
+   * access cannot be described that way. An access token with a prefix allows an item only if this array is non-empty
+   * and within the prefix.
    */
   readonly scopeOf?: (item: Command | Query) => readonly string[];
-  /** Returns the first version that supports a command, see `core/version.ts`; 0, the default, if all do. */
+  /** Returns the first version that supports a command, see `core/version.ts`; 0, the default, means all versions. */
   readonly sinceOf?: (command: Command) => number;
   /**
-   * Returns whether another node may have a better answer to a query that waits, for example because this one no longer has
-   * what it asks for. The client then asks the others, too.
+   * Returns whether another node may have a better answer to a long-poll query, for example because this node has
+   * compacted the requested data. The client then tries the other nodes, too.
    */
   readonly isLocal?: (answer: Answer) => boolean;
 }
@@ -41,30 +42,32 @@ export interface Protocol<Command, Result, Query, Answer> {
 /** A command's position, equal on all replicas. */
 export interface CommandContext {
   /**
-   * The command's number among all that this machine has executed: >= 1 and greater than all before. It continues when
-   * the state moves to other nodes, so it can serve as the id of what the command creates, such as a lock's token or a
-   * lease.
+   * The command's sequence number in this machine: >= 1 and strictly increasing, even when the state moves to other
+   * nodes. It can therefore serve as the id of whatever the command creates, such as a fencing token or a lease.
    */
   readonly sequence: number;
   /** Cluster time in milliseconds since the Unix epoch. It never goes back. */
   readonly clusterTimeMs: number;
 }
 
-/** A query that waits for an answer. */
+/** A pending long-poll query. */
 export interface Waiter<Answer> {
   /** How long to wait, in milliseconds. */
   readonly waitMs: number;
-  /** Called once: with the answer, or when the time is up; with null when the machine no longer serves the query. */
+  /**
+   * Called once: with the answer when it is available or the wait times out, or with null if the machine no longer
+   * serves the query.
+   */
   readonly answer: (answer: Answer | null) => void;
-  /** Whether the client still waits. */
+  /** Whether the client is still waiting. */
   readonly isWanted: () => boolean;
 }
 
-/** Holds queries at a node until they have an answer. */
+/** Holds long-poll queries at a node until they have an answer. */
 export interface Waiting<Query, Answer> {
-  /** Returns the answer if there is one now, or null. */
+  /** Polls: returns the answer if one is available now, or null. */
   look(query: Query): Answer | null;
-  /** Lets a query wait that has no answer yet. Returns false if too many wait. */
+  /** Registers a query that has no answer yet. Returns false if too many queries are waiting. */
   wait(query: Query, waiter: Waiter<Answer>): boolean;
   /** Called when this node stops serving the state. Answers all waiting queries with null. */
   close(): void;
@@ -72,29 +75,29 @@ export interface Waiting<Query, Answer> {
 
 /** Restores a snapshot. */
 export interface Restoring {
-  /** Takes the next bytes. They may end anywhere, and are valid only during the call. */
+  /** Consumes the next bytes. Chunk boundaries are arbitrary, and the bytes are valid only during the call. */
   push(bytes: Uint8Array): void;
   /**
-   * Ends the snapshot and replaces the state. Throws if the snapshot is incomplete or invalid, and then leaves the
+   * Finishes the restore and replaces the state. Throws if the snapshot is incomplete or invalid, and then leaves the
    * state unchanged. The next command's number is greater than `sequence`; see {@link CommandContext.sequence}. `id` is
    * that of the last {@link RepeatContext}, or 0.
    */
   end(sequence?: number, id?: number): void;
 }
 
-/** The position of changes, equal on all replicas. */
+/** The position of a set of replicated changes, equal on all replicas. */
 export interface RepeatContext {
   /** The number of the last command; see {@link CommandContext.sequence}. */
   readonly sequence: number;
-  /** The id of the log entry; see `changes_entry.ts`. No two states have the same one. */
+  /** The id of the log entry; see `server/changes_entry.ts`. No two states have the same one. */
   readonly id: number;
 }
 
-/** A copy of the state that is ahead of the log. The leader runs commands on it. */
+/** The speculative state: a copy of the state on which the leader runs commands before they are committed. */
 export interface Running<Command, Result> {
-  /** Returns a digest of the copy, as the machine's own `digest`. */
+  /** Returns a digest of the copy, computed like the machine's `digest`. */
   digest(): number;
-  /** Runs a command, and appends what it has changed. */
+  /** Runs a command, and appends its changes to `changes`. */
   run(command: Command, context: Pick<CommandContext, "clusterTimeMs">, changes: CborWriter): Result;
 }
 
@@ -109,30 +112,37 @@ export interface ServedMachine<Command, Result, Query, Answer> {
   readonly waiting?: Waiting<Query, Answer> | undefined;
   /** Executes a command. Synchronous. */
   apply(command: Command, context: CommandContext): Result;
-  /** Called when later commands were lost; the next one's number is greater than `sequence`, which is greater than theirs. */
+  /**
+   * Called after a recovery that lost commands. `sequence` is above all their numbers, and the next command's is above
+   * it.
+   */
   skipped?(sequence: number): void;
-  /** Called before the first command of a new cluster. Numbers up to `sequence` were issued by other clusters, if at all. */
+  /** Called before the first command of a new cluster. Numbers up to `sequence` may have been issued by other clusters. */
   bootstrapped?(sequence: number): void;
   /** Answers a query without changing the state. */
   query(query: Query): Answer;
   /**
-   * Returns a part of {@link snapshot}, with what a query selects; null if it selects nothing of that kind. The slices are
-   * encoded during the iteration.
+   * Returns the part of {@link snapshot} that a query selects, or null if the query does not select a part of the
+   * state. The slices are encoded lazily.
    */
   excerpt?(query: Query): Iterable<Uint8Array> | null;
   /**
-   * Returns a copy of the state. With this method only the leader runs commands, and they need not be deterministic; see
-   * `service/server/speculation.ts`. `isChecked`: the first changes contain a digest of the state, which replicas compare with theirs.
+   * Returns a speculative copy of the state. If a machine has this method, only the leader runs commands, and they need
+   * not be deterministic; see `service/server/speculation.ts`. With `isChecked`, the first changes contain a digest of
+   * the state, which replicas compare with their own.
    */
   running?(isChecked: boolean): Running<Command, Result>;
   /**
-   * Repeats what {@link Running.run} has recorded on an equal state. Returns false, and changes nothing, if the changes do
-   * not fit the state.
+   * Replays the changes that {@link Running.run} recorded on an equal state. Returns false, and changes nothing, if the
+   * changes do not match the state.
    */
   repeat?(changes: Uint8Array, context: RepeatContext): boolean;
-  /** Whether commands that all replicas run have changed the state; for a machine with {@link running}. */
+  /** Whether commands that every replica executed have changed the state; for a machine with {@link running}. */
   readonly isInitialized?: boolean;
-  /** Returns the result of a command that replicas cannot {@link apply}, or null; for a machine with {@link running}. */
+  /**
+   * If replicas cannot {@link apply} a command, returns its error result, otherwise null; for a machine with
+   * {@link running}.
+   */
   refusalOf?(command: Command): Result | null;
   /** Returns a command that must come before all others, or null; for a machine with {@link running}. */
   firstCommand?(): Command | null;
@@ -142,12 +152,10 @@ export interface ServedMachine<Command, Result, Query, Answer> {
   newerDigest?(): number;
   /** See `StateMachine.digestOfResult`. */
   digestOfResult?(result: Result): number;
-  /** Figures about the state, for the node's status. */
+  /** Statistics about the state, for the node's status. */
   figures?(): Readonly<Record<string, number | string>>;
-  /**
-   * Returns the current state in slices of about 64 KiB, which are encoded during the iteration. Can be iterated once.
-   */
+  /** Returns the current state in slices of about 64 KiB, which are encoded lazily. Can be iterated once. */
   snapshot(): Iterable<Uint8Array>;
-  /** Starts to restore such a snapshot. */
+  /** Starts restoring a snapshot. */
   restoring(): Restoring;
 }

@@ -5,10 +5,11 @@
  *
  * | frame | item |
  * |---|---|
- * | first, exactly one | `["balsa-sessions", 1, sequence, clusterTimeMs, number of sessions]`; with tokens `["balsa-sessions", 2, …, [token, …]]`; after a leader's own entry (`changes_entry.ts`) `["balsa-sessions", 3, …, [token, …], its id]` |
- * | sessions, any number | `[id, lastActiveMs, lowestSerial, count, (serial, result) × count, id, …]`: idle longest first; a session may span frames |
+ * | first, exactly one | `["balsa-sessions", 1, sequence, clusterTimeMs, number of sessions]`; with tokens `["balsa-sessions", 2, …, [token, …]]`; after a speculative entry (`server/changes_entry.ts`) `["balsa-sessions", 3, …, [token, …], its id]` |
+ * | sessions, any number | `[id, lastActiveMs, lowestSerial, count, (serial, result) × count, id, …]`: least recently used first; a session may span frames |
  *
- * A result is a byte string with its encoding. It is empty if the command was executed and its result is lost.
+ * Each result is stored as a byte string that holds its encoding. It is empty if the command was executed but its
+ * result was lost.
  *
  * @module
  */
@@ -25,20 +26,20 @@ import { TokenTable } from "./tokens.ts";
 
 const magic = "balsa-sessions";
 const formatVersion = 1;
-/** The format with tokens. A node that does not know tokens must refuse it. */
+/** The format with tokens. A node that does not support tokens must refuse it. */
 const tokensVersion = 2;
-/** The format with the id of a leader's last entry; since cluster version 4. */
+/** The format with the id of the last speculative entry; since cluster version 4. */
 const changesFormat = 3;
 
 const thresholds = defineThresholds("sessionSnapshot", {
-  /** Bytes after which a frame of sessions ends, so that it stays below the item limit of a CBOR value. */
+  /** A session frame is closed after this many bytes, so that it stays below the item limit of a CBOR value. */
   frameBytes: { normal: 32 * 1024, tiny: 8 },
 });
 
 /** Returns the first frame of a snapshot. */
 export function headFrame({ sequence, clusterTimeMs, count, tokens: table, lastId }: SnapshotHead): Uint8Array {
   const tokens = table.toCbor();
-  // A state without tokens and changes has the same bytes as in the releases that did not know them.
+  // A state without tokens or speculative entries keeps the format of the releases that predate them.
   const [version, more] = lastId > 0
     ? [changesFormat, [tokens, lastId]]
     : tokens.length > 0
@@ -58,7 +59,7 @@ export async function* innerSlices(slices: AsyncIterable<Uint8Array>): AsyncGene
   }
 }
 
-/** Returns a snapshot whose sequence number is replaced by `next` of it. */
+/** Rewrites a snapshot, replacing its sequence number with `next(sequence)`. */
 export async function* withSequenceGap(
   slices: AsyncIterable<Uint8Array>,
   next: (sequence: number) => number,
@@ -82,7 +83,7 @@ export async function* withSequenceGap(
     yield bytes.slice(end);
     isChanged = true;
   }
-  if (!isChanged) throw new ShapeError("the snapshot is cut short");
+  if (!isChanged) throw new ShapeError("the snapshot is truncated");
 }
 
 /** Yields the frames with the sessions. */
@@ -119,7 +120,7 @@ export function* sessionFrames<Result>(
   if (count > 0) yield flush();
 }
 
-/** A result that cannot be encoded has failed its request already. It must not fail every later snapshot, too. */
+/** A result that cannot be encoded has already failed its request. It must not also fail every later snapshot. */
 function encodeResult<Result>(result: Result | null, shape: Shape<Result>, writer: CborWriter): Uint8Array {
   writer.reset();
   try {
@@ -130,7 +131,7 @@ function encodeResult<Result>(result: Result | null, shape: Shape<Result>, write
   return writer.view();
 }
 
-/** Decodes a stored result; null if it is lost. */
+/** Decodes a stored result; null if it was lost. */
 export function decodeResult<Result>(field: CborValue, shape: Shape<Result>): Result | null {
   if (!(field instanceof Uint8Array)) throw new ShapeError("a result must be a byte string");
   if (field.length === 0) return null;
@@ -147,7 +148,7 @@ export interface SnapshotHead {
   /** The number of sessions. */
   readonly count: number;
   readonly tokens: TokenTable;
-  /** The id of the last entry of a leader that runs commands; 0 for none. */
+  /** The id of the last speculative entry; 0 for none. */
   readonly lastId: number;
 }
 
@@ -198,11 +199,11 @@ export class SessionAssembler<Result> {
   }
 
   /** Whether all sessions are complete. */
-  get isWhole(): boolean {
+  get isComplete(): boolean {
     return this.#numbers.length === 0;
   }
 
-  /** Takes the next field. */
+  /** Consumes the next field. */
   take(field: CborValue): void {
     const next = sessionFields[this.#numbers.length];
     if (next !== undefined) this.#numbers.push(integerFrom(field, next[1], next[2], next[0]));

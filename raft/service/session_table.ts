@@ -1,13 +1,13 @@
 /**
- * The session table: executes a repeated command only once (thesis section 6.3).
+ * The session table, which deduplicates retried commands (Raft thesis, section 6.3).
  *
- * A client opens a session with a command. Each later command carries the session's id, a serial number from 1 on, and
- * the lowest serial number whose result the client lacks. The table keeps the results from that number on, so a
- * repeated command gets the kept result instead of a second execution.
+ * A client opens a session with a command. Each later command carries the session's id, a serial number starting at 1,
+ * and the lowest serial number whose result the client has not received. The table keeps the results from that number
+ * on, so a retried command gets the stored result instead of running again.
  *
  * Everything here is a function of the log, so that all replicas expire the same sessions at the same command. Time is
- * cluster time. Sessions expire in the order of their last command: when they were idle for too long, or when there is
- * no room for another one. An expired session never executes a command again.
+ * cluster time. Sessions expire in least recently used order: when they have been idle for too long, or when the table
+ * is full. An expired session never executes a command again.
  *
  * @module
  */
@@ -16,16 +16,18 @@ import { ShapeError } from "../encoding/fields.ts";
 /** How long a session may be idle, in milliseconds of cluster time. Replicated: equal on all nodes. */
 const sessionIdleMs = 60 * 60 * 1000;
 
-/** Most sessions. A further one replaces the one that was idle longest. Replicated. */
+/** Maximum number of sessions. Opening another one evicts the least recently used session. Replicated. */
 export const maxSessions = 200_000;
 
 /**
- * How far a serial number may be ahead of the lowest one without a result: `serial < lowestSerial + maxOutstanding`. It
- * bounds the results of a session. Replicated.
+ * How far a serial number may exceed the lowest one whose result the client lacks: `serial < lowestSerial +
+ * maxOutstanding`. This bounds the number of results in a session. Replicated.
  */
 export const maxOutstanding = 8192;
 
-/** Most bytes of all kept results. Beyond it, the session that was idle longest expires. Replicated. */
+/**
+ * Maximum total size of the stored results, in bytes. Beyond it, the least recently used session expires. Replicated.
+ */
 const maxResultBytes = 256 * 1024 * 1024;
 
 /** Settings of a {@link SessionTable}. Only tests change the defaults. */
@@ -38,16 +40,16 @@ export interface SessionOptions {
   readonly maxResultBytes?: number;
 }
 
-/** Results of nearby serial numbers, each at its number modulo the length. */
+/** A ring buffer of results, indexed by serial number modulo its length. */
 class ResultRing<Result> {
   /** The length is a power of two. */
   #results: (Result | undefined)[] = new Array(16).fill(undefined);
-  /** Results kept. */
+  /** Number of stored results. */
   size = 0;
 
   /** Returns the result of `serial` >= `lowest`. */
   find(serial: number, lowest: number): Result | undefined {
-    // The place belongs to another serial number.
+    // The slot belongs to another serial number.
     if (serial - lowest >= this.#results.length) return undefined;
     return this.#results[serial & (this.#results.length - 1)];
   }
@@ -72,7 +74,7 @@ class ResultRing<Result> {
     return this.size;
   }
 
-  /** Yields the serial numbers from `lowest` on that have results, with those. */
+  /** Yields the stored results from `lowest` on, each with its serial number. */
   *list(lowest: number): IterableIterator<readonly [serial: number, result: Result]> {
     for (let serial = lowest; serial < lowest + this.#results.length; serial++) {
       const result = this.find(serial, lowest);
@@ -90,8 +92,8 @@ class ResultRing<Result> {
 }
 
 /**
- * One client's session. Most clients have one outstanding command at a time, so the first kept result is stored in the
- * object itself. A ring exists only for more.
+ * One client's session. Most clients have one outstanding command at a time, so the first result is stored inline. A
+ * ring buffer is allocated only for further results.
  */
 export class Session<Result> {
   /** The session's id. */
@@ -102,16 +104,15 @@ export class Session<Result> {
   lowestSerial = 1;
   /** Bytes of the kept results if results can be large; otherwise 0. */
   bytes = 0;
-  /** The neighbours that were idle longer and shorter. */
+  /** Neighbours in the LRU list. */
   older: Session<Result> | null = null;
   newer: Session<Result> | null = null;
-  /** Serial number of the result kept here, 0 for none; otherwise >= lowestSerial. */
+  /** Serial number of the inline result: >= lowestSerial, or 0 for none. */
   #serial = 0;
   #result: Result | undefined = undefined;
   /** Further results, all from lowestSerial on; null for none. */
   #more: ResultRing<Result> | null = null;
 
-  /** Makes a session without results. */
   constructor(id: number, lastActiveMs: number) {
     this.id = id;
     this.lastActiveMs = lastActiveMs;
@@ -123,8 +124,8 @@ export class Session<Result> {
   }
 
   /**
-   * Keeps the result of `serial` >= lowestSerial. A serial number never has two: if an old log entry executes it twice,
-   * the result stays that replicas of release 13b5482 return.
+   * Stores the result of `serial` >= lowestSerial. A serial number never has two results: if an old log entry executes
+   * it twice, the session keeps the one that replicas of release 13b5482 return.
    */
   keep(serial: number, result: Result): void {
     if (this.#serial === serial) return;
@@ -154,7 +155,7 @@ export class Session<Result> {
     return (this.#serial === 0 ? 0 : 1) + (this.#more?.size ?? 0);
   }
 
-  /** Returns the kept results by serial number, whatever order they were added in. */
+  /** Returns the kept results sorted by serial number. */
   results(): readonly (readonly [serial: number, result: Result])[] {
     const results = [...this.#more?.list(this.lowestSerial) ?? []];
     if (this.#serial !== 0 && this.#result !== undefined) results.push([this.#serial, this.#result]);
@@ -162,7 +163,7 @@ export class Session<Result> {
   }
 }
 
-/** All sessions at one moment, idle longest first. */
+/** A point-in-time copy of all sessions, least recently used first. */
 export interface FrozenSessions<Result> {
   /** For each session: id, lastActiveMs, lowestSerial, the number of kept results, and their serial numbers. */
   readonly numbers: Float64Array;
@@ -179,11 +180,11 @@ export class SessionTable<Result> {
   /** Bytes of all kept results. */
   #bytes = 0;
   readonly #sessions = new Map<number, Session<Result>>();
-  /** Ends of the list of all sessions, which is ordered by last command. */
+  /** The two ends of the LRU list of all sessions. */
   #oldest: Session<Result> | null = null;
   #newest: Session<Result> | null = null;
 
-  /** Makes an empty table. `bytesOf` returns the approximate size of a result; only needed if results can be large. */
+  /** Creates an empty table. `bytesOf` returns the approximate size of a result; only needed if results can be large. */
   constructor(bytesOf: ((result: Result) => number) | undefined, options: SessionOptions = {}) {
     this.#bytesOf = bytesOf;
     this.#maxSessions = options.maxSessions ?? maxSessions;
@@ -201,20 +202,20 @@ export class SessionTable<Result> {
     while (this.#oldest !== null && clusterTimeMs - this.#oldest.lastActiveMs > this.#idleMs) {
       this.#remove(this.#oldest);
     }
-    // The newest session stays: its client may be about to ask for results.
+    // Never evict the newest session: its client may be about to request results.
     while (this.#oldest !== null && this.#oldest !== this.#newest && this.#bytes > this.#maxResultBytes) {
       this.#remove(this.#oldest);
     }
   }
 
-  /** Opens a session. If there is no room, the session that was idle longest expires. `id` must be new. */
+  /** Opens a session. If the table is full, evicts the least recently used session. `id` must be new. */
   open(id: number, clusterTimeMs: number): void {
     if (this.#oldest !== null && this.#sessions.size >= this.#maxSessions) this.#remove(this.#oldest);
     this.#add(new Session(id, clusterTimeMs));
   }
 
   /**
-   * Returns a session for a command of its client, which has all results below `lowestSerial`; null if it has expired.
+   * Returns a session and marks it as used, dropping its results below `lowestSerial`. Returns null if it has expired.
    */
   find(id: number, lowestSerial: number, clusterTimeMs: number): Session<Result> | null {
     const session = this.#sessions.get(id);
@@ -230,7 +231,7 @@ export class SessionTable<Result> {
   }
 
   /** Returns a session without changing it; undefined if it does not exist. */
-  look(id: number): Session<Result> | undefined {
+  peek(id: number): Session<Result> | undefined {
     return this.#sessions.get(id);
   }
 
@@ -243,7 +244,7 @@ export class SessionTable<Result> {
   }
 
   /**
-   * Copies everything at once, because sessions change in place. This takes about 20 ns per session, so a few
+   * Copies all sessions eagerly, because they are mutated in place. This takes about 20 ns per session, so a few
    * milliseconds for 200,000.
    */
   freeze(): FrozenSessions<Result> {
@@ -281,13 +282,13 @@ export class SessionTable<Result> {
     }
     const loaded = new Session<Result>(id, lastActiveMs);
     loaded.lowestSerial = lowestSerial;
-    let least = lowestSerial;
+    let minSerial = lowestSerial;
     for (const [serial, result] of results) {
-      if (serial < least || serial - lowestSerial >= maxOutstanding) {
+      if (serial < minSerial || serial - lowestSerial >= maxOutstanding) {
         throw new ShapeError(`session ${id} has serial ${serial} out of order`);
       }
       this.keep(loaded, serial, result);
-      least = serial + 1;
+      minSerial = serial + 1;
     }
     this.#add(loaded);
   }

@@ -35,11 +35,11 @@ export interface ServiceStatus {
   /** The member id of its data directory. */
   readonly memberId: string;
   /**
-   * "running"; "waiting" if the node is not a member of a cluster yet; "stopped" or "failed" if it no longer takes
-   * part; "diverged" if it stopped because its state differs from the others', or may differ.
+   * "running"; "waiting" if the node is not a member of a cluster yet; "stopped" or "failed" if it no longer
+   * participates; "diverged" if it stopped because its state differs, or may differ, from that of the other nodes.
    */
   readonly state: string;
-  /** What a waiting node waits for and what to do next, as text for operators; otherwise empty. */
+  /** Why the node is waiting and what to do next, as a message for operators; empty if it is not waiting. */
   readonly waiting: string;
   /** The latest version that the node supports; see `core/version.ts`. */
   readonly version: number;
@@ -47,7 +47,7 @@ export interface ServiceStatus {
   readonly clusterVersion: number;
   /** "follower", "preCandidate", "candidate" or "leader". */
   readonly role: string;
-  /** currentTerm. */
+  /** The node's current term. */
   readonly term: number;
   /** The leader's name, if known. */
   readonly leader: string | null;
@@ -73,22 +73,22 @@ export interface ServiceStatus {
   readonly syncMs: number;
   /** Median duration of the last minute's durable writes, in milliseconds; 0 if there were none. */
   readonly syncP50Ms: number;
-  /** Their 99th percentile. */
+  /** The 99th percentile of those durations. */
   readonly syncP99Ms: number;
-  /** The longest of them, including a write under way. */
+  /** The maximum of those durations, including a write in flight. */
   readonly syncMaxMs: number;
-  /** Whether the disk is full. The node takes no writes then. */
+  /** Whether the disk is full, in which case the node accepts no writes. */
   readonly isDiskFull: boolean;
-  /** What may become an outage, such as a disk that is nearly full: sentences for operators. */
+  /** Warnings for operators about conditions that may cause an outage, such as a nearly full disk. */
   readonly concerns: readonly string[];
   /** The other members. */
   readonly peers: readonly PeerConnection[];
-  /** The machine's figures about its state. */
+  /** The machine's statistics about its state. */
   readonly figures: Readonly<Record<string, number | string>>;
 }
 
 /** The part of a {@link ServiceStatus} that does not come from the replica. */
-type NodeFacts = Pick<
+type NodeStatusFields = Pick<
   ServiceStatus,
   | "id"
   | "version"
@@ -103,10 +103,10 @@ type NodeFacts = Pick<
 >;
 
 /** Assembles a node's status. */
-export function serviceStatusOf(replica: ReplicatedStatus, facts: NodeFacts): ServiceStatus {
+export function serviceStatusOf(replica: ReplicatedStatus, fields: NodeStatusFields): ServiceStatus {
   const { storage } = replica;
   return {
-    ...facts,
+    ...fields,
     memberId: replica.id,
     state: replica.state === "running" && replica.waiting !== "" ? "waiting" : replica.state,
     waiting: replica.waiting,
@@ -168,13 +168,13 @@ const defaults: ServiceStatus = {
 /** Decodes a status. Throws a {@link ShapeError} on anything else. */
 export function statusFromCbor(cbor: CborValue | undefined): ServiceStatus {
   if (!isMap(cbor) || typeof cbor.id !== "string") throw new ShapeError("a status must be a map with an id");
-  const members = Object.entries(defaults).map(([name, otherwise]): [string, unknown] => {
-    const found = cbor[name] ?? otherwise;
+  const members = Object.entries(defaults).map(([name, fallback]): [string, unknown] => {
+    const found = cbor[name] ?? fallback;
     if (name === "leader") return [name, typeof found === "string" && found !== "" ? found : null];
     if (name === "peers") return [name, Array.isArray(found) ? found.map(peerFromCbor) : []];
-    if (name === "concerns") return [name, textsFromCbor(name, found)];
+    if (name === "concerns") return [name, stringsFromCbor(name, found)];
     if (name === "figures") return [name, isMap(found) ? found : {}];
-    if (typeof found !== typeof otherwise) throw new ShapeError(`${name} must be a ${typeof otherwise}`);
+    if (typeof found !== typeof fallback) throw new ShapeError(`${name} must be a ${typeof fallback}`);
     return [name, found];
   });
   return { ...defaults, ...Object.fromEntries(members) };
@@ -188,9 +188,9 @@ interface AskStatusOptions {
   readonly clock: Clock;
   /** The cluster's name; "" for any. */
   readonly clusterName: string;
-  /** For connecting, and again for the answer, in milliseconds. */
+  /** The timeout for connecting, and again for the answer, in milliseconds. */
   readonly timeoutMs: number;
-  /** Ends the request when aborted. */
+  /** Aborts the request. */
   readonly signal: AbortSignal;
   /** Whether a leader must first confirm that the node is up to date, which may take an election; default false. */
   readonly isConfirmed?: boolean;
@@ -200,9 +200,9 @@ interface AskStatusOptions {
 export async function askStatus(address: string, options: AskStatusOptions): Promise<ServiceStatus> {
   const { clock, timeoutMs, signal } = options;
   const client = await RpcClient.connect(options.network, address, options);
-  const giveUp = (): void => client.close("the request was aborted");
+  const abort = (): void => client.close("the request was aborted");
   const timer = clock.after(timeoutMs, () => client.close(`no answer within ${timeoutMs} ms`));
-  signal.addEventListener("abort", giveUp, { once: true });
+  signal.addEventListener("abort", abort, { once: true });
   try {
     if (options.isConfirmed) {
       await new Promise((resolve) => client.call(readRequest("linearizable", 0, new Uint8Array()), resolve));
@@ -215,14 +215,14 @@ export async function askStatus(address: string, options: AskStatusOptions): Pro
     throw new Error("message" in outcome.body ? outcome.body.message : `it answered ${outcome.body.kind}`);
   } finally {
     timer.cancel();
-    signal.removeEventListener("abort", giveUp);
+    signal.removeEventListener("abort", abort);
     client.close();
   }
 }
 
-function textsFromCbor(name: string, found: unknown): readonly string[] {
+function stringsFromCbor(name: string, found: unknown): readonly string[] {
   if (Array.isArray(found) && found.every((text) => typeof text === "string")) return found;
-  throw new ShapeError(`${name} must be texts`);
+  throw new ShapeError(`${name} must be an array of strings`);
 }
 
 function peerFromCbor(cbor: CborValue): PeerConnection {
@@ -237,7 +237,7 @@ function isMap(value: unknown): value is { readonly [key: string]: CborValue } {
   return typeof value === "object" && value !== null && !Array.isArray(value) && !(value instanceof Uint8Array);
 }
 
-/** What a member has answered, or why there is no answer. */
+/** A member's status, or the reason why it did not answer. */
 export type MemberReport =
   & {
     /** The member's name. */
@@ -250,22 +250,22 @@ export type MemberReport =
     | { readonly kind: "down"; readonly reason: string }
   );
 
-/** How all members of a cluster are, as one of them sees it. */
+/** The status of all members of a cluster, as seen from one of them. */
 export interface ClusterStatus {
   /** The name of the node that reports. */
   readonly self: string;
   /** The cluster's name. */
   readonly clusterName: string;
-  /** Names of the members whose majority decides. */
+  /** Names of the voting members. */
   readonly voters: readonly string[];
-  /** All members, in the order of their names. A node that is in no cluster yet reports only itself. */
+  /** All members, sorted by name. A node that is not in a cluster yet reports only itself. */
   readonly members: readonly MemberReport[];
 }
 
-/** For connecting to a member, and again for its answer, in milliseconds. */
+/** The timeout for connecting to a member, and again for its answer, in milliseconds. */
 const askTimeoutMs = 1_000;
 
-/** Asks all other members how they are. `own` is the status of the node that asks. */
+/** Requests the status of all other members. `own` is the status of this node. */
 export async function askCluster(
   { network, clock, members, address }: Pick<OpenedRaft, "network" | "clock" | "members" | "address">,
   own: ServiceStatus,

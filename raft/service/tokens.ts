@@ -1,10 +1,10 @@
 /**
- * Tokens: the rights of callers. They are part of every replicated machine's state, so all nodes know the same ones,
- * and a node checks a call against the same state that it answers from.
+ * Access tokens, which define the rights of callers. They are part of every replicated machine's state, so all nodes
+ * have the same tokens, and a node checks a call against the same state that it answers from.
  *
- * A token is a text, `NAME.SECRET`. The secret is 256 random bits in hexadecimal. The cluster stores only its SHA-256,
- * and does not see the secret when the token is made. While a cluster has no token, every client that can connect may
- * do everything.
+ * A token is a string, `NAME.SECRET`. The secret is 256 random bits in hexadecimal. The cluster stores only its SHA-256
+ * hash, and does not see the secret when the token is created. While a cluster has no tokens, every client that can
+ * connect has full access.
  *
  * | command | bytes |
  * |---|---|
@@ -12,7 +12,7 @@
  * | remove | `[2, name]` |
  * | list | `[3]` |
  *
- * Each is answered with `[problem | null, [[name, read, write, admin, prefix | null], …]]`: why it was refused, and the
+ * Each is answered with `[problem | null, [[name, read, write, admin, prefix | null], …]]`: the reason for a refusal, and the
  * current tokens.
  *
  * @module
@@ -32,17 +32,17 @@ export interface TokenRights {
   readonly write: boolean;
   /** Whether its bearer may change members and tokens, and take snapshots. */
   readonly admin: boolean;
-  /** Limits reading and writing to keys that begin with this; null for all keys. */
+  /** Restricts reads and writes to keys with this prefix; null for all keys. */
   readonly prefix: string | null;
 }
 
-/** A token as the cluster shows it. */
+/** An access token as the cluster lists it, without its secret. */
 export interface Token extends TokenRights {
   /** Unique among the cluster's tokens. */
   readonly name: string;
 }
 
-/** Adds a token. Repeating it with the same hash has no effect. */
+/** Adds a token. Idempotent for the same hash. */
 interface AddToken extends Token {
   readonly kind: "add";
   /** SHA-256 of its secret, in hexadecimal. */
@@ -60,7 +60,7 @@ interface ListTokens {
   readonly kind: "list";
 }
 
-/** A command about tokens. */
+/** A command that lists or changes tokens. */
 export type TokenCommand = AddToken | RemoveToken | ListTokens;
 
 /** The result of a {@link TokenCommand}. */
@@ -71,7 +71,7 @@ export interface TokensResult {
   readonly tokens: readonly Token[];
 }
 
-/** Most tokens. Replicated: equal on all nodes. */
+/** Maximum number of tokens. Replicated: equal on all nodes. */
 export const maxTokens = 256;
 
 const nameLimits: TextLimits = { name: "the token's name", least: 1, most: 64 };
@@ -132,8 +132,8 @@ export function exposureProblem(addresses: readonly string[], tls: TlsOptions | 
 }
 
 /**
- * Makes a token. Returns its text and the command that adds it to the cluster at `addresses`, or the problem. The text
- * is stored nowhere.
+ * Creates a token. Returns its secret string and the command that adds it to the cluster at `addresses`, or a
+ * validation error.
  */
 export function newToken(
   token: Token,
@@ -148,15 +148,15 @@ export function newToken(
 }
 
 /** A presented token: its name and the hash of its secret. */
-export interface ShownToken {
+export interface PresentedToken {
   /** The name. */
   readonly name: string;
   /** SHA-256, in hexadecimal. */
   readonly hash: string;
 }
 
-/** Returns what to remember of a presented token. */
-export function shownToken(text: string): ShownToken {
+/** Parses a presented token and hashes its secret. */
+export function shownToken(text: string): PresentedToken {
   const [name = "", secret = ""] = text.split(".", 2);
   return { name, hash: createHash("sha256").update(secret).digest("hex") };
 }
@@ -172,7 +172,7 @@ export class TokenTable {
   /** In the order in which they were added. */
   readonly #tokens: Map<string, KeptToken>;
 
-  /** Makes a table, by default an empty one. */
+  /** Creates a table, by default an empty one. */
   constructor(tokens: readonly KeptToken[] = []) {
     this.#tokens = new Map(tokens.map((token) => [token.name, token]));
   }
@@ -199,16 +199,16 @@ export class TokenTable {
   }
 
   /** Returns the presented token if the table has it, or null. */
-  find({ name, hash }: ShownToken): Token | null {
+  find({ name, hash }: PresentedToken): Token | null {
     const token = this.#tokens.get(name);
     return token !== undefined && timingSafeEqual(bytesOf(token.hash), bytesOf(hash)) ? token : null;
   }
 
   /** Encodes all tokens for a snapshot. */
   toCbor(): CborValue[] {
-    return [...this.#tokens.values()].map(({ name, hash, read, write, admin, prefix }) => [
-      ...[name, hash, read, write, admin, prefix],
-    ]);
+    return [...this.#tokens.values()].map((
+      { name, hash, read, write, admin, prefix },
+    ) => [name, hash, read, write, admin, prefix]);
   }
 
   /** Decodes {@link toCbor}. Throws a {@link ShapeError} on anything else. */
@@ -216,9 +216,9 @@ export class TokenTable {
     const table = new TokenTable();
     for (const fields of Array.isArray(cbor) ? cbor : []) {
       const [name, hash, read, write, admin, prefix] = Array.isArray(fields) ? fields : [];
-      const isText = typeof name === "string" && typeof hash === "string" && hash.length === hashLimits.most;
+      const hasStrings = typeof name === "string" && typeof hash === "string" && hash.length === hashLimits.most;
       const hasRights = typeof read === "boolean" && typeof write === "boolean" && typeof admin === "boolean";
-      if (!isText || !hasRights || (typeof prefix !== "string" && prefix !== null)) {
+      if (!hasStrings || !hasRights || (typeof prefix !== "string" && prefix !== null)) {
         throw new ShapeError("a token must be name, hash, rights and prefix");
       }
       table.#tokens.set(name, { name, hash, read, write, admin, prefix });

@@ -1,11 +1,11 @@
 /**
- * Views of a node's whole state, for backups, or of what a query selects. A client asks for a new view, then for one piece
- * after the other. Together the pieces are the bytes of a snapshot (`raft/node/state_machine.ts`) of the moment of the first
- * request; of what a query selects, those that the machine makes (`ServedMachine.excerpt`).
+ * Point-in-time views of a node's state: the whole state for backups, or the part that a query selects. A client opens
+ * a view, and then requests one chunk after another. The chunks of a whole view form a snapshot
+ * (`raft/node/state_machine.ts`) as of the first request. Those of a partial view come from `ServedMachine.excerpt`.
  *
- * Taking a view costs almost nothing, because its bytes are encoded on request. But while a view is held, values that
- * were overwritten or deleted since stay in memory. So a node holds few views, and releases one that is not used. A
- * lost piece cannot be repeated: the client must start over.
+ * Opening a view is cheap, because its bytes are encoded on demand. But while a view is held, values that are
+ * overwritten or deleted stay in memory. So a node holds only a few views, and releases idle ones. A lost chunk cannot
+ * be requested again: the client must start over.
  *
  * @module
  */
@@ -31,32 +31,31 @@ const thresholds = defineThresholds("views", {
 /** How long a view is held without a request, in milliseconds. */
 const holdMs = 30_000;
 
-/** A piece of a view. */
-export interface Piece {
+/** A chunk of a view. */
+export interface ViewChunk {
   /** The view's id. */
   readonly view: number;
-  /** Whether no other piece follows. */
+  /** Whether this is the final chunk. */
   readonly isLast: boolean;
   /** The next bytes. */
   readonly bytes: Uint8Array;
 }
 
-/** What a {@link Views} works with. */
 interface ViewsOptions<Query> {
   readonly clock: Clock;
-  /** Randomness for view ids, so that no client hits another one's view by mistake. */
+  /** Generates view ids, so that no client accidentally uses another client's view. */
   readonly random: Random;
-  /** Takes a view of the current state, or of what a query selects; null if there is nothing of the kind. */
+  /** Takes a view of the current state, or of the part that a query selects; null if the query selects no such part. */
   readonly take: (query: Query | undefined) => TakenView | null;
 }
 
-/** What a {@link Views} needs of a view. */
+/** The parts of a snapshot view that {@link Views} uses. */
 export type TakenView = Pick<SnapshotView, "header" | "source">;
 
-interface Held {
+interface HeldView {
   readonly source: SnapshotView["source"];
   readonly chunks: AsyncIterator<Uint8Array>;
-  /** Whether it is of the whole state. */
+  /** Whether the view covers the whole state. */
   readonly isWhole: boolean;
   timer: Timer | null;
 }
@@ -64,20 +63,21 @@ interface Held {
 /** The views that a node holds. */
 export class Views<Query> {
   readonly #options: ViewsOptions<Query>;
-  /** Views of which no piece is being encoded. */
-  readonly #held = new Map<number, Held>();
+  /** Idle views: a view is removed from this map while one of its chunks is being encoded. */
+  readonly #held = new Map<number, HeldView>();
   #count = 0;
   #isClosed = false;
 
-  /** Makes an object without views. */
   constructor(options: ViewsOptions<Query>) {
     this.#options = options;
   }
 
-  /** Takes a view of the current state, or of what a query selects. Returns its first piece, or a refusal. */
-  async first(query: Query | undefined): Promise<Piece | Refusal> {
+  /** Takes a view of the current state, or of the part that a query selects. Returns its first chunk, or a refusal. */
+  async first(query: Query | undefined): Promise<ViewChunk | Refusal> {
     const { maxViews } = thresholds;
-    if (this.#count >= maxViews) return noPiece(`this server already holds ${maxViews} snapshots for other clients`);
+    if (this.#count >= maxViews) {
+      return unavailable(`this server already holds ${maxViews} snapshots for other clients`);
+    }
     const { take, random } = this.#options;
     const taken = take(query);
     if (taken === null) return { kind: "badRequest", message: "this query does not select a part of the state" };
@@ -85,18 +85,18 @@ export class Views<Query> {
     this.#count++;
     const view = 1 + Math.floor(random.next() * 2 ** 47);
     const chunks = source.chunks()[Symbol.asyncIterator]();
-    return await this.#piece(view, { source, chunks, isWhole: query === undefined, timer: null }, header);
+    return await this.#nextChunk(view, { source, chunks, isWhole: query === undefined, timer: null }, header);
   }
 
-  /** Returns the next piece of a view, or a refusal. */
-  async next(view: number, query: Query | undefined): Promise<Piece | Refusal> {
+  /** Returns the next chunk of a view, or a refusal. */
+  async next(view: number, query: Query | undefined): Promise<ViewChunk | Refusal> {
     const held = this.#held.get(view);
     if (held === undefined || held.isWhole !== (query === undefined)) {
-      return noPiece("this server no longer holds this snapshot; start over");
+      return unavailable("this server no longer holds this snapshot; start over");
     }
     this.#held.delete(view);
     held.timer?.cancel();
-    return await this.#piece(view, held);
+    return await this.#nextChunk(view, held);
   }
 
   /** Releases all views. */
@@ -105,7 +105,7 @@ export class Views<Query> {
     for (const [view, held] of this.#held) this.#release(view, held);
   }
 
-  async #piece(view: number, held: Held, begin?: Uint8Array): Promise<Piece | Refusal> {
+  async #nextChunk(view: number, held: HeldView, begin?: Uint8Array): Promise<ViewChunk | Refusal> {
     const bytes = new CborWriter(2 * thresholds.chunkBytes);
     if (begin !== undefined) bytes.raw(begin);
     let isLast = false;
@@ -117,7 +117,7 @@ export class Views<Query> {
       }
     } catch (error) {
       this.#release(view, held);
-      return noPiece(`cannot encode the state: ${error instanceof Error ? error.message : String(error)}`);
+      return unavailable(`cannot encode the state: ${error instanceof Error ? error.message : String(error)}`);
     }
     if (isLast || this.#isClosed) this.#release(view, held);
     else {
@@ -127,7 +127,7 @@ export class Views<Query> {
     return { view, isLast, bytes: bytes.view() };
   }
 
-  #release(view: number, held: Held): void {
+  #release(view: number, held: HeldView): void {
     held.timer?.cancel();
     held.source.release();
     this.#held.delete(view);
@@ -135,41 +135,41 @@ export class Views<Query> {
   }
 }
 
-function noPiece(message: string): Refusal {
+function unavailable(message: string): Refusal {
   return { kind: "unavailable", message };
 }
 
-/** Returns a writer of a reply with a piece. */
-export function chunkReply({ view, isLast, bytes }: Piece): BodyWriter {
+/** Returns a writer of a reply with a chunk. */
+export function chunkReply({ view, isLast, bytes }: ViewChunk): BodyWriter {
   return (writer) => writer.value(doneToCbor([view, isLast, bytes]));
 }
 
-/** Reads that reply. */
-const readPiece: BodyReader<Reply<Piece>> = replyReader((reader) => {
+/** Reads a {@link chunkReply}. */
+const readChunk: BodyReader<Reply<ViewChunk>> = replyReader((reader) => {
   reader.expectArray(3);
   return { view: reader.unsigned(), isLast: reader.boolean(), bytes: reader.bytes() };
 });
 
-// Fetches a view of a cluster's whole state from one node. A follower is preferred, because the leader then only has to
-// confirm that the follower is up to date.
+// The client side: fetches a view from one node. A follower is preferred, because the leader then only has to confirm
+// that the follower is up to date.
 
 /** The options of {@link fetchView}. */
 interface FetchOptions {
   readonly network: Network;
   readonly clock: Clock;
-  /** The name of the cluster; any if left out. */
+  /** The cluster's name; any name is accepted if omitted. */
   readonly clusterName?: string;
-  /** See `ServiceClientOptions.token`; it needs the right admin. */
+  /** See `ServiceClientOptions.token`; it needs the `admin` right. */
   readonly token?: string | undefined;
-  /** Returns the body of a request for the next piece of a view, 0 for a new one; {@link viewRequest} by default. */
+  /** Returns the body of a request for the next chunk of a view, 0 for a new one; {@link viewRequest} by default. */
   readonly request?: (view: number) => CborValue;
   /** How long to wait for each answer, in milliseconds; default 15,000. */
   readonly timeoutMs?: number;
-  /** Ends the fetch when aborted. */
+  /** Aborts the fetch. */
   readonly signal?: AbortSignal | undefined;
   /**
-   * Returns the request for the next piece of a part of the state, 0 for a new view; see `excerptRequest`. Nodes that do not know
-   * such requests send the whole state.
+   * Returns the request for the next chunk of a partial view, 0 for a new view; see `excerptRequest`. Nodes that do not
+   * support such requests send the whole state.
    */
   readonly excerpt?: (view: number) => BodyWriter;
 }
@@ -177,7 +177,7 @@ interface FetchOptions {
 /** No node provides a view, or the node stopped sending it. */
 export class FetchError extends Error {
   override readonly name = "FetchError";
-  /** Whether the token does not allow it. */
+  /** Whether the access token lacks the required right. */
   readonly isForbidden: boolean;
 
   /** `message` describes what failed. */
@@ -191,7 +191,7 @@ export class FetchError extends Error {
 interface FetchedView {
   /** The node that holds it. */
   readonly node: ServiceStatus;
-  /** Whether it is of the whole state. */
+  /** Whether the view covers the whole state. */
   readonly isWhole: boolean;
   /** Its bytes; can be read once. Throws a {@link FetchError} when the node stops sending. */
   readonly chunks: AsyncIterable<Uint8Array>;
@@ -201,19 +201,19 @@ interface FetchedView {
 const statusTimeoutMs = 2_000;
 
 /**
- * Asks a node for a view of the state. The view shows a single moment and includes everything acknowledged before the
+ * Asks a node for a view of the state. The view is a point-in-time copy that includes everything acknowledged before the
  * call. `addresses` are nodes of the cluster. Rejects with a {@link FetchError} that lists each node's answer.
  */
 export async function fetchView(addresses: readonly string[], options: FetchOptions): Promise<FetchedView> {
-  const obstacles: string[] = [];
+  const failures: string[] = [];
   const { excerpt, request: whole = viewRequest } = options;
-  const knowsExcerpts = ({ version }: ServiceStatus): number =>
+  const supportsExcerpts = ({ version }: ServiceStatus): number =>
     excerpt !== undefined && version >= excerptsSince ? 1 : 0;
-  const nodes = await inOrder(addresses, options, obstacles);
-  for (const [address, node] of nodes.toSorted(([, a], [, b]) => knowsExcerpts(b) - knowsExcerpts(a))) {
+  const nodes = await findRunningNodes(addresses, options, failures);
+  for (const [address, node] of nodes.toSorted(([, a], [, b]) => supportsExcerpts(b) - supportsExcerpts(a))) {
     try {
       const client = await connect(address, options);
-      const request = excerpt !== undefined && knowsExcerpts(node) === 1 ? excerpt : whole;
+      const request = excerpt !== undefined && supportsExcerpts(node) === 1 ? excerpt : whole;
       const first = await ask(client, request(0), options).catch((error) => {
         client.close();
         throw error;
@@ -223,49 +223,49 @@ export async function fetchView(addresses: readonly string[], options: FetchOpti
       options.signal?.throwIfAborted();
       // Every other node would refuse the token, too.
       if (error instanceof FetchError && error.isForbidden) throw error;
-      obstacles.push(`${address}: ${messageOf(error)}`);
+      failures.push(`${address}: ${messageOf(error)}`);
     }
   }
-  throw new FetchError(`no node provides a snapshot (${obstacles.join("; ")})`);
+  throw new FetchError(`no node provides a snapshot (${failures.join("; ")})`);
 }
 
 /** Returns the running nodes, followers first. Asks nodes beyond `addresses` only if none of those is a follower. */
-async function inOrder(
+async function findRunningNodes(
   addresses: readonly string[],
   options: FetchOptions,
-  obstacles: string[],
+  failures: string[],
 ): Promise<[address: string, status: ServiceStatus][]> {
   const found = new Map<string, ServiceStatus>();
-  const look = async (address: string): Promise<void> => {
+  const probe = async (address: string): Promise<void> => {
     const { clusterName = "", signal = new AbortController().signal } = options;
     const status = await askStatus(address, { ...options, clusterName, signal, timeoutMs: statusTimeoutMs })
-      .catch((error) => void obstacles.push(`${address}: ${messageOf(error)}`));
+      .catch((error) => void failures.push(`${address}: ${messageOf(error)}`));
     options.signal?.throwIfAborted();
     if (status?.state === "running") found.set(address, status);
-    else if (status !== undefined) obstacles.push(`${address}: ${status.waiting || `it is ${status.state}`}`);
+    else if (status !== undefined) failures.push(`${address}: ${status.waiting || `it is ${status.state}`}`);
   };
   const followers = (): [string, ServiceStatus][] => [...found].filter(([, { role }]) => role === "follower");
-  await Promise.all(addresses.map(look));
+  await Promise.all(addresses.map(probe));
   if (followers().length === 0) {
     const names = new Set([...found.values()].map(({ id }) => id));
     const others = [...found.values()].flatMap(({ peers }) => peers).filter(({ id }) => !names.has(id));
-    await Promise.all([...new Set(others.map(({ address }) => address))].map(look));
+    await Promise.all([...new Set(others.map(({ address }) => address))].map(probe));
   }
   return [...followers(), ...[...found].filter(([, { role }]) => role !== "follower")];
 }
 
 async function* chunksOf(
   client: RpcClient,
-  first: Piece,
+  first: ViewChunk,
   request: (view: number) => CborValue | BodyWriter,
   options: FetchOptions,
 ): AsyncGenerator<Uint8Array> {
   try {
-    let piece = first;
-    yield piece.bytes;
-    while (!piece.isLast) {
-      piece = await ask(client, request(piece.view), options);
-      yield piece.bytes;
+    let chunk = first;
+    yield chunk.bytes;
+    while (!chunk.isLast) {
+      chunk = await ask(client, request(chunk.view), options);
+      yield chunk.bytes;
     }
   } finally {
     client.close();
@@ -283,13 +283,13 @@ async function ask(
   client: RpcClient,
   request: CborValue | BodyWriter,
   { clock, timeoutMs = 15_000, signal }: FetchOptions,
-): Promise<Piece> {
-  const giveUp = (): void => client.close("the fetch was aborted");
+): Promise<ViewChunk> {
+  const abort = (): void => client.close("the fetch was aborted");
   const timer = clock.after(timeoutMs, () => client.close(`no answer within ${timeoutMs} ms`));
-  signal?.addEventListener("abort", giveUp, { once: true });
+  signal?.addEventListener("abort", abort, { once: true });
   try {
-    const outcome = await new Promise<RpcOutcome<Reply<Piece>>>((resolve) => {
-      client.call(request, resolve, readPiece);
+    const outcome = await new Promise<RpcOutcome<Reply<ViewChunk>>>((resolve) => {
+      client.call(request, resolve, readChunk);
     });
     signal?.throwIfAborted();
     const server = client.server.nodeId;
@@ -299,7 +299,7 @@ async function ask(
     throw new FetchError("message" in body ? body.message : `it answered ${body.kind}`, body.kind === "forbidden");
   } finally {
     timer.cancel();
-    signal?.removeEventListener("abort", giveUp);
+    signal?.removeEventListener("abort", abort);
   }
 }
 

@@ -1,5 +1,5 @@
 /**
- * The batches of a client that wait to be sent. It groups calls into batches, and reuses their buffers.
+ * A client's queue of unsent batches. It groups calls into batches and reuses their buffers.
  *
  * @module
  */
@@ -13,15 +13,15 @@ const maxWriters = 16;
 
 /** Batches that are not in flight. */
 export class BatchQueue {
-  readonly #toRepeat = new LinkedList<Batch>();
+  readonly #toRetry = new LinkedList<Batch>();
   readonly #unsent = new LinkedList<Batch>();
-  /** In the order of sending: batches to send again, then batches that were never sent. */
-  readonly lists: readonly LinkedList<Batch>[] = [this.#toRepeat, this.#unsent];
-  /** The batch of each kind that takes further calls. Not a Map, for the reason given at {@link LinkedList}. */
+  /** In send order: batches to retry, then batches that were never sent. */
+  readonly lists: readonly LinkedList<Batch>[] = [this.#toRetry, this.#unsent];
+  /** The batch of each kind that still accepts calls. Not a Map, for the reason given at {@link LinkedList}. */
   readonly #collecting: { [Kind in BatchKind]?: Batch | undefined } = {};
   readonly #writers: CborWriter[] = [];
 
-  /** Returns the batch for the next call of a kind. With `isAlone`, no other call shares it. */
+  /** Returns the batch for the next call of a kind. With `isAlone`, the call gets a separate batch. */
   batchFor(kind: BatchKind, isAlone: boolean): Batch {
     const { callsPerBatch, bytesPerBatch } = clientLimits;
     const current = isAlone ? undefined : this.#collecting[kind];
@@ -34,9 +34,9 @@ export class BatchQueue {
     return batch;
   }
 
-  /** Queues a batch that was sent before. */
-  repeat(batch: Batch): void {
-    this.#toRepeat.add(batch);
+  /** Queues a batch for a retry. */
+  retry(batch: Batch): void {
+    this.#toRetry.add(batch);
   }
 
   /** Takes a batch out of one of the {@link lists}. It accepts no further calls. */
@@ -45,7 +45,7 @@ export class BatchQueue {
     if (this.#collecting[batch.kind] === batch) this.#collecting[batch.kind] = undefined;
   }
 
-  /** Reuses the buffer of a batch that has ended. */
+  /** Reuses the buffer of a completed batch. */
   recycle({ writer }: Batch): void {
     if (this.#writers.length >= maxWriters || writer.length > 2 * clientLimits.bytesPerBatch) return;
     writer.reset();

@@ -12,15 +12,15 @@ export type CallErrorReason =
   | "aborted"
   /** The client was closed. */
   | "closed"
-  /** The leader's disk stayed full until the call's time was up. */
+  /** The leader's disk stayed full until the call timed out. */
   | "diskFull"
   /** The command, the query or the answer is invalid; the message says what to correct. */
   | "invalid"
   /** The client's token does not allow the call, or the client has none. */
   | "forbidden"
-  /** The client's session has ended: it was idle for too long, or the cluster was replaced by another one. */
+  /** The client's session has expired: it was idle for too long, or the cluster was replaced. */
   | "expired"
-  /** All nodes have as many waiting queries as they allow. */
+  /** Every node has reached its limit of long-poll queries. */
   | "tooManyWaiting";
 
 /** The error of a failed call. */
@@ -34,7 +34,7 @@ export class CallError extends Error {
   /** Why the call failed. */
   readonly reason: CallErrorReason;
 
-  /** Called by clients. */
+  /** Creates the error. */
   constructor(outcome: CallError["outcome"], reason: CallErrorReason, message: string, options?: ErrorOptions) {
     super(message, options);
     this.outcome = outcome;

@@ -1,6 +1,6 @@
 /**
- * A client's calls, and the batches that they are sent in. A batch keeps its calls, their bytes and their serial
- * numbers, so it can be sent again unchanged. Sweeps find the calls whose time is up.
+ * A client's calls, and the batches in which they are sent. A batch keeps its calls, their bytes and their serial
+ * numbers, so it can be resent unchanged.
  *
  * @module
  */
@@ -19,22 +19,24 @@ export class Call {
   readonly item: unknown;
   /** How long the call may take, in milliseconds; may be Infinity. */
   timeoutMs: number;
-  /** When the call was made, or the longer call that it is a part of, in monotonic milliseconds. */
-  readonly madeAtMs: number;
+  /**
+   * When the call started, in monotonic milliseconds. For one step of a longer operation, when the operation started.
+   */
+  readonly startedMs: number;
   /** The batch that the call is in. */
   batch: Batch;
-  /** Where the bytes of the call begin and end in the batch. */
+  /** Start and end offset of the call's bytes in the batch. */
   begin = 0;
   end = 0;
-  /** Whether the caller gave up before the call can have been executed. Null is then sent in its place. */
-  isLeftOut = false;
-  /** The cluster in which alone the call is valid, if there is one. */
+  /** Whether the caller gave up while the call was certainly not executed. Null is then sent in its place. */
+  isAbandoned = false;
+  /** The cluster that the call is restricted to, if any. */
   scope: ClusterScope | undefined = undefined;
-  /** Whether a leader has refused the call because its disk is full. */
+  /** Whether a leader rejected the call because its disk is full. */
   wasRejectedDiskFull = false;
-  /** Which server last refused the call, and why; empty if none has. */
-  obstacle = "";
-  /** For a query that waits: the servers that could not answer it, each with its answer or an error. */
+  /** Which server last refused the call, and why; empty if no server has. */
+  lastRefusal = "";
+  /** For a long-poll query: the servers that could not answer it, each with its answer or an error. */
   refusals: Map<string, unknown> | null = null;
   #settle: ((outcome: unknown, isRepeated: boolean) => void) | null;
 
@@ -42,82 +44,84 @@ export class Call {
   constructor(
     batch: Batch,
     item: unknown,
-    madeAtMs: number,
+    startedMs: number,
     timeoutMs: number,
     settle: (outcome: unknown, isRepeated: boolean) => void,
   ) {
     this.batch = batch;
     this.item = item;
-    this.madeAtMs = madeAtMs;
+    this.startedMs = startedMs;
     this.timeoutMs = timeoutMs;
     this.#settle = settle;
   }
 
   /** When the call times out, in monotonic milliseconds; may be Infinity. */
   get deadlineMs(): number {
-    return this.madeAtMs + this.timeoutMs;
+    return this.startedMs + this.timeoutMs;
   }
 
   /** Whether the call has an outcome. */
-  get isOver(): boolean {
+  get isSettled(): boolean {
     return this.#settle === null;
   }
 
-  /** Sets the outcome. Later calls have no effect. */
+  /** Sets the outcome. Only the first invocation has an effect. */
   settle(outcome: unknown): void {
     const settle = this.#settle;
     this.#settle = null;
     settle?.(outcome, this.batch.mayHaveRun);
   }
 
-  /** Ends the call as failed. The outcome of a command that may have been executed is unknown. */
+  /** Fails the call. If it is a command that may have been executed, the outcome is "unknown". */
   fail(reason: CallErrorReason, message: string, cause?: unknown): void {
-    if (this.isOver) return;
+    if (this.isSettled) return;
     const { kind, mayHaveRun, isInFlight } = this.batch;
     const isUnknown = kind === "commands" && (mayHaveRun || isInFlight && reason !== "invalid");
-    this.isLeftOut = !isUnknown;
+    this.isAbandoned = !isUnknown;
     this.settle(
       new CallError(isUnknown ? "unknown" : "notDone", reason, message, cause === undefined ? {} : { cause }),
     );
   }
 }
 
-/** What a batch contains: commands, queries of one consistency, a query that may wait, or the request for a session. */
+/**
+ * The contents of a batch: commands, queries of one consistency level, a long-poll query, or a request to open a
+ * session.
+ */
 export type BatchKind = "commands" | "open" | "wait" | Consistency;
 
 /** Calls that are sent together. */
 export class Batch implements Linked<Batch> {
   /** Neighbours in the linked list. */
-  earlier: Batch | null = null;
-  later: Batch | null = null;
-  /** What the calls are. */
+  previous: Batch | null = null;
+  next: Batch | null = null;
   readonly kind: BatchKind;
-  /** By serial number. */
+  /** In serial number order. */
   readonly calls: Call[] = [];
   /** The encoded calls. */
   readonly writer: CborWriter;
   /** Whether the batch may have been executed: it was sent, and the reply may have been lost. */
   mayHaveRun = false;
-  /** Whether the batch was sent and not answered yet. */
+  /** Whether the batch has been sent and awaits its reply. */
   isInFlight = false;
   /** When the batch was last sent, in monotonic milliseconds. */
   sentAtMs = 0;
-  /** How long the server may let it wait, in milliseconds. */
+  /** How long the server may hold a long-poll query, in milliseconds. */
   waitMs = 0;
-  /** The session of the serial numbers; 0 before the batch is first sent. */
+  /** The session that the serial numbers belong to; 0 until the batch is first sent. */
   session = 0;
   /** Serial number of the first call. */
   firstSerial = 0;
   /** Whether the client needs no more results of this batch. */
-  hasEnded = false;
+  isComplete = false;
 
-  /** Makes a batch without calls. */
+  /** Creates an empty batch. */
   constructor(kind: BatchKind, writer: CborWriter = new CborWriter(128)) {
     this.kind = kind;
     this.writer = writer;
   }
 
-  /** Adds a call and encodes its item, which may have up to `maxBytes`. Returns why this is impossible, or null. */
+  /** Adds a call and encodes its item in at most `maxBytes`. Returns an error message, or null on success. */
   add<Item>(call: Call, shape: Shape<Item>, item: Item, maxBytes: number): string | null {
     const begin = this.writer.length;
     try {
@@ -135,28 +139,28 @@ export class Batch implements Linked<Batch> {
     return null;
   }
 
-  /** Ends all calls as failed. */
+  /** Fails all calls. */
   fail(reason: CallErrorReason, message: string): void {
     for (const call of this.calls) call.fail(reason, message);
   }
 
-  /** When the server should have answered, in monotonic milliseconds. */
+  /** When the reply is due, in monotonic milliseconds. */
   get dueMs(): number {
     return this.sentAtMs + this.waitMs;
   }
 
   /** Whether all calls have an outcome. */
-  get isOver(): boolean {
-    return this.calls.every((call) => call.isOver);
+  get isSettled(): boolean {
+    return this.calls.every((call) => call.isSettled);
   }
 
-  /** Returns the encoded calls, with null for those that are left out. Valid until the next write. */
+  /** Returns the encoded calls, with null in place of abandoned commands. Valid until the next write. */
   items(): Uint8Array {
     const bytes = this.writer.view();
-    if (this.kind !== "commands" || !this.calls.some((call) => call.isLeftOut)) return bytes;
+    if (this.kind !== "commands" || !this.calls.some((call) => call.isAbandoned)) return bytes;
     const writer = new CborWriter(bytes.length);
-    for (const { isLeftOut, begin, end } of this.calls) {
-      if (isLeftOut) writer.null();
+    for (const { isAbandoned, begin, end } of this.calls) {
+      if (isAbandoned) writer.null();
       else writer.raw(bytes.subarray(begin, end));
     }
     return writer.view();

@@ -1,23 +1,24 @@
 /**
- * The client of a replicated machine. It finds the leader, and has each command executed exactly once, however often it
- * must be sent.
+ * The client of a replicated state machine. It finds the leader and ensures that each command is executed exactly once,
+ * however often it is retried.
  *
- * Calls that are made in one turn of the event loop form one batch: one request, one log entry, one reply. An
- * unanswered batch is sent again, byte for byte, to the next leader.
+ * Calls made in one turn of the event loop form one batch: one request, one log entry, one reply. An unanswered batch
+ * is resent, byte for byte, to the next leader.
  *
  * The client tracks whether a command may have been executed. A batch *may have run* once it was sent and the reply was
- * lost or was "unknown". From then on, a refusal no longer proves that it was not executed. Sending it again is still
- * safe, because it keeps its serial numbers.
+ * lost or was "unknown". From then on, a refusal no longer proves that it was not executed. Retrying is still safe,
+ * because the batch keeps its serial numbers.
  *
- * If another cluster answers at its addresses, the client starts afresh (`cluster_scope.ts`): it opens a new session, and commands
- * that may have run in the former cluster have an unknown outcome.
+ * If a different cluster answers at the same addresses (`cluster_scope.ts`), the client opens a new session, and
+ * commands that may have run in the former cluster fail with an unknown outcome.
  *
- * A query may wait at a node until it has an answer; a watch is a series of these. The client knows nothing of the series:
- * each query contains the position up to which its program has read, so asking again, at any node, misses and repeats
- * nothing. Such queries have connections of their own, which may be to any node, and count in no limit of calls. They end
- * when their node stops, and are then asked elsewhere.
+ * A node may hold a long-poll query until it has an answer; a watch is a series of such queries. The client keeps no
+ * state for the series: each query contains the position up to which the application has read, so a retry at any node
+ * neither misses nor repeats anything. Long-poll queries use separate connections, to any node, and do not count
+ * towards the limit on calls in flight. When their node stops, they are retried on another node.
  *
- * Calls have no timers. While there are some, a *sweep* looks at them regularly and keeps the process alive: an idle client does not.
+ * Calls have no individual timers. While calls are pending, a periodic scan checks their deadlines and keeps the
+ * process alive. An idle client does not keep it alive.
  *
  * @module
  */
@@ -50,13 +51,13 @@ import { maxOutstanding } from "../session_table.ts";
 import type { BodyReader, BodyWriter } from "../../wire/rpc.ts";
 import type { RpcOutcome } from "../../wire/rpc_client.ts";
 
-/** The pause after a server reports overload, in milliseconds; between half and all of it, at random. */
+/** The backoff after a server reports overload, in milliseconds. The actual pause is a random 50 to 100% of it. */
 const overloadPauseMs = 50;
 
 /** Reads the reply to {@link openRequest}. */
 const readOpened = replyReader((reader) => reader.unsigned());
 
-/** Executes commands and answers queries, at whichever node leads. */
+/** Sends commands and queries to the current leader. */
 export class ServiceClient<Command, Result, Query, Answer> implements AsyncDisposable {
   readonly #addresses: readonly string[];
   readonly #options: ClientSettings;
@@ -66,9 +67,9 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   readonly #readAnswers: BodyReader<Reply<readonly ReplyItem<Answer>[]>>;
   readonly #readAnswer: BodyReader<Reply<readonly ReplyItem<Answer>[]>>;
   readonly #link: LeaderLink;
-  readonly #sweeps: TimeoutScanner;
-  /** Makes the calls of {@link wait}; null before the first. */
-  #waits: ServiceClient<Command, Result, Query, Answer> | null = null;
+  readonly #scanner: TimeoutScanner;
+  /** A separate client for {@link wait}; created on first use. */
+  #longPollClient: ServiceClient<Command, Result, Query, Answer> | null = null;
   readonly #queue = new BatchQueue();
   /** Calls without an outcome. */
   #pendingCalls = 0;
@@ -96,7 +97,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     this.#protocol = protocol;
     this.#options = settingsOf(options);
     this.#clock = this.#options.clock;
-    this.#sweeps = new TimeoutScanner(this.#clock, () => this.#sweep());
+    this.#scanner = new TimeoutScanner(this.#clock, () => this.#scan());
     this.#readResults = itemsReader(protocol.result);
     this.#readAnswers = itemsReader(protocol.answer);
     this.#readAnswer = itemReader(protocol.answer);
@@ -109,8 +110,9 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   /** Executes a command exactly once. Rejects with a {@link CallError}. */
   execute(command: Command, options?: ServiceCallOptions): Promise<Result>;
   /**
-   * `convert` turns the command's result into the caller's, or throws. It saves the microtasks of an `async` wrapper.
-   * `isRepeated` tells that an earlier attempt may have been executed, too; it is never true with a session.
+   * `convert` maps the command's result to the caller's result, or throws. It saves the microtasks of an `async`
+   * wrapper. `isRepeated` is true if an earlier attempt may also have been executed, which never happens with a
+   * session.
    */
   execute<Out>(
     command: Command,
@@ -126,9 +128,9 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     return this.#call("commands", this.#protocol.command, command, options, convert, isLong);
   }
 
-  /** Answers a query. Rejects with a {@link CallError}. */
+  /** Runs a query. Rejects with a {@link CallError}. */
   read(query: Query, options?: ServiceReadOptions): Promise<Answer>;
-  /** `convert` turns the query's answer into the caller's, or throws. */
+  /** `convert` maps the query's answer to the caller's result, or throws. */
   read<Out>(query: Query, options: ServiceReadOptions, convert: (answer: Answer, query: Query) => Out): Promise<Out>;
   read(
     query: Query,
@@ -139,22 +141,26 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   }
 
   /**
-   * Asks a query that a node may hold until it has an answer, for at most `waitMs`; see `ServedMachine.waiting`. Any node
-   * answers it. There is no other time limit: it is asked again until it is answered. Rejects with a {@link CallError}.
+   * Sends a long-poll query: a node may hold it for up to `waitMs` until it has an answer; see `ServedMachine.waiting`.
+   * Any node can answer. There is no other timeout: the query is retried until it is answered. Rejects with a
+   * {@link CallError}.
    */
   wait(query: Query, options: ServiceWaitOptions): Promise<Answer> {
-    // On connections of their own, since a node stops reading from one that has too many open requests or unread replies.
-    if (!this.#isClosed) this.#waits ??= new ServiceClient(this.#addresses, this.#protocol, this.#options);
+    // Uses separate connections, because a node stops reading from a connection with too many open requests or unread
+    // replies.
+    if (!this.#isClosed) this.#longPollClient ??= new ServiceClient(this.#addresses, this.#protocol, this.#options);
     const call = { ...options, timeoutMs: Infinity };
-    return (this.#waits ?? this).#call("wait", this.#protocol.query, query, call, undefined, true) as Promise<Answer>;
+    return (this.#longPollClient ?? this).#call("wait", this.#protocol.query, query, call, undefined, true) as Promise<
+      Answer
+    >;
   }
 
-  /** Ends all calls and closes all connections. */
+  /** Fails all pending calls and closes all connections. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#isClosed = true;
-    this.#sweeps.close();
+    this.#scanner.close();
     for (const call of this.#calls()) call.fail("closed", "the client was closed");
-    await Promise.all([this.#link.close(), this.#waits?.[Symbol.asyncDispose]()]);
+    await Promise.all([this.#link.close(), this.#longPollClient?.[Symbol.asyncDispose]()]);
   }
 
   #call<Item, Out>(
@@ -167,8 +173,8 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   ): Promise<unknown> {
     return new Promise((resolve, reject) => {
       const { timeoutMs = this.#options.timeoutMs, signal } = options;
-      const obstacle = timeoutProblem(timeoutMs);
-      if (obstacle !== null) return reject(this.#error("notDone", "invalid", obstacle, item));
+      const invalidTimeout = timeoutProblem(timeoutMs);
+      if (invalidTimeout !== null) return reject(this.#error("notDone", "invalid", invalidTimeout, item));
       if (this.#isClosed) return reject(this.#error("notDone", "closed", "the client was closed", item));
       this.#scheduleSending();
       const { sinceMs = this.#turnMs } = options;
@@ -178,8 +184,8 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
       const batch = this.#queue.batchFor(kind, isLong);
       const call = new Call(batch, item, sinceMs, timeoutMs, (outcome, isRepeated) => {
         if (onAbort !== null) signal?.removeEventListener("abort", onAbort);
-        // The timer of a query that waits may have long to go.
-        if (--this.#pendingCalls === 0 && kind === "wait") this.#sweeps.stop();
+        // The timer of a long-poll query may not fire for a long time, so cancel it.
+        if (--this.#pendingCalls === 0 && kind === "wait") this.#scanner.stop();
         if (outcome instanceof CallError) return reject(this.#options.explain?.(outcome, item) ?? outcome);
         if (convert === undefined) return resolve(outcome);
         try {
@@ -196,20 +202,20 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
       if (signal?.aborted) return onAbort?.();
       if (onAbort !== null) signal?.addEventListener("abort", onAbort, { once: true });
       if (call.deadlineMs <= this.#turnMs) return this.#timeOut(call);
-      this.#sweeps.repeat(this.#turnMs, call.deadlineMs);
+      this.#scanner.repeat(this.#turnMs, call.deadlineMs);
     });
   }
 
   #connected({ client: { server } }: Link): void {
     if (server !== undefined) {
-      if (!this.#scope.admits(server)) this.#startAfresh();
+      if (!this.#scope.admits(server)) this.#resetSession();
       this.#scope.enter(server);
     }
     this.#scheduleSending();
   }
 
-  /** Drops the session of the former cluster. Its id may be that of another client's session in the new one. */
-  #startAfresh(): void {
+  /** Drops the session of the former cluster. In the new cluster, its id may belong to another client. */
+  #resetSession(): void {
     this.#scope = new ClusterScope();
     this.#session = null;
     for (const batch of this.#batches()) {
@@ -235,7 +241,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     if (this.#pendingCalls === 0 || this.#isClosed) return;
     const link = this.#link.current;
     if (link === null) return this.#link.want();
-    // A connection that is closing is still the current one until its calls have come back.
+    // A closing connection remains the current one until all its requests have an outcome.
     if (!link.client.isOpen || this.#isPaused()) return;
     while (link.inFlightCalls < clientLimits.maxInFlightCalls && link.inFlightBytes < clientLimits.maxInFlightBytes) {
       const batch = this.#next(link);
@@ -247,38 +253,38 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   /** Takes the next batch to send; null if none can be sent now. */
   #next(link: Link): Batch | null {
     const { server } = link.client;
-    // A server that may not be the leader gets a single batch until it has answered one.
-    const isProving = !link.isConfirmed && link.inFlight.oldest !== null;
+    // A server that may not be the leader gets one batch at a time until it has answered.
+    const isProbing = !link.isConfirmed && link.inFlight.oldest !== null;
     for (const list of this.#queue.lists) {
       if (list.oldest === null) continue;
       for (const batch of list) {
-        if (isProving && batch.kind !== "stale" && batch.kind !== "wait") continue;
-        // The session has expired, and with it the knowledge whether the batch was executed.
-        if (batch.mayHaveRun && batch.session !== 0 && batch.session !== this.#session?.id) this.#expired(batch);
+        if (isProbing && batch.kind !== "stale" && batch.kind !== "wait") continue;
+        // The session has expired, so the cluster no longer knows whether the batch was executed.
+        if (batch.mayHaveRun && batch.session !== 0 && batch.session !== this.#session?.id) this.#failExpired(batch);
         for (const call of batch.calls) {
           if (server !== undefined && call.scope?.admits(server) === false) call.fail("expired", replacedMessage);
         }
-        const isWanted = !batch.isOver;
-        if (isWanted && batch.kind === "commands" && this.#options.sessions && !this.#hasPlace(batch)) {
+        const isWanted = !batch.isSettled;
+        if (isWanted && batch.kind === "commands" && this.#options.sessions && !this.#ensureSerials(batch)) {
           if (this.#session !== null || this.#isOpening) continue;
           this.#isOpening = true;
           return new Batch("open");
         }
         this.#queue.take(list, batch);
         if (isWanted) return batch;
-        this.#end(batch);
+        this.#complete(batch);
       }
     }
     return null;
   }
 
-  /** Whether a batch has serial numbers in the session; assigns them if possible. */
-  #hasPlace(batch: Batch): boolean {
+  /** Assigns serial numbers to a batch if it has none in this session. Returns false if that is not possible yet. */
+  #ensureSerials(batch: Batch): boolean {
     const session = this.#session;
     if (session === null) return false;
     if (batch.session === session.id) return true;
-    if (!session.hasRoomFor(batch.calls.length, maxOutstanding)) return false;
-    session.enlist(batch);
+    if (!session.hasCapacityFor(batch.calls.length, maxOutstanding)) return false;
+    session.assignSerials(batch);
     return true;
   }
 
@@ -315,8 +321,8 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   #commandsRequest(batch: Batch): BodyWriter {
     const { calls: { length }, firstSerial, session } = batch;
     const lowestSerial = Math.min(firstSerial, this.#session?.lowestSerial ?? firstSerial);
-    const alone = this.#options.isAboutTokens === true ? "tokens" : "plain";
-    return executeRequest(session === 0 ? alone : { session, firstSerial, lowestSerial }, length, batch.items());
+    const sessionless = this.#options.isAboutTokens === true ? "tokens" : "plain";
+    return executeRequest(session === 0 ? sessionless : { session, firstSerial, lowestSerial }, length, batch.items());
   }
 
   #received<Done>(
@@ -336,24 +342,24 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
         // The connection is open, so the request itself cannot be sent.
         batch.fail("invalid", outcome.reason);
       }
-      this.#repeat(batch);
+      this.#retry(batch);
     }
     this.#link.settled(link);
     this.#scheduleSending();
   }
 
-  /** Sends a batch again, unless it is over. */
-  #repeat(batch: Batch): void {
+  /** Retries a batch, unless all its calls are settled. */
+  #retry(batch: Batch): void {
     if (batch.kind === "open") return;
-    if (batch.isOver) this.#end(batch);
-    else this.#queue.repeat(batch);
+    if (batch.isSettled) this.#complete(batch);
+    else this.#queue.retry(batch);
   }
 
   #handleReply<Done>(link: Link, batch: Batch, reply: Reply<Done>, done: (done: Done) => void): void {
     const nowMs = this.#clock.monotonicMs();
     this.#link.answered(link, nowMs);
     if (reply.kind === "done") {
-      // Any server can answer a stale read, so that proves nothing.
+      // Any server can answer a stale read, so that does not prove contact with a leader.
       if (batch.kind !== "stale") this.#link.confirm(link, nowMs, Math.max(0, nowMs - batch.dueMs));
       this.#lastProgressMs = nowMs;
       return done(reply.done);
@@ -375,69 +381,78 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
         batch.mayHaveRun = true;
         call.fail("invalid", `the answer cannot be read: ${item.message}`);
       } else if (batch.kind === "wait" && this.#protocol.isLocal?.(item as unknown as Answer)) {
-        return this.#askOthers(link, batch, item);
+        return this.#tryOtherServers(link, batch, item);
       } else call.settle(item);
     }
-    this.#end(batch, rest);
+    this.#complete(batch, rest);
     for (const part of rest) {
       part.mayHaveRun = true;
-      this.#queue.repeat(part);
+      this.#queue.retry(part);
     }
   }
 
-  /** The session needs no more results of a batch, except those of `rest`. */
-  #end(batch: Batch, rest: readonly Batch[] = []): void {
-    if (batch.session !== 0 && batch.session === this.#session?.id) this.#session.end(batch, rest);
-    batch.hasEnded = true;
+  /** Releases the results of a batch in the session, except those of `rest`. */
+  #complete(batch: Batch, rest: readonly Batch[] = []): void {
+    if (batch.session !== 0 && batch.session === this.#session?.id) this.#session.complete(batch, rest);
+    batch.isComplete = true;
     this.#queue.recycle(batch);
   }
 
-  /** A server cannot answer a query that waits. The caller is told when all have said so, or the others do not answer. */
-  #askOthers(link: Link, batch: Batch, refusal: unknown): void {
+  /**
+   * Tries another server for a long-poll query. The call settles once all servers have refused it, or the others time
+   * out.
+   */
+  #tryOtherServers(link: Link, batch: Batch, refusal: unknown): void {
     for (const call of batch.calls) {
-      if (call.refusals === null) this.#limit(call, this.#clock.monotonicMs());
+      if (call.refusals === null) this.#setRefusalDeadline(call, this.#clock.monotonicMs());
       call.refusals ??= new Map();
       call.refusals.set(link.address, refusal);
       if (this.#addresses.every((address) => call.refusals?.has(address))) call.settle(refusal);
     }
-    if (!batch.isOver) this.#link.leave(link, null);
-    this.#repeat(batch);
+    if (!batch.isSettled) this.#link.leave(link, null);
+    this.#retry(batch);
   }
 
-  /** Gives the other servers time to answer a query that one has refused. */
-  #limit(call: Call, fromMs: number): void {
-    call.timeoutMs = fromMs - call.madeAtMs + this.#options.attemptTimeoutMs;
-    this.#sweeps.at(call.deadlineMs);
+  /** Sets a deadline for the other servers to answer a query that one server has refused. */
+  #setRefusalDeadline(call: Call, fromMs: number): void {
+    call.timeoutMs = fromMs - call.startedMs + this.#options.attemptTimeoutMs;
+    this.#scanner.at(call.deadlineMs);
   }
 
   #refused(link: Link, batch: Batch, refusal: Refusal): void {
     const { address } = link;
     switch (refusal.kind) {
       case "elsewhere":
-        this.#repeat(batch);
+        this.#retry(batch);
         return this.#link.leave(link, null);
       case "notLeader":
-        this.#repeat(batch);
-        this.#link.hindered("noLeader", address, refusal.leader ? `it names ${refusal.leader} as the leader` : "");
+        this.#retry(batch);
+        this.#link.setWaitReason(
+          "noLeader",
+          address,
+          refusal.leader ? `it reports ${refusal.leader} as the leader` : "",
+        );
         return this.#link.leave(link, refusal.address);
       case "expired":
         this.#link.confirm(link, this.#clock.monotonicMs(), 0);
         if (batch.session === this.#session?.id) this.#session = null;
-        if (batch.mayHaveRun) return this.#expired(batch);
+        if (batch.mayHaveRun) return this.#failExpired(batch);
         batch.session = 0;
-        return this.#repeat(batch);
+        return this.#retry(batch);
       case "badRequest":
-        if (batch.kind !== "open") return this.#invalid(batch, "invalid", `the server refused it: ${refusal.message}`);
-        this.#link.hindered("unavailable", address, refusal.message);
+        if (batch.kind !== "open") {
+          return this.#failInvalid(batch, "invalid", `the server refused it: ${refusal.message}`);
+        }
+        this.#link.setWaitReason("unavailable", address, refusal.message);
         return this.#link.leave(link, null);
       case "failed":
         batch.mayHaveRun = true;
-        // Without a session, sending the calls again one by one would execute them twice.
-        if (batch.session !== 0) return this.#invalid(batch, "invalid", `the server failed: ${refusal.message}`);
+        // Without a session, retrying the calls individually would execute them twice.
+        if (batch.session !== 0) return this.#failInvalid(batch, "invalid", `the server failed: ${refusal.message}`);
         batch.fail("invalid", `the server failed: ${refusal.message}`);
-        return this.#end(batch);
+        return this.#complete(batch);
       case "forbidden":
-        if (batch.kind !== "open") return this.#invalid(batch, "forbidden", refusal.message);
+        if (batch.kind !== "open") return this.#failInvalid(batch, "forbidden", refusal.message);
         // Without a session no command can be executed.
         for (const call of this.#calls()) {
           const { kind, isInFlight } = call.batch;
@@ -445,43 +460,43 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
         }
         return;
       case "tooManyWaiting":
-        return this.#askOthers(link, batch, new CallError("notDone", "tooManyWaiting", refusal.message));
+        return this.#tryOtherServers(link, batch, new CallError("notDone", "tooManyWaiting", refusal.message));
       case "overloaded":
       case "diskFull":
         for (const call of batch.calls) call.wasRejectedDiskFull = refusal.kind === "diskFull";
-        this.#repeat(batch);
-        this.#link.hindered(refusal.kind, address, refusal.message);
+        this.#retry(batch);
+        this.#link.setWaitReason(refusal.kind, address, refusal.message);
         return this.#pauseSending();
       default:
         if (refusal.kind === "unknown") batch.mayHaveRun = true;
-        else for (const call of batch.calls) call.obstacle = `${address} says: ${refusal.message}`;
-        this.#repeat(batch);
-        this.#link.hindered("unavailable", address, refusal.message);
+        else for (const call of batch.calls) call.lastRefusal = `${address} says: ${refusal.message}`;
+        this.#retry(batch);
+        this.#link.setWaitReason("unavailable", address, refusal.message);
         return this.#link.leave(link, null);
     }
   }
 
-  /** A server refuses something in the batch for good. Sends each call alone, so that only the invalid one fails. */
-  #invalid(batch: Batch, reason: "invalid" | "forbidden", problem: string): void {
+  /** Handles a permanent rejection of a batch. Retries each call individually, so that only the invalid one fails. */
+  #failInvalid(batch: Batch, reason: "invalid" | "forbidden", problem: string): void {
     const { calls } = batch;
     if (calls.length <= 1) {
       batch.fail(reason, problem);
-      return this.#end(batch);
+      return this.#complete(batch);
     }
     const parts = calls.map((_, at) => batch.part(at, at + 1));
-    this.#end(batch, parts);
-    for (const part of parts) this.#queue.repeat(part);
+    this.#complete(batch, parts);
+    for (const part of parts) this.#queue.retry(part);
   }
 
-  #expired(batch: Batch): void {
+  #failExpired(batch: Batch): void {
     batch.fail("expired", "its session has expired, because it was idle for too long");
-    batch.hasEnded = true;
+    batch.isComplete = true;
   }
 
   #pauseSending(): void {
     const nowMs = this.#clock.monotonicMs();
     this.#pausedUntilMs = nowMs + overloadPauseMs * (0.5 + 0.5 * this.#options.random.next());
-    this.#sweeps.at(this.#pausedUntilMs);
+    this.#scanner.at(this.#pausedUntilMs);
   }
 
   #isPaused(): boolean {
@@ -494,29 +509,28 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     return this.#options.explain?.(error, item) ?? error;
   }
 
-  /** Ends a call whose time is up. */
   #timeOut(call: Call): void {
     if (call.wasRejectedDiskFull) return call.fail("diskFull", "the leader's disk is full");
     if (call.refusals !== null) {
       // A server that has not refused the query may be holding it.
       const { isInFlight, dueMs } = call.batch;
-      if (isInFlight && this.#clock.monotonicMs() < dueMs) return this.#limit(call, dueMs);
+      if (isInFlight && this.#clock.monotonicMs() < dueMs) return this.#setRefusalDeadline(call, dueMs);
       return call.settle([...call.refusals.values()].at(-1));
     }
-    const { reason, server, detail } = this.#link.obstacle;
+    const { reason, server, detail } = this.#link.waitReason;
     const isUnreachable = reason === "unreachable" && this.#link.current?.address !== server;
-    // The session is opened before any call is sent, so a server may have refused that alone.
+    // The session is opened before any call is sent, so a server may have refused only that request.
     const known = isUnreachable ? detail : reason === "unavailable" ? `${server} says: ${detail}` : "";
-    const obstacle = this.#options.obstacle?.() || call.obstacle || known;
+    const cause = this.#options.unavailableReason?.() || call.lastRefusal || known;
     const within = `no answer within ${Math.round(call.timeoutMs)} ms`;
-    call.fail("timeout", obstacle === "" ? within : `${within}; ${obstacle}`);
+    call.fail("timeout", cause === "" ? within : `${within}; ${cause}`);
   }
 
-  /** Returns all batches. Without generators, since a thousand clients do this ten times a second. */
+  /** Returns all batches. Avoids generators, because a thousand clients may each do this ten times a second. */
   #batches(): Batch[] {
     const batches: Batch[] = [];
     for (const list of [...this.#queue.lists, ...this.#link.links.map(({ inFlight }) => inFlight)]) {
-      for (let batch = list.oldest; batch !== null; batch = batch.later) batches.push(batch);
+      for (let batch = list.oldest; batch !== null; batch = batch.next) batches.push(batch);
     }
     return batches;
   }
@@ -524,28 +538,28 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   /** Returns all calls without an outcome. */
   #calls(): Call[] {
     const calls: Call[] = [];
-    for (const batch of this.#batches()) for (const call of batch.calls) if (!call.isOver) calls.push(call);
+    for (const batch of this.#batches()) for (const call of batch.calls) if (!call.isSettled) calls.push(call);
     return calls;
   }
 
-  /** Ends calls whose time is up, and leaves servers that are silent. */
-  #sweep(): void {
+  /** Fails calls that have timed out, and disconnects from unresponsive servers. */
+  #scan(): void {
     const nowMs = this.#clock.monotonicMs();
     let nextMs = Infinity;
     let oldestMs = Infinity;
     for (const call of this.#calls()) {
       if (call.deadlineMs <= nowMs) this.#timeOut(call);
-      // While a server may let a query wait, nothing is amiss.
+      // A long-poll query is not late until its wait time has passed.
       const dueMs = call.batch.isInFlight ? Math.max(nowMs, call.batch.dueMs) : nowMs;
       nextMs = Math.min(nextMs, call.deadlineMs, dueMs + timeoutScanMs);
-      if (dueMs === nowMs) oldestMs = Math.min(oldestMs, call.madeAtMs);
+      if (dueMs === nowMs) oldestMs = Math.min(oldestMs, call.startedMs);
     }
     this.#link.checkSilence(nowMs);
     if (oldestMs < nowMs) this.#link.notify(nowMs, oldestMs, Math.max(oldestMs, this.#lastProgressMs));
     this.#scheduleSending();
     if (this.#pausedUntilMs > nowMs && this.#pausedUntilMs < nextMs) nextMs = this.#pausedUntilMs;
-    if (this.#pendingCalls === 0) this.#sweeps.stop();
-    else if (oldestMs === Infinity) this.#sweeps.restUntil(nextMs);
-    else this.#sweeps.repeat(nowMs, nextMs);
+    if (this.#pendingCalls === 0) this.#scanner.stop();
+    else if (oldestMs === Infinity) this.#scanner.pauseUntil(nextMs);
+    else this.#scanner.repeat(nowMs, nextMs);
   }
 }

@@ -5,19 +5,15 @@
  */
 import type { Batch } from "./calls.ts";
 
-/**
- * A client's view of its session: which batches have serial numbers, and from which one on the cluster must keep
- * results.
- */
+/** Tracks which batches have serial numbers, and the lowest serial number whose result the cluster must keep. */
 export class ClientSession {
-  /** Its id. */
   readonly id: number;
   #nextSerial = 1;
-  /** Batches by serial number. Those before #first have ended; later ones may have, too. */
+  /** In serial number order. All batches before #first are complete; later ones may be, too. */
   #batches: Batch[] = [];
   #first = 0;
 
-  /** Made when the cluster has opened the session. */
+  /** `id` is the id that the cluster assigned. */
   constructor(id: number) {
     this.id = id;
   }
@@ -27,25 +23,25 @@ export class ClientSession {
     return this.#batches[this.#first]?.firstSerial ?? this.#nextSerial;
   }
 
-  /** Whether `count` more commands may be outstanding, when `most` are allowed. */
-  hasRoomFor(count: number, most: number): boolean {
-    return this.#nextSerial + count - this.lowestSerial <= most;
+  /** Whether `count` more commands can be sent without exceeding `limit` outstanding commands. */
+  hasCapacityFor(count: number, limit: number): boolean {
+    return this.#nextSerial + count - this.lowestSerial <= limit;
   }
 
-  /** Gives a batch its serial numbers. */
-  enlist(batch: Batch): void {
+  /** Assigns the next serial numbers to a batch. */
+  assignSerials(batch: Batch): void {
     batch.session = this.id;
     batch.firstSerial = this.#nextSerial;
     this.#nextSerial += batch.calls.length;
     this.#batches.push(batch);
   }
 
-  /** Ends a batch. `rest` replaces it if only a part of it was answered. */
-  end(batch: Batch, rest: readonly Batch[] = []): void {
-    batch.hasEnded = true;
+  /** Marks a batch as complete. If it was only partly answered, `rest` replaces it. */
+  complete(batch: Batch, rest: readonly Batch[] = []): void {
+    batch.isComplete = true;
     if (rest.length > 0) this.#batches.splice(this.#batches.indexOf(batch), 1, ...rest);
-    while (this.#batches[this.#first]?.hasEnded === true) this.#first++;
-    // Batches that have ended hold their commands. Kept for long, they cost the garbage collector a fifth of all time.
+    while (this.#batches[this.#first]?.isComplete === true) this.#first++;
+    // Completed batches still reference their commands. Retaining them makes garbage collection take 20% of the time.
     if (2 * this.#first < this.#batches.length) return;
     this.#batches = this.#batches.slice(this.#first);
     this.#first = 0;

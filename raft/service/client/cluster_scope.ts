@@ -2,24 +2,25 @@
  * Ties identifiers to the cluster that issued them.
  *
  * A client can outlive its cluster: an operator rebuilds it at the same addresses, or restores a backup a second time.
- * Sessions, fencing tokens, leases and watch positions of the former cluster mean nothing there, or mean something else. They
- * stay valid only in a cluster that continues theirs (`members/continued.ts`), which has skipped every number that was lost.
+ * Sessions, fencing tokens, leases and watch positions of the former cluster are meaningless in the new one, or refer
+ * to something else. They stay valid only in a successor cluster (`members/continued.ts`), which has skipped every
+ * sequence number that was lost.
  *
  * @module
  */
 import type { ClusterOrigin } from "../../encoding/origin_codec.ts";
 
-/** A server's cluster, as in its reply to the hello. */
+/** A server's cluster, as reported in the handshake. */
 export interface ServerCluster {
   /** Empty while the server is in no cluster. */
   readonly clusterId: string;
-  /** The clusters that it continues. */
+  /** The cluster's predecessors. */
   readonly origin?: ClusterOrigin | undefined;
 }
 
 /**
  * The cluster in which a series of calls is valid, such as acquiring, renewing and releasing a lock. The first answer
- * determines the cluster. A later call with this scope is not sent to an unrelated one, and fails instead.
+ * determines the cluster. A later call with this scope fails instead of being sent to an unrelated cluster.
  *
  * @internal
  */
@@ -33,7 +34,7 @@ export class ClusterScope {
     return this.#isReplaced;
   }
 
-  /** Whether identifiers of this scope are valid at a server. If they are not, the scope counts as replaced. */
+  /** Whether identifiers of this scope are valid at a server. If not, marks the scope as replaced. */
   admits({ clusterId, origin }: ServerCluster): boolean {
     const own = this.#clusterId;
     const isValid = own === "" || own === clusterId || origin?.formerIds.includes(own) === true;
@@ -41,11 +42,11 @@ export class ClusterScope {
     return isValid;
   }
 
-  /** Moves the scope to the cluster of a server that it admits. */
+  /** Moves the scope to a server's cluster. The server must have passed {@link admits}. */
   enter({ clusterId }: ServerCluster): void {
     if (clusterId !== "") this.#clusterId = clusterId;
   }
 }
 
-/** The reason for calls that fail because their cluster is gone. */
+/** The error message of calls that fail because their cluster no longer exists. */
 export const replacedMessage = "the cluster was replaced by another one at the same addresses";

@@ -1,12 +1,13 @@
 /**
- * Keeps a new client away from a foreign node: one that answers at one of the given addresses but belongs to another cluster,
- * for example because it was started on the wrong volume. Such a node may be a cluster of one, and serve every call.
+ * Keeps a new client away from a foreign node: a node that answers at one of the given addresses but belongs to another
+ * cluster, for example because it was started on the wrong volume. Such a node may form a single-node cluster and serve
+ * every call.
  *
  * @module
  */
 import type { ServerCluster } from "./cluster_scope.ts";
 
-/** Returns the cluster of the server at an address. Rejects if the server does not answer soon. */
+/** Returns the cluster of the server at an address. Rejects if the server times out. */
 export type Identify = (address: string, signal: AbortSignal) => Promise<ServerCluster>;
 
 /** Another cluster among the given addresses. */
@@ -14,13 +15,13 @@ export interface RivalCluster {
   readonly clusterId: string;
   /** The given addresses at which it answers. */
   readonly addresses: readonly string[];
-  /** Whether those are more than the addresses of the cluster that the client has found first. */
+  /** Whether it has more addresses than the cluster that the client found first. */
   readonly isLarger: boolean;
 }
 
 /**
- * Asks the servers at `others` for their cluster, until `own`, which answers at one further address, has a majority. Returns the
- * largest unrelated cluster if it has at least as many addresses as `own`; null otherwise.
+ * Asks the servers at `others` for their cluster, until `own` has a majority; `own` is known to answer at one more
+ * address. Returns the largest unrelated cluster if it has at least as many addresses as `own`, otherwise null.
  */
 export async function findRival(
   own: ServerCluster,

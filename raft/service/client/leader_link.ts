@@ -1,16 +1,16 @@
 /**
  * A client's connection to the leader: decides which server to connect to, and when.
  *
- * The client does not know which server leads. The link tries the server that was last named as the leader, or else all
- * servers in turn. After a full round without success it pauses, longer each time, so as not to flood a cluster in
- * trouble. A connection to a server that is not the leader is set aside, not closed, because calls sent on it may still
- * be answered.
+ * The client does not know which server is the leader. The link tries the last leader hint, or else all servers in
+ * turn. After a full round without success it backs off exponentially, to avoid flooding a struggling cluster. A
+ * connection to a server that is not the leader is drained, not closed, because requests sent on it may still be
+ * answered.
  *
- * The connections of a leader whose machine has stopped stay open without an answer. So when a server is silent, the
- * link asks another one who leads.
+ * When the leader's host crashes, its connections stay open without any reply. So when a server is silent, the link
+ * asks another server who the leader is.
  *
- * Each server names the members when the client connects, and now and then while it answers, because connections are
- * long-lived.
+ * Each server reports the members in the handshake. Connections are long-lived, so the link also refreshes that list
+ * periodically.
  *
  * @module
  */
@@ -36,18 +36,19 @@ import { AdaptiveTimeout, ServerList } from "./server_choice.ts";
 import { askStatus, readStatus } from "../status.ts";
 import { RpcClient } from "../../wire/rpc_client.ts";
 
-/** The shortest and the longest pause after a round, in milliseconds. */
+/** The minimum and maximum backoff after a round, in milliseconds. */
 const minPauseMs = 10;
 const maxPauseMs = 500;
 
-/** A request may stay unanswered this many times as long as a server may be silent. */
+/** A request may stay unanswered for this multiple of the silence timeout, if the server is otherwise responsive. */
 const silencesPerAnswer = 5;
 
-/** How often to ask a server that answers for the members, in milliseconds. */
+/** How often to refresh the member list from a responsive server, in milliseconds. */
 const refreshMs = 5_000;
 
 /**
- * How long another server may take to connect, and again to name the leader, in milliseconds. It waits for an election.
+ * The timeout for connecting to another server, and again for its leader report, in milliseconds. Long enough for an
+ * election.
  */
 const askTimeoutMs = 600;
 
@@ -62,55 +63,55 @@ export interface Link {
   /** Calls in those requests, and their bytes. */
   inFlightCalls: number;
   inFlightBytes: number;
-  /** Whether this server has answered what only a server in touch with a leader can answer. */
+  /** Whether this server has sent a reply that requires contact with a leader. */
   isConfirmed: boolean;
   /** When it last gave an answer other than a refusal, in monotonic milliseconds. */
   lastProgressMs: number;
-  /** When a part of a reply was last found to have arrived, and how many bytes had come by then. */
+  /** When part of a reply was last seen arriving, and the total bytes received by then. */
   lastBytesMs: number;
   receivedBytes: number;
 }
 
-/** What a link asks of its client. */
+/** The link's callbacks into its client. */
 interface LinkOwner {
-  /** Whether a connection is needed; otherwise none is made. */
+  /** Whether a connection is needed. If not, the link does not dial. */
   readonly isWanted: () => boolean;
   /** Called when a connection is ready. */
   readonly onOpen: (link: Link) => void;
 }
 
-/** A client's connection to the leader, made and replaced as needed. */
+/** A client's connection to the leader, opened and replaced as needed. */
 export class LeaderLink {
   readonly #settings: ClientSettings;
   readonly #network: Network;
   readonly #owner: LinkOwner;
   readonly #servers: ServerList;
-  /** Connections that were set aside and still have unanswered calls. */
-  readonly #aside = new Set<Link>();
+  /** Former connections that still have unanswered requests. */
+  readonly #draining = new Set<Link>();
   #current: Link | null = null;
   /** Aborted by {@link close}. */
   readonly #closing = new AbortController();
   #dialling: Promise<void> | null = null;
-  /** The question to another server who leads. */
+  /** The pending request that asks another server for the leader. */
   #asking: Promise<void> | null = null;
   /** How long the client waits for a silent server. */
   readonly #timeout: AdaptiveTimeout;
   #pause: Timer | null = null;
   readonly #pauses: Backoff;
-  /** The server to try next, if one was named. */
+  /** The leader hint: the server to try next, if any. */
   #hint: string | null = null;
   /** Servers tried since the last progress. */
   #tries = 0;
-  /** When the members were last asked for, in monotonic milliseconds. */
+  /** When the member list was last requested, in monotonic milliseconds. */
   #refreshedMs = 0;
-  #obstacle: Pick<ClientWaiting, "reason" | "server" | "detail">;
+  #waitReason: Pick<ClientWaiting, "reason" | "server" | "detail">;
   /**
-   * A reason that says more than the failures of later attempts: a server waits to join a cluster, or the leader cannot be
-   * reached, as through a single forwarded port.
+   * A reason that is more informative than the failures of later attempts: a server is waiting to join a cluster, or
+   * the leader is unreachable, for example because only one port is forwarded.
    */
   #lastingReason: Pick<ClientWaiting, "reason" | "server" | "detail"> | null = null;
   /** When `onWaiting` was last called, in monotonic milliseconds. */
-  #noticedMs = 0;
+  #notifiedMs = 0;
 
   /** `addresses` are the servers; at least one. */
   constructor(addresses: readonly string[], settings: ClientSettings, owner: LinkOwner) {
@@ -118,10 +119,10 @@ export class LeaderLink {
     this.#settings = settings;
     this.#network = networkWith(settings.tls, settings.network);
     this.#owner = owner;
-    this.#obstacle = { reason: "connecting", server: addresses[0] ?? "", detail: "" };
+    this.#waitReason = { reason: "connecting", server: addresses[0] ?? "", detail: "" };
     this.#timeout = new AdaptiveTimeout(attemptTimeoutMs);
     this.#pauses = new Backoff(minPauseMs, maxPauseMs, random);
-    // Clients should not all begin with the same server.
+    // Clients should not all start with the same server.
     this.#servers = new ServerList(addresses, Math.floor(random.next() * addresses.length));
   }
 
@@ -130,19 +131,19 @@ export class LeaderLink {
     return this.#current;
   }
 
-  /** Why calls wait, as far as it is known. That the leader cannot be reached tells more than that another server does not lead. */
-  get obstacle(): Pick<ClientWaiting, "reason" | "server" | "detail"> {
-    const isAboutOthers = ["noLeader", "connecting", "unreachable"].includes(this.#obstacle.reason);
-    return isAboutOthers ? this.#lastingReason ?? this.#obstacle : this.#obstacle;
+  /** Why calls are waiting, as far as known. "The leader is unreachable" takes precedence over "this server is not the leader". */
+  get waitReason(): Pick<ClientWaiting, "reason" | "server" | "detail"> {
+    const isAboutOthers = ["noLeader", "connecting", "unreachable"].includes(this.#waitReason.reason);
+    return isAboutOthers ? this.#lastingReason ?? this.#waitReason : this.#waitReason;
   }
 
   /** All connections that may have unanswered calls, including the current one. */
   get links(): readonly Link[] {
     const current = this.#current === null ? [] : [this.#current];
-    return this.#aside.size === 0 ? current : [...current, ...this.#aside];
+    return this.#draining.size === 0 ? current : [...current, ...this.#draining];
   }
 
-  /** Connects, unless there is a connection or one is being made. */
+  /** Connects, unless a connection is open or being opened. */
   want(): void {
     if (this.#isClosed || this.#current !== null || this.#dialling !== null || this.#pause !== null) return;
     const hint = this.#hint;
@@ -151,14 +152,14 @@ export class LeaderLink {
   }
 
   /**
-   * Called at `nowMs`, when a server has answered what only a server in touch with a leader can answer. `tookMs` is the
-   * time since the request, or 0 if the server was not to answer at once.
+   * Records a reply that requires contact with a leader. `tookMs` is the latency of the request, or 0 if the server was
+   * not expected to answer immediately.
    */
   confirm(link: Link, nowMs: number, tookMs: number): void {
     const { server } = link.client;
-    // The members may have been asked for again since the client connected.
-    const isNews = !link.isConfirmed && nowMs - link.lastProgressMs < refreshMs;
-    if (isNews && server !== undefined) this.#servers.setMembers(server.clusterId, server.addresses);
+    // The member list from the handshake is outdated if it may have been refreshed since.
+    const isFresh = !link.isConfirmed && nowMs - link.lastProgressMs < refreshMs;
+    if (isFresh && server !== undefined) this.#servers.setMembers(server.clusterId, server.addresses);
     if (!link.isConfirmed && server !== undefined) this.#servers.settle(server.clusterId);
     link.isConfirmed = true;
     link.lastProgressMs = nowMs;
@@ -170,15 +171,15 @@ export class LeaderLink {
     this.#servers.found();
   }
 
-  /** Called at `nowMs`, when a server has answered anything. */
+  /** Records any reply, and refreshes the member list when that is due. */
   answered(link: Link, nowMs: number): void {
     const { address, client } = link;
-    // What comes after this reply is a part of the next one.
+    // Any further bytes belong to the next reply.
     link.receivedBytes = client.receivedBytes ?? 0;
     if (nowMs - this.#refreshedMs < refreshMs || client.server === undefined) return;
     this.#refreshedMs = nowMs;
     client.call(statusRequest, (outcome) => {
-      // A waiting server may know outdated members.
+      // A server that is waiting to join may have an outdated member list.
       if (outcome.kind !== "reply" || outcome.body.kind !== "done" || outcome.body.done.state !== "running") return;
       const { clusterId, peers } = outcome.body.done;
       this.#servers.setMembers(clusterId, [address, ...peers.map((peer) => peer.address)]);
@@ -186,27 +187,27 @@ export class LeaderLink {
   }
 
   /**
-   * Leaves a server that does not lead or cannot serve; tries `hint` next, if given. Has no effect the second time,
-   * because the server gives the same answer to every outstanding call.
+   * Leaves a server that is not the leader or cannot serve, and tries `hint` next, if given. Idempotent, because the
+   * server sends the same refusal for every outstanding request.
    */
   leave(link: Link, hint: string | null): void {
     if (link !== this.#current) return;
     this.#current = null;
-    if (link.inFlight.oldest !== null) this.#aside.add(link);
+    if (link.inFlight.oldest !== null) this.#draining.add(link);
     else link.client.close("another server leads");
     if (hint !== null && hint !== link.address) this.#hint = hint;
     this.#tryNext();
   }
 
-  /** Called when a request was answered or lost. Closes a connection that was set aside once it has none left. */
+  /** Called when a request was answered or lost. Closes a draining connection after its last request. */
   settled(link: Link): void {
-    if (link.inFlight.oldest !== null || !this.#aside.delete(link)) return;
+    if (link.inFlight.oldest !== null || !this.#draining.delete(link)) return;
     link.client.close("another server leads");
   }
 
   /**
-   * Called at `nowMs`, when a server has been silent for `silentMs`. If another one leads, leaves the server and
-   * connects to the leader.
+   * Checks on a server that has been silent for `silentMs`. If another server is the leader, connects to that one
+   * instead.
    */
   #suspect(link: Link, silentMs: number, nowMs: number): void {
     const { server } = link.client;
@@ -223,36 +224,36 @@ export class LeaderLink {
       const { receivedBytes = 0 } = link.client;
       if (receivedBytes > link.receivedBytes) Object.assign(link, { receivedBytes, lastBytesMs: nowMs });
       const silentMs = Math.min(lateMs, nowMs - Math.max(link.lastProgressMs, link.lastBytesMs));
-      // Any server answers a query that waits, so it does not matter who leads.
+      // Any server can answer a long-poll query, so a leader change does not matter.
       if (oldest.kind !== "wait") this.#suspect(link, silentMs, nowMs);
-      const limitMs = this.#timeout.hangUpMs(nowMs, link.inFlightBytes);
+      const limitMs = this.#timeout.disconnectMs(nowMs, link.inFlightBytes);
       if (silentMs < limitMs && lateMs < silencesPerAnswer * limitMs) continue;
-      this.hindered("noReply", link.address, `no answer for ${Math.round(lateMs)} ms`);
-      this.#timeout.hungUp();
+      this.setWaitReason("noReply", link.address, `no answer for ${Math.round(lateMs)} ms`);
+      this.#timeout.recordDisconnect();
       link.client.close(`no answer for ${Math.round(limitMs)} ms`);
     }
   }
 
-  /** Notes why calls wait. */
-  hindered(reason: WaitingReason, server: string, detail: string): void {
-    this.#obstacle = { reason, server, detail };
+  /** Records why calls are waiting. */
+  setWaitReason(reason: WaitingReason, server: string, detail: string): void {
+    this.#waitReason = { reason, server, detail };
   }
 
   /**
-   * Tells the program about once a second why calls wait. `waitingSinceMs` is when the oldest one was made, `sinceMs` when
-   * there was last an answer, if that is later.
+   * Reports to the application, about once a second, why calls are waiting. `waitingSinceMs` is when the oldest call
+   * started. `sinceMs` is the later of that time and the last answer.
    */
   notify(nowMs: number, waitingSinceMs: number, sinceMs: number): void {
-    if (nowMs - Math.max(sinceMs, this.#noticedMs) < noticeMs) return;
-    this.#noticedMs = nowMs;
+    if (nowMs - Math.max(sinceMs, this.#notifiedMs) < noticeMs) return;
+    this.#notifiedMs = nowMs;
     const asked = this.#current?.inFlight.oldest ?? null;
     if (this.#current !== null && asked !== null && nowMs - asked.dueMs >= noticeMs / 2) {
-      this.hindered("noReply", this.#current.address, "");
+      this.setWaitReason("noReply", this.#current.address, "");
     }
-    notifyWaiting(this.#settings, { ...this.obstacle, attempts: this.#tries, sinceMs: nowMs - waitingSinceMs });
+    notifyWaiting(this.#settings, { ...this.waitReason, attempts: this.#tries, sinceMs: nowMs - waitingSinceMs });
   }
 
-  /** Closes everything. */
+  /** Closes all connections and stops dialling. */
   async close(): Promise<void> {
     this.#closing.abort(new Error("the client was closed"));
     this.#pause?.cancel();
@@ -278,23 +279,23 @@ export class LeaderLink {
       isConfirmed: true,
     })
       .catch(() => null);
-    // If it has answered meanwhile, what was sent since must not be lost.
+    // If the server has answered in the meantime, keep the connection: newer requests may be in flight on it.
     if (link !== this.#current || link.lastProgressMs !== lastProgressMs) return;
-    if (status === null || status.leader === silent || isElsewhere(status, link)) {
-      return this.#timeout.stillLed(silentMs, this.#settings.clock.monotonicMs());
+    if (status === null || status.leader === silent || isOtherCluster(status, link)) {
+      return this.#timeout.recordFalseAlarm(silentMs, this.#settings.clock.monotonicMs());
     }
     const leader = [{ id: status.id, address }, ...status.peers].find(({ id }) => id === status.leader);
     if (leader === undefined) return;
-    // Without sessions, a command that is sent again may be executed twice.
+    // Without sessions, a retried command may be executed twice, so let the connection drain.
     if (!this.#settings.sessions) return this.leave(link, leader.address);
     this.#hint = leader.address;
     link.client.close(`${leader.id} leads`);
   }
 
-  async #dial(address: string, isNamed: boolean): Promise<void> {
+  async #dial(address: string, isHint: boolean): Promise<void> {
     const { clock, clusterName, token, connect, attemptTimeoutMs } = this.#settings;
-    // After a failure, its reason tells more than the next attempt.
-    if (this.#tries === 0) this.hindered("connecting", address, "");
+    // The reason for the last failure is more informative than "connecting".
+    if (this.#tries === 0) this.setWaitReason("connecting", address, "");
     let link: Link | null = null;
     const startedMs = clock.monotonicMs();
     try {
@@ -302,7 +303,7 @@ export class LeaderLink {
         timeoutMs: attemptTimeoutMs,
         signal: this.#closing.signal,
         onClosed: (reason) => {
-          if (link !== null) this.#ended(link, reason);
+          if (link !== null) this.#onClosed(link, reason);
         },
       };
       const client = connect === undefined
@@ -312,7 +313,7 @@ export class LeaderLink {
       const others = this.#servers.unverified(address, client.server?.addresses ?? []);
       if (others.length > 0 && connect === undefined) await this.#verify(address, client, others);
       this.#checkServer(address, client);
-      if (isNamed || this.#lastingReason?.server === address) this.#lastingReason = null;
+      if (isHint || this.#lastingReason?.server === address) this.#lastingReason = null;
       link = {
         address,
         client,
@@ -320,15 +321,16 @@ export class LeaderLink {
         inFlightCalls: 0,
         inFlightBytes: 0,
         isConfirmed: false,
-        ...{ lastProgressMs: clock.monotonicMs(), lastBytesMs: clock.monotonicMs() },
+        lastProgressMs: clock.monotonicMs(),
+        lastBytesMs: clock.monotonicMs(),
         receivedBytes: client.receivedBytes ?? 0,
       };
     } catch (error) {
       this.#servers.failed(address, clock.monotonicMs() - startedMs);
-      this.hindered("unreachable", address, messageOf(error));
-      if (isNamed) {
-        const detail = `the leader is at ${address}, which this client cannot reach: ${this.#obstacle.detail}`;
-        this.#lastingReason = this.#obstacle = { reason: "unreachable", server: address, detail };
+      this.setWaitReason("unreachable", address, messageOf(error));
+      if (isHint) {
+        const detail = `the leader is at ${address}, which this client cannot reach: ${this.#waitReason.detail}`;
+        this.#lastingReason = this.#waitReason = { reason: "unreachable", server: address, detail };
       }
     }
     this.#dialled(link);
@@ -345,8 +347,8 @@ export class LeaderLink {
   }
 
   /**
-   * Closes the connection to a server that is in no cluster yet. It could join any cluster while the connection is open, and the
-   * client would not know which one issues its session.
+   * Closes the connection to a server that is not in a cluster yet, and records why it is waiting. It could join any
+   * cluster while the connection is open, and the client would not know which cluster issued its session.
    */
   async #askWhyWaiting(address: string, client: ServerConnection): Promise<null> {
     client.close("the server is in no cluster yet");
@@ -354,12 +356,15 @@ export class LeaderLink {
     const options = { ...this.#settings, network: this.#network, signal: this.#closing.signal, timeoutMs };
     const detail = await askStatus(address, options).then(({ waiting }) => waiting, messageOf);
     this.#servers.reached(address);
-    this.hindered("unavailable", address, detail || "this server is in no cluster yet");
-    this.#lastingReason = this.#obstacle;
+    this.setWaitReason("unavailable", address, detail || "this server is in no cluster yet");
+    this.#lastingReason = this.#waitReason;
     return null;
   }
 
-  /** Throws if another cluster has more of the given servers than this server's, or as many and was chosen before. */
+  /**
+   * Throws if another cluster has more of the given addresses than this server's cluster, or as many and was chosen
+   * earlier.
+   */
   async #verify(address: string, client: ServerConnection, others: readonly string[]): Promise<void> {
     const { server } = client;
     const { clock, clusterName, chosen } = this.#settings;
@@ -376,9 +381,8 @@ export class LeaderLink {
       return asked.server;
     });
     if (rival !== null) {
-      const found = `${address} is in cluster ${server.clusterId}, but ${
-        rival.addresses.join(", ")
-      } in ${rival.clusterId}`;
+      const found = `${address} is in cluster ${server.clusterId}, but cluster ${rival.clusterId} answers at ` +
+        rival.addresses.join(", ");
       if (rival.isLarger || rival.clusterId === chosen.clusterId) {
         client.close("the server is in another cluster");
         throw new Error(`${found}; check the data directory of ${address}`);
@@ -394,7 +398,7 @@ export class LeaderLink {
     if (server !== undefined) {
       if (!this.#servers.isInCluster(address, server.clusterId, server.origin?.formerIds)) {
         client.close("the server is in another cluster");
-        throw new Error(`${address} is in another cluster, ${server.clusterId}, than the one that this client uses`);
+        throw new Error(`${address} is in another cluster (${server.clusterId}), not the one that this client uses`);
       }
       this.#servers.addMembers(server.clusterId, server.addresses);
       this.#refreshedMs = this.#settings.clock.monotonicMs();
@@ -402,16 +406,16 @@ export class LeaderLink {
     this.#servers.reached(address);
   }
 
-  #ended(link: Link, reason: string): void {
-    this.#aside.delete(link);
+  #onClosed(link: Link, reason: string): void {
+    this.#draining.delete(link);
     if (link !== this.#current) return;
     this.#current = null;
     if (this.#isClosed) return;
-    this.hindered("unreachable", link.address, reason);
+    this.setWaitReason("unreachable", link.address, reason);
     this.#tryNext();
   }
 
-  /** Tries the next server: at once within a round, after a pause at the end of one. */
+  /** Tries the next server: immediately within a round, and after a backoff at the end of a round. */
   #tryNext(): void {
     if (this.#isClosed) return;
     this.#tries++;
@@ -428,7 +432,7 @@ export class LeaderLink {
   }
 }
 
-/** Whether a status is of a server in another cluster than a connection's. */
-function isElsewhere({ clusterId }: { readonly clusterId: string }, { client: { server } }: Link): boolean {
+/** Whether a status comes from a different cluster than that of a connection. */
+function isOtherCluster({ clusterId }: { readonly clusterId: string }, { client: { server } }: Link): boolean {
   return clusterId !== "" && clusterId !== server?.clusterId;
 }

@@ -14,14 +14,14 @@ import type { CallError } from "./call_error.ts";
 import type { ClusterScope } from "./cluster_scope.ts";
 import type { RpcClient } from "../../wire/rpc_client.ts";
 
-/** Maximum size of one call, in bytes. A request and a log entry may have 1.5 MiB. */
+/** Maximum size of one call, in bytes. A request and a log entry may be up to 1.5 MiB. */
 export const maxCallBytes: number = 1.25 * 1024 * 1024;
 
-/** How much a client sends at a time. */
+/** Limits on batch size and on data in flight. */
 export const clientLimits: Readonly<
   Record<"callsPerBatch" | "bytesPerBatch" | "maxInFlightCalls" | "maxInFlightBytes", number>
 > = defineThresholds("client", {
-  /** A batch ends after this many calls or bytes, so that a request stays far below the frame limit. */
+  /** A batch is closed after this many calls or bytes, so that a request stays far below the frame limit. */
   callsPerBatch: { normal: 256, tiny: 2 },
   bytesPerBatch: { normal: 64 * 1024, tiny: 64 },
   /** Maximum calls and bytes in flight on a connection; only a single larger batch may exceed them. Further calls wait. */
@@ -33,16 +33,17 @@ export const clientLimits: Readonly<
 export interface ServiceCallOptions {
   /** How long to wait for an answer, in milliseconds; default: the client's own limit. */
   readonly timeoutMs?: number;
-  /** Ends the call when aborted. */
+  /** Aborts the call. */
   readonly signal?: AbortSignal | undefined;
   /**
-   * When the call's time began, in monotonic milliseconds, if the call is part of a longer one; default: now.
+   * When the timeout started, in monotonic milliseconds, if the call is one step of a longer operation; default: now.
    *
    * @internal
    */
   readonly sinceMs?: number;
   /**
-   * Ties the call to the cluster that has answered earlier calls with this scope. In another one it fails as "expired".
+   * Ties the call to the cluster that answered earlier calls with this scope. In any other cluster it fails as
+   * "expired".
    *
    * @internal
    */
@@ -55,7 +56,7 @@ export interface ServiceReadOptions extends ServiceCallOptions {
   readonly consistency?: Consistency;
 }
 
-/** Options of a query that waits. */
+/** Options of a long-poll query. */
 export interface ServiceWaitOptions extends Pick<ServiceCallOptions, "signal" | "scope"> {
   /** How long a node may hold the query, in milliseconds: 0 to 30,000. */
   readonly waitMs: number;
@@ -63,16 +64,16 @@ export interface ServiceWaitOptions extends Pick<ServiceCallOptions, "signal" | 
 
 /** A connection to a server, as a client uses it. */
 export interface ServerConnection extends Pick<RpcClient, "isOpen" | "call" | "close"> {
-  /** The server's member id and cluster; left out where it does not matter. */
+  /** The server's member id and cluster; omitted where they do not matter. */
   readonly server?: Pick<RpcClient["server"], "nodeId" | "clusterId" | "addresses" | "origin">;
-  /** Bytes received so far; left out where answers are always short. */
+  /** Bytes received so far; omitted where answers are always short. */
   readonly receivedBytes?: number;
 }
 
 interface ConnectOptions {
   /** For connection and handshake together, in milliseconds. */
   readonly timeoutMs: number;
-  /** Ends the attempt when aborted. */
+  /** Aborts the attempt. */
   readonly signal: AbortSignal;
   /** Called once when the connection has closed, after the outcomes of all calls. */
   readonly onClosed: (reason: string) => void;
@@ -87,7 +88,7 @@ export type WaitingReason =
   | "connecting"
   /** The server cannot be reached, or refuses the connection. */
   | "unreachable"
-  /** The server is not the leader, or knows none. */
+  /** The server is not the leader, or knows of no leader. */
   | "noLeader"
   /** The server has not answered yet. */
   | "noReply"
@@ -98,12 +99,12 @@ export type WaitingReason =
   /** The server cannot serve the call at the moment, for example because it is stopping. */
   | "unavailable";
 
-/** After this long without an answer, and at this interval from then on, the program is told why. In milliseconds. */
+/** The delay before the first `onWaiting` notification, and the interval between later ones, in milliseconds. */
 export const noticeMs = 1000;
 
-/** What a client waits for, after about a second without an answer. */
+/** Describes why a client is waiting, after about a second without an answer. */
 export interface ClientWaiting {
-  /** Why the calls wait. */
+  /** Why the calls are waiting. */
   readonly reason: WaitingReason;
   /** The server concerned, `HOST:PORT`. */
   readonly server: string;
@@ -115,7 +116,7 @@ export interface ClientWaiting {
   readonly sinceMs: number;
 }
 
-/** Tells the program why its calls wait, if it wants to know. A listener that throws ends nothing. */
+/** Calls `onWaiting`, if set. An exception in the listener does not affect the client. */
 export function notifyWaiting({ onWaiting }: Pick<ServiceClientOptions, "onWaiting">, state: ClientWaiting): void {
   const { reason, server, detail } = state;
   callListener("onWaiting", () => onWaiting?.(state), () => `A call waits for ${server}: ${reason} ${detail}`.trim());
@@ -128,21 +129,21 @@ export interface ServiceClientOptions {
   /** The certificate files of a cluster that uses TLS. */
   readonly tls?: TlsOptions | undefined;
   /**
-   * The token that gives the client its rights, as returned by `TokensClient.add`. It is presented to each server, over
-   * TLS or on this machine only.
+   * The client's access token, as returned by `TokensClient.add`. It is sent to each server, but only over TLS or
+   * loopback.
    */
   readonly token?: string | undefined;
-  /** The cluster's name; any if left out. */
+  /** The cluster's name; any name is accepted if omitted. */
   readonly clusterName?: string;
-  /** How long a call may take by default, in milliseconds; 10,000 if left out, may be Infinity. */
+  /** The default timeout of a call, in milliseconds; 10,000 if omitted, may be Infinity. */
   readonly timeoutMs?: number;
   /** After this long without an answer the client tries another server, in milliseconds; default 2,000. */
   readonly attemptTimeoutMs?: number;
   /** Whether commands use a session, so that each is executed exactly once; default true. */
   readonly sessions?: boolean;
-  /** Measures time; default: the machine's clock. */
+  /** The clock; default: the system clock. */
   readonly clock?: Clock;
-  /** Randomness for pauses; default: the machine's. */
+  /** Randomness for backoff; default: the system's. */
   readonly random?: Random;
   /**
    * Whether the commands are those of `raft/service/tokens.ts` instead of the machine's; default false. Needs `sessions: false`.
@@ -151,12 +152,12 @@ export interface ServiceClientOptions {
    */
   readonly isAboutTokens?: boolean;
   /**
-   * Returns what the client's own node lacks to answer, for the errors of calls whose time is up; "" if nothing.
+   * Returns why the client's own node cannot answer, for timeout errors; "" if there is no known reason.
    *
    * @internal
    */
-  readonly obstacle?: () => string;
-  /** Called about once a second while calls wait without any answer, with what they wait for. Must not throw. */
+  readonly unavailableReason?: () => string;
+  /** Called about once a second while calls get no answer, with the reason. Must not throw. */
   readonly onWaiting?: ((state: ClientWaiting) => void) | undefined;
   /** Turns a failure into the error that the caller gets; `item` is the command or query. */
   readonly explain?: (error: CallError, item: unknown) => Error;
@@ -175,7 +176,9 @@ export type ClientSettings =
     Pick<ServiceClientOptions, "clusterName" | "timeoutMs" | "attemptTimeoutMs" | "sessions" | "clock" | "random">
   >
   & {
-    /** The cluster that was chosen among those at the given addresses; empty for none. All connections of a client share it. */
+    /**
+     * The cluster chosen among those at the given addresses; empty if none yet. Shared by all connections of a client.
+     */
     readonly chosen: { clusterId: string };
   };
 
@@ -184,7 +187,7 @@ export function settingsOf(options: ServiceClientOptions): ClientSettings {
   const { clusterName = "", timeoutMs = 10_000, attemptTimeoutMs = 2_000 } = options;
   const { sessions = true, clock = realClock, random = realRandom } = options;
   const problem = timeoutProblem(timeoutMs) ?? timeoutProblem(attemptTimeoutMs);
-  if (problem !== null) throw new RangeError(`Cannot make a client: ${problem}`);
+  if (problem !== null) throw new RangeError(`Cannot create a client: ${problem}`);
   return { chosen: { clusterId: "" }, ...options, clusterName, timeoutMs, attemptTimeoutMs, sessions, clock, random };
 }
 

@@ -1,40 +1,39 @@
 /**
- * Which server a client tries, and how long it waits for one that is silent.
+ * Chooses which server a client tries, and how long it waits for a silent server.
  *
  * @module
  */
 import { slowestBytesPerMs } from "../../node/timing.ts";
 
 /**
- * Every how many rounds all servers are tried. With the pauses between rounds this is about a second after a leader is
- * lost.
+ * Every nth round tries all servers. With the backoff between rounds, that is about a second after a leader is lost.
  */
-const roundsPerFullOne = 8;
+const fullRoundInterval = 8;
 
-/** An attempt that fails within this time was refused, not lost. In milliseconds. */
+/** A connection attempt that fails within this time was refused rather than dropped. In milliseconds. */
 const refusalMs = 100;
 
 /**
- * The servers that a client tries, and in which order: those given by the caller, and those that the cluster names,
- * because after some time none of the given ones may be left.
+ * The servers that a client tries, in order: those given by the caller, and the members that the cluster reports,
+ * because eventually all the given servers may have been replaced.
  *
- * The given servers come first, because the others' addresses may only work among the servers. Those are tried when no
- * given server can be reached. A server that was silent the last time is skipped, because a dead machine would delay
- * each search for a leader. Every few rounds all servers are tried, in case one has returned. A server that refuses
- * connections costs no time and may be starting, so it is always tried.
+ * The given servers come first, because the reported addresses may only be reachable from within the cluster. Those are
+ * tried when no given server is reachable. A server that was silent on the last attempt is skipped, because a dead host
+ * would delay every search for a leader. Every few rounds all servers are tried, in case one has come back. A server
+ * that refuses connections costs no time and may be starting, so it is always tried.
  */
 export class ServerList {
   readonly #given: readonly string[];
-  /** The members that the cluster has named. */
-  #named: readonly string[] = [];
+  /** The members that the cluster has reported. */
+  #reported: readonly string[] = [];
   /** The cluster's id; empty until it is known. */
   #clusterId = "";
-  /** Whether a server of that cluster has answered that was in touch with a leader. */
-  #isCertain = false;
-  /** The clusters that each known one continues, by its id. */
+  /** Whether a server of that cluster has answered while in contact with a leader. */
+  #isConfirmed = false;
+  /** The predecessors of each known cluster, by cluster id. */
   readonly #formerIds = new Map<string, readonly string[]>();
-  /** Given servers that were found in other clusters, with these. */
-  readonly #elsewhere = new Map<string, string>();
+  /** Given servers that belong to other clusters, with the ids of those clusters. */
+  readonly #foreign = new Map<string, string>();
   /** Servers that could not be reached at the last attempt. */
   readonly #unreachable = new Set<string>();
   /** Servers that were silent at the last attempt, and servers that are no longer members. */
@@ -45,10 +44,10 @@ export class ServerList {
   #rounds = 0;
   /** Calls of {@link nextOther}. */
   #otherCount = 0;
-  /** Index of the given server that the next round begins with. */
+  /** Index of the given server with which the next round starts. */
   #first: number;
 
-  /** `given` has at least one server; `first` is the index of the one to begin with. */
+  /** `given` has at least one server; `first` is the index of the one to try first. */
   constructor(given: readonly string[], first: number) {
     this.#given = given;
     this.#first = first;
@@ -60,18 +59,19 @@ export class ServerList {
   }
 
   /**
-   * Returns the other given servers if the client should compare their clusters with that of the server at `address`: no
-   * cluster has answered yet, and some given servers are not among the `members` that this one names.
+   * Returns the other given servers if the client should compare their clusters with that of the server at `address`.
+   * That is the case if no cluster is confirmed yet, and some given servers are not among the `members` that this
+   * server reports.
    */
   unverified(address: string, members: readonly string[]): readonly string[] {
-    if (this.#isCertain) return [];
+    if (this.#isConfirmed) return [];
     const others = [...new Set(this.#given)].filter((other) => other !== address);
     return others.every((other) => members.includes(other)) ? [] : others;
   }
 
   /** Returns the next server to try. */
   next(): string {
-    if (this.#untried.length === 0) this.#untried = this.#round(++this.#rounds % roundsPerFullOne === 0);
+    if (this.#untried.length === 0) this.#untried = this.#round(++this.#rounds % fullRoundInterval === 0);
     const address = this.#untried.shift() ?? "";
     const at = this.#given.indexOf(address);
     if (at >= 0) this.#first = (at + 1) % this.#given.length;
@@ -80,13 +80,13 @@ export class ServerList {
 
   /** Returns a server other than the one at `address`, each in turn; null if none is known. */
   nextOther(address: string): string | null {
-    const others = [...new Set([...this.#given, ...this.#named])].filter((other) => other !== address);
+    const others = [...new Set([...this.#given, ...this.#reported])].filter((other) => other !== address);
     return others[this.#otherCount++ % others.length] ?? null;
   }
 
-  /** Called when a leader was found; the next search starts anew. */
+  /** Called when a leader was found. Resets the search. */
   found(): void {
-    // This runs for each answer, so it should do little.
+    // This runs for every answer, so it must be cheap.
     if (this.#untried.length > 0) this.#untried = [];
     this.#rounds = 0;
   }
@@ -104,50 +104,52 @@ export class ServerList {
   }
 
   /**
-   * Whether the client may use the server at `address`. Once a cluster has answered, the client stays with it: the given addresses
-   * may lead to two, if nodes of a former cluster are still there. It follows a cluster that continues its own, never back. To a
-   * cluster that has nothing to do with its own it goes only if all given servers are in that one: they were replaced.
+   * Whether the client may use the server at `address`. Once a cluster has answered, the client sticks to it: the given
+   * addresses may lead to two clusters if nodes of a former one are still running. The client moves on to a successor
+   * of its cluster, but never back to a predecessor. It moves to an unrelated cluster only if all given servers belong
+   * to it, which means that they were replaced.
    */
   isInCluster(address: string, clusterId: string, formerIds: readonly string[] = []): boolean {
     const isGiven = this.#given.includes(address);
     const own = this.#clusterId;
     this.#formerIds.set(clusterId, formerIds);
-    if (own === clusterId) this.#elsewhere.delete(address);
+    if (own === clusterId) this.#foreign.delete(address);
     if (own === "" || own === clusterId || formerIds.includes(own)) return true;
-    // A server in no cluster serves nothing, and says why.
-    if (!this.#isCertain || clusterId === "") return isGiven;
+    // A server that is not in a cluster serves no calls, but reports why.
+    if (!this.#isConfirmed || clusterId === "") return isGiven;
     if (!isGiven || this.#formerIds.get(own)?.includes(clusterId) === true) return false;
-    this.#elsewhere.set(address, clusterId);
-    return this.#given.every((one) => this.#elsewhere.get(one) === clusterId);
+    this.#foreign.set(address, clusterId);
+    return this.#given.every((one) => this.#foreign.get(one) === clusterId);
   }
 
   /**
-   * Adds the members that a server named at connection. Forgets none, because that server may have left the cluster.
+   * Adds the members that a server reported in the handshake. Removes none, because that server may have left the
+   * cluster.
    */
   addMembers(clusterId: string, addresses: readonly string[]): void {
     if (this.#clusterId === "") this.#clusterId = clusterId;
-    if (this.#clusterId === clusterId) this.#named = [...new Set([...this.#named, ...addresses])];
+    if (this.#clusterId === clusterId) this.#reported = [...new Set([...this.#reported, ...addresses])];
   }
 
-  /** Stays with a cluster from here on, because a server of it has answered that was in touch with a leader. */
+  /** Commits to a cluster, after one of its servers has answered while in contact with a leader. */
   settle(clusterId: string): void {
     this.#clusterId = clusterId;
-    this.#isCertain = true;
+    this.#isConfirmed = true;
   }
 
-  /** Replaces the members by those that a server in touch with a leader has named. An empty list has no effect. */
+  /** Replaces the members with those reported by a server in contact with a leader. An empty list has no effect. */
   setMembers(clusterId: string, addresses: readonly string[]): void {
     if (addresses.length === 0) return;
     this.#clusterId = clusterId;
-    const former = this.#named.filter((address) => !addresses.includes(address));
+    const former = this.#reported.filter((address) => !addresses.includes(address));
     const known = [...this.#given, ...addresses];
     this.#skipped = new Set([...this.#skipped, ...former].filter((address) => known.includes(address)));
-    this.#named = addresses;
+    this.#reported = addresses;
   }
 
   #round(isFull: boolean): string[] {
     const given = [...this.#given.slice(this.#first), ...this.#given.slice(0, this.#first)];
-    const others = this.#named.filter((address) => !given.includes(address));
+    const others = this.#reported.filter((address) => !given.includes(address));
     const all = [...given, ...others];
     const isReachable = (address: string): boolean => !this.#unreachable.has(address) && !this.#skipped.has(address);
     const some = (given.some(isReachable) ? given : all).filter((address) => !this.#skipped.has(address));
@@ -155,75 +157,75 @@ export class ServerList {
   }
 }
 
-/** The shortest silence after which another server is asked who leads, in milliseconds. */
-const leastSuspicionMs = 200;
+/** The minimum silence before another server is asked for the leader, in milliseconds. */
+const minSuspicionMs = 200;
 
-/** A slow answer is forgotten after this time, in milliseconds, and half of it after half of that. */
-const memoryMs = 20_000;
+/** The weight of a slow answer decays linearly to zero over this time, in milliseconds. */
+const decayMs = 20_000;
 
-/** How often the wait doubles while connections end without an answer. */
+/** How many times the timeout doubles while connections are closed without an answer. */
 const maxDoublings = 2;
 
-/** The longest duration of late, which is forgotten little by little. */
-class Slowest {
+/** The longest recent duration, with linear decay. */
+class DecayingMaximum {
   #durationMs = 0;
   #atMs = 0;
 
-  note(durationMs: number, nowMs: number): void {
-    // Most answers are fast, and do not count.
-    if (durationMs < leastSuspicionMs / 2 || durationMs < this.at(nowMs)) return;
+  record(durationMs: number, nowMs: number): void {
+    // Most answers are fast, and are ignored.
+    if (durationMs < minSuspicionMs / 2 || durationMs < this.at(nowMs)) return;
     this.#durationMs = durationMs;
     this.#atMs = nowMs;
   }
 
   at(nowMs: number): number {
-    return this.#durationMs * Math.max(0, 1 - (nowMs - this.#atMs) / memoryMs);
+    return this.#durationMs * Math.max(0, 1 - (nowMs - this.#atMs) / decayMs);
   }
 }
 
 /**
- * How long a client waits for a silent server, which may be dead or only busy. The waits grow with the time that answers
- * have taken lately. Otherwise an overloaded cluster would get more connections and repeated requests the slower it
- * becomes, and would not recover.
+ * How long a client waits for a silent server, which may be dead or only busy. The timeouts grow with recent latency.
+ * Otherwise, the slower an overloaded cluster became, the more reconnects and retries it would get, and it would never
+ * recover.
  */
 export class AdaptiveTimeout {
   readonly #attemptTimeoutMs: number;
-  /** Durations of answers. */
-  readonly #answers = new Slowest();
-  /** Silences of a server that still led, according to another one. */
-  readonly #silences = new Slowest();
+  /** Latencies of answers. */
+  readonly #answers = new DecayingMaximum();
+  /** Silences of a server that was still the leader, according to another server. */
+  readonly #silences = new DecayingMaximum();
   /** Connections closed since the last answer. */
-  #hangUps = 0;
+  #disconnects = 0;
 
-  /** `attemptTimeoutMs` is the shortest silence after which a connection is closed, in milliseconds. */
+  /** `attemptTimeoutMs` is the minimum silence after which a connection is closed, in milliseconds. */
   constructor(attemptTimeoutMs: number) {
     this.#attemptTimeoutMs = attemptTimeoutMs;
   }
 
-  /** Returns the silence after which another server is asked who leads, in milliseconds. */
+  /** Returns the silence after which another server is asked for the leader, in milliseconds. */
   suspicionMs(nowMs: number): number {
-    return Math.max(leastSuspicionMs, 2 * this.#answers.at(nowMs), 2 * this.#silences.at(nowMs));
+    return Math.max(minSuspicionMs, 2 * this.#answers.at(nowMs), 2 * this.#silences.at(nowMs));
   }
 
-  /** Returns the silence after which the connection is closed, in milliseconds, with requests of `bytes` bytes under way. */
-  hangUpMs(nowMs: number, bytes = 0): number {
-    const leastMs = Math.max(this.#attemptTimeoutMs, 2 * this.#answers.at(nowMs));
-    return leastMs * 2 ** Math.min(this.#hangUps, maxDoublings) + bytes / slowestBytesPerMs;
+  /** Returns the silence after which the connection is closed, in milliseconds, with `bytes` of requests in flight. */
+  disconnectMs(nowMs: number, bytes = 0): number {
+    const baseMs = Math.max(this.#attemptTimeoutMs, 2 * this.#answers.at(nowMs));
+    return baseMs * 2 ** Math.min(this.#disconnects, maxDoublings) + bytes / slowestBytesPerMs;
   }
 
-  /** Notes an answer that took `tookMs`. */
+  /** Records an answer that took `tookMs`. */
   answered(tookMs: number, nowMs: number): void {
-    this.#hangUps = 0;
-    this.#answers.note(tookMs, nowMs);
+    this.#disconnects = 0;
+    this.#answers.record(tookMs, nowMs);
   }
 
-  /** Notes that a server still led after it had been silent for `silentMs`. */
-  stillLed(silentMs: number, nowMs: number): void {
-    this.#silences.note(silentMs, nowMs);
+  /** Records that a server was still the leader after being silent for `silentMs`. */
+  recordFalseAlarm(silentMs: number, nowMs: number): void {
+    this.#silences.record(silentMs, nowMs);
   }
 
-  /** Notes that a connection was closed because its server was silent. */
-  hungUp(): void {
-    this.#hangUps++;
+  /** Records that a connection was closed because its server was silent. */
+  recordDisconnect(): void {
+    this.#disconnects++;
   }
 }

@@ -5,36 +5,36 @@
  */
 import { type Clock, SharedTimer, type Timer } from "../../ports/clock.ts";
 
-/** The time between regular sweeps, in milliseconds. */
+/** The interval between periodic scans, in milliseconds. */
 export const timeoutScanMs = 100;
 
 /**
- * When a client looks at its calls. All clients of a process share the timer for regular sweeps; a client has one of its own only
- * for what is due between two of them. Times are in monotonic milliseconds.
+ * Decides when a client checks its calls. All clients of a process share the timer for periodic scans; a client sets
+ * its own timer only for a deadline that falls between two scans. Times are in monotonic milliseconds.
  */
 export class TimeoutScanner {
   readonly #clock: Clock;
-  readonly #sweep: () => void;
-  #regular: Timer | null = null;
+  readonly #scan: () => void;
+  #periodic: Timer | null = null;
   #single: Timer | null = null;
   /** When #single fires; Infinity without one. */
   #singleMs = Infinity;
   #isClosed = false;
 
-  /** Does not call `sweep` until it is asked to. */
-  constructor(clock: Clock, sweep: () => void) {
+  /** No scan is scheduled initially. */
+  constructor(clock: Clock, scan: () => void) {
     this.#clock = clock;
-    this.#sweep = sweep;
+    this.#scan = scan;
   }
 
-  /** Sweeps regularly from `nowMs` on, and at `dueMs` if the next regular sweep may be too late for that. */
+  /** Starts periodic scans, and adds a scan at `dueMs` if the next periodic one may be too late. */
   repeat(nowMs: number, dueMs: number): void {
     if (this.#isClosed) return;
-    this.#regular ??= SharedTimer.of(this.#clock, timeoutScanMs, "ref").add(this.#sweep);
+    this.#periodic ??= SharedTimer.of(this.#clock, timeoutScanMs, "ref").add(this.#scan);
     if (dueMs < nowMs + timeoutScanMs) this.at(dueMs);
   }
 
-  /** Makes sure of a sweep at `dueMs` or earlier. */
+  /** Ensures a scan at `dueMs` or earlier. */
   at(dueMs: number): void {
     if (this.#singleMs <= dueMs || this.#isClosed) return;
     this.#single?.cancel();
@@ -42,25 +42,25 @@ export class TimeoutScanner {
     this.#single = this.#clock.after(Math.max(0, dueMs - this.#clock.monotonicMs()), () => {
       this.#single = null;
       this.#singleMs = Infinity;
-      this.#sweep();
+      this.#scan();
     });
   }
 
-  /** Sweeps next at `dueMs`. */
-  restUntil(dueMs: number): void {
+  /** Stops periodic scans, and schedules a single scan at `dueMs`. */
+  pauseUntil(dueMs: number): void {
     this.stop();
     this.at(dueMs);
   }
 
-  /** Cancels all sweeps. */
+  /** Cancels all scans. */
   stop(): void {
-    this.#regular?.cancel();
+    this.#periodic?.cancel();
     this.#single?.cancel();
-    this.#regular = this.#single = null;
+    this.#periodic = this.#single = null;
     this.#singleMs = Infinity;
   }
 
-  /** Cancels all sweeps for good. */
+  /** Cancels all scans permanently. */
   close(): void {
     this.stop();
     this.#isClosed = true;

@@ -1,5 +1,5 @@
 /**
- * The operators' client for a cluster's tokens.
+ * The client with which operators manage a cluster's access tokens.
  *
  * @module
  */
@@ -19,7 +19,7 @@ const nothing: Shape<never> = {
   },
 };
 
-/** Encodes commands about tokens and their results. */
+/** Encodes token commands and their results. */
 export const tokensProtocol: Protocol<TokenCommand, TokensResult, never, never> = {
   command: tokenCommands,
   result: tokensResult,
@@ -28,11 +28,11 @@ export const tokensProtocol: Protocol<TokenCommand, TokensResult, never, never> 
 };
 
 /**
- * Lists and changes the tokens of a cluster. While a cluster has no token, every client that can connect may do
- * everything. The first token must have the right admin; from then on each call needs a token that allows it. Calls
- * reject with a {@link CallError}.
+ * Lists and changes the access tokens of a cluster. While a cluster has no tokens, every client that can connect has
+ * full access. The first token must have the `admin` right; from then on, every call needs a token that allows it.
+ * Calls reject with a {@link CallError}.
  *
- * @example A key/value store that some may only read
+ * @example A key/value store with a read-only client
  * ```ts
  * import { Clerk, KvServer, realPlatform, TokensClient } from "@balsa/balsa";
  *
@@ -59,19 +59,23 @@ export class TokensClient implements AsyncDisposable {
   constructor(addresses: readonly string[], options: Omit<ServiceClientOptions, "sessions" | "explain">) {
     this.#addresses = addresses;
     this.#tls = options.tls;
-    this.#client = new ServiceClient(addresses, tokensProtocol, { ...options, sessions: false, isAboutTokens: true });
+    this.#client = new ServiceClient(addresses, tokensProtocol, {
+      ...options,
+      sessions: false,
+      isAboutTokens: true,
+    });
   }
 
-  /** Adds a token and returns its text, which clients present. The text is stored nowhere. */
+  /** Adds a token and returns the secret string that clients present. That string is not stored anywhere. */
   async add(token: Token, options?: ServiceCallOptions): Promise<string> {
     const attempt = `Cannot add the token ${JSON.stringify(token.name)}`;
-    const made = newToken(token, this.#addresses, this.#tls);
-    if ("problem" in made) throw new CallError("notDone", "invalid", `${attempt}: ${made.problem}`);
-    await this.#execute(attempt, made.command, options);
-    return made.text;
+    const created = newToken(token, this.#addresses, this.#tls);
+    if ("problem" in created) throw new CallError("notDone", "invalid", `${attempt}: ${created.problem}`);
+    await this.#execute(attempt, created.command, options);
+    return created.text;
   }
 
-  /** Removes a token and returns the remaining ones. The token loses its rights at once, also on open connections. */
+  /** Removes a token and returns the remaining ones. The token loses its rights immediately, even on open connections. */
   async remove(name: string, options?: ServiceCallOptions): Promise<readonly Token[]> {
     return await this.#execute(`Cannot remove the token ${JSON.stringify(name)}`, { kind: "remove", name }, options);
   }
@@ -81,7 +85,7 @@ export class TokensClient implements AsyncDisposable {
     return await this.#execute("Cannot list the tokens", { kind: "list" }, options);
   }
 
-  /** Ends all calls and closes all connections. */
+  /** Fails all pending calls and closes all connections. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.#client[Symbol.asyncDispose]();
   }

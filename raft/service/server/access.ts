@@ -1,13 +1,14 @@
 /**
- * Authorizes calls. Certificates say who may connect; tokens (`raft/service/tokens.ts`) say what a caller may do.
+ * Authorizes calls. Certificates control who may connect; access tokens (`raft/service/tokens.ts`) control what a
+ * caller may do.
  *
- * A caller presents its token when it connects. Without a token, a node may do everything, and other callers may as
- * long as the cluster has no token at all. Every client may ask for the status and the members.
+ * A caller presents its token when it connects. A node without a token has full access. Other callers without a token
+ * have full access only while the cluster has no tokens. Every client may request the status and the members.
  *
  * **A node checks a call against the state in which the call runs.** A query is checked when it is answered. A command
- * is checked by the leader, once it has applied all that the log had when its term began. So an acknowledged change of
- * tokens holds for every later write, and for every later read except a stale one. A node that lags answers a stale
- * read by the tokens that it knows; the answer is no newer than those.
+ * is checked by the leader, once it has applied all entries from before its term. So an acknowledged token change
+ * applies to every later write, and to every later read except a stale one. A lagging node checks a stale read against
+ * the tokens that it has, and the answer is no newer than those tokens.
  *
  * @module
  */
@@ -19,15 +20,15 @@ import type { SessionCommand, SessionResult } from "../protocol.ts";
 import type { Waiting } from "../served_machine.ts";
 import type { Refusal } from "../replies.ts";
 import type { Served } from "./requests.ts";
-import { type ShownToken, shownToken, type TokenRights, type TokenTable } from "../tokens.ts";
+import { type PresentedToken, shownToken, type TokenRights, type TokenTable } from "../tokens.ts";
 import type { Views } from "../views.ts";
 import type { Caller } from "../../wire/rpc_server.ts";
 
 type Right = Exclude<keyof TokenRights, "prefix">;
 
-const usualRights = { queries: "read", commands: "write" } as const;
+const defaultRights = { queries: "read", commands: "write" } as const;
 
-/** What an {@link Access} works with. */
+/** Options of an {@link Access}. */
 export interface AccessOptions<Command, Result, Query, Answer> {
   /** Runs the calls that are allowed. */
   readonly served: Served<Command, Result, Query, Answer>;
@@ -42,11 +43,11 @@ export interface AccessOptions<Command, Result, Query, Answer> {
   readonly rights?: { readonly queries: Right | null; readonly commands: Right } | undefined;
 }
 
-/** What to remember of a caller while it is connected. */
+/** Cached credentials of a connected caller. */
 interface KnownCaller {
   readonly isNode: boolean;
   /** The presented token; null if there was none. */
-  readonly shown: ShownToken | null;
+  readonly presented: PresentedToken | null;
 }
 
 /** Hashing a token takes some microseconds, and a caller makes many calls. */
@@ -55,13 +56,13 @@ const knownCallers = new WeakMap<Caller, KnownCaller>();
 function knownCaller(caller: Caller): KnownCaller {
   let known = knownCallers.get(caller);
   if (known === undefined) {
-    known = { isNode: caller.isNode, shown: caller.token === "" ? null : shownToken(caller.token) };
+    known = { isNode: caller.isNode, presented: caller.token === "" ? null : shownToken(caller.token) };
     knownCallers.set(caller, known);
   }
   return known;
 }
 
-/** The node as one caller sees it: runs what the caller may do and refuses the rest. */
+/** Serves one caller: runs the calls that the caller is authorized for, and refuses the rest. */
 export class Access<Command, Result, Query, Answer> implements Served<Command, Result, Query, Answer> {
   readonly machine: Served<Command, Result, Query, Answer>["machine"];
   readonly node: Served<Command, Result, Query, Answer>["node"];
@@ -71,7 +72,6 @@ export class Access<Command, Result, Query, Answer> implements Served<Command, R
   readonly #options: AccessOptions<Command, Result, Query, Answer>;
   readonly #caller: KnownCaller;
 
-  /** Makes the access of one caller. */
   constructor(options: AccessOptions<Command, Result, Query, Answer>, caller: Caller) {
     const { served } = options;
     const { protocol, waiting } = served.machine;
@@ -119,23 +119,23 @@ export class Access<Command, Result, Query, Answer> implements Served<Command, R
     });
   }
 
-  /** Returns the refusal if the caller lacks a right, null if it has it. An item is null if it concerns no keys. */
+  /** Returns a refusal if the caller lacks a right, otherwise null. An item is null if it accesses no keys. */
   judge(right: Right, items: readonly (Command | Query | null)[] | null): Refusal | null {
-    const message = this.#problemOf(right, items);
+    const message = this.#denialOf(right, items);
     return message === null ? null : { kind: "forbidden", message };
   }
 
   /**
-   * Returns why this leader refuses to change the members for the caller; null if it does not. Other nodes change
+   * Returns why the caller may not change the membership, or null. Only the leader checks, because other nodes change
    * nothing.
    */
   authorizeOperator(): OperatorRefusal | null {
     const { node } = this.#options;
     if (node.leader !== node.id) return null;
     if (!this.#isCurrent) {
-      return { kind: "busy", reason: "the leader is new and still applies earlier entries" };
+      return { kind: "busy", reason: "the leader is new and is still applying earlier entries" };
     }
-    const reason = this.#problemOf("admin", null);
+    const reason = this.#denialOf("admin", null);
     return reason === null ? null : { kind: "refused", reason };
   }
 
@@ -146,7 +146,7 @@ export class Access<Command, Result, Query, Answer> implements Served<Command, R
   }
 
   #checkCommand(command: SessionCommand<Command>): Refusal | null {
-    const { commands: right } = this.#options.rights ?? usualRights;
+    const { commands: right } = this.#options.rights ?? defaultRights;
     switch (command.kind) {
       case "open":
         return this.judge(right, null);
@@ -158,18 +158,18 @@ export class Access<Command, Result, Query, Answer> implements Served<Command, R
   }
 
   #checkQueries(queries: readonly Query[]): Refusal | null {
-    const { queries: right } = this.#options.rights ?? usualRights;
+    const { queries: right } = this.#options.rights ?? defaultRights;
     return right === null ? null : this.judge(right, queries);
   }
 
-  #problemOf(right: Right, items: readonly (Command | Query | null)[] | null): string | null {
+  #denialOf(right: Right, items: readonly (Command | Query | null)[] | null): string | null {
     const tokens = this.#options.tokens();
-    const { isNode, shown } = this.#caller;
-    if (tokens.size === 0 || (isNode && shown === null)) return null;
-    if (shown === null) {
+    const { isNode, presented } = this.#caller;
+    if (tokens.size === 0 || (isNode && presented === null)) return null;
+    if (presented === null) {
       return `this cluster requires a token with the right ${right}, and the client has none`;
     }
-    const token = tokens.find(shown);
+    const token = tokens.find(presented);
     if (token === null) return "this cluster does not know the client's token; it may have been removed";
     if (!token[right]) return `the token ${token.name} lacks the right ${right}`;
     const { prefix } = token;
@@ -190,7 +190,10 @@ export class Access<Command, Result, Query, Answer> implements Served<Command, R
     }
   }
 
-  /** A view of the whole state is a backup, which an operator makes. One of what a query selects needs what the query needs. */
+  /**
+   * A view of the whole state is a backup, and requires `admin`. A view of a query's selection requires the query's
+   * rights.
+   */
   #checkedViews(views: Pick<Views<Query>, "first" | "next">): Pick<Views<Query>, "first" | "next"> {
     const refusalOf = (query: Query | undefined): Refusal | null =>
       query === undefined ? this.judge("admin", null) : this.#checkQueries([query]);
@@ -201,15 +204,15 @@ export class Access<Command, Result, Query, Answer> implements Served<Command, R
   }
 
   /**
-   * Answers a waiting query only if the caller may read it at that moment. Otherwise the caller must ask again, and is
-   * refused.
+   * Answers a long-poll query only if the caller is still authorized at that moment. Otherwise the caller retries and
+   * is refused.
    */
   #checkedWaiting(waiting: Waiting<Query, Answer>): Waiting<Query, Answer> {
     const mayRead = (query: Query): boolean => this.#checkQueries([query]) === null;
     return {
       look: (query) => mayRead(query) ? waiting.look(query) : null,
       wait: (query, waiter) =>
-        waiting.wait(query, { ...waiter, answer: (told) => waiter.answer(mayRead(query) ? told : null) }),
+        waiting.wait(query, { ...waiter, answer: (found) => waiter.answer(mayRead(query) ? found : null) }),
       close: () => waiting.close(),
     };
   }

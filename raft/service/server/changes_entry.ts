@@ -1,30 +1,32 @@
 /**
- * The log entries of a leader that runs commands by itself (`speculation.ts`). Since cluster version 4.
+ * The log entries of speculative execution (`speculation.ts`). Since cluster version 4.
  *
  * ```text
- * entry = [6, id]                                           begin: the leader copies the state as it is after this entry
- *       | [5, id, after, changes, [batch, …]]               what commands have changed on that copy, and their results
- *       | [7, id, after, changes, [batch, …]]               the same, but void if it executes a serial number twice; since
+ * entry = [6, id]                                           begin: the leader copies the state as of this entry
+ *       | [5, id, after, changes, [batch, …]]               the changes that commands made to that copy, and their results
+ *       | [7, id, after, changes, [batch, …]]               like 5, but void if it executes a serial number twice; since
  *                                                            cluster version 7
- * batch = [session, first, lowest, end, result | null, …]   of one client's commands with the serial numbers first to
- *                                                            end - 1; null for one that ran before, or that the client gave
- *                                                            up; no result if the session has expired; session 0 for
- *                                                            commands without one
+ * batch = [session, first, lowest, end, result | null, …]   one client's commands with the serial numbers first to end - 1;
+ *                                                            null for a command that ran earlier or was abandoned; no
+ *                                                            results if the session has expired; session 0 for commands
+ *                                                            without a session
  * ```
  *
- * Every replica, the leader too, repeats the changes. `id` is a random number, and `after` the id of the entry from whose
- * state this one was computed. A sequence number would not do: a leader computes entries before earlier ones are
- * committed, and if those are lost, two different states have the same number.
+ * Every replica, including the leader, replays the changes. `id` is a random number, and `after` is the id of the entry
+ * on whose state this entry was computed. A counter would not work: a leader computes entries before earlier ones are
+ * committed, and if those are lost, two different states would have the same number.
  *
- * **Here it is decided that each command counts exactly once**, from the state and the entry alone: an entry counts if
- * `after` is the last id, and no command in it ran before ({@link isAsRun}). Otherwise it changes nothing, on no replica, and
- * the leader runs its commands again. So whatever a leader believes about the state, it executes no command twice.
+ * **Exactly-once execution is enforced here**, from the state and the entry alone: an entry takes effect if `after` is
+ * the last id and none of its commands has run before ({@link matchesSessions}). Otherwise the entry is void: it
+ * changes nothing on any replica, and the leader runs its commands again. So even a leader with an outdated view of the
+ * state cannot make a command take effect twice.
  *
- * An entry of kind 5 is compared with the sessions only, not with itself. A leader of release 13b5482 could put one command
- * into such an entry twice. The entry still counts, because its changes were acknowledged; replicas report the duplicate.
+ * An entry of kind 5 is checked only against the sessions, not for duplicates within itself. A leader of release
+ * 13b5482 could put one command into such an entry twice. The entry still takes effect, because its changes were
+ * acknowledged; replicas report the duplicate.
  *
- * An entry of a release before version 4 has commands that every replica runs. It sets the last id to 0, so that changes
- * count only after another `begin`.
+ * An entry from before version 4 contains commands that every replica executes. It resets the last id to 0, so changes
+ * take effect only after another `begin`.
  *
  * @module
  */
@@ -35,7 +37,7 @@ import type { CommandCodec } from "../../node/state_machine.ts";
 import { commandPool, type SessionCommand } from "../protocol.ts";
 import { maxOutstanding, type SessionTable } from "../session_table.ts";
 
-/** The first cluster version with such entries; see `core/version.ts`. */
+/** The first cluster version with speculative entries; see `core/version.ts`. */
 export const changesVersion = 4;
 
 /** The first cluster version in which replicas reject an entry that executes a serial number twice. */
@@ -46,38 +48,36 @@ const beginCode = 6;
 const deduplicatedCode = 7;
 
 /** Commands of one client, with their results. */
-export interface RanBatch<Result> {
+export interface ExecutedBatch<Result> {
   /** The client's session; 0 for none. */
   readonly session: number;
   /** Serial number of the first command. */
   readonly firstSerial: number;
   /** The client has the results of all commands below this one. */
   readonly lowestSerial: number;
-  /** The serial number after the last command, also of those that have no result yet. */
+  /** The serial number after the last command, including commands that have no result yet. */
   readonly endSerial: number;
-  /** Null for a command that ran before or was given up; empty if the session has expired. */
+  /** Null for a command that ran earlier or was abandoned; empty if the session has expired. */
   readonly results: readonly (Result | null)[];
 }
 
-/** What commands have changed, and their results. */
+/** The changes that commands made, and their results. */
 export interface ChangesEntry<Result> {
-  /** Tells it from commands. */
   readonly kind: "changes";
   /** A random number >= 1. */
   readonly id: number;
-  /** The `id` of the entry before. */
+  /** The `id` of the preceding entry. */
   readonly after: number;
-  /** What {@link Running.run} has recorded. */
+  /** The changes that `Running.run` recorded. */
   readonly changes: Uint8Array;
   /** The commands. */
-  readonly batches: readonly RanBatch<Result>[];
+  readonly batches: readonly ExecutedBatch<Result>[];
   /** Whether the entry is void if it executes a serial number twice. */
   readonly rejectsDuplicates?: boolean;
 }
 
-/** The leader copies the state as it is after this entry. */
+/** Marks the point at which the leader copies the state. */
 export interface BeginEntry {
-  /** Tells it from commands. */
   readonly kind: "begin";
   /** A random number >= 1. */
   readonly id: number;
@@ -86,13 +86,13 @@ export interface BeginEntry {
 /** An entry that the leader creates for speculative execution. */
 export type SpeculativeEntry<Result> = ChangesEntry<Result> | BeginEntry;
 
-/** A command of the log. */
+/** Any command in the log. */
 export type LogCommand<Command, Result> = SessionCommand<Command> | SpeculativeEntry<Result>;
 
 /** Used by one synchronous call at a time. */
 const writer = new CborWriter(4096);
 
-/** Encodes the commands of the log: those of clients as they were received, and changes entries. */
+/** Encodes the commands in the log: client commands as they were received, and speculative entries. */
 export class LogCodec<Command, Result> implements CommandCodec<LogCommand<Command, Result>> {
   readonly #protocol: CommandCodec<SessionCommand<Command>>;
   readonly #result: Shape<Result>;
@@ -155,51 +155,52 @@ export class LogCodec<Command, Result> implements CommandCodec<LogCommand<Comman
   }
 }
 
-/** The clients' sessions, for decisions. */
-export type KnownSessions = Pick<SessionTable<unknown>, "look">;
+/** Read-only access to the clients' sessions. */
+export type KnownSessions = Pick<SessionTable<unknown>, "peek">;
 
 /** Whether the session of a batch exists, and may have that many outstanding commands. */
 export function isAccepted(
   sessions: KnownSessions,
-  { session, lowestSerial, endSerial }: Omit<RanBatch<never>, "results">,
+  { session, lowestSerial, endSerial }: Omit<ExecutedBatch<never>, "results">,
 ): boolean {
   if (session === 0) return true;
-  const found = sessions.look(session);
+  const found = sessions.peek(session);
   return found !== undefined && endSerial - Math.max(found.lowestSerial, lowestSerial) <= maxOutstanding;
 }
 
-/** Whether a command has run before, or its client has given it up. */
+/** Whether a command has already run, or its client has abandoned it. */
 export function hasRun(sessions: KnownSessions, session: number, serial: number): boolean {
-  const found = session === 0 ? undefined : sessions.look(session);
+  const found = session === 0 ? undefined : sessions.peek(session);
   return found !== undefined && (serial < found.lowestSerial || found.find(serial) !== undefined);
 }
 
 /**
- * Whether no command of an entry ran before. A session that has expired since the leader looked does not matter: the
- * leader would have seen a result in it.
+ * Whether an entry is consistent with the sessions: none of its commands has run before, and the sessions do reject
+ * each batch that has no results. A session that has expired since the leader checked it is harmless: the leader would
+ * have seen any earlier result.
  */
-export function isAsRun(sessions: KnownSessions, batches: readonly RanBatch<unknown>[]): boolean {
-  /** What earlier batches of the entry tell about their sessions. */
+export function matchesSessions(sessions: KnownSessions, batches: readonly ExecutedBatch<unknown>[]): boolean {
+  /** The highest `lowestSerial` of each session in the earlier batches of this entry. */
   const lowest = new Map<number, number>();
   return batches.every((batch) => {
     const { session, firstSerial, lowestSerial, results } = batch;
     if (results.length === 0) return !isAccepted(sessions, batch);
     if (session === 0) return true;
-    const least = lowest.get(session) ?? 0;
-    lowest.set(session, Math.max(least, lowestSerial));
+    const minSerial = lowest.get(session) ?? 0;
+    lowest.set(session, Math.max(minSerial, lowestSerial));
     return results.every((result, at) => {
       const serial = firstSerial + at;
-      return result === null || (serial >= least && !hasRun(sessions, session, serial));
+      return result === null || (serial >= minSerial && !hasRun(sessions, session, serial));
     });
   });
 }
 
 /** Returns a command that the batches execute twice; null if there is none. */
 export function findDuplicate(
-  batches: readonly RanBatch<unknown>[],
+  batches: readonly ExecutedBatch<unknown>[],
 ): { readonly session: number; readonly serial: number } | null {
   if (batches.length < 2) return null;
-  const earlier = new Map<number, RanBatch<unknown>[]>();
+  const earlier = new Map<number, ExecutedBatch<unknown>[]>();
   for (const batch of batches) {
     const { session, firstSerial, results } = batch;
     if (session === 0) continue;

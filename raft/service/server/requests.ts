@@ -1,10 +1,11 @@
 /**
  * Answers clients' requests to a node.
  *
- * A query may wait at any node until it has an answer. Before it waits, a leader must confirm that this node has
- * applied all that was committed when the query arrived. So a node that is cut off holds a client for one wait at most:
- * its next query is refused, and the client tries another node. An answer that is already known needs no leader,
+ * Any node can hold a long-poll query until it has an answer. Before the query waits, a leader must confirm that this node
+ * has applied everything that was committed when the query arrived. So a partitioned node holds a client for at most one
+ * wait: the next query is refused, and the client tries another node. An answer that is already available needs no leader,
  * because it is committed.
+ *
  * @module
  */
 import type { CborValue } from "../../encoding/cbor.ts";
@@ -16,11 +17,11 @@ import type { ServiceRequest, SessionCommand, SessionResult } from "../protocol.
 import { doneToCbor, itemReply, listReply, type Refusal, refusalToCbor } from "../replies.ts";
 import { type ServiceStatus, statusToCbor } from "../status.ts";
 import { tokensResult } from "../tokens.ts";
-import { chunkReply, type Piece, type Views } from "../views.ts";
+import { chunkReply, type ViewChunk, type Views } from "../views.ts";
 import type { BodyWriter } from "../../wire/rpc.ts";
 import { failWith, type RpcServerConnection } from "../../wire/rpc_server.ts";
 
-/** What requests are served from: a replicated machine or a part of one. */
+/** The backend that serves requests: a replicated machine, or a part of one such as a shard. */
 export interface Served<Command, Result, Query, Answer> {
   /** The machine on this node. */
   readonly machine: Pick<ServedMachine<Command, Result, Query, Answer>, "protocol" | "waiting">;
@@ -36,7 +37,7 @@ export interface Served<Command, Result, Query, Answer> {
     consistency: Consistency,
     callback: (outcome: ReadOutcome<readonly Answer[] | Refusal>) => void,
   ): void;
-  /** The node below. */
+  /** The underlying Raft node. */
   readonly node: Pick<RaftNode, "id" | "leader" | "isOutdated">;
   /** Returns the reply for a command or query that was not executed. */
   refusal(reason: NotDoneReason, leader: string | null): Refusal;
@@ -76,8 +77,8 @@ export function answerRequest<Command, Result, Query, Answer>(
 }
 
 /**
- * Returns the reply to an invalid request. Only a leader calls it invalid, because it may run a later version than this
- * node.
+ * Returns the reply to an invalid request. Only the leader rejects it as invalid, because the leader may run a later
+ * version.
  */
 export function refusalOfInvalid(
   message: string,
@@ -95,9 +96,10 @@ function view<Command, Result, Query, Answer>(
 ): void {
   const { views } = served;
   if (views === undefined) {
-    return respond(refusalToCbor({ kind: "badRequest", message: "this server has no state that could be saved" }));
+    return respond(refusalToCbor({ kind: "badRequest", message: "this server has no state that can be backed up" }));
   }
-  const reply = (piece: Piece | Refusal): void => respond("kind" in piece ? refusalToCbor(piece) : chunkReply(piece));
+  const reply = (chunk: ViewChunk | Refusal): void =>
+    respond("kind" in chunk ? refusalToCbor(chunk) : chunkReply(chunk));
   const fail = (error: unknown): void => respond(failWith(error));
   if (id !== 0) return void views.next(id, query).then(reply, fail);
   // The linearizable read makes the view include everything acknowledged before the request.
@@ -153,20 +155,20 @@ function wait<Command, Result, Query, Answer>(
 ): void {
   const { waiting, protocol: { answer: shape } } = served.machine;
   if (waiting === undefined) {
-    return respond(refusalToCbor({ kind: "badRequest", message: "this machine has no answers to wait for" }));
+    return respond(refusalToCbor({ kind: "badRequest", message: "this machine does not support long-poll queries" }));
   }
   const known = waitMs === 0 ? null : waiting.look(query);
   if (known !== null) return respond(itemReply(known, shape));
   read(served, [query], "linearizable", respond, ([current]) => {
-    const news = waitMs === 0 ? current : waiting.look(query);
-    if (news !== null && news !== undefined) return respond(itemReply(news, shape));
-    const answer = (told: Answer | null): void =>
+    const available = waitMs === 0 ? current : waiting.look(query);
+    if (available !== null && available !== undefined) return respond(itemReply(available, shape));
+    const answer = (found: Answer | null): void =>
       respond(
-        told === null
-          ? refusalToCbor({ kind: "unavailable", message: "this server no longer serves it" })
-          : itemReply(told, shape),
+        found === null
+          ? refusalToCbor({ kind: "unavailable", message: "this server no longer serves this query" })
+          : itemReply(found, shape),
       );
     if (waiting.wait(query, { waitMs, answer, isWanted: () => client.isOpen })) return hold();
-    respond(refusalToCbor({ kind: "tooManyWaiting", message: "too many queries wait at this server" }));
+    respond(refusalToCbor({ kind: "tooManyWaiting", message: "too many queries are waiting at this server" }));
   });
 }

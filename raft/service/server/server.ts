@@ -1,6 +1,6 @@
 /**
- * The server of a replicated machine, the same on every node. It executes the clients' requests if the node leads, and
- * names the leader otherwise.
+ * The server of a replicated state machine, the same on every node. It executes clients' commands if the node is the
+ * leader, and otherwise redirects them to the leader.
  *
  * @module
  */
@@ -33,11 +33,11 @@ import type { Caller, RpcHandler } from "../../wire/rpc_server.ts";
 export interface ServiceRules<Command, Query>
   extends Partial<Pick<AccessOptions<Command, unknown, Query, unknown>, "tokens" | "rights">> {
   /**
-   * For a machine whose commands only the leader runs: how long all members must have understood that before the cluster
-   * uses it, in milliseconds; 0 by default.
+   * For a machine whose commands run only on the leader: how long all members must have supported speculative execution
+   * before the cluster uses it, in milliseconds; 0 by default.
    */
   readonly upgradeAfterMs?: number | undefined;
-  /** Returns why a request is refused, or null. A text is for a request that is never accepted. */
+  /** Validates a request: returns why it is refused, or null. A string rejects the request permanently, as invalid. */
   readonly objection?: (request: ServiceRequest<Command, Query>) => Refusal | string | null;
 }
 
@@ -62,11 +62,11 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
   readonly #node: Node<Command, Result, Query, Answer>;
   readonly #sessions: AnySessions<Command, Result, Query, Answer>;
   readonly #served: Served<Command, Result, Query, Answer>;
-  /** The access of each connected caller. */
+  /** The authorization state of each connected caller. */
   readonly #access = new WeakMap<Caller, Access<Command, Result, Query, Answer>>();
   readonly #views: Views<Query>;
   /** Null if all replicas run the machine's commands. */
-  readonly #runs: SpeculativeExecutor<Command, Result, Query, Answer> | null;
+  readonly #executor: SpeculativeExecutor<Command, Result, Query, Answer> | null;
   readonly #rules: ServiceRules<Command, Query>;
 
   private constructor(
@@ -88,19 +88,19 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
       random,
       take: (query) => query === undefined ? replica.view() : excerptOf(sessions.inner, query),
     });
-    this.#runs = sessions instanceof SpeculativeSessions && sessions.inner.running !== undefined
+    this.#executor = sessions instanceof SpeculativeSessions && sessions.inner.running !== undefined
       ? new SpeculativeExecutor({
         sessions,
         replica,
         clock: opened.clock,
         random,
-        tell: opened.tell,
+        emit: opened.tell,
         upgradeAfterMs: rules.upgradeAfterMs ?? 0,
       })
       : null;
     this.#served = {
       machine: sessions.inner,
-      submit: (command, entry, callback) => (this.#runs ?? replica).submitDecoded(command, entry, callback),
+      submit: (command, entry, callback) => (this.#executor ?? replica).submitDecoded(command, entry, callback),
       read: (queries, consistency, callback) => replica.readWith(queries, consistency, callback),
       node: replica.node,
       refusal: (reason, leader) => node.refusal(reason, leader),
@@ -110,9 +110,9 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
   }
 
   /**
-   * Opens the data directory and the port, restores the stored state and takes part. Resolves when the node runs,
-   * possibly before the cluster has a leader. Rejects when the options are wrong, the directory belongs to another node
-   * or process, or the port is taken; the message says what to change.
+   * Opens the data directory and the port, restores the stored state and starts the node. Resolves when the node is
+   * running, possibly before the cluster has a leader. Rejects if the options are invalid, the directory belongs to
+   * another node or process, or the port is in use; the message says what to change.
    */
   static async start<Command, Result, Query, Answer>(
     machine: ServedMachine<Command, Result, Query, Answer>,
@@ -137,25 +137,25 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
         if (sessions instanceof SpeculativeSessions) sessions.emit = emit;
         return sessions;
       },
-      front: (node) => new Service(options, rules, sessions, node).#front,
+      front: (node) => new Service(options, rules, sessions, node).#handler,
     });
     return service;
   }
 
-  get #front(): RequestHandler<ServiceRequest<Command, Query>> & {
+  get #handler(): RequestHandler<ServiceRequest<Command, Query>> & {
     readonly service: Service<Command, Result, Query, Answer>;
   } {
     return {
       service: this,
       handle: (request, respond, client, hold) => {
-        const objection = this.#rules.objection?.(request) ?? null;
-        if (typeof objection === "string") respond(refusalToCbor({ kind: "badRequest", message: objection }));
-        else if (objection !== null) respond(refusalToCbor(objection));
+        const refusal = this.#rules.objection?.(request) ?? null;
+        if (typeof refusal === "string") respond(refusalToCbor({ kind: "badRequest", message: refusal }));
+        else if (refusal !== null) respond(refusalToCbor(refusal));
         else answerRequest(this.#accessOf(client.caller), request, respond, client, hold);
       },
       authorizeOperator: (caller) => this.#accessOf(caller).authorizeOperator(),
       figures: () => ({ sessions: this.#sessions.size, figures: this.#sessions.inner.figures?.() ?? {} }),
-      onStatus: () => this.#runs?.look(),
+      onStatus: () => this.#executor?.onStatus(),
     };
   }
 
@@ -170,7 +170,7 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
     return access;
   }
 
-  /** The driver below: configuration changes, leadership transfer. */
+  /** The underlying Raft node, for configuration changes and leadership transfer. */
   get node(): RaftNode {
     return this.#node.replica.node;
   }
@@ -196,7 +196,7 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
   }
 
   /**
-   * Reports an event to `onEvent`; undefined without one.
+   * Emits an event to `onEvent`; undefined if that option is not set.
    *
    * @internal
    */
@@ -214,7 +214,8 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
   }
 
   /**
-   * The id of the node's cluster, and whether it continues another one: from a backup, or from one of its directories.
+   * The id of the node's cluster, and whether it is the successor of another cluster: restored from a backup, or
+   * recovered from a data directory.
    *
    * @internal
    */
@@ -224,11 +225,11 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
   }
 
   /**
-   * What this node lacks to serve calls, for its callers; "" if it follows a leader.
+   * Why this node cannot serve calls; "" if it has a leader.
    *
    * @internal
    */
-  get obstacle(): string {
+  get unavailableReason(): string {
     const { members } = this.#node.opened;
     if (members.waiting !== "" || this.node.leader !== null) return members.waiting;
     const silent = members.peers().filter(({ connected }) => !connected).map(({ id }) => id);
@@ -247,7 +248,7 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
   }
 
   /**
-   * Queries this node's own replica, without a request. The caller must not change what the answer refers to. Rejects
+   * Queries this node's own replica directly. The caller must not modify anything that the answer references. Rejects
    * with a `NotDoneError` if no leader confirms in time that the replica is up to date.
    */
   async read(query: Query, options?: ReadOptions): Promise<Answer> {
@@ -256,15 +257,15 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
   }
 
   /**
-   * Resolves once this replica has applied all that was acknowledged before the call. Rejects with a `NotDoneError`.
+   * Resolves once this replica has applied everything that was acknowledged before the call. Rejects with a `NotDoneError`.
    */
   async caughtUp(options?: ReadOptions): Promise<void> {
     await this.#node.replica.read([], options);
   }
 
   /**
-   * Proposes a command of the node itself if this node leads, for example for timeouts. The command may be lost;
-   * `onEnded` is called when its outcome is known.
+   * Proposes a command on behalf of the node if it is the leader, for example to expire something. The command may be
+   * lost; `onEnded` is called when the proposal completes.
    */
   propose(command: Command, onEnded: () => void): void {
     const plain = { kind: "plain", commands: [command] } as const;
@@ -282,7 +283,13 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
     const { network, clock, random } = platform;
     const { protocol } = this.#sessions.inner;
     return new ServiceClient([this.address], protocol, {
-      ...{ clusterName, network, tls, token, clock, random, obstacle: () => this.obstacle },
+      clusterName,
+      network,
+      tls,
+      token,
+      clock,
+      random,
+      unavailableReason: () => this.unavailableReason,
       ...options,
     });
   }
@@ -294,7 +301,7 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
   }
 }
 
-/** Returns a view of what a query selects; null if the machine has none. */
+/** Returns a view of the part of the state that a query selects; null if the machine does not support that. */
 function excerptOf<Query>(
   machine: Pick<ServedMachine<never, unknown, Query, unknown>, "excerpt">,
   query: Query,
@@ -312,33 +319,33 @@ export type ServiceOptions =
   }
   & Pick<MachineOptions<never, unknown>, "maxRaftState" | "timeoutMs" | "onStatus" | "onStopped">;
 
-/** What answers the clients of a node. */
+/** Handles the client requests of a node. */
 export interface RequestHandler<Request> {
   /** Answers a request. */
   readonly handle: RpcHandler<Request>;
-  /** Returns why a caller must not change the members; null if it may. */
+  /** Returns why a caller may not change the membership, or null if it may. */
   authorizeOperator(caller: Caller): OperatorRefusal | null;
   /** Returns the machine's part of the node's status. */
   figures(): Pick<ServiceStatus, "sessions" | "figures">;
-  /** Called when the node's status has changed, for example because another node leads. */
+  /** Called when the node's status has changed, for example because the leader has changed. */
   onStatus(): void;
 }
 
-/** What kind of node to start. */
-interface Serving<Request, Command, Result, Query, Answer, Made extends RequestHandler<Request>> {
+/** The parts that differ between kinds of serving nodes. */
+interface Serving<Request, Command, Result, Query, Answer, Handler extends RequestHandler<Request>> {
   /** Decodes the body of a request. */
   readonly readRequest: BodyReader<Request>;
   /** Whether a request may change the state, so that its outcome is unknown if it fails. */
   readonly isCommand: (request: Request) => boolean;
-  /** Makes the machine. The clock's wall time follows that of a majority. */
+  /** Creates the machine. The clock's wall time follows that of a majority. */
   readonly machine: (clock: Clock, emit: OpenedRaft["tell"]) => StateMachine<Command, Result, Query, Answer>;
-  /** Called once, when the machine runs. */
-  readonly front: (node: ServingNode<Command, Result, Query, Answer>) => Made;
+  /** Creates the request handler. Called once, when the machine is running. */
+  readonly front: (node: ServingNode<Command, Result, Query, Answer>) => Handler;
 }
 
 /**
- * A running node that serves clients: a service or a group of shards. It opens the node, refuses requests
- * until the machine runs, reports the node's status, and closes everything in the right order.
+ * A running node that serves clients: a service or a shard group. It opens the node, refuses requests until the machine
+ * is running, reports the node's status, and closes everything in the right order.
  */
 export class ServingNode<Command, Result, Query, Answer> implements AsyncDisposable {
   /** The node's name. */
@@ -348,7 +355,7 @@ export class ServingNode<Command, Result, Query, Answer> implements AsyncDisposa
   /** The replicated machine. */
   readonly replica: ReplicatedStateMachine<Command, Result, Query, Answer>;
   readonly #options: ServiceOptions;
-  readonly #figures: RequestHandler<never>["figures"];
+  readonly #statistics: RequestHandler<never>["figures"];
 
   private constructor(
     options: ServiceOptions,
@@ -360,28 +367,35 @@ export class ServingNode<Command, Result, Query, Answer> implements AsyncDisposa
     this.#options = options;
     this.opened = opened;
     this.replica = replica;
-    this.#figures = figures;
+    this.#statistics = figures;
   }
 
   /**
-   * Opens the data directory and the port, restores the state and takes part; see `Service.start`. Returns what `front` has
-   * made.
+   * Opens the data directory and the port, restores the state and starts the node; see `Service.start`. Returns the
+   * request handler.
    */
-  static async start<Request, Command, Result, Query, Answer, Made extends RequestHandler<Request>>(
+  static async start<Request, Command, Result, Query, Answer, Handler extends RequestHandler<Request>>(
     options: ServiceOptions,
-    { readRequest, isCommand, machine, front: frontOf }: Serving<Request, Command, Result, Query, Answer, Made>,
-  ): Promise<Made> {
+    { readRequest, isCommand, machine, front: createHandler }: Serving<
+      Request,
+      Command,
+      Result,
+      Query,
+      Answer,
+      Handler
+    >,
+  ): Promise<Handler> {
     let node: ServingNode<Command, Result, Query, Answer> | null = null;
-    let front: Made | null = null;
+    let handler: Handler | null = null;
     const opened = await openRaft<Request>(options, {
       readRequest,
       onRequest: (request, respond, client, hold) => {
-        if (front !== null) front.handle(request, respond, client, hold);
+        if (handler !== null) handler.handle(request, respond, client, hold);
         else respond(refusalToCbor({ kind: "unavailable", message: "this node is starting" }));
       },
       failureReply: (failure) => failureReply(failure, isCommand(failure.request)),
       authorizeOperator: (caller) =>
-        front === null ? { kind: "busy", reason: "the node is starting" } : front.authorizeOperator(caller),
+        handler === null ? { kind: "busy", reason: "the node is starting" } : handler.authorizeOperator(caller),
       clusterStatus: (signal) => node?.clusterStatus(signal) ?? null,
     });
     try {
@@ -389,12 +403,12 @@ export class ServingNode<Command, Result, Query, Answer> implements AsyncDisposa
         ...options,
         machine: machine(opened.clock, opened.tell),
         onStatus: (status) => {
-          front?.onStatus();
+          handler?.onStatus();
           options.onStatus?.(status);
         },
       });
-      node = new ServingNode(options, opened, replica, () => front?.figures() ?? { sessions: 0, figures: {} });
-      return front = frontOf(node);
+      node = new ServingNode(options, opened, replica, () => handler?.figures() ?? { sessions: 0, figures: {} });
+      return handler = createHandler(node);
     } catch (error) {
       await opened[Symbol.asyncDispose]();
       throw error;
@@ -405,7 +419,7 @@ export class ServingNode<Command, Result, Query, Answer> implements AsyncDisposa
   status(): ServiceStatus {
     const { members, clientCount, maxConnections, concerns } = this.opened;
     return serviceStatusOf(this.replica.status(), {
-      ...this.#figures(),
+      ...this.#statistics(),
       id: this.id,
       version: this.replica.node.version,
       clusterName: this.#options.clusterName ?? "balsa",

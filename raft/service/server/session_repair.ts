@@ -3,11 +3,12 @@
  * one of two ways:
  *
  * - A session lists one serial number twice, with both results.
- * - A session declares more results than it lists. The writer then lost its place: it took the following numbers for other
- *   fields, put results between the wrong numbers, omitted the last ones, and padded with zeros and empty results.
+ * - A session declares more results than it lists. The writer then got out of step: it misread the following numbers as
+ *   other fields, put results between the wrong numbers, omitted the last results, and padded with zeros and empty
+ *   results.
  *
- * In both cases all numbers are there in order, and so is a prefix of the results. So the two are separated and matched
- * anew. A command whose result was omitted still counts as executed.
+ * In both cases all numbers are present and in order, and so is a prefix of the results. The repair separates numbers
+ * from results and pairs them up again. A command whose result was omitted still counts as executed.
  *
  * @module
  */
@@ -18,8 +19,8 @@ import { decodeResult, type SnapshotHead } from "../session_snapshot.ts";
 import { maxOutstanding, type SessionTable } from "../session_table.ts";
 
 /**
- * Loads the fields of all session frames into `sessions`. Returns the ids of the sessions that had a duplicate; none if the
- * fields are damaged in another way, and `sessions` must then be discarded.
+ * Loads the fields of all session frames into `sessions`, and returns the ids of the sessions that had a duplicate. If
+ * the fields are damaged in another way, it returns an empty array, and `sessions` must be discarded.
  */
 export function repairSessions<Result>(
   fields: readonly CborValue[],

@@ -2,7 +2,7 @@
  * Exactly-once execution: wraps a machine and remembers the results of its clients' commands. The results are part of
  * the state, so snapshots and all replicas have them.
  *
- * `session_snapshot.ts` has the format of snapshots.
+ * The snapshot format is described in `service/session_snapshot.ts`.
  *
  * @module
  */
@@ -53,14 +53,13 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
   /** The wrapped machine. */
   readonly inner: ServedMachine<Command, Result, Query, Answer>;
   readonly #options: SessionOptions;
-  /** A kept result is null if it is lost. */
+  /** A stored result is null if it was lost. */
   #sessions: SessionTable<Result | null>;
   #tokens = new TokenTable();
   /** Commands executed and sessions opened so far. */
   #sequence = 0;
   /**
-   * Cluster time of the last command. It never goes back, not even when the state moves to a group whose time is
-   * behind.
+   * Cluster time of the last command. It never decreases, even when the state moves to a group whose clock is behind.
    */
   #clusterTimeMs = 0;
 
@@ -118,12 +117,12 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
     this.inner.skipped?.(this.#sequence);
   }
 
-  /** The inner machine's figures and the number of sessions. */
+  /** The inner machine's statistics and the number of sessions. */
   figures(): StateFigures {
     return { ...this.inner.figures?.(), sessions: this.size };
   }
 
-  /** Executes the commands that were not executed before. */
+  /** Executes commands, skipping duplicates. */
   apply(
     command: SessionCommand<Command>,
     { clusterTimeMs }: Pick<ApplyContext, "clusterTimeMs">,
@@ -169,7 +168,7 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
     return answers;
   }
 
-  /** The inner machine's. */
+  /** See `StateMachine.newerDigest`. */
   newerDigest(): number {
     return this.inner.newerDigest?.() ?? 0;
   }
@@ -192,7 +191,7 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
     return (result === null ? undefined : this.inner.digestOfResult?.(result)) ?? digestOf(result);
   }
 
-  /** Returns the present state in the format above. */
+  /** Returns a snapshot of the current state. */
   snapshot(): SnapshotSource {
     return sourceOf(this.slices());
   }
@@ -204,7 +203,7 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
     restoring.end();
   }
 
-  /** Returns the current state in slices, which are encoded during the iteration. Can be iterated once. */
+  /** Returns the current state in slices, which are encoded lazily. Can be iterated once. */
   slices(): Iterable<Uint8Array> {
     const head = headFrame(this.snapshotHead());
     const sessions = this.#sessions.freeze();
@@ -223,7 +222,7 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
     };
   }
 
-  /** Starts to restore the bytes of {@link slices}. */
+  /** Starts restoring the bytes of {@link slices}. */
   restoring(): Restoring {
     const inner = this.inner.restoring();
     let head: SnapshotHead | null = null;
@@ -257,7 +256,7 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
         for (const field of fields) assembler.take(field);
       },
       finish() {
-        if (!assembler.isWhole || table.size !== head.count) throw new ShapeError("the snapshot lacks sessions");
+        if (!assembler.isComplete || table.size !== head.count) throw new ShapeError("the snapshot lacks sessions");
         return table;
       },
     };

@@ -1,13 +1,13 @@
 /**
- * Runs commands once, on the leader, and puts what they have changed into the log.
+ * Speculative execution: runs commands once, on the leader, and replicates their changes through the log.
  *
- * The leader has a copy of the state that is ahead of the log. All requests that wait run on it, one after the other,
- * and become one entry. All replicas, the leader too, repeat the changes when the entry is committed, and the leader
- * answers its clients. Meanwhile it computes the next entries. So reads never see what is not committed, and nothing must
- * be undone when entries are lost: the copy is dropped.
+ * The leader keeps a speculative copy of the state, which includes uncommitted changes. All waiting requests run on
+ * that copy in turn, and become one entry. When the entry is committed, all replicas, including the leader, replay its
+ * changes, and the leader answers its clients. Meanwhile it computes the next entries. So reads never see uncommitted
+ * changes, and lost entries need no rollback: the copy is dropped.
  *
- * Whatever goes wrong here, no command counts twice: `changes_entry.ts` decides whether an entry counts. If it does not,
- * its commands run again on a new copy.
+ * No failure here can make a command take effect twice: `changes_entry.ts` decides whether an entry takes effect or is
+ * void. The commands of a void entry run again on a new copy.
  *
  * @module
  */
@@ -20,68 +20,72 @@ import { defineThresholds } from "../../ports/thresholds.ts";
 import {
   changesVersion,
   deduplicationVersion,
+  type ExecutedBatch,
   hasRun,
   isAccepted,
   type LogCommand,
-  type RanBatch,
 } from "./changes_entry.ts";
 import type { Running } from "../served_machine.ts";
 import type { SessionCommand, SessionResult } from "../protocol.ts";
 import type { SpeculativeSessions } from "./speculative_sessions.ts";
 
 const thresholds = defineThresholds("leaderRuns", {
-  /** An entry takes no more commands after this many commands, or this many bytes of changes and results. */
+  /** An entry is closed after this many commands, or this many bytes of changes and results. */
   maxCommands: { normal: 1024, tiny: 1 },
   maxBytes: { normal: 256 * 1024, tiny: 32 },
   /** Maximum number of entries in flight. With one, each waits until the previous one is committed. */
   maxEntries: { normal: 16, tiny: 1 },
-  /** How often the copy is compared with the state, and made anew so that both share their memory; in milliseconds. */
+  /**
+   * How often the copy is compared with the state and recreated, so that the two share memory again; in milliseconds.
+   */
   renewMs: { normal: 10_000, tiny: 50 },
 });
 
-/** An entry takes no more commands after this many milliseconds. */
+/** An entry is closed after its commands have run for this many milliseconds. */
 const maxMs = 5;
 
-/** Requests whose entries did not count so many times run alone; after the second number they are refused. */
-const runsAlone = 2;
+/** After this many void entries, a request gets an entry to itself. */
+const isolateAfterRuns = 2;
+/** After this many void entries, a request is refused. */
 const maxRuns = 8;
 
-/** How often to look whether the replicas have compared their states, in milliseconds. */
+/** How often to check whether the replicas have compared their states, in milliseconds. */
 const agreementMs = 5;
 
-/** How often to ask whether all members understand these entries, and how long the first requests wait for it. */
-const askMs = 5_000;
-const firstAnswerMs = 200;
+/** How often to check whether all members support speculative entries, in milliseconds. */
+const versionCheckMs = 5_000;
+/** How long the first requests wait for the result of that check, in milliseconds. */
+const firstCheckTimeoutMs = 200;
 
 type ClientCommand<Command> = Extract<SessionCommand<Command>, { readonly kind: "batch" | "plain" }>;
 type Outcome<Result> = SubmitOutcome<SessionResult<Result>>;
 
-/** Commands of one client that wait to be run, or for their entry. */
+/** Commands of one client that are waiting to run, or for their entry to commit. */
 interface Request<Command, Result> {
-  readonly place: Omit<RanBatch<never>, "results">;
+  readonly position: Omit<ExecutedBatch<never>, "results">;
   readonly command: ClientCommand<Command>;
   readonly entry: Uint8Array;
   readonly callback: (outcome: Outcome<Result>) => void;
-  /** How often it has run in an entry that did not count. */
+  /** How many times it has run in a void entry. */
   runs: number;
 }
 
-/** The copy of the state that is ahead of the log. */
+/** The leader's copy of the state, including uncommitted changes. */
 interface SpeculativeState<Command, Result> {
   state: Running<Command, Result>;
-  /** The term in which it was made. */
+  /** The term in which the copy was created. */
   readonly term: number;
   /** The id of the last entry that was computed on it. */
   last: number;
-  /** The time that the last commands were told, in cluster milliseconds. */
+  /** The cluster time that was passed to the last commands, in milliseconds. */
   timeMs: number;
   /** When to renew it, in monotonic milliseconds. */
   renewAtMs: number;
 }
 
-/** What {@link SpeculativeExecutor} works with. */
+/** Options of a {@link SpeculativeExecutor}. */
 export interface SpeculativeExecutorOptions<Command, Result, Query, Answer> {
-  /** The replicated sessions, with the machine in them. */
+  /** The replicated sessions, which wrap the machine. */
   readonly sessions: SpeculativeSessions<Command, Result, Query, Answer>;
   /** This replica. */
   readonly replica: ReplicatedStateMachine<
@@ -94,41 +98,40 @@ export interface SpeculativeExecutorOptions<Command, Result, Query, Answer> {
   readonly clock: Clock;
   /** For the ids of entries. */
   readonly random: Random;
-  /** Told events for operators. */
-  readonly tell: OpenedRaft["tell"];
-  /** How long all members of a cluster must have understood these entries before the first one, in milliseconds. */
+  /** Emits events for operators. */
+  readonly emit: OpenedRaft["tell"];
+  /** How long all members must have supported speculative entries before the first one is proposed, in milliseconds. */
   readonly upgradeAfterMs: number;
 }
 
-/** Takes the commands of clients on the leader, and answers them when their entry counts. */
+/** Runs clients' commands on the leader, and answers them once their entry has taken effect. */
 export class SpeculativeExecutor<Command, Result, Query, Answer> {
   readonly #options: SpeculativeExecutorOptions<Command, Result, Query, Answer>;
   #waiting: Request<Command, Result>[] = [];
-  /** Requests of entries that did not count, oldest first. */
-  #returned: Request<Command, Result>[] = [];
-  #ahead: SpeculativeState<Command, Result> | null = null;
+  /** Requests from void entries, oldest first. */
+  #retries: Request<Command, Result>[] = [];
+  #speculative: SpeculativeState<Command, Result> | null = null;
   #isBeginning = false;
-  /** The last index at which replicas had to compare their states, and have. */
+  /** The last index at which the replicas had to compare their states and agreed. */
   #agreedIndex = 0;
-  /** Entries under way; at most `thresholds.maxEntries`. */
+  /** Entries in flight; at most `thresholds.maxEntries`. */
   #entries = 0;
-  /** Requests under way, by session. */
+  /** Requests in flight, by session. */
   readonly #inFlight = new Map<number, Set<Request<Command, Result>>>();
-  #isDue = false;
-  /** Receives the changes of an entry; shared by all, because allocating a writer takes longer than a small command. */
+  #isScheduled = false;
+  /** Collects the changes of an entry. Reused, because allocating a writer takes longer than a small command. */
   readonly #changes = new CborWriter(4096);
-  /** Memory for the changes of entries under way. */
+  /** Memory for the changes of entries in flight. */
   readonly #pool = new Pool();
-  /** Whether the log must get the commands themselves; null if that is not known yet. */
+  /** Whether the cluster still needs the commands themselves in the log; null until known. */
   #isOldCluster: boolean | null = null;
-  #askAtMs = -Infinity;
+  #nextVersionCheckMs = -Infinity;
 
-  /** Runs nothing yet. */
   constructor(options: SpeculativeExecutorOptions<Command, Result, Query, Answer>) {
     this.#options = options;
   }
 
-  /** Executes commands of a client. Passes everything else on to the log. */
+  /** Executes a client's commands. Passes session and token commands straight to the log. */
   submitDecoded(
     command: SessionCommand<Command>,
     entry: Uint8Array,
@@ -138,55 +141,58 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
       return this.#options.replica.submitDecoded(command, entry, callback);
     }
     const { session, firstSerial, lowestSerial } = command.kind === "batch" ? command : withoutSession;
-    const place = { session, firstSerial, lowestSerial, endSerial: firstSerial + command.commands.length };
-    this.#waiting.push({ place, command, entry, callback, runs: 0 });
+    const position = { session, firstSerial, lowestSerial, endSerial: firstSerial + command.commands.length };
+    this.#waiting.push({ position, command, entry, callback, runs: 0 });
     this.#schedule();
   }
 
-  /** Drops the copy of the state if this node does not lead any more. Call it when the leader has changed. */
-  look(): void {
+  /** Drops the speculative state if this node is no longer the leader. Call it when the leader has changed. */
+  onStatus(): void {
     const { node } = this.#options.replica;
-    if (node.leader !== node.id) this.#ahead = null;
+    if (node.leader !== node.id) this.#speculative = null;
     this.#schedule();
   }
 
-  /** Runs the waiting requests at the end of this turn, so that those of one turn share an entry. */
+  /** Runs the waiting requests at the end of this turn, so that they share an entry. */
   #schedule(): void {
-    if (this.#isDue) return;
-    this.#isDue = true;
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
     queueMicrotask(() => {
-      this.#isDue = false;
+      this.#isScheduled = false;
       this.#next();
     });
   }
 
   #next(): void {
     const { replica: { node }, clock } = this.#options;
-    if (this.#waiting.length + this.#returned.length === 0) return;
+    if (this.#waiting.length + this.#retries.length === 0) return;
     if (node.state !== "running" || node.leader !== node.id) {
-      this.#ahead = null;
+      this.#speculative = null;
       return this.#refuseAll({ kind: "notDone", reason: "notLeader", leader: node.activeLeader });
     }
     if (node.clusterVersion < changesVersion) return this.#handleOldCluster();
     if (node.clusterVersion < deduplicationVersion) this.#requestVersion(deduplicationVersion);
-    const ahead = this.#ahead;
-    // Another node may have led in between.
-    if (ahead === null || ahead.term !== node.readableState.currentTerm) return this.#begin();
+    const speculative = this.#speculative;
+    // In a new term, another node may have been the leader in the meantime.
+    if (speculative === null || speculative.term !== node.readableState.currentTerm) return this.#begin();
     if (this.#entries >= thresholds.maxEntries || !this.#isAgreed()) return;
-    if (clock.monotonicMs() >= ahead.renewAtMs && !this.#renew(ahead)) return;
+    if (clock.monotonicMs() >= speculative.renewAtMs && !this.#renew(speculative)) return;
     try {
-      this.#run(ahead);
+      this.#run(speculative);
     } catch (error) {
-      // A command could not be undone, so the copy is not as it should be.
+      // A command could not be rolled back, so the copy is corrupt.
       node.fail(error);
     }
   }
 
-  /** Copies the state as it is after all entries that this log has now, committed or not. */
+  /**
+   * Proposes a `begin` entry, and copies the state once it is applied. The copy then includes all entries that are now
+   * in the log.
+   */
   #begin(): void {
     if (this.#isBeginning) return;
     this.#isBeginning = true;
-    this.#ahead = null;
+    this.#speculative = null;
     const { sessions, replica, clock } = this.#options;
     const term = replica.node.readableState.currentTerm;
     const begin = { kind: "begin", id: this.#newId() } as const;
@@ -194,9 +200,15 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
       this.#isBeginning = false;
       const state = outcome.kind === "done" ? sessions.inner.running?.(sessions.hasOldState) : undefined;
       if (state !== undefined) {
-        this.#ahead = { state, term, last: begin.id, timeMs: 0, renewAtMs: clock.monotonicMs() + thresholds.renewMs };
-        // Entries before this one are decided by now, so their requests are back.
-        this.#waiting = [...this.#returned.splice(0), ...this.#waiting];
+        this.#speculative = {
+          state,
+          term,
+          last: begin.id,
+          timeMs: 0,
+          renewAtMs: clock.monotonicMs() + thresholds.renewMs,
+        };
+        // All earlier entries are decided by now, so the requests of void ones are in #retries.
+        this.#waiting = [...this.#retries.splice(0), ...this.#waiting];
       } else if (outcome.kind === "notDone") this.#refuseAll(outcome);
       else this.#refuseAll({ kind: "notDone", reason: "timeout", leader: replica.node.leader });
       this.#schedule();
@@ -208,8 +220,8 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
   }
 
   /**
-   * Replicas that ran commands by themselves may have different states. This one must be the majority's before anything
-   * depends on it.
+   * Replicas that executed commands themselves may have diverged. This replica's state must match the majority's before
+   * anything depends on it.
    */
   #isAgreed(): boolean {
     const { sessions: { compareAt, hasRunOldCommands }, replica, clock } = this.#options;
@@ -221,70 +233,76 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
     return false;
   }
 
-  /** Compares the copy with the state, which is possible when nothing is under way. Returns whether that was so. */
-  #renew(ahead: SpeculativeState<Command, Result>): boolean {
+  /**
+   * Compares the copy with the state and recreates it. Returns false if entries are in flight, which makes that
+   * impossible.
+   */
+  #renew(speculative: SpeculativeState<Command, Result>): boolean {
     if (this.#entries > 0) return false;
-    const { sessions: { inner }, clock, tell } = this.#options;
-    if (ahead.state.digest() !== inner.digest?.()) {
-      tell?.(
+    const { sessions: { inner }, clock, emit } = this.#options;
+    if (speculative.state.digest() !== inner.digest?.()) {
+      emit?.(
         "stateDiffers",
-        "The leader's copy of the state differed from the state; it makes a new one. Report this.",
+        "The leader's speculative state differed from the committed state, and was recreated. Please report this bug.",
       );
     }
-    ahead.state = inner.running?.(false) ?? ahead.state;
-    ahead.renewAtMs = clock.monotonicMs() + thresholds.renewMs;
+    speculative.state = inner.running?.(false) ?? speculative.state;
+    speculative.renewAtMs = clock.monotonicMs() + thresholds.renewMs;
     return true;
   }
 
-  #run(ahead: SpeculativeState<Command, Result>): void {
+  #run(speculative: SpeculativeState<Command, Result>): void {
     const { sessions: { known, clusterTimeMs }, clock } = this.#options;
     const startedMs = clock.monotonicMs();
-    ahead.timeMs = Math.max(clock.wallMs(), clusterTimeMs, ahead.timeMs);
+    speculative.timeMs = Math.max(clock.wallMs(), clusterTimeMs, speculative.timeMs);
     const taken: Request<Command, Result>[] = [];
-    const batches: RanBatch<Result>[] = [];
+    const batches: ExecutedBatch<Result>[] = [];
     const later: Request<Command, Result>[] = [];
     const size = { commands: 0, bytes: 0, changes: this.#changes };
     this.#changes.reset();
     let isFull = false;
     for (const request of this.#waiting) {
-      const { place, command: { commands }, callback } = request;
+      const { position, command: { commands }, callback } = request;
       const isLarge = size.commands + commands.length > thresholds.maxCommands ||
         size.bytes + size.changes.length > thresholds.maxBytes;
-      isFull ||= size.commands > 0 && (isLarge || request.runs >= runsAlone || clock.monotonicMs() - startedMs > maxMs);
-      // A client that has lost its connection sends its commands again, and they may be under way.
-      if (isFull || this.#isUnderWay(place)) later.push(request);
+      isFull ||= size.commands > 0 &&
+        (isLarge || request.runs >= isolateAfterRuns || clock.monotonicMs() - startedMs > maxMs);
+      // A client that has lost its connection resends commands that may still be in flight.
+      if (isFull || this.#isInFlight(position)) later.push(request);
       else if (commands.length === 0) callback({ kind: "done", result: { kind: "results", results: [] } });
       else {
-        // Only the log can tell for sure that a session has expired: this leader may be replaced, and not know it.
-        const results = isAccepted(known, place) ? this.#runAll(ahead, request, size) : [];
+        // Only the log can decide that a session has expired: this leader may have been deposed without knowing it.
+        const results = isAccepted(known, position) ? this.#runAll(speculative, request, size) : [];
         const [ran, rest] = split(request, results.length);
-        isFull ||= rest !== null || request.runs >= runsAlone;
-        // Before anything else of this client, which then asks for the results.
-        if (rest !== null && place.session > 0) later.push(rest);
+        isFull ||= rest !== null || request.runs >= isolateAfterRuns;
+        // The rest must run before any other request of this client. The client will ask for its results.
+        if (rest !== null && position.session > 0) later.push(rest);
         size.commands += commands.length;
-        batches.push({ ...ran.place, results });
+        batches.push({ ...ran.position, results });
         taken.push(ran);
-        this.#setUnderWay(ran);
+        this.#addInFlight(ran);
       }
     }
     this.#waiting = later;
-    if (taken.length > 0) this.#propose(ahead, taken, batches, size.changes.finishIn(this.#pool));
+    if (taken.length > 0) this.#propose(speculative, taken, batches, size.changes.finishIn(this.#pool));
     if (isFull) clock.after(0, () => this.#schedule());
   }
 
   /** Runs the commands of a request, at least one, until their changes and results are too large for one entry. */
   #runAll(
-    ahead: SpeculativeState<Command, Result>,
-    { place, command: { commands } }: Request<Command, Result>,
+    speculative: SpeculativeState<Command, Result>,
+    { position, command: { commands } }: Request<Command, Result>,
     size: { bytes: number; readonly changes: CborWriter },
   ): (Result | null)[] {
     const { inner, known } = this.#options.sessions;
     const results: (Result | null)[] = [];
     for (const [at, command] of commands.entries()) {
       if (at > 0 && size.bytes + size.changes.length > thresholds.maxBytes) break;
-      const isDone = command === null || this.#isGivenUp(place, at) ||
-        hasRun(known, place.session, place.firstSerial + at);
-      const result = isDone ? null : ahead.state.run(command, { clusterTimeMs: ahead.timeMs }, size.changes);
+      const isDone = command === null || this.#isAbandoned(position, at) ||
+        hasRun(known, position.session, position.firstSerial + at);
+      const result = isDone
+        ? null
+        : speculative.state.run(command, { clusterTimeMs: speculative.timeMs }, size.changes);
       if (result !== null) size.bytes += inner.protocol.result.bytesOf?.(result) ?? 0;
       results.push(result);
     }
@@ -292,9 +310,9 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
   }
 
   #propose(
-    ahead: SpeculativeState<Command, Result>,
+    speculative: SpeculativeState<Command, Result>,
     taken: readonly Request<Command, Result>[],
-    batches: readonly RanBatch<Result>[],
+    batches: readonly ExecutedBatch<Result>[],
     changes: Uint8Array,
   ): void {
     const { sessions, replica } = this.#options;
@@ -302,77 +320,77 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
     const entry = {
       kind: "changes",
       id: this.#newId(),
-      after: ahead.last,
+      after: speculative.last,
       changes,
       batches,
       rejectsDuplicates,
     } as const;
-    ahead.last = entry.id;
+    speculative.last = entry.id;
     this.#entries++;
     replica.submitDecoded(entry, sessions.commandCodec.encode(entry), (outcome) => {
       this.#entries--;
-      for (const request of taken) this.#clearUnderWay(request);
+      for (const request of taken) this.#removeInFlight(request);
       const results = outcome.kind === "done" && outcome.result.kind === "changes" ? outcome.result.results : undefined;
-      // What was computed on this copy afterwards will not count either.
-      if (!results && this.#ahead === ahead) this.#ahead = null;
+      // Later entries that were computed on this copy will be void, too.
+      if (!results && this.#speculative === speculative) this.#speculative = null;
       for (const [at, request] of taken.entries()) {
         if (results) request.callback(outcomeOf(results[at] ?? []));
         else if (results === undefined) request.callback(outcome);
-        else if (++request.runs < maxRuns) this.#returned.push(request);
+        else if (++request.runs < maxRuns) this.#retries.push(request);
         else request.callback({ kind: "notDone", reason: "timeout", leader: replica.node.leader });
       }
       this.#schedule();
     });
   }
 
-  #isUnderWay({ session, firstSerial, endSerial }: Request<Command, Result>["place"]): boolean {
-    for (const { place } of this.#inFlight.get(session) ?? []) {
-      if (firstSerial < place.endSerial && place.firstSerial < endSerial) return true;
+  #isInFlight({ session, firstSerial, endSerial }: Request<Command, Result>["position"]): boolean {
+    for (const { position } of this.#inFlight.get(session) ?? []) {
+      if (firstSerial < position.endSerial && position.firstSerial < endSerial) return true;
     }
     return false;
   }
 
-  /** Whether the client has given a command up, as its requests under way tell. */
-  #isGivenUp({ session, firstSerial }: Request<Command, Result>["place"], at: number): boolean {
-    for (const { place } of this.#inFlight.get(session) ?? []) {
-      if (firstSerial + at < place.lowestSerial) return true;
+  /** Whether the client's in-flight requests show that it has abandoned a command. */
+  #isAbandoned({ session, firstSerial }: Request<Command, Result>["position"], at: number): boolean {
+    for (const { position } of this.#inFlight.get(session) ?? []) {
+      if (firstSerial + at < position.lowestSerial) return true;
     }
     return false;
   }
 
-  #setUnderWay(request: Request<Command, Result>): void {
-    const { session } = request.place;
+  #addInFlight(request: Request<Command, Result>): void {
+    const { session } = request.position;
     if (session === 0) return;
     const requests = this.#inFlight.get(session);
     if (requests === undefined) this.#inFlight.set(session, new Set([request]));
     else requests.add(request);
   }
 
-  #clearUnderWay(request: Request<Command, Result>): void {
-    const { session } = request.place;
+  #removeInFlight(request: Request<Command, Result>): void {
+    const { session } = request.position;
     const requests = this.#inFlight.get(session);
     if (requests?.delete(request) === true && requests.size === 0) this.#inFlight.delete(session);
   }
 
   #refuseAll(outcome: Extract<Outcome<Result>, { readonly kind: "notDone" }>): void {
-    for (const { callback } of [...this.#returned.splice(0), ...this.#waiting.splice(0)]) callback(outcome);
+    for (const { callback } of [...this.#retries.splice(0), ...this.#waiting.splice(0)]) callback(outcome);
   }
 
-  /** Tries to raise the cluster version, unless that was tried a moment ago. Returns whether it tries. */
+  /** Tries to raise the cluster version, unless that was tried recently. Returns whether an attempt was started. */
   #requestVersion(version: number, onAnswer?: (isRefused: boolean) => void): boolean {
     const { replica, clock, upgradeAfterMs } = this.#options;
-    if (clock.monotonicMs() < this.#askAtMs) return false;
-    this.#askAtMs = Infinity;
+    if (clock.monotonicMs() < this.#nextVersionCheckMs) return false;
+    this.#nextVersionCheckMs = Infinity;
     void replica.raiseVersion(version, upgradeAfterMs).then((reason) => {
-      this.#askAtMs = clock.monotonicMs() + Math.min(askMs, upgradeAfterMs);
+      this.#nextVersionCheckMs = clock.monotonicMs() + Math.min(versionCheckMs, upgradeAfterMs);
       onAnswer?.(reason !== null);
     });
     return true;
   }
 
   /**
-   * While a member runs an older release, the log gets the commands themselves, and all replicas run them. The same for
-   * some time afterwards, so that members can go back to that release.
+   * While any member runs an older release, the log gets the commands themselves, and every replica executes them. This
+   * continues for some time after the upgrade, so that members can be rolled back.
    */
   #handleOldCluster(): void {
     const { replica, clock } = this.#options;
@@ -381,7 +399,7 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
       this.#schedule();
     };
     if (this.#requestVersion(changesVersion, answered)) {
-      clock.after(firstAnswerMs, () => this.#isOldCluster ?? answered(true));
+      clock.after(firstCheckTimeoutMs, () => this.#isOldCluster ?? answered(true));
     }
     if (this.#isOldCluster !== true) return;
     const { inner, commandCodec } = this.#options.sessions;
@@ -390,13 +408,16 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
       const plain = { kind: "plain", commands: [first] } as const;
       replica.submitDecoded(plain, commandCodec.encode(plain), () => {});
     }
-    for (const request of [...this.#returned.splice(0), ...this.#waiting.splice(0)]) this.#passOn(request);
+    for (const request of [...this.#retries.splice(0), ...this.#waiting.splice(0)]) this.#proposeCommands(request);
   }
 
-  /** Lets all replicas run commands, up to one that some of them cannot run. The client sends the rest again. */
-  #passOn({ place, command, entry, callback }: Request<Command, Result>): void {
+  /**
+   * Proposes the commands themselves, up to the first one that some replicas cannot execute. The client resends the
+   * rest.
+   */
+  #proposeCommands({ position, command, entry, callback }: Request<Command, Result>): void {
     const { sessions: { inner, known, commandCodec }, replica } = this.#options;
-    const { session, firstSerial } = place;
+    const { session, firstSerial } = position;
     for (const [at, one] of command.commands.entries()) {
       const refusal = one === null || hasRun(known, session, firstSerial + at) ? null : inner.refusalOf?.(one) ?? null;
       if (refusal === null) continue;
@@ -415,19 +436,19 @@ function split<Command, Result>(
   request: Request<Command, Result>,
   count: number,
 ): [first: Request<Command, Result>, rest: Request<Command, Result> | null] {
-  const { place, command, callback } = request;
+  const { position, command, callback } = request;
   if (count === 0 || count === command.commands.length) return [request, null];
-  const firstSerial = place.firstSerial + count;
+  const firstSerial = position.firstSerial + count;
   const first: Request<Command, Result> = {
     ...request,
-    place: { ...place, endSerial: firstSerial },
+    position: { ...position, endSerial: firstSerial },
     command: { ...command, commands: command.commands.slice(0, count) } as ClientCommand<Command>,
-    // The client takes a refusal to hold for the whole request, but the rest may run although this part did not.
+    // The client applies a refusal to the whole request, but the rest may run even though this part did not.
     callback: (outcome) => callback(isRefusal(outcome) ? { kind: "unknown", reason: "timeout" } : outcome),
   };
   const rest: Request<Command, Result> = {
     ...request,
-    place: { ...place, firstSerial },
+    position: { ...position, firstSerial },
     command: { ...command, firstSerial, commands: command.commands.slice(count) } as ClientCommand<Command>,
     callback() {},
   };

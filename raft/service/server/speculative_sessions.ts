@@ -10,10 +10,10 @@ import type { ApplyContext } from "../../node/state_machine.ts";
 import {
   type ChangesEntry,
   findDuplicate,
-  isAsRun,
   type KnownSessions,
   LogCodec,
   type LogCommand,
+  matchesSessions,
   type SpeculativeEntry,
 } from "./changes_entry.ts";
 import type { SessionResult } from "../protocol.ts";
@@ -90,7 +90,7 @@ export class SpeculativeSessions<Command, Result, Query, Answer>
   #applyChanges(entry: ChangesEntry<Result>, nowMs: number): (Result | null)[][] | null {
     const { id, after, changes, batches } = entry;
     const { table } = this;
-    if (after !== this.#lastId || after === 0 || !isAsRun(table, batches)) return null;
+    if (after !== this.#lastId || after === 0 || !matchesSessions(table, batches)) return null;
     const duplicate = findDuplicate(batches);
     if (duplicate !== null && entry.rejectsDuplicates) return null;
     const count = batches.reduce((sum, { results }) => sum + results.filter((result) => result !== null).length, 0);

@@ -3,8 +3,8 @@ import { type Linked, LinkedList } from "../../../raft/collections/linked_list.t
 import { SeededRandom } from "../../../raft/testing/seeded_random.ts";
 
 class Item implements Linked<Item> {
-  earlier: Item | null = null;
-  later: Item | null = null;
+  previous: Item | null = null;
+  next: Item | null = null;
 }
 
 Deno.test("a linked list behaves like a Set", () => {

@@ -174,7 +174,7 @@ Deno.test("replicate: a second start in one process names the first, and the way
   {
     await using _first = await replicate(options);
     const error = await assertRejects(() => replicate(options), StateError);
-    assertStringIncludes(error.message, "this process runs n1 on");
+    assertStringIncludes(error.message, "this process is already running n1 on");
     assertStringIncludes(error.message, "globalThis.app ??=");
   }
   await (await replicate(options))[Symbol.asyncDispose]();

@@ -1,6 +1,6 @@
 /** A ReplicatedMap in a state behaves like a Map with sorted keys. Commands that throw do not change it. */
 import { assert, assertEquals, assertStringIncludes, assertThrows } from "@std/assert";
-import { keyOfText, ReplicatedMap, type ReplicatedRange, textOfKey } from "../../../raft/replicate/replicated_map.ts";
+import { decodeKey, encodeKey, ReplicatedMap, type ReplicatedRange } from "../../../raft/replicate/replicated_map.ts";
 import { copyPlain, PlainState } from "../../../raft/replicate/state.ts";
 import { StateError } from "../../../raft/replicate/copy.ts";
 import { SeededRandom } from "../../../raft/testing/seeded_random.ts";
@@ -112,10 +112,10 @@ Deno.test("replicated map: texts of keys have the keys' order, and can be conver
     return random.chance(0.5) ? bits.getFloat64(0) : random.integer(2000) - 1000;
   }).filter((number) => !Number.isNaN(number));
   const keys = [...fewKeys, ...numbers].sort(compare);
-  assertEquals(keys.map(textOfKey).sort(), keys.map(textOfKey));
-  assertEquals(keys.map((key) => keyOfText(textOfKey(key))), keys.map((key) => key === 0 ? 0 : key));
+  assertEquals(keys.map(encodeKey).sort(), keys.map(encodeKey));
+  assertEquals(keys.map((key) => decodeKey(encodeKey(key))), keys.map((key) => key === 0 ? 0 : key));
   for (const key of [NaN, "\ud800", "a".repeat(1001), null, undefined, 1n, {}]) {
-    assertThrows(() => textOfKey(key), StateError, "as a key of a ReplicatedMap");
+    assertThrows(() => encodeKey(key), StateError, "as a key of a ReplicatedMap");
   }
 });
 

@@ -53,11 +53,11 @@ export const keyValueMutants: readonly Mutant[] = [
     file: client,
     find: "    const { calls: { length }, firstSerial, session } = batch;\n",
     replace: "    const { firstSerial, session } = batch;\n" +
-      "    const { length } = batch.calls.filter(({ isLeftOut }) => !isLeftOut);\n",
+      "    const { length } = batch.calls.filter(({ isAbandoned }) => !isAbandoned);\n",
     also: [{
       file: calls,
-      find: "      if (isLeftOut) writer.null();\n      else writer",
-      replace: "      if (!isLeftOut) writer",
+      find: "      if (isAbandoned) writer.null();\n      else writer",
+      replace: "      if (!isAbandoned) writer",
     }],
     whyItMatters: "writes behind it get the serials and the results of others",
   },
@@ -65,7 +65,7 @@ export const keyValueMutants: readonly Mutant[] = [
     name: "given-up-call-sent-all-the-same",
     origin: "protocol.ts: null travels in place of a command that was given up",
     file: "raft/service/client/calls.ts",
-    find: "    this.isLeftOut = !isUnknown;\n",
+    find: "    this.isAbandoned = !isUnknown;\n",
     replace: "",
     whyItMatters: "a client is told that its write will never be done, and it is done with the others of its batch",
   },
@@ -183,11 +183,12 @@ export const keyValueMutants: readonly Mutant[] = [
     origin: "thesis 6.3: a client whose session has expired cannot know what was executed; Redis-Raft 13",
     knownBug: 14,
     file: client,
-    find: "        if (batch.mayHaveRun) return this.#expired(batch);\n",
+    find: "        if (batch.mayHaveRun) return this.#failExpired(batch);\n",
     replace: "",
     also: [{
       file: client,
-      find: "if (batch.mayHaveRun && batch.session !== 0 && batch.session !== this.#session?.id) this.#expired(batch);",
+      find:
+        "if (batch.mayHaveRun && batch.session !== 0 && batch.session !== this.#session?.id) this.#failExpired(batch);",
       replace: "",
     }],
     whyItMatters: "a write is done once in each session",

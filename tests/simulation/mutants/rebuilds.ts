@@ -33,7 +33,7 @@ const mutants: readonly Omit<Mutant, "origin">[] = [
   {
     name: "rebuilt-and-session-kept",
     file: client,
-    find: "if (!this.#scope.admits(server)) this.#startAfresh();",
+    find: "if (!this.#scope.admits(server)) this.#resetSession();",
     replace: "",
     whyItMatters: "two clients share a session, and one gets the results of the other: acknowledged puts are lost",
   },

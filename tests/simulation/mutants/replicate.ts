@@ -76,11 +76,11 @@ export const replicateMutants: readonly Mutant[] = [
     origin: "a call that has a result does not run, and one that is under way waits",
     file: runs,
     find:
-      "command === null || this.#isGivenUp(place, at) ||\n        hasRun(known, place.session, place.firstSerial + at);",
+      "command === null || this.#isAbandoned(position, at) ||\n        hasRun(known, position.session, position.firstSerial + at);",
     replace: "command === null;",
     also: [
-      { file: runs, find: "isFull || this.#isUnderWay(place)", replace: "isFull" },
-      { file: sessions, find: " || !isAsRun(table, batches)", replace: "" },
+      { file: runs, find: "isFull || this.#isInFlight(position)", replace: "isFull" },
+      { file: sessions, find: " || !matchesSessions(table, batches)", replace: "" },
     ],
     focus: "replicate",
     whyItMatters: "clients send unanswered calls again, also to the same leader",
@@ -94,8 +94,8 @@ export const replicateMutants: readonly Mutant[] = [
     // A leader that was replaced does not know the newest sessions.
     also: [{
       file: runs,
-      find: "const results = isAccepted(known, place) ?",
-      replace: "const results = isAccepted(known, place) && this.#options.random.next() > 0.02 ?",
+      find: "const results = isAccepted(known, position) ?",
+      replace: "const results = isAccepted(known, position) && this.#options.random.next() > 0.02 ?",
     }],
     focus: "replicate",
     whyItMatters: "a client is told that its session has expired, and gives its calls up",
@@ -131,7 +131,7 @@ export const replicateMutants: readonly Mutant[] = [
     name: "replicate-batch-in-flight-runs-again",
     origin: "a batch that is sent again waits while its first copy is in flight",
     file: runs,
-    find: "isFull || this.#isUnderWay(place)",
+    find: "isFull || this.#isInFlight(position)",
     replace: "isFull",
     focus: "replicate",
     whyItMatters: "before cluster version 7, a batch runs twice in one entry",
@@ -163,9 +163,9 @@ export const replicateMutants: readonly Mutant[] = [
     // A leader that makes such entries, only where replicas reject them.
     also: [{
       file: runs,
-      find: "isFull || this.#isUnderWay(place)",
+      find: "isFull || this.#isInFlight(position)",
       replace:
-        "isFull || (this.#options.replica.node.clusterVersion < deduplicationVersion && this.#isUnderWay(place))",
+        "isFull || (this.#options.replica.node.clusterVersion < deduplicationVersion && this.#isInFlight(position))",
     }],
     focus: "replicate",
     whyItMatters: "a bug of the leader makes calls run twice",

@@ -3,7 +3,7 @@ import { AdaptiveTimeout } from "../../../../raft/service/client/server_choice.t
 
 Deno.test("timeout: fast answers leave the shortest waits, slow ones double them, and are forgotten", () => {
   const timeout = new AdaptiveTimeout(2_000);
-  const waits = (nowMs: number) => [timeout.suspicionMs(nowMs), timeout.hangUpMs(nowMs)];
+  const waits = (nowMs: number) => [timeout.suspicionMs(nowMs), timeout.disconnectMs(nowMs)];
   timeout.answered(99, 0);
   assertEquals(waits(0), [200, 2_000]);
   timeout.answered(1_500, 1_000);
@@ -15,17 +15,17 @@ Deno.test("timeout: fast answers leave the shortest waits, slow ones double them
 
 Deno.test("timeout: a silent leader is asked for less often, but is left as soon as before", () => {
   const timeout = new AdaptiveTimeout(2_000);
-  timeout.stillLed(250, 0);
-  assertEquals([timeout.suspicionMs(0), timeout.hangUpMs(0)], [500, 2_000]);
+  timeout.recordFalseAlarm(250, 0);
+  assertEquals([timeout.suspicionMs(0), timeout.disconnectMs(0)], [500, 2_000]);
 });
 
 Deno.test("timeout: each connection without an answer may be silent for longer, up to four times as long as the first", () => {
   const timeout = new AdaptiveTimeout(2_000);
   const waits = Array.from({ length: 4 }, () => {
-    timeout.hungUp();
-    return timeout.hangUpMs(0);
+    timeout.recordDisconnect();
+    return timeout.disconnectMs(0);
   });
   assertEquals(waits, [4_000, 8_000, 8_000, 8_000]);
   timeout.answered(1, 0);
-  assertEquals(timeout.hangUpMs(0), 2_000);
+  assertEquals(timeout.disconnectMs(0), 2_000);
 });

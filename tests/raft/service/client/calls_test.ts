@@ -18,32 +18,32 @@ function batchOf(...bytes: number[]): Batch {
 Deno.test("ClientSession: results are kept from the first unfinished serial number on, also when a batch is split", () => {
   const session = new ClientSession(7);
   const [first, second, third] = [batchOf(1, 2, 3, 4), batchOf(5), batchOf(6, 7)];
-  for (const batch of [first, second, third]) session.enlist(batch);
+  for (const batch of [first, second, third]) session.assignSerials(batch);
   assertEquals([first, second, third].map((batch) => batch.firstSerial), [1, 5, 6]);
   assertEquals(session.lowestSerial, 1);
   const [middle, last] = [first.part(1, 3), first.part(3, 4)];
-  session.end(first, [middle, last]);
+  session.complete(first, [middle, last]);
   assertEquals([session.lowestSerial, middle.session, middle.firstSerial, last.firstSerial], [2, 7, 2, 4]);
-  session.end(second);
-  session.end(last);
+  session.complete(second);
+  session.complete(last);
   assertEquals(session.lowestSerial, 2, "what has ended behind it changes nothing");
-  session.end(middle);
+  session.complete(middle);
   assertEquals(session.lowestSerial, 6);
-  session.end(third);
-  assertEquals([session.lowestSerial, session.hasRoomFor(3, 3), session.hasRoomFor(4, 3)], [8, true, false]);
+  session.complete(third);
+  assertEquals([session.lowestSerial, session.hasCapacityFor(3, 3), session.hasCapacityFor(4, 3)], [8, true, false]);
 });
 
 Deno.test("ClientSession: drops batches that have ended, however many there were", () => {
   const session = new ClientSession(7);
   const slow = batchOf(1);
   for (let round = 0; round < 500; round++) {
-    if (round === 300) session.enlist(slow);
+    if (round === 300) session.assignSerials(slow);
     const batch = batchOf(1, 2);
-    session.enlist(batch);
-    session.end(batch);
+    session.assignSerials(batch);
+    session.complete(batch);
     assertEquals(session.lowestSerial, round < 300 ? 2 * round + 3 : slow.firstSerial);
   }
-  session.end(slow);
+  session.complete(slow);
   assertEquals(session.lowestSerial, 1002);
 });
 
@@ -51,7 +51,7 @@ Deno.test("Batch: a call that is left out becomes null, in each part of the batc
   const batch = batchOf(1, 2, 3, 4);
   assertEquals(batch.items().toHex(), "01020304");
   const [, second, , last] = batch.calls;
-  for (const call of [second, last]) if (call !== undefined) call.isLeftOut = true;
+  for (const call of [second, last]) if (call !== undefined) call.isAbandoned = true;
   assertEquals(batch.items().toHex(), "01f603f6");
   assertEquals([batch.part(0, 1), batch.part(1, 4)].map((part) => part.items().toHex()), ["01", "f603f6"]);
 });

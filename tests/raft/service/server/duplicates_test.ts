@@ -2,7 +2,7 @@
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { ShapeError } from "../../../../raft/encoding/fields.ts";
 import { endFrame } from "../../../../raft/encoding/snapshot_frames.ts";
-import { findDuplicate, type RanBatch } from "../../../../raft/service/server/changes_entry.ts";
+import { type ExecutedBatch, findDuplicate } from "../../../../raft/service/server/changes_entry.ts";
 import { headFrame, sessionFrames } from "../../../../raft/service/session_snapshot.ts";
 import { SpeculativeSessions } from "../../../../raft/service/server/speculative_sessions.ts";
 import { TokenTable } from "../../../../raft/service/tokens.ts";
@@ -11,7 +11,7 @@ import { Line, protocol } from "../line_cluster.ts";
 
 const nowMs = 1_700_000_000_000;
 
-function ran(session: number, firstSerial: number, ...results: (string | null)[]): RanBatch<string> {
+function ran(session: number, firstSerial: number, ...results: (string | null)[]): ExecutedBatch<string> {
   return { session, firstSerial, lowestSerial: 1, endSerial: firstSerial + results.length, results };
 }
 
@@ -31,7 +31,7 @@ function restored(slices: Iterable<Uint8Array>) {
 }
 
 /** Applies an entry with these batches of session 1, after a round trip through its encoding. */
-function applied(rejectsDuplicates: boolean, ...batches: RanBatch<string>[]) {
+function applied(rejectsDuplicates: boolean, ...batches: ExecutedBatch<string>[]) {
   const { sessions, events } = newSessions();
   const { commandCodec } = sessions;
   const entry = { kind: "changes", id: 8, after: 7, changes: new Uint8Array(), batches, rejectsDuplicates } as const;
@@ -54,7 +54,7 @@ Deno.test("duplicates: only a serial number with two results in one session is o
 Deno.test("duplicates: since version 7 the entry is void", () => {
   const { sessions, events, result, since } = applied(true, ran(1, 1, "a", "b"), ran(1, 2, "c"));
   assertEquals([result, since, events], [{ kind: "changes", results: null }, 7, []]);
-  assertEquals([sessions.sequence, sessions.known.look(1)?.results()], [1, []]);
+  assertEquals([sessions.sequence, sessions.known.peek(1)?.results()], [1, []]);
 });
 
 Deno.test("duplicates: an older entry counts and is reported, and the session keeps one result", () => {
@@ -63,7 +63,7 @@ Deno.test("duplicates: an older entry counts and is reported, and the session ke
     assertEquals([result, since], [{ kind: "changes", results: [["a", "b"], ["c"]] }, 4]);
     assert(events.length === 1 && events[0]!.includes(`call ${serial} of session 1 was executed twice`));
     const copy = restored(sessions.slices());
-    assertEquals([copy.sessions.known.look(1)?.results(), copy.events], [[[1, kept[0]], [2, kept[1]]], []]);
+    assertEquals([copy.sessions.known.peek(1)?.results(), copy.events], [[[1, kept[0]], [2, kept[1]]], []]);
   }
 });
 
@@ -80,7 +80,7 @@ function snapshotOf(count: number, numbers: number[], results: string[], lastId 
 Deno.test("duplicates: a snapshot that lists a serial number twice opens, if a leader ran its commands", () => {
   const [numbers, results] = [[5, nowMs, 1, 3, 1, 1, 2], ["second", "first", "next"]];
   const { sessions, events } = restored(snapshotOf(1, numbers, results));
-  assertEquals(sessions.known.look(5)?.results(), [[1, "first"], [2, "next"]]);
+  assertEquals(sessions.known.peek(5)?.results(), [[1, "first"], [2, "next"]]);
   assertEquals(events.length, 1);
   assertThrows(() => restored(snapshotOf(1, numbers, results, 0)), ShapeError, "out of order");
   assertThrows(() => restored(snapshotOf(1, [5, nowMs, 1, 2, 2, 1], ["b", "a"])), ShapeError, "out of order");
@@ -108,7 +108,7 @@ Deno.test("duplicates: a snapshot whose writer lost its place has every executed
     opened++;
     assert(events.length === 1 && events[0]!.includes(`session ${damaged} `), `seed ${seed}: ${events}`);
     for (const { id, serials } of table) {
-      const kept = sessions.known.look(id)?.results() ?? [];
+      const kept = sessions.known.peek(id)?.results() ?? [];
       assertEquals(kept.map(([serial]) => serial), serials, `seed ${seed}`);
       for (const [serial, result] of kept) assert(result === null || result === `${id}/${serial}`, `seed ${seed}`);
     }

@@ -85,12 +85,12 @@ Deno.test("requests: a query waits only if it has no answer yet, and only after 
   };
   const wait = { kind: "wait", waitMs: 9, query: "q" } as const;
   const read = { kind: "done", answer: ["now"] } as const;
-  assertEquals(replyOf(wait, { read }), [4, "this machine has no answers to wait for"]);
+  assertEquals(replyOf(wait, { read }), [4, "this machine does not support long-poll queries"]);
   assertEquals(replyOf({ ...wait, waitMs: 0 }, { read, waiting }), [0, "now"]);
   assertEquals([replyOf(wait, { read: notDone, waiting }), waiters.length], [[3, "notLeader n2"], 0]);
   assertEquals([replyOf(wait, { read, waiting }), waiters.length, waiters[0]?.waitMs], [null, 1, 9]);
   hasRoom = false;
-  assertEquals(replyOf(wait, { read, waiting }), [8, "too many queries wait at this server"]);
+  assertEquals(replyOf(wait, { read, waiting }), [8, "too many queries are waiting at this server"]);
   news = "news";
   assertEquals(replyOf(wait, { waiting }), [0, "news"], "what has happened needs no leader");
   news = null;
@@ -102,5 +102,5 @@ Deno.test("requests: a query waits only if it has no answer yet, and only after 
     },
   });
   assertEquals(replyOf(wait, { read, waiting: immediate("later") }), [0, "later"]);
-  assertEquals(replyOf(wait, { read, waiting: immediate(null) }), [3, "this server no longer serves it"]);
+  assertEquals(replyOf(wait, { read, waiting: immediate(null) }), [3, "this server no longer serves this query"]);
 });
