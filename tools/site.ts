@@ -61,7 +61,7 @@ export async function wholePage(name: string, style: string, data = ""): Promise
 export function traceReplayPage(film: TraceReplay): Promise<string> {
   // In a script "</" would end it, and "<!--" change how it is read.
   const json = JSON.stringify(film).replaceAll("<", "\\u003c");
-  return wholePage("film", "stage.css", `<script type="application/json" id="film">${json}</script>`);
+  return wholePage("trace_replay", "stage.css", `<script type="application/json" id="film">${json}</script>`);
 }
 
 /** What leads from each page to the others, relative to the site's own folder. */
