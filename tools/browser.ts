@@ -1,6 +1,6 @@
 /**
- * What Balsa takes from Node's modules, for a web page: as much of each as Balsa uses. There are no files, no sockets and no
- * processes; the first function that is called of them says so.
+ * Browser stand-ins for the parts of Node's modules that Balsa uses. A page has no files, sockets or processes, so
+ * those functions throw when they are called.
  *
  * @module
  */
@@ -13,12 +13,12 @@ function latin1Slice(this: Uint8Array, start: number, end: number): string {
   return text;
 }
 
-/** The one method that reading CBOR uses. */
+/** Provides the only `Buffer` method that the CBOR decoder uses. */
 export const Buffer = { prototype: { latin1Slice } };
 
 // node:process
 
-/** The page, as far as it is a process. */
+/** Stands in for `process`. */
 const page: {
   readonly pid: number;
   readonly platform: string;
@@ -51,8 +51,8 @@ port1.onmessage = () => {
 };
 
 /**
- * Calls back in a task of its own, in the order of the calls. A message that the page sends to itself is such a task, after which
- * the browser drains microtasks. Timers would do the same, and wait 4 ms each.
+ * Runs each callback in a separate task, in call order. It uses a message channel, because the browser drains
+ * microtasks after each message. Timers would also work, but are clamped to 4 ms.
  */
 export function setImmediate(callback: () => void): void {
   waiting.push(callback);
@@ -61,7 +61,7 @@ export function setImmediate(callback: () => void): void {
 
 // node:v8
 
-/** A page is not told how much memory it may use; this is what a tab has at least. */
+/** A page cannot query its heap limit, so this returns a lower bound for a browser tab. */
 export function getHeapStatistics(): { readonly heap_size_limit: number } {
   return { heap_size_limit: 1024 ** 3 };
 }
@@ -84,10 +84,10 @@ export function crc32(bytes: Uint8Array, previous = 0): number {
 // node:child_process, node:crypto, node:dns/promises, node:fs, node:fs/promises, node:http, node:net, node:stream, node:tls
 
 function refuse(): never {
-  throw new Error("a web page has no files and no sockets: give a `platform`, for example a MemoryPlatform");
+  throw new Error("a web page has no files and no sockets: pass a `platform`, for example a MemoryPlatform");
 }
 
-/** Only to be extended, and asked whether something is one. */
+/** A placeholder class, usable only with `extends` and `instanceof`. */
 class None {
   constructor() {
     refuse();

@@ -1,7 +1,7 @@
 /**
- * `deno task npm [FILE.tgz]`: builds the package for Node and Bun, a file for `npm install`. One JavaScript module for each
- * export, in the language of Node 22, and the declarations of all types. `package.json` says what there is; npm itself calls
- * this with a folder, when it installs from a git repository.
+ * `deno task npm [FILE.tgz]`: builds the tarball for `npm install` on Node and Bun. It contains one JavaScript module
+ * for each export in `package.json`, targeting Node 22, and the type declarations. When npm installs from a git
+ * repository, it runs this script with a folder as the argument.
  *
  * @module
  */
@@ -9,26 +9,29 @@ import * as fs from "node:fs";
 import { build, stop } from "npm:esbuild@0.25.12";
 import { forNode, root } from "./targets.ts";
 
-/** The part of `package.json` that this needs. */
+/** The fields of `package.json` that this script reads. */
 interface Manifest {
   readonly version: string;
   readonly exports: Readonly<Record<string, { readonly types: string; readonly default: string }>>;
 }
 
-/** What a folder for `deno pack` has in it. */
+/** The files to copy for `deno pack`. */
 const sources = ["mod.ts", "raft", "kv", "LICENSE"];
 
 async function readJson<Content>(name: string): Promise<Content> {
   return JSON.parse(await Deno.readTextFile(new URL(name, root)));
 }
 
-/** The source of each module of the package, by the module's name. The shell and MapReduce need Deno, and are not there. */
+/**
+ * Returns the source file of each module in the package, by module name. The shell and MapReduce need Deno and are
+ * omitted.
+ */
 async function readEntryPoints(): Promise<Record<string, string>> {
   const { version, exports } = await readJson<Manifest>("package.json");
   const own = (await readJson<{ version: string }>("deno.json")).version;
   if (own !== version) {
     throw new Error(
-      `Cannot build the package: deno.json has version ${own}, and package.json ${version}. Set one for both`,
+      `Cannot build the package: deno.json has version ${own}, and package.json ${version}. Set both to the same version`,
     );
   }
   return Object.fromEntries(
@@ -39,7 +42,7 @@ async function readEntryPoints(): Promise<Record<string, string>> {
   );
 }
 
-/** Runs a program, which must succeed. */
+/** Runs a program. Throws with its output if it fails. */
 export async function run(command: string, args: readonly string[], cwd: string): Promise<void> {
   const { success, stdout, stderr } = await new Deno.Command(command, { args: [...args], cwd }).output();
   if (success) return;
@@ -47,7 +50,7 @@ export async function run(command: string, args: readonly string[], cwd: string)
   throw new Error(`Cannot build the package: ${command} ${args[0]} has failed:\n${text}`);
 }
 
-/** Writes the declarations of all modules below `target`. */
+/** Writes the type declarations of all modules into `target`. */
 export async function declareTypes(target: string): Promise<void> {
   const work = await Deno.makeTempDir({ prefix: "balsa-types-" });
   try {

@@ -1,20 +1,20 @@
 /**
- * `deno task release [FOLDER]`: builds all that a release has beside its sources. Any file server can offer the folder; the
- * modules in it take one request each.
+ * `deno task release [FOLDER]`: builds the release artifacts. Any static file server can host the folder; each module
+ * loads with one request.
  *
  * | file        | for                                                                              |
  * | ----------- | -------------------------------------------------------------------------------- |
- * | `mod.js`    | `import … from "https://…/mod.js"`, with types; `testing.js`, `raft.js` and `kv.js` are parts of it |
+ * | `mod.js`    | `import … from "https://…/mod.js"`, with types; `testing.js`, `raft.js` and `kv.js` re-export parts of it |
  * | `balsa.js`  | the command, for `deno install --global`                                         |
  * | `balsa.tgz` | the package for `npm install` and `npm publish`                                  |
- * | `site/`     | this README, the guides and the playground                                       |
+ * | `site/`     | the README, the guides and the playground                                        |
  *
  * @module
  */
 import { build, stop } from "npm:esbuild@0.25.12";
 import { rollup } from "npm:rollup@^4.50.0";
 import { dts } from "npm:rollup-plugin-dts@^6.2.0";
-// The declarations are put together by its API, which version 7 does not have.
+// rollup-plugin-dts needs the compiler API, which TypeScript 7 does not have.
 import "npm:typescript@^5.9.0";
 import * as kv from "../kv/mod.ts";
 import * as raft from "../raft/mod.ts";
@@ -23,14 +23,14 @@ import { buildPackage, declareTypes, run } from "./npm.ts";
 import { buildSite } from "./site.ts";
 import { forNode, root } from "./targets.ts";
 
-/** Modules whose exports are in `mod.js`, too, under these names: a class must be the same one in all of them. */
+/** Modules that `mod.js` also exports as namespaces, so that every entry point shares the same class objects. */
 const parts = {
   testing: { path: "raft/testing/mod.ts", names: Object.keys(testing) },
   raft: { path: "raft/mod.ts", names: Object.keys(raft) },
   kv: { path: "kv/mod.ts", names: Object.keys(kv) },
 };
 
-/** Writes `mod.js`, which has everything, and a module for each part of it. */
+/** Writes `mod.js`, which contains all the code, and a re-exporting module for each part. */
 async function buildModules(target: string): Promise<void> {
   const all = Object.entries(parts).map(([name, { path }]) => `export * as ${name} from "./${path}";`);
   await build({
@@ -50,7 +50,10 @@ async function buildModules(target: string): Promise<void> {
   }
 }
 
-/** Writes the types of the same modules. One file has most of them, so that an editor asks for two or three. */
+/**
+ * Writes the type declarations of these modules. Most go into one file, so that an editor makes only two or three
+ * requests.
+ */
 async function buildTypes(target: string): Promise<void> {
   const work = await Deno.makeTempDir({ prefix: "balsa-release-" });
   try {
@@ -61,7 +64,7 @@ async function buildTypes(target: string): Promise<void> {
     const { output } = await bundle.generate({ format: "es", manualChunks: () => "types" });
     for (const file of output) {
       if (file.type !== "chunk") continue;
-      // Deno asks a server for exactly what an import names.
+      // Deno fetches exactly the path in an import, so it must name the `.d.ts` file.
       const text = file.code.replace(/(?<=from '\.\/[\w.]+?)(?:\.d)?\.js(?=')/g, ".d.ts");
       await Deno.writeTextFile(`${target}/${file.fileName}`, text);
     }
@@ -70,7 +73,7 @@ async function buildTypes(target: string): Promise<void> {
   }
 }
 
-/** Builds the command as one file. */
+/** Bundles the CLI into one file. */
 async function buildCommand(file: string): Promise<void> {
   const config = new Deno.Command(Deno.execPath(), {
     args: ["run", "-qA", "without_jsr/config.ts", "shell"],
@@ -81,7 +84,7 @@ async function buildCommand(file: string): Promise<void> {
   await run(Deno.execPath(), args, root.pathname);
 }
 
-/** Builds a release in `target`, which it empties. */
+/** Empties `target` and builds a release in it. */
 export async function buildRelease(target: string): Promise<void> {
   await Deno.remove(target, { recursive: true }).catch(() => {});
   await Deno.mkdir(target, { recursive: true });

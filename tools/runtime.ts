@@ -1,12 +1,12 @@
 /**
- * Stands in front of everything that is bundled for Node, Bun and web pages: says so when the runtime is too old, and brings
- * along what not all of them have.
+ * Injected at the start of every bundle for Node, Bun and browsers. Throws if the runtime is too old, and polyfills
+ * missing features.
  *
  * @module
  */
 import process from "node:process";
 
-/** Put in by `targets.ts`. */
+/** Defined at build time by `targets.ts`. */
 declare const oldestNode: string;
 
 const { node, bun, deno } = process.versions;
@@ -20,7 +20,7 @@ if (isOldNode || !("withResolvers" in Promise && "Iterator" in globalThis)) {
   );
 }
 
-/** As much of the standard's DisposableStack as Balsa uses, for Node 22 and browsers. */
+/** The subset of the standard DisposableStack that Balsa uses, for Node 22 and browsers. */
 class SmallDisposableStack implements Disposable {
   readonly #resources: Disposable[] = [];
 
@@ -30,7 +30,7 @@ class SmallDisposableStack implements Disposable {
     return resource;
   }
 
-  /** Disposes of the resources, the latest first. */
+  /** Disposes of the resources in reverse order. */
   [Symbol.dispose](): void {
     while (this.#resources.length > 0) this.#resources.pop()?.[Symbol.dispose]();
   }

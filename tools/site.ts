@@ -1,6 +1,6 @@
 /**
- * `deno task site [DIRECTORY]`: builds the static site: README and guides, the playground, and the code that they name. It
- * works from any file host, in any folder of it, and loads nothing from elsewhere.
+ * `deno task site [DIRECTORY]`: builds the static site: the README, the guides, the playground, and the source files
+ * that they link to. The site works under any path of any static host, and loads no external resources.
  *
  * @module
  */
@@ -14,7 +14,7 @@ function escape(text: string): string {
   return text.replace(/[&<>"]/g, (character) => entities[character] ?? character);
 }
 
-/** The name that a line declares: a function, a class, a method; null for none. */
+/** Returns the name of the function, class or method that a line declares, or null. */
 function declaredIn(line: string): string | null {
   const [, outer, method] =
     /^(?:export )?(?:async )?(?:function|class|interface|type|const) (\w+)|^ {2}(?:async |static |get )*#?(\w+)\(.*\{$/
@@ -22,7 +22,7 @@ function declaredIn(line: string): string | null {
   return outer ?? method ?? null;
 }
 
-/** The content of the page of a file of code: numbered lines, and a place to link to for each function. */
+/** Renders a source file with numbered lines and an anchor for each declaration. */
 function codePage(file: string, text: string): string {
   const known = new Set<string>();
   let isComment = false;
@@ -40,13 +40,13 @@ function codePage(file: string, text: string): string {
 
 const pages = new URL("web/", root);
 
-/** A file of the playground; a page has the stage where it says so. */
+/** Reads a file from `web/`, and replaces the stage placeholder with `stage.html`. */
 async function readPage(name: string): Promise<string> {
   const text = await Deno.readTextFile(new URL(name, pages));
   return text.includes("<!-- stage -->") ? text.replace("<!-- stage -->", await readPage("stage.html")) : text;
 }
 
-/** `NAME.html` with everything that it needs in it: the code of `NAME.ts`, a style, and data. */
+/** Returns `NAME.html` as a self-contained page, with the bundle of `NAME.ts`, a style sheet and data inlined. */
 export async function wholePage(name: string, style: string, data = ""): Promise<string> {
   const script = await scriptFor(`web/${name}.ts`, forDrawing);
   const parts: Record<string, string> = {
@@ -57,14 +57,14 @@ export async function wholePage(name: string, style: string, data = ""): Promise
   return (await readPage(`${name}.html`)).replace(/<!-- (?:data|code|style) -->/g, (mark) => parts[mark] ?? "");
 }
 
-/** One page that shows a tape of the simulation, with everything that it needs in it. */
-export function traceReplayPage(film: TraceReplay): Promise<string> {
-  // In a script "</" would end it, and "<!--" change how it is read.
-  const json = JSON.stringify(film).replaceAll("<", "\\u003c");
+/** Returns a self-contained page that replays a simulation's tape. */
+export function traceReplayPage(replay: TraceReplay): Promise<string> {
+  // Inside a script element, "</" would close it and "<!--" would change how it is parsed.
+  const json = JSON.stringify(replay).replaceAll("<", "\\u003c");
   return wholePage("trace_replay", "stage.css", `<script type="application/json" id="film">${json}</script>`);
 }
 
-/** What leads from each page to the others, relative to the site's own folder. */
+/** The navigation links on every page, relative to the site's root. */
 const navigation: Readonly<Record<string, string>> = {
   "Balsa": "index.html",
   "Playground": "docs/playground/index.html",
@@ -77,7 +77,7 @@ const navigation: Readonly<Record<string, string>> = {
   "Read the code": "docs/architecture.html",
 };
 
-/** Puts a page's content into the frame that all have in common; `path` is its own, from the site's folder. */
+/** Wraps a page's content in the common layout. `path` is the page's path relative to the site's root. */
 function frame(path: string, title: string, content: string): string {
   const up = "../".repeat(path.split("/").length - 1);
   const links = Object.entries(navigation).map(([name, target]) =>
@@ -101,7 +101,9 @@ function frame(path: string, title: string, content: string): string {
 `;
 }
 
-/** A link of the repository on the site: a guide and a file of code are pages; a folder is not there, and becomes plain text. */
+/**
+ * Rewrites a repository link for the site. Guides and source files become pages; a link to a folder becomes plain text.
+ */
 function siteLink(link: string, text: string): string {
   if (link.endsWith("/") && !/^[a-z]+:/.test(link)) return text;
   const target = /^[a-z]+:/.test(link)
@@ -112,7 +114,7 @@ function siteLink(link: string, text: string): string {
 
 class Site {
   readonly #directory: string;
-  /** Files of code that some page names. */
+  /** The source files that pages link to. */
   readonly #code = new Set<string>();
 
   constructor(directory: string) {
@@ -125,7 +127,7 @@ class Site {
     await Deno.writeTextFile(file, text);
   }
 
-  /** Files that stay as they are. */
+  /** Copies a folder's files unchanged. */
   async copyFolder(folder: string): Promise<void> {
     await Deno.mkdir(`${this.#directory}/${folder}`, { recursive: true });
     for await (const { name } of Deno.readDir(new URL(folder, root))) {
@@ -133,13 +135,13 @@ class Site {
     }
   }
 
-  /** A guide; links to files of code call for their pages. */
+  /** Writes a guide, and collects the source files that it links to. */
   async writeGuide(path: string, target: string): Promise<void> {
     const text = await Deno.readTextFile(new URL(path, root));
     const title = /^# (.*)/m.exec(text)?.[1] ?? "Balsa";
     const html = (await marked.parse(text)).replace(
       /<h([2-6])>(.*?)<\/h\1>/g,
-      (_, level: string, heading: string) => `<h${level} id="${placeOf(heading)}">${heading}</h${level}>`,
+      (_, level: string, heading: string) => `<h${level} id="${anchorOf(heading)}">${heading}</h${level}>`,
     );
     const content = html.replace(/<a href="([^"]+)">(.*?)<\/a>/g, (_, link: string, shown: string) => {
       const [file = ""] = new URL(link, new URL(path, root)).href.split("#");
@@ -149,7 +151,7 @@ class Site {
     await this.write(target, frame(target, title, content));
   }
 
-  /** The playground, with the code that its scenes name. */
+  /** Writes the playground, and collects the source files that its scenes link to. */
   async writePlayground(): Promise<void> {
     const script = await scriptFor("web/playground.ts");
     for (const [, file] of script.matchAll(/file:"([\w/]+\.ts)"/g)) this.#code.add(file ?? "");
@@ -158,7 +160,7 @@ class Site {
     await this.write("docs/playground/stage.css", await readPage("stage.css"));
   }
 
-  /** The code that was named so far. */
+  /** Writes a page for each source file collected so far. */
   async writeCode(): Promise<void> {
     for (const file of this.#code) {
       const target = `${file}.html`;
@@ -167,8 +169,8 @@ class Site {
   }
 }
 
-/** What links call a heading, as on GitHub. */
-function placeOf(heading: string): string {
+/** Returns the anchor of a heading, as GitHub generates it. */
+function anchorOf(heading: string): string {
   return heading.replace(/<[^>]*>|&\w+;/g, "").toLowerCase().replace(/[^\w\s-]/g, "").replace(/\s/g, "-");
 }
 
@@ -192,5 +194,5 @@ if (import.meta.main) {
     Deno.exit(2);
   }
   await buildSite(directory);
-  console.log(`The site is in ${directory}. The playground needs a file server, any will do`);
+  console.log(`The site is in ${directory}. The playground must be served over HTTP, by any file server`);
 }

@@ -1,18 +1,18 @@
 /**
- * How the sources become JavaScript for other runtimes than Deno: options for `build` of esbuild.
+ * esbuild options for building the sources for runtimes other than Deno.
  *
  * @module
  */
-// Exactly this one: a test compares the page that it makes with the one in `raft/monitoring/`.
+// Pinned, because a test compares the page that this version builds with the one in `raft/monitoring/`.
 import { build, type BuildOptions, stop } from "npm:esbuild@0.25.12";
 import manifest from "../package.json" with { type: "json" };
 
-/** The repository. */
+/** The repository root. */
 export const root: URL = new URL("../", import.meta.url);
 
 const { engines } = manifest;
 
-/** The oldest versions of them that are promised; `raft/embed/open.ts` has Deno's. */
+/** The oldest supported versions of Node and Bun. `raft/embed/open.ts` defines Deno's. */
 export const oldest = { node: engines.node.slice(">=".length), bun: engines.bun.slice(">=".length) };
 
 const common: BuildOptions = {
@@ -27,7 +27,7 @@ const common: BuildOptions = {
 /** For Node and Bun. */
 export const forNode: BuildOptions = { ...common, platform: "node", target: `node${oldest.node}` };
 
-/** What Balsa takes from Node; `browser.ts` has all of it for a web page. */
+/** The Node modules that Balsa imports; `browser.ts` replaces them in a web page. */
 const nodeModules = [
   "buffer",
   "child_process",
@@ -52,17 +52,17 @@ export const forBrowser: BuildOptions = {
   target: "es2022",
   minify: true,
   alias: Object.fromEntries(nodeModules.map((name) => [`node:${name}`, "./tools/browser.ts"])),
-  // A page never comes to where the files are read.
+  // A page never reaches the code that reads files.
   logOverride: { "import-is-undefined": "silent" },
 };
 
-/** For pages that draw what others have run: they need nothing of Balsa's runtime, and older browsers are good enough. */
+/** For pages that only draw recorded data. They need no polyfills, so they also work in older browsers. */
 export const forDrawing: BuildOptions = { ...forBrowser, inject: [] };
 
-/** Bundles one module or style for a page, and returns the code. */
+/** Bundles one module or style sheet for a page, and returns the code. */
 export async function scriptFor(module: string, options: BuildOptions = forBrowser): Promise<string> {
   const { outputFiles } = await build({ ...options, entryPoints: [module], write: false });
-  // Its process would go on, and keep ours alive.
+  // Otherwise esbuild's child process would keep this process alive.
   await stop();
   return outputFiles[0]?.text ?? "";
 }

@@ -1,20 +1,20 @@
 /**
- * What the stage lets people do, and where.
+ * User interactions with the stage, the drawing of the cluster.
  *
  * @module
  */
 
-/** What a click or a key does; a film has none of it. */
+/** Handlers for clicks and keys. A trace replay has none. */
 export interface StageActions {
-  /** Cuts a node's power, or gives it back. */
+  /** Toggles a node's power. */
   power(name: string): void;
-  /** Cuts a link, or mends it. */
+  /** Cuts or restores a link. */
   link(one: string, other: string): void;
-  /** Loses a message that is under way. */
+  /** Drops a message in flight. */
   lose(id: number): void;
-  /** Lets it arrive so much later, in milliseconds; earlier when that is below 0. */
+  /** Delays a message by `byMs` milliseconds; a negative value makes it arrive earlier. */
   delay(id: number, byMs: number): void;
-  /** Stops time while a message is held. */
+  /** Pauses time while the user drags a message. */
   hold(isHeld: boolean): void;
 }
 

@@ -1,11 +1,11 @@
 /// <reference lib="dom" />
 /**
- * Making elements of a page.
+ * Helpers for creating and updating DOM elements.
  *
  * @module
  */
 
-/** Attributes; one that is null or false is left out. */
+/** Element attributes; null and false values are omitted. */
 export type Attributes = Readonly<Record<string, string | number | boolean | null>>;
 
 function fill<E extends Element>(element: E, attributes: Attributes, children: readonly (Node | string)[]): E {
@@ -24,7 +24,7 @@ export function setAttributes(element: Element, attributes: Attributes): void {
   }
 }
 
-/** An element of HTML. */
+/** Creates an HTML element. */
 export function html<Name extends keyof HTMLElementTagNameMap>(
   name: Name,
   attributes: Attributes = {},
@@ -33,7 +33,7 @@ export function html<Name extends keyof HTMLElementTagNameMap>(
   return fill(document.createElement(name), attributes, children);
 }
 
-/** An element of a drawing. */
+/** Creates an SVG element. */
 export function svg<Name extends keyof SVGElementTagNameMap>(
   name: Name,
   attributes: Attributes = {},
@@ -42,14 +42,14 @@ export function svg<Name extends keyof SVGElementTagNameMap>(
   return fill(document.createElementNS("http://www.w3.org/2000/svg", name), attributes, children);
 }
 
-/** The element of the page with this id, of the kind that is expected. */
+/** Returns the element with this id. Throws unless it is an instance of `kind`. */
 export function byId<E extends Element>(id: string, kind: new () => E): E {
   const element = document.getElementById(id);
   if (!(element instanceof kind)) throw new Error(`The page has no ${kind.name} "${id}"`);
   return element;
 }
 
-/** Sets a text only when it is another one: screen readers read changes aloud. */
+/** Sets an element's text only if it differs, because screen readers announce every change. */
 export function setText(element: Element, text: string): void {
   if (element.textContent !== text) element.textContent = text;
 }

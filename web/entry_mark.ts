@@ -1,7 +1,7 @@
 /// <reference lib="dom" />
 /**
- * The entry that the cluster is about to agree on, in the middle of the stage. Its ring has a part for each node, on the side where
- * the node stands, which fills when the node has the entry: on a majority, therefore safe.
+ * Draws the entry that is being replicated, in the center of the stage. Its ring has one segment per node, facing that
+ * node. A segment fills when the node has the entry, which shows the entry reaching a majority.
  *
  * @module
  */
@@ -10,12 +10,12 @@ import { setAttributes, setText, svg } from "./elements.ts";
 import { newestEntry, type Tape } from "./tape.ts";
 
 const radius = 46;
-/** Between two parts of the ring, in radians. */
+/** Gap between two segments of the ring, in radians. */
 const gap = 0.12;
 
-/** Draws it. */
+/** The ring and caption of the entry that is being replicated. */
 export class EntryMark {
-  /** What to put on the stage. */
+  /** The element to add to the stage. */
   readonly group: SVGGElement;
   readonly #tape: Tape;
   readonly #parts: ReadonlyMap<string, SVGPathElement>;
@@ -24,7 +24,7 @@ export class EntryMark {
   readonly #verdict = svg("text", { class: "verdict", y: 20 });
   #shown = "";
 
-  /** Not in sight before the first entry. */
+  /** The mark stays hidden until there is an entry. */
   constructor(tape: Tape) {
     this.#tape = tape;
     this.#parts = new Map(tape.nodes.map((name, position) => {
@@ -38,14 +38,14 @@ export class EntryMark {
     this.group = svg("g", {}, svg("title"), ground, ...this.#parts.values(), this.#name, this.#count, this.#verdict);
   }
 
-  /** Moves it; on a narrow stage it is smaller. */
+  /** Positions the mark, and shrinks it on a narrow stage. */
   place({ x, y }: Point, isNarrow: boolean): void {
     setAttributes(this.group, {
       transform: `translate(${x.toFixed(1)} ${y.toFixed(1)}) scale(${isNarrow ? 0.85 : 1})`,
     });
   }
 
-  /** Shows how it was at `ms`. */
+  /** Draws the state at `ms`. */
   draw(ms: number): void {
     const entry = newestEntry(this.#tape, ms);
     const label = entry === null ? undefined : this.#tape.labels[`${entry.index}.${entry.term}`];
@@ -63,7 +63,7 @@ export class EntryMark {
     setText(this.#count, `on ${holders.length} of ${all}`);
     setText(this.#verdict, isSafe ? "✓ safe" : "not yet safe");
     const title = this.group.querySelector("title");
-    const why = isSafe ? "a majority has it on disk: it cannot be lost" : "it can still be lost with its nodes";
+    const why = isSafe ? "a majority has it on disk: it cannot be lost" : "it can still be lost if these nodes fail";
     if (title !== null) setText(title, `Entry ${index} of term ${term} is on ${holders.join(", ")}: ${why}`);
   }
 }

@@ -1,6 +1,6 @@
 /// <reference lib="dom" />
 /**
- * The page of a live cluster: asks the node that serves it once a second, and draws what it says.
+ * The status page of a live cluster: polls the node that serves it once a second, and renders the result.
  *
  * @module
  */
@@ -8,9 +8,9 @@ import { byId, html, setAttributes, setText } from "./elements.ts";
 import {
   changesBetween,
   cutLinks,
-  figuresOf,
   frameOf,
   problemOf,
+  statisticsOf,
   summaryOf,
   type Verdict,
   verdictOf,
@@ -19,11 +19,11 @@ import { describeRole, Stage, termClass } from "./stage.ts";
 import { emptyTape } from "./tape.ts";
 import type { ClusterStatus } from "../raft/service/status.ts";
 
-/** Between an answer and the next question, in milliseconds. */
-const pauseMs = 1_000;
-/** A node that takes longer counts as silent. It may have to wait for other members itself. */
-const patienceMs = 5_000;
-/** So many changes are listed. */
+/** Delay between a response and the next request, in milliseconds. */
+const pollIntervalMs = 1_000;
+/** A node that takes longer counts as unreachable. This allows for the node's own wait for other members. */
+const timeoutMs = 5_000;
+/** Maximum number of changes listed. */
 const listedNotes = 100;
 
 const main = byId("cluster", HTMLElement);
@@ -33,8 +33,8 @@ const notes = byId("notes", HTMLOListElement);
 let shown: ClusterStatus | null = null;
 let tape = emptyTape([]);
 let stage: Stage | null = null;
-/** When the node was last heard. */
-let heard = new Date();
+/** Time of the node's last response. */
+let lastResponse = new Date();
 
 function note(text: string): void {
   const now = new Date();
@@ -43,7 +43,7 @@ function note(text: string): void {
   while (notes.children.length > listedNotes) notes.lastElementChild?.remove();
 }
 
-function say({ text, kind }: Verdict): void {
+function showVerdict({ text, kind }: Verdict): void {
   setText(state, text);
   setAttributes(state, { class: kind });
 }
@@ -66,14 +66,14 @@ function drawNodes(cluster: ClusterStatus): void {
     const isOn = frame.power === "on";
     const role = isOn && frame.term > 0 ? `${describeRole(frame)}, term ${frame.term}` : describeRole(frame);
     const problem = problemOf(member);
-    const figures = member.kind === "up" ? figuresOf(member.status, cluster) : [];
+    const statistics = member.kind === "up" ? statisticsOf(member.status, cluster) : [];
     return html(
       "article",
       { class: isOn ? `${frame.role} ${termClass(frame.term)}` : "off" },
       html("h2", {}, member.id, " ", html("span", {}, role)),
       html("p", { class: "address" }, member.address),
       ...(problem === "" ? [] : [html("p", { class: "bad" }, problem)]),
-      html("dl", {}, ...figures.flatMap(([name, value]) => [html("dt", {}, name), html("dd", {}, value)])),
+      html("dl", {}, ...statistics.flatMap(([name, value]) => [html("dt", {}, name), html("dd", {}, value)])),
     );
   }));
 }
@@ -91,29 +91,32 @@ function show(cluster: ClusterStatus): void {
   shown = cluster;
 }
 
-/** Asks the node, and returns what is to be said. What is shown from earlier becomes pale when it does not tell. */
-async function ask(): Promise<Verdict> {
+/** Polls the node and returns the headline. Dims the previous data if the node returns no status. */
+async function poll(): Promise<Verdict> {
   const name = shown?.self ?? `The node at ${location.host}`;
   try {
-    const response = await fetch("status.json", { signal: AbortSignal.timeout(patienceMs) });
+    const response = await fetch("status.json", { signal: AbortSignal.timeout(timeoutMs) });
     main.classList.toggle("old", !response.ok);
-    heard = new Date();
-    if (!response.ok) return { text: `${name} cannot tell yet: ${await response.text()}`, kind: "bad" };
+    lastResponse = new Date();
+    if (!response.ok) return { text: `${name} has no status yet: ${await response.text()}`, kind: "bad" };
     const cluster: ClusterStatus = await response.json();
     show(cluster);
     return verdictOf(cluster);
   } catch {
     main.classList.add("old");
-    const since = `${name} has not answered since ${heard.toLocaleTimeString()}.`;
-    const next = "The others may be well: open the page of another node.";
-    return { text: shown === null ? `${since} ${next}` : `${since} Below is what it said last. ${next}`, kind: "bad" };
+    const since = `${name} has not answered since ${lastResponse.toLocaleTimeString()}.`;
+    const next = "The others may be healthy: open the page of another node.";
+    return {
+      text: shown === null ? `${since} ${next}` : `${since} Its last report is shown below. ${next}`,
+      kind: "bad",
+    };
   }
 }
 
 for (;;) {
-  say(await ask());
-  await new Promise((resolve) => setTimeout(resolve, pauseMs));
-  // A page that is not seen costs nothing.
+  showVerdict(await poll());
+  await new Promise((resolve) => setTimeout(resolve, pollIntervalMs));
+  // Do not poll while the page is hidden.
   while (document.hidden) {
     await new Promise((resolve) => document.addEventListener("visibilitychange", resolve, { once: true }));
   }

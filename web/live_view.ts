@@ -1,33 +1,33 @@
 /**
- * What the page of a live cluster says of a status: pure functions.
+ * Pure functions that turn a cluster status into the text of the live page.
  *
  * @module
  */
 import { linkName, type NodeFrame } from "./tape.ts";
 import type { ClusterStatus, MemberReport, ServiceStatus } from "../raft/service/status.ts";
 
-/** A sentence about the cluster. */
+/** A summary of the cluster's health. */
 export interface Verdict {
   /** The sentence. */
   readonly text: string;
-  /** Good: all members take part. Warning: a majority does. Bad: calls are not answered. */
+  /** Good: all members are running. Warning: a majority is running. Bad: the cluster is unavailable. */
   readonly kind: "good" | "warning" | "bad";
 }
 
 const number = new Intl.NumberFormat("en");
 
-/** The status of a member that takes part; null for any other. */
+/** Returns a member's status if it is running, otherwise null. */
 function running(report: MemberReport): ServiceStatus | null {
   return report.kind === "up" && report.status.state === "running" ? report.status : null;
 }
 
-/** The leader with the highest term: one of an earlier term does not know yet that another one leads. */
+/** Returns the leader with the highest term; a leader of an earlier term has not yet learned that it was deposed. */
 export function leaderOf({ members }: ClusterStatus): ServiceStatus | null {
   const leaders = members.map(running).filter((status) => status?.role === "leader");
   return leaders.reduce((one, other) => (one?.term ?? -1) > (other?.term ?? -1) ? one : other, null) ?? null;
 }
 
-/** How the stage draws a member. */
+/** Converts a member's report into a frame for the stage. */
 export function frameOf(report: MemberReport): NodeFrame {
   const status = report.kind === "up" ? report.status : null;
   const { state = "", role = "", term = 0, commitIndex = 0, snapshotIndex = 0 } = status ?? {};
@@ -46,7 +46,9 @@ export function frameOf(report: MemberReport): NodeFrame {
   };
 }
 
-/** Links that are known to be down. Followers connect to each other only when they have something to send. */
+/**
+ * Returns the links known to be down. Links between followers are not observed, because followers connect on demand.
+ */
 export function cutLinks(cluster: ClusterStatus): string[] {
   const { self, members } = cluster;
   const leader = leaderOf(cluster);
@@ -62,13 +64,13 @@ function listed(words: readonly string[]): string {
   return words.length < 2 ? words.join("") : `${words.slice(0, -1).join(", ")} and ${words.at(-1)}`;
 }
 
-/** How many members take part, for a title. */
+/** Returns the number of running members, as the page title. */
 export function summaryOf({ members }: ClusterStatus): string {
   const count = members.filter((member) => running(member) !== null).length;
-  return `${count} of ${members.length} run`;
+  return `${count} of ${members.length} running`;
 }
 
-/** Says in a sentence or two how the cluster is. */
+/** Describes the cluster's health in a sentence or two. */
 export function verdictOf(cluster: ClusterStatus): Verdict {
   const { self, voters, members } = cluster;
   const own = members.find(({ id }) => id === self);
@@ -83,8 +85,8 @@ export function verdictOf(cluster: ClusterStatus): Verdict {
     ...(stopped.length === 0 ? [] : [`${listed(stopped)} ${stopped.length === 1 ? "has" : "have"} stopped`]),
   ]);
   if (votes < majority) {
-    const needed = `${majority} of its ${voters.length} voters run and reach each other`;
-    return { text: `No majority: ${absent}. The cluster takes no writes until ${needed}.`, kind: "bad" };
+    const needed = `${majority} of its ${voters.length} voters are running and can reach each other`;
+    return { text: `No majority: ${absent}. The cluster accepts no writes until ${needed}.`, kind: "bad" };
   }
   const leader = leaderOf(cluster);
   if (leader === null) {
@@ -92,12 +94,12 @@ export function verdictOf(cluster: ClusterStatus): Verdict {
     return { text: `${why}The cluster has no leader at the moment; the members are electing one.`, kind: "bad" };
   }
   const leads = `${leader.id} leads term ${leader.term}`;
-  if (absent !== "") return { text: `${absent}. The others are a majority and go on: ${leads}.`, kind: "warning" };
+  if (absent !== "") return { text: `${absent}. The others still form a majority: ${leads}.`, kind: "warning" };
   const all = members.length === 1 ? "The only member answers" : `All ${members.length} members answer`;
   return { text: `${all}; ${leads}.`, kind: "good" };
 }
 
-/** What has changed from one status to the next, for people. */
+/** Describes the changes between two statuses. */
 export function changesBetween(before: ClusterStatus, now: ClusterStatus): string[] {
   const found: string[] = [];
   for (const member of now.members) {
@@ -108,7 +110,7 @@ export function changesBetween(before: ClusterStatus, now: ClusterStatus): strin
     }
   }
   for (const { id } of before.members) {
-    if (!now.members.some((member) => member.id === id)) found.push(`${id} is no member any more`);
+    if (!now.members.some((member) => member.id === id)) found.push(`${id} is no longer a member`);
   }
   const [old, leader] = [leaderOf(before), leaderOf(now)];
   if (leader === null && old !== null) found.push("No leader");
@@ -118,17 +120,17 @@ export function changesBetween(before: ClusterStatus, now: ClusterStatus): strin
   return found;
 }
 
-/** Why a member needs attention; empty if it does not. */
+/** Returns the reason a member needs attention, or an empty string. */
 export function problemOf(report: MemberReport): string {
   if (report.kind === "down") return report.reason;
   const { state, waiting, isDiskFull } = report.status;
   if (state === "waiting") return waiting;
-  if (state !== "running") return `The node has ${state}; its log says why`;
-  return isDiskFull ? "The disk is full: the node takes no writes until there is room" : "";
+  if (state !== "running") return `The node has ${state}; see its log for the reason`;
+  return isDiskFull ? "The disk is full: the node accepts no writes until space is freed" : "";
 }
 
-/** A member's figures: what each is, and how much. */
-export function figuresOf(status: ServiceStatus, cluster: ClusterStatus): [name: string, value: string][] {
+/** Returns a member's statistics as pairs of label and formatted value. */
+export function statisticsOf(status: ServiceStatus, cluster: ClusterStatus): [name: string, value: string][] {
   const committed = Math.max(...cluster.members.map((member) => running(member)?.commitIndex ?? 0));
   const { storeBytes, quotaBytes } = status.figures;
   const share = Number(quotaBytes) > 0 ? `, ${(100 * Number(storeBytes) / Number(quotaBytes)).toFixed(1)} %` : "";
@@ -142,7 +144,7 @@ export function figuresOf(status: ServiceStatus, cluster: ClusterStatus): [name:
     ["Snapshot", status.snapshotIndex === 0 ? "none" : bytes(status.snapshotBytes)],
     ...store,
     ["Client connections", number.format(status.connections) + slots],
-    ["fsync p99", status.syncP99Ms === 0 ? "none lately" : milliseconds(status.syncP99Ms)],
+    ["fsync p99", status.syncP99Ms === 0 ? "none recently" : milliseconds(status.syncP99Ms)],
   ];
 }
 

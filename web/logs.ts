@@ -1,6 +1,6 @@
 /// <reference lib="dom" />
 /**
- * The logs of all nodes at one moment, one below the other, so that the same index stands in the same column.
+ * Draws the logs of all nodes at one moment: one row per node, one column per index.
  *
  * @module
  */
@@ -8,7 +8,7 @@ import { html, setAttributes, setText } from "./elements.ts";
 import { describeRole, termClass } from "./stage.ts";
 import { latest, type NodeFrame, type Tape, termAt } from "./tape.ts";
 
-/** Width of a column, in pixels, with its gap. */
+/** Width of a column including its gap, in pixels. */
 const columnPixels = 46;
 
 interface Row {
@@ -20,12 +20,12 @@ export class Logs {
   readonly #tape: Tape;
   readonly #indexes = html("div", { class: "cells" });
   readonly #rows = new Map<string, Row>();
-  /** What is shown, to draw only what has changed. */
+  /** Identifies what is drawn, to skip redundant redraws. */
   #shown = "";
 
   readonly #marked: number | null;
 
-  /** Fills `element`, a table; the column of the entry `marked` stands out. */
+  /** Renders into the table `element`, and highlights the column of index `marked`. */
   constructor(element: HTMLTableElement, tape: Tape, marked: number | null) {
     this.#tape = tape;
     this.#marked = marked;

@@ -1,7 +1,7 @@
 /// <reference lib="dom" />
 /**
- * Messages on their way, as marks that move along the links. Each kind has a shape of its own, and an answer is an outline. One
- * that is held with the pointer stands still: it goes on from where it is let go, and is lost away from its link.
+ * Draws messages in flight as marks that move along the links. Each kind has its own shape, and replies are outlined. A
+ * message can be dragged: it continues from where it is released, and is lost if it is released far from its link.
  *
  * @module
  */
@@ -9,11 +9,11 @@ import type { Point, StageActions } from "./actions.ts";
 import { setAttributes, svg } from "./elements.ts";
 import { countUntil, type Flight, flightsAt, type Tape } from "./tape.ts";
 
-/** The two directions of a link are drawn so far beside it, in pixels. */
+/** Distance between a link and the lane of each direction, in pixels. */
 const laneOffset = 5;
-/** A message that is let go further from its link than this is lost, in pixels. */
+/** A message released farther than this from its link is lost, in pixels. */
 const lostBeyond = 45;
-/** A lost message is marked for so long, in milliseconds of the cluster. */
+/** How long a lost message stays visible, in simulated milliseconds. */
 const lossShownMs = 40;
 
 /** A message's kind, for its shape and color. */
@@ -25,7 +25,7 @@ export function kindOf({ type, entries }: Pick<Flight, "type" | "entries">): str
   return type === "AppendEntriesReply" ? "append" : "other";
 }
 
-/** The shape of a kind of message, drawn around 0, 0. */
+/** Returns the shape for a kind of message, centered on the origin. */
 export function shapeOf(kind: string, isReply: boolean): SVGElement {
   const name = `shape ${kind}${isReply ? " reply" : ""}`;
   switch (kind) {
@@ -53,20 +53,20 @@ export class MessageMarks {
   readonly #actions: StageActions | null;
   readonly #place: (name: string) => Point;
   readonly #marks = new Map<number, Mark>();
-  /** The message that is held, and where; null for none. */
+  /** The message being dragged and its position, or null. */
   #held: { readonly id: number; at: Point } | null = null;
   #nowMs = 0;
 
-  /** `place` says where a node stands. */
+  /** `place` returns the position of a node. */
   constructor(actions: StageActions | null, place: (name: string) => Point) {
     this.#actions = actions;
     this.#place = place;
   }
 
-  /** Shows the messages that were under way at `ms`. */
+  /** Draws the messages in flight at `ms`. */
   draw(tape: Tape, ms: number): void {
     this.#nowMs = ms;
-    const flights = [...flightsAt(tape, ms), ...this.#lately(tape, ms)];
+    const flights = [...flightsAt(tape, ms), ...this.#recentlyLost(tape, ms)];
     const shown = new Set(flights.map(({ id }) => id));
     for (const [id, { group }] of this.#marks) {
       if (shown.has(id)) continue;
@@ -84,7 +84,7 @@ export class MessageMarks {
   }
 
   /** Messages that were lost a moment ago. */
-  #lately({ flights }: Tape, ms: number): Flight[] {
+  #recentlyLost({ flights }: Tape, ms: number): Flight[] {
     const recent = flights.slice(
       countUntil(flights, ({ sentMs }) => sentMs, ms - 500),
       countUntil(flights, ({ sentMs }) => sentMs, ms),
@@ -96,9 +96,9 @@ export class MessageMarks {
     const [start, end] = [this.#place(from), this.#place(to)];
     const [dx, dy] = [end.x - start.x, end.y - start.y];
     const length = Math.hypot(dx, dy) || 1;
-    const way = Math.min(1, (ms - sentMs) / Math.max(endMs - sentMs, 1e-9));
-    // What is lost does not get to the other side.
-    const share = isLost ? way / 2 : way;
+    const progress = Math.min(1, (ms - sentMs) / Math.max(endMs - sentMs, 1e-9));
+    // A lost message only gets halfway.
+    const share = isLost ? progress / 2 : progress;
     return { x: start.x + dx * share + laneOffset * dy / length, y: start.y + dy * share - laneOffset * dx / length };
   }
 
@@ -114,11 +114,11 @@ export class MessageMarks {
     const mark: Mark = { group, flight };
     this.#marks.set(flight.id, mark);
     this.group.append(group);
-    if (this.#actions !== null) this.#letDrag(mark, this.#actions);
+    if (this.#actions !== null) this.#makeDraggable(mark, this.#actions);
     return mark;
   }
 
-  #letDrag({ group, flight }: Mark, actions: StageActions): void {
+  #makeDraggable({ group, flight }: Mark, actions: StageActions): void {
     const pointOf = (event: PointerEvent): Point => {
       const box = this.group.ownerSVGElement?.getBoundingClientRect();
       return { x: event.clientX - (box?.left ?? 0), y: event.clientY - (box?.top ?? 0) };
@@ -143,7 +143,7 @@ export class MessageMarks {
     group.addEventListener("pointercancel", release);
   }
 
-  /** Lost away from the link; else it goes on from the place on it that is nearest. */
+  /** Loses a message released far from its link; otherwise it continues from the nearest point on the link. */
   #drop({ id, from, to, sentMs, endMs }: Flight, at: Point, actions: StageActions): void {
     const [start, end] = [this.#place(from), this.#place(to)];
     const [dx, dy] = [end.x - start.x, end.y - start.y];
@@ -151,7 +151,7 @@ export class MessageMarks {
     const away = Math.abs((at.x - start.x) * dy - (at.y - start.y) * dx) / length;
     if (away > lostBeyond) return actions.lose(id);
     const share = ((at.x - start.x) * dx + (at.y - start.y) * dy) / length ** 2;
-    const way = Math.min(0.98, Math.max(0.02, share));
-    actions.delay(id, sentMs + (this.#nowMs - sentMs) / way - endMs);
+    const progress = Math.min(0.98, Math.max(0.02, share));
+    actions.delay(id, sentMs + (this.#nowMs - sentMs) / progress - endMs);
   }
 }

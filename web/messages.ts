@@ -1,11 +1,11 @@
 /**
- * Messages in a few words.
+ * Short descriptions of Raft messages, for tooltips.
  *
  * @module
  */
 import type { Message } from "../raft/core/message.ts";
 
-/** What a message says. */
+/** Describes a message in a few words. */
 export function describeMessage(message: Message): string {
   const { term } = message;
   switch (message.type) {
@@ -31,9 +31,9 @@ export function describeMessage(message: Message): string {
     case "AcknowledgedIndex":
       return `You had acknowledged entry ${message.matchIndex}`;
     case "TimeoutNow":
-      return "Campaign at once";
+      return "Start an election now";
     case "ReadIndex":
-      return "Up to where must I read?";
+      return "Which entry must I apply before I read?";
     case "ReadIndexReply":
       return `Read at entry ${message.index}`;
   }

@@ -1,7 +1,7 @@
 /// <reference lib="dom" />
 /**
- * Time: play, pause, step, and a line to go back and forth on. What is behind comes from the tape; at its end a living cluster
- * is asked to go on.
+ * The playback controls: play, pause, step, and a timeline for seeking. The past is replayed from the tape; at the end
+ * of the tape, a live simulation is advanced.
  *
  * @module
  */
@@ -11,36 +11,36 @@ import { Logs } from "./logs.ts";
 import { Stage } from "./stage.ts";
 import { countUntil, flightsAt, type Note, type Tape } from "./tape.ts";
 
-/** What is shown. */
+/** The recording to play: a live simulation or a trace replay. */
 export interface Source {
   /** What has happened so far. */
   readonly tape: Tape;
-  /** The first moment that can be shown, in milliseconds of the cluster. */
+  /** The first moment that can be shown, in simulated milliseconds. */
   readonly beginMs: number;
-  /** The last one: the end of the tape. */
+  /** The last moment that can be shown: the end of the tape. */
   readonly endMs: number;
-  /** What the page may do to it; null for a film. */
+  /** The interactions available to the user; null for a trace replay. */
   readonly actions: StageActions | null;
-  /** Lets the cluster live on until then; null for a film. */
+  /** Runs the simulation until `untilMs`; null for a trace replay. */
   readonly advance: ((untilMs: number) => Promise<void>) | null;
-  /** The index of an entry that is to be marked in the logs; null for none. */
+  /** The index of an entry to highlight in the logs, or null. */
   readonly marked: number | null;
 }
 
-/** A message is seen for at least so long on its way at speed 1, in real milliseconds. */
+/** Minimum time that a message in flight is visible at speed 1, in real milliseconds. */
 const flightShownMs = 450;
-/** Where no message tells how fast time may pass: milliseconds of the cluster in a real one. */
+/** Simulated milliseconds per real millisecond while no message is in flight. */
 const idlePace = 0.15;
-/** Longest real time between two frames that counts, in milliseconds: a page in the background stands still. */
+/** Cap on the real time between two frames, in milliseconds, so that playback pauses in a background tab. */
 const longestFrameMs = 50;
-/** Notes that are listed; older ones stay on the line. */
+/** Maximum number of notes listed; older notes remain reachable through the timeline. */
 const listedNotes = 60;
 
 export class Player {
   readonly #source: Source;
   readonly #stage: Stage;
   readonly #logs: Logs;
-  readonly #line = byId("line", HTMLInputElement);
+  readonly #timeline = byId("line", HTMLInputElement);
   readonly #speed = byId("speed", HTMLInputElement);
   readonly #play = byId("play", HTMLButtonElement);
   readonly #notes = byId("notes", HTMLOListElement);
@@ -53,7 +53,7 @@ export class Player {
   #pace = idlePace;
   #listed: Note | undefined;
 
-  /** Shows the end of `source`, standing still. */
+  /** Starts paused at the end of `source`. */
   constructor(source: Source) {
     this.#source = source;
     this.#viewMs = source.endMs;
@@ -71,7 +71,7 @@ export class Player {
     return this.#viewMs;
   }
 
-  /** Lets time go on, or stand still. */
+  /** Resumes or pauses playback. */
   set isPlaying(isPlaying: boolean) {
     this.#isPlaying = isPlaying;
     setText(this.#play, isPlaying ? "Pause" : "Play");
@@ -82,12 +82,12 @@ export class Player {
     this.#viewMs = Math.max(this.#source.beginMs, Math.min(ms, this.#source.endMs));
   }
 
-  /** Shows the end of the tape, where something can be done. */
+  /** Seeks to the end of the tape, where the user can interact with the cluster. */
   toEnd(): void {
     this.seek(Infinity);
   }
 
-  /** Lets go of the page. */
+  /** Stops playback and removes the event listeners. */
   close(): void {
     this.#isClosed = true;
     this.#listening.abort();
@@ -100,9 +100,9 @@ export class Player {
     this.#play.addEventListener("click", toggle, { signal });
     byId("forward", HTMLButtonElement).addEventListener("click", () => void this.#step(1), { signal });
     byId("back", HTMLButtonElement).addEventListener("click", () => void this.#step(-1), { signal });
-    this.#line.addEventListener("input", () => {
+    this.#timeline.addEventListener("input", () => {
       this.isPlaying = false;
-      this.seek(Number(this.#line.value));
+      this.seek(Number(this.#timeline.value));
     }, { signal });
     document.addEventListener("keydown", (event) => {
       const { target } = event;
@@ -119,13 +119,13 @@ export class Player {
     const passedMs = Math.min(nowMs - this.#frameMs, longestFrameMs);
     this.#frameMs = nowMs;
     if (this.#isPlaying && !this.#isHeld) {
-      await this.#goOn(passedMs * this.#currentPace() * 2 ** Number(this.#speed.value));
+      await this.#advanceBy(passedMs * this.#currentPace() * 2 ** Number(this.#speed.value));
     }
     this.#draw();
     requestAnimationFrame((nextMs) => this.#frame(nextMs));
   }
 
-  async #goOn(byMs: number): Promise<void> {
+  async #advanceBy(byMs: number): Promise<void> {
     const untilMs = this.#viewMs + byMs;
     const { advance } = this.#source;
     if (untilMs > this.#source.endMs) {
@@ -135,7 +135,7 @@ export class Player {
     this.seek(untilMs);
   }
 
-  /** Slow enough for the quickest message that is under way; changes softly. */
+  /** Returns a pace slow enough to follow the fastest message in flight. It speeds up gradually. */
   #currentPace(): number {
     const durations = flightsAt(this.#source.tape, this.#viewMs).map(({ sentMs, endMs }) => endMs - sentMs);
     const wanted = durations.length === 0 ? idlePace : Math.min(idlePace, Math.min(...durations) / flightShownMs);
@@ -143,7 +143,7 @@ export class Player {
     return this.#pace;
   }
 
-  /** To the next moment in which something happens, or to the last one. */
+  /** Seeks to the next or previous moment at which something happens. */
   async #step(direction: 1 | -1): Promise<void> {
     this.isPlaying = false;
     const { tape, advance } = this.#source;
@@ -159,14 +159,14 @@ export class Player {
     const { tape, beginMs, endMs } = this.#source;
     this.#stage.draw(this.#viewMs);
     this.#logs.draw(this.#viewMs);
-    setAttributes(this.#line, { min: beginMs, max: endMs });
-    this.#line.value = String(this.#viewMs);
+    setAttributes(this.#timeline, { min: beginMs, max: endMs });
+    this.#timeline.value = String(this.#viewMs);
     const text = `${(this.#viewMs / 1000).toFixed(3)} s`;
     setText(byId("time", HTMLOutputElement), this.#viewMs < endMs ? `${text} of ${(endMs / 1000).toFixed(3)} s` : text);
     this.#listNotes(tape.notes);
   }
 
-  /** The latest notes up to the moment that is shown, the newest first. */
+  /** Lists the latest notes up to the current moment, newest first. */
   #listNotes(notes: readonly Note[]): void {
     const count = countUntil(notes, ({ atMs }) => atMs, this.#viewMs);
     const newest = notes[count - 1];
@@ -185,7 +185,7 @@ export class Player {
   }
 }
 
-/** The nearest time after `ms`, or before it, at which something happens; null for none. */
+/** Returns the nearest time after or before `ms` at which something happens, or null. */
 function nextMoment(tape: Tape, ms: number, direction: 1 | -1): number | null {
   const times = [
     ...flightsAt(tape, ms).map(({ endMs }) => endMs),
@@ -198,7 +198,7 @@ function nextMoment(tape: Tape, ms: number, direction: 1 | -1): number | null {
   }
   const sent = countUntil(tape.flights, ({ sentMs }) => sentMs, ms);
   for (const flight of tape.flights.slice(Math.max(0, sent - 20), sent + 1)) times.push(flight.sentMs, flight.endMs);
-  const ahead = times.filter((time) => direction * (time - ms) > 1e-6);
-  if (ahead.length === 0) return null;
-  return direction === 1 ? Math.min(...ahead) : Math.max(...ahead);
+  const candidates = times.filter((time) => direction * (time - ms) > 1e-6);
+  if (candidates.length === 0) return null;
+  return direction === 1 ? Math.min(...candidates) : Math.max(...candidates);
 }

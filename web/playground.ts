@@ -1,6 +1,6 @@
 /// <reference lib="dom" />
 /**
- * The playground: a cluster that lives in the page, alone or in a prepared scene.
+ * The playground: a simulated cluster that runs in the page, either freely or in a scripted scene.
  *
  * @module
  */
@@ -10,19 +10,19 @@ import { type Scene, scenes } from "./scenes.ts";
 import { forgetBefore } from "./tape.ts";
 import { World } from "./world.ts";
 
-/** What happened before is forgotten, in milliseconds of the cluster. */
-const rememberedMs = 60_000;
+/** Length of the history that is kept, in simulated milliseconds. */
+const historyMs = 60_000;
 
-/** What the client that never stops has seen. */
+/** Statistics of the continuously writing client. */
 let tally = { writes: 0, longestMs: 0 };
 
-/** A cluster that works, to do with what one likes. */
+/** A healthy cluster for free experimentation. */
 const live: Scene = {
   id: "live",
   title: "Live",
   text:
-    "Real servers run in this page, and a client writes without a pause. Kill the leader: the others elect a new one, and " +
-    "no write is lost that was acknowledged. Click a node or a link to cut it; drag a message away to lose it.",
+    "Real servers run in this page, and a client writes continuously. Kill the leader: the others elect a new one, and " +
+    "no acknowledged write is lost. Click a node to cut its power or a link to cut it; drag a message away to drop it.",
   source: { file: "raft/core/raft.ts", name: "step" },
   world: { nodes: 5, seed: Math.floor(Math.random() * 1e6) },
   async prepare(world) {
@@ -30,7 +30,7 @@ const live: Scene = {
     await world.put("visits", "0");
   },
   async play(world) {
-    world.tell(`${world.leader} leads, and a client writes. What happens when it dies?`);
+    world.narrate(`${world.leader} leads, and a client writes. What happens when it dies?`);
     await world.keepWriting("visits", (tookMs) => {
       tally = { writes: tally.writes + 1, longestMs: Math.max(tally.longestMs, tookMs) };
     });
@@ -41,7 +41,7 @@ const live: Scene = {
 class Show {
   readonly world: World;
   readonly #player: Player;
-  #isOver = false;
+  #isClosed = false;
 
   private constructor(world: World) {
     this.world = world;
@@ -49,7 +49,7 @@ class Show {
     const source: Source = {
       tape: world.tape,
       get beginMs() {
-        return Math.max(firstMs, world.nowMs - rememberedMs);
+        return Math.max(firstMs, world.nowMs - historyMs);
       },
       get endMs() {
         return world.nowMs;
@@ -67,60 +67,58 @@ class Show {
     this.#player = new Player(source);
   }
 
-  /** Prepares a scene and begins it. */
-  static async begin(scene: Scene): Promise<Show> {
+  /** Prepares a scene and starts it. */
+  static async start(scene: Scene): Promise<Show> {
     const world = new World(scene.world);
     await world.simulation.run(() => scene.prepare(world));
     world.tape.notes.length = 0;
     const show = new Show(world);
-    scene.play(world).catch((error) => world.tell(`The scene ends here: ${error.message}`));
+    scene.play(world).catch((error) => world.narrate(`The scene failed: ${error.message}`));
     show.#player.isPlaying = !matchMedia("(prefers-reduced-motion: reduce)").matches;
     return show;
   }
 
-  /** Does something to the cluster as it is now, whatever moment is shown. */
+  /** Applies a change to the current cluster, regardless of the moment being shown. */
   act(change: () => void): void {
     this.#player.toEnd();
     change();
     this.#player.isPlaying = true;
   }
 
-  /** Ends it. */
+  /** Stops the player and the simulation. */
   close(): void {
-    this.#isOver = true;
+    this.#isClosed = true;
     this.#player.close();
     this.world[Symbol.dispose]();
   }
 
   async #advance(untilMs: number): Promise<void> {
-    if (this.#isOver) return;
+    if (this.#isClosed) return;
     const { simulation, tape } = this.world;
     await simulation.runFor(untilMs - simulation.nowMs);
-    forgetBefore(tape, simulation.nowMs - rememberedMs);
+    forgetBefore(tape, simulation.nowMs - historyMs);
   }
 }
 
 let show: Show | null = null;
-/** Scenes begin one after another: only one cluster can be recorded at a time. */
-let beginning = Promise.resolve();
+/** Serializes scene starts, because only one cluster can be recorded at a time. */
+let starting = Promise.resolve();
 
-/** The live cluster with another number of nodes is "nodes-7", for instance. */
+/** Returns the scene with this id. An id such as "nodes-7" selects the live cluster with that many nodes. */
 function sceneOf(id: string): Scene {
   const nodes = Number(/^nodes-([1-9])$/.exec(id)?.[1] ?? 5);
   return scenes.find((one) => one.id === id) ?? { ...live, world: { ...live.world, nodes } };
 }
 
-/** Says how the client fares, and whether there is a leader to kill. */
-function watch(): void {
+/** Updates the client's statistics and the kill button on every frame. */
+function updateControls(): void {
   const { leader, tape } = show?.world ?? { leader: null, tape: null };
   byId("kill", HTMLButtonElement).disabled = leader === null;
   const isLive = tape !== null && tally.writes > 0;
   const writes = `${tally.writes} ${tally.writes === 1 ? "write" : "writes"} acknowledged`;
-  const text = isLive
-    ? `${writes}; the longest took ${(tally.longestMs / 1000).toFixed(2)} s of the cluster's time.`
-    : "";
+  const text = isLive ? `${writes}; the longest took ${(tally.longestMs / 1000).toFixed(2)} s of simulated time.` : "";
   setText(byId("tally", HTMLParagraphElement), text);
-  requestAnimationFrame(watch);
+  requestAnimationFrame(updateControls);
 }
 
 function choose(id: string): void {
@@ -136,22 +134,22 @@ function choose(id: string): void {
   const code = html("a", { href: `../../${file}.html#${name}` }, html("code", {}, name), ` in ${file}`);
   const sizes = ["3", "5", "7"].flatMap((nodes) => [" ", html("a", { href: `#nodes-${nodes}` }, nodes)]);
   const more = scene.id === live.id ? [". Nodes:", ...sizes] : [];
-  byId("source", HTMLParagraphElement).replaceChildren("The code that does it: ", code, ...more);
-  beginning = beginning.then(async () => {
+  byId("source", HTMLParagraphElement).replaceChildren("Source code: ", code, ...more);
+  starting = starting.then(async () => {
     show?.close();
     show = null;
     tally = { writes: 0, longestMs: 0 };
-    show = await Show.begin(scene);
-  }).catch((error) => setText(byId("text", HTMLParagraphElement), `This scene cannot begin: ${error.message}`));
+    show = await Show.start(scene);
+  }).catch((error) => setText(byId("text", HTMLParagraphElement), `This scene cannot start: ${error.message}`));
 }
 
-/** "put KEY VALUE" or "get KEY". */
+/** Runs "put KEY VALUE" or "get KEY". */
 function command(text: string): void {
   const [, verb, key = "", value = ""] = /^\s*(put|get)\s+(\S+)\s*(.*?)\s*$/.exec(text) ?? [];
   const { world } = show ?? {};
   const hint = byId("hint", HTMLParagraphElement);
   if (world === undefined) return;
-  if (verb === undefined || (verb === "put") !== (value !== "")) return setText(hint, "Write put KEY VALUE or get KEY");
+  if (verb === undefined || (verb === "put") !== (value !== "")) return setText(hint, "Enter put KEY VALUE or get KEY");
   setText(hint, "");
   show?.act(() => void (verb === "put" ? world.put(key, value) : world.get(key)));
 }
@@ -166,7 +164,7 @@ byId("client", HTMLFormElement).addEventListener("submit", (event) => {
   command(byId("command", HTMLInputElement).value);
 });
 byId("kill", HTMLButtonElement).addEventListener("click", () => show?.act(() => show?.world.killLeader()));
-byId("mend", HTMLButtonElement).addEventListener("click", () => show?.act(() => show?.world.mend()));
-watch();
+byId("mend", HTMLButtonElement).addEventListener("click", () => show?.act(() => show?.world.heal()));
+updateControls();
 addEventListener("hashchange", () => choose(location.hash.slice(1)));
 choose(location.hash.slice(1));

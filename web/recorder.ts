@@ -1,6 +1,6 @@
 /**
- * Records a simulated cluster on a tape, from the steps that the production code takes: while a recording goes on, the core's
- * `step` and the simulation's processes tell it what happens. The code itself knows nothing of it.
+ * Records a simulated cluster on a tape. During a recording, the core's `step` and `propose` and the methods of
+ * simulated processes are wrapped to report what happens, so the production code needs no hooks.
  *
  * @module
  */
@@ -11,7 +11,7 @@ import type { RaftState } from "../raft/core/state.ts";
 import { nameOf } from "../raft/core/types.ts";
 import { type KillOptions, SimulatedProcess, type Simulation } from "../raft/testing/mod.ts";
 
-/** A node before it has taken a step: nothing is known of it. */
+/** The frame of a node that has not taken a step yet. */
 const blank: Omit<NodeFrame, "atMs"> = {
   power: "off",
   role: "follower",
@@ -25,10 +25,12 @@ const blank: Omit<NodeFrame, "atMs"> = {
   timeout: null,
 };
 
-/** Timeouts that differ by less are the same, seen from another tick; in milliseconds. */
+/** Election deadlines closer than this are the same deadline computed at different ticks; in milliseconds. */
 const timeoutSlackMs = 30;
 
-/** Records all nodes of `simulation` that are on the tape, until it is disposed of. One at a time. */
+/**
+ * Records the nodes of `simulation` that the tape lists, until disposed of. Only one recording can be active at a time.
+ */
 export function record(simulation: Simulation, tape: Tape): Disposable {
   const recorder = new Recorder(simulation, tape);
   const { step, propose } = Raft.prototype;
@@ -55,11 +57,11 @@ export function record(simulation: Simulation, tape: Tape): Disposable {
   };
   SimulatedProcess.prototype.pause = function (): void {
     pause.call(this);
-    recorder.powered(this.name, "paused", "stands still");
+    recorder.powered(this.name, "paused", "is paused");
   };
   SimulatedProcess.prototype.resume = function (): void {
     resume.call(this);
-    recorder.powered(this.name, "on", "goes on");
+    recorder.powered(this.name, "on", "resumes");
   };
   return {
     [Symbol.dispose](): void {
@@ -72,7 +74,10 @@ export function record(simulation: Simulation, tape: Tape): Disposable {
 class Recorder {
   readonly #simulation: Simulation;
   readonly #tape: Tape;
-  /** The core of each node's present life. What a dead one does until its next wait has no effect. */
+  /**
+   * The core of each node's current incarnation. A killed core runs until its next `await`, and those steps are
+   * ignored.
+   */
   readonly #cores = new Map<string, Raft>();
   readonly #dead = new WeakSet<Raft>();
 
@@ -94,7 +99,7 @@ class Recorder {
     this.#note(power === "on" ? "role" : "fault", `${name} ${what}`);
   }
 
-  /** A core has handled an event, or a command if that is null. */
+  /** Records that a core has handled an event, or a proposal if `event` is null. */
   stepped(core: Raft, event: RaftEvent | null, formerRole: NodeFrame["role"]): void {
     const { state } = core;
     const name = nameOf(state.config.id);
@@ -148,14 +153,14 @@ class Recorder {
     if (role === former) return;
     if (role === "candidate") this.#note("role", `${name} asks for votes in term ${currentTerm}`);
     if (role === "leader") {
-      // The vote that has decided it is in the event, not in the frame before.
+      // The deciding vote is in the event, not in the previous frame.
       const decisive = event?.type === "message" ? nameOf(event.message.from) : name;
       const voters = new Set([...Object.keys(votes).filter((voter) => votes[voter] === true), name, decisive]);
       this.#note("role", `${name} leads term ${currentTerm}, elected by ${[...voters].sort().join(", ")}`);
     }
     if (former === "leader") {
-      const reason = currentTerm > term ? `it has heard of term ${currentTerm}` : "no majority answers it";
-      this.#note("role", `${name} leads no more: ${reason}`);
+      const reason = currentTerm > term ? `it has seen term ${currentTerm}` : "no majority answers it";
+      this.#note("role", `${name} steps down: ${reason}`);
     }
   }
 
@@ -170,11 +175,11 @@ class Recorder {
     let kept = former.last;
     while (kept > log.firstIndex && log.termAt(kept) !== termAt(former, kept)) kept--;
     const gone = kept + 1 === former.last ? `entry ${former.last}` : `entries ${kept + 1} to ${former.last}`;
-    this.#note("role", `${name} gives up ${gone}, which the leader does not have`);
+    this.#note("role", `${name} discards ${gone}, which the leader does not have`);
   }
 }
 
-/** The terms of a log; the former ones are used again as far as they still hold. */
+/** Returns the terms of a log as runs, reusing the previous frame's runs if they are still valid. */
 function runsOf({ log }: RaftState, former: NodeFrame): NodeFrame["runs"] {
   const { last } = log;
   const isContinued = former.last > 0 && log.termAt(former.last) === termAt(former, former.last);

@@ -1,6 +1,6 @@
 /// <reference lib="dom" />
 /**
- * The drawing of a cluster at one moment: nodes in a ring, links, messages on their way.
+ * The stage: a drawing of a cluster at one moment, with its nodes in a ring, their links, and the messages in flight.
  *
  * @module
  */
@@ -13,7 +13,7 @@ import { latest, linkName, type NodeFrame, type Tape } from "./tape.ts";
 const nodeRadius = 26;
 const timerRadius = 33;
 const timerLength = 2 * Math.PI * timerRadius;
-/** Votes stand on a ring around their candidate, each on the side from which it came. */
+/** Votes are drawn on a ring around their candidate, each facing its voter. */
 const voteRadius = 43;
 
 interface NodeMarks {
@@ -24,15 +24,15 @@ interface NodeMarks {
   frame: NodeFrame | undefined;
 }
 
-const roleNames = { follower: "follower", preCandidate: "asks around", candidate: "candidate", leader: "leader" };
-const powerNames = { off: "no power", paused: "stands still", silent: "no answer", stopped: "has stopped" };
+const roleNames = { follower: "follower", preCandidate: "pre-candidate", candidate: "candidate", leader: "leader" };
+const powerNames = { off: "no power", paused: "paused", silent: "no answer", stopped: "stopped" };
 
-/** What a node is, in a word or two. */
+/** Describes a node's role or power state in a word or two. */
 export function describeRole({ power, role }: NodeFrame): string {
   return power === "on" ? roleNames[role] : powerNames[power];
 }
 
-/** The color of a term: one of six, in turn. */
+/** Returns the CSS class for a term's color. Terms cycle through six colors. */
 export function termClass(term: number): string {
   return `term-${term % 6}`;
 }
@@ -49,7 +49,7 @@ export class Stage {
   #places = new Map<string, Point>();
   #cut: readonly string[] | null = null;
 
-  /** Draws into `element`, which keeps its width. */
+  /** Draws into `element`, adapting to its width. */
   constructor(element: SVGSVGElement, tape: Tape, actions: StageActions | null) {
     this.#svg = element;
     this.#tape = tape;
@@ -63,7 +63,7 @@ export class Stage {
     this.#arrange();
   }
 
-  /** Shows how everything was at `ms`. */
+  /** Draws the cluster as it was at `ms`. */
   draw(ms: number): void {
     const cut = latest(this.#tape.cuts, ms)?.links ?? [];
     if (cut !== this.#cut) this.#drawLinks(cut);
@@ -81,7 +81,7 @@ export class Stage {
     this.#messages.draw(this.#tape, ms);
   }
 
-  /** Lets go of the page. */
+  /** Stops observing the element's size. */
   close(): void {
     this.#resized.disconnect();
   }
@@ -90,14 +90,14 @@ export class Stage {
     return this.#places.get(name) ?? { x: 0, y: 0 };
   }
 
-  /** One pixel of the drawing is one of the screen, so that text has the size of other text. */
+  /** Lays out the nodes. One SVG unit is one CSS pixel, so that text has the same size as on the rest of the page. */
   #arrange(): void {
     const width = Math.max(280, this.#svg.clientWidth);
     const height = Math.min(430, Math.max(300, width * 0.8));
     setAttributes(this.#svg, { viewBox: `0 0 ${width} ${height}`, height });
     const [across, down] = [Math.min(width / 2 - 55, 280), (height - 104) / 2];
     const { nodes } = this.#tape;
-    // With an odd number of nodes none stands right below the first.
+    // With an odd number of nodes, no node is directly below the first.
     const lowest = 2 * Math.PI * Math.floor(nodes.length / 2) / nodes.length;
     this.#places = new Map(nodes.map((name, position) => {
       const angle = 2 * Math.PI * position / nodes.length;
@@ -142,7 +142,7 @@ export class Stage {
     return group;
   }
 
-  /** Enter cuts the power, the digit of another node the link to it. */
+  /** Enter toggles the node's power; another node's digit toggles the link to that node. */
   #press(name: string, event: KeyboardEvent): void {
     const other = this.#tape.nodes[Number(event.key) - 1];
     if (event.key === "Enter") this.#actions?.power(name);
@@ -158,7 +158,9 @@ export class Stage {
     setAttributes(marks.group, { class: `node ${isOn ? role : "off"} ${isOn && term > 0 ? termClass(term) : ""}` });
     const text = isOn && term > 0 ? `${describeRole(frame)}, term ${term}` : describeRole(frame);
     setText(marks.role, text);
-    const action = power === "off" ? "Enter gives it power." : "Enter cuts its power, a digit the link to that node.";
+    const action = power === "off"
+      ? "Enter powers it on."
+      : "Enter cuts its power; a digit cuts the link to that node.";
     const title = marks.group.querySelector("title");
     if (title !== null) setText(title, this.#actions === null ? `${name}: ${text}` : `${name}: ${text}. ${action}`);
     marks.votes.replaceChildren(

@@ -1,33 +1,36 @@
 /**
- * What was seen of a cluster, from one moment to another: made by `recorder.ts`, drawn by the stage. It is plain data, so that
- * a film can carry it as JSON.
+ * A tape is the recording of a cluster over a span of time: written by `recorder.ts`, drawn by `stage.ts`. It is plain
+ * data, so that a trace replay page can embed it as JSON.
  *
  * @module
  */
 
-/** How a node was from `atMs` on, until its next frame. */
+/** The state of a node from `atMs` until its next frame. */
 export interface NodeFrame {
-  /** Time of the cluster, in milliseconds. */
+  /** Simulated time, in milliseconds. */
   readonly atMs: number;
-  /** Off: its process is dead. Paused: it stands still. Silent: it does not answer. Stopped: it takes no part any more. */
+  /**
+   * Off: the process is dead. Paused: it is suspended. Silent: it is unreachable. Stopped: it responds, but has left
+   * Raft.
+   */
   readonly power: "on" | "off" | "paused" | "silent" | "stopped";
   /** Its role; a pre-candidate has not raised its term. */
   readonly role: "follower" | "preCandidate" | "candidate" | "leader";
   /** Its term. */
   readonly term: number;
-  /** Whom it has voted for in that term. */
+  /** The candidate it voted for in that term. */
   readonly votedFor: string | null;
-  /** What others have answered to its campaign. */
+  /** The replies to its vote requests, by voter. */
   readonly votes: Readonly<Record<string, boolean>>;
   /** Terms of its log, as runs: the first index of each, and the term. */
   readonly runs: readonly (readonly [from: number, term: number])[];
   /** The last entry's index. */
   readonly last: number;
-  /** Everything up to here is committed, as far as the node knows. */
+  /** The commit index, as far as the node knows. */
   readonly commit: number;
-  /** Everything up to here is in its snapshot. */
+  /** The last index included in its snapshot. */
   readonly snapshot: number;
-  /** When its election timeout began, and when it will campaign unless it hears a leader; null for a leader. */
+  /** When its election timer started and when it expires; null for a leader. */
   readonly timeout: readonly [fromMs: number, untilMs: number] | null;
 }
 
@@ -41,62 +44,62 @@ export interface Flight {
   readonly to: string;
   /** The message's type, as in `raft/core/message.ts`. */
   readonly type: string;
-  /** What it says, in a few words. */
+  /** A short description. */
   readonly text: string;
-  /** How many entries it brings. */
+  /** Number of log entries that it carries. */
   readonly entries: number;
-  /** When it left. */
+  /** When it was sent. */
   readonly sentMs: number;
-  /** When it arrives, has arrived or was lost. */
+  /** When it arrives or is lost. */
   endMs: number;
   /** Whether it was lost. */
   isLost: boolean;
 }
 
-/** Something that people should know. */
+/** A line in the list of events. */
 export interface Note {
-  /** When. */
+  /** Simulated time, in milliseconds. */
   readonly atMs: number;
-  /** What kind of thing it is. */
+  /** The category, which determines the style. */
   readonly kind: "role" | "fault" | "client" | "story" | "violation";
-  /** What has happened. */
+  /** A description of the event. */
   readonly text: string;
 }
 
-/** Links that let nothing through, from `atMs` on; each as "n1 n2" in the order of the names. */
+/** The links that are cut from `atMs` on. */
 export interface CutFrame {
-  /** When. */
+  /** Simulated time, in milliseconds. */
   readonly atMs: number;
-  /** Both ways of them. */
+  /** The links by {@link linkName}, such as "n1 n2". Both directions are cut. */
   readonly links: readonly string[];
 }
 
 export interface Tape {
-  /** The nodes' names, in the order in which they stand. */
+  /** The nodes' names, in drawing order. */
   readonly nodes: readonly string[];
-  /** By name, each in the order of time. */
+  /** The frames of each node, in chronological order. */
   readonly frames: Readonly<Record<string, NodeFrame[]>>;
   /** In the order in which they were sent. */
   readonly flights: Flight[];
-  /** In the order of time. */
+  /** In chronological order. */
   readonly notes: Note[];
-  /** In the order of time. */
+  /** In chronological order. */
   readonly cuts: CutFrame[];
-  /** What is in an entry, by "index.term", where that is known. */
+  /** Descriptions of the entries whose content is known, keyed by "index.term". */
   readonly labels: Record<string, string>;
 }
 
-/** What the page of a film shows. */
+/** The data of a trace replay page. */
 export interface TraceReplay {
-  /** Which run it was, and how it ended. */
+  /** Names the run and its result. */
   readonly title: string;
-  /** What does not hold; empty when all does. An entry that it names is marked in the logs. */
+  /** The violation; empty if there was none. If it names an entry, that entry is highlighted in the logs. */
   readonly text: string;
-  /** What should hold; empty where nothing is to be said. */
+  /** The invariant that was violated; may be empty. */
   readonly rule: string;
-  /** When the run ended, in milliseconds of the cluster. */
+  /** When the run ended, in simulated milliseconds. */
   readonly endMs: number;
-  /** Its last seconds. */
+  /** The last seconds of the run. */
   readonly tape: Tape;
 }
 
@@ -112,12 +115,12 @@ export function emptyTape(nodes: readonly string[]): Tape {
   };
 }
 
-/** The name of a link, whichever of its ends comes first. */
+/** Returns the name of a link, independent of the order of its endpoints. */
 export function linkName(one: string, other: string): string {
   return one < other ? `${one} ${other}` : `${other} ${one}`;
 }
 
-/** How many items at the beginning are not later than `ms`; the items are in order of their times. */
+/** Returns the number of items at or before `ms`. The items must be sorted by time. */
 export function countUntil<Item>(items: readonly Item[], timeOf: (item: Item) => number, ms: number): number {
   let low = 0;
   let high = items.length;
@@ -130,15 +133,15 @@ export function countUntil<Item>(items: readonly Item[], timeOf: (item: Item) =>
   return low;
 }
 
-/** The last item that is not later than `ms`. */
+/** Returns the last item at or before `ms`. */
 export function latest<Item extends { readonly atMs: number }>(items: readonly Item[], ms: number): Item | undefined {
   return items[countUntil(items, ({ atMs }) => atMs, ms) - 1];
 }
 
-/** No message is under way for longer; one that seems to be is not shown. */
+/** Bounds the search for messages in flight; older messages are not shown. */
 const longestFlightMs = 5_000;
 
-/** The messages that are under way at `ms`. */
+/** Returns the messages in flight at `ms`. */
 export function flightsAt({ flights }: Tape, ms: number): Flight[] {
   const sentMs = (flight: Flight): number => flight.sentMs;
   const from = countUntil(flights, sentMs, ms - longestFlightMs);
@@ -151,22 +154,25 @@ export function termAt({ runs, last }: NodeFrame, index: number): number | null 
   return runs.findLast(([from]) => from <= index)?.[1] ?? null;
 }
 
-/** The entry that a cluster is about to agree on. */
+/** The entry that the cluster is replicating. */
 export interface NewestEntry {
   /** Its index in the logs. */
   readonly index: number;
   /** Its term. */
   readonly term: number;
-  /** Names of the nodes that have it, whether they run or not: it is on their disks. */
+  /** Names of the nodes that have it on disk, whether or not they are running. */
   readonly holders: readonly string[];
   /**
-   * Whether it can never be lost: a node knows that it is committed, or it is on a majority, and no log has a later term. (With a
-   * later term only all nodes are enough: that is Figure 8 of the paper.)
+   * Whether it can never be lost: either a node knows that it is committed, or it is on a majority and no log has a
+   * later term. If a log has a later term, it must be on all nodes (Figure 8 of the Raft paper).
    */
   readonly isSafe: boolean;
 }
 
-/** Returns the leader's first entry that no node knows as committed, or its last one; without a leader, of the longest log. */
+/**
+ * Returns the leader's first uncommitted entry, or its last entry if all are committed. Without a leader, uses the most
+ * up-to-date log.
+ */
 export function newestEntry(tape: Tape, ms: number): NewestEntry | null {
   const frames = tape.nodes.flatMap((name) => {
     const frame = latest(tape.frames[name] ?? [], ms);
@@ -195,7 +201,7 @@ function compare(one: readonly number[], other: readonly number[]): number {
   return at < 0 ? 0 : (one[at] ?? 0) - (other[at] ?? 0);
 }
 
-/** Forgets what is older than `ms`, but for the frame of each node that holds then. */
+/** Drops everything older than `ms`, except the frames that are still current at `ms`. */
 export function forgetBefore(tape: Tape, ms: number): void {
   for (const items of [...Object.values(tape.frames), tape.cuts]) {
     items.splice(0, Math.max(0, countUntil<{ readonly atMs: number }>(items, ({ atMs }) => atMs, ms) - 1));

@@ -1,6 +1,6 @@
 /// <reference lib="dom" />
 /**
- * The page of a film: a tape that is in the page, from its end backwards.
+ * The trace replay page: plays the tape embedded in the page, starting paused at its end.
  *
  * @module
  */

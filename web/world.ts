@@ -1,6 +1,6 @@
 /**
- * A cluster of real servers in simulated machines, with what a page can do to it: cut power and links, delay and lose messages,
- * write and read. Everything that happens is on its tape.
+ * A cluster of real servers on simulated machines, with the operations that the playground offers: cut power and links,
+ * delay and drop messages, write and read. Everything that happens is recorded on its tape.
  *
  * @module
  */
@@ -13,29 +13,29 @@ import { describeMessage } from "./messages.ts";
 import { record } from "./recorder.ts";
 import { emptyTape, type Flight, latest, linkName, type NodeFrame, type Tape } from "./tape.ts";
 
-/** What makes a {@link World}. */
+/** Options of a {@link World}. */
 export interface WorldOptions {
-  /** How many nodes: n1, n2, …. */
+  /** Number of nodes, named n1, n2, …. */
   readonly nodes: number;
-  /** Everything that is drawn comes from here. */
+  /** Seed for all randomness. */
   readonly seed: number;
   /** More options for each server. */
   readonly server?: Pick<KvServerOptions, "limits" | "maxRaftState" | "timeoutMs">;
 }
 
-/** Between two nodes a message takes so long, in milliseconds; always the same on one link. */
-const flightMs = { least: 10, most: 25 };
+/** Range of the latency between two nodes, in milliseconds. Each link has a fixed latency. */
+const flightMs = { min: 10, max: 25 };
 
-/** Between two writes of the client that never stops, in milliseconds. */
+/** Delay between two writes of {@link World.keepWriting}, in milliseconds. */
 const pauseMs = 25;
 
-/** So many writes can be told apart in the logs; none is under way for longer. */
+/** Number of recent writes kept for labelling log entries; older writes are no longer in flight. */
 const maxNamed = 200;
 
-/** The length of a frame stands before its item. */
+/** Size of the length prefix of a frame. */
 const frameHeaderBytes = 4;
 
-/** A message under way. */
+/** A message in flight. */
 interface Launched {
   readonly flight: Flight;
   readonly deliver: () => void;
@@ -43,28 +43,28 @@ interface Launched {
 }
 
 export class World implements Disposable {
-  /** What has happened. */
+  /** The recording of the cluster. */
   readonly tape: Tape;
-  /** Virtual time, in which everything runs. */
+  /** The simulation that runs the cluster in virtual time. */
   readonly simulation: Simulation;
-  /** Loses every message for which it returns true. */
+  /** Messages for which this returns true are dropped. */
   losesMessage: (message: Message, from: string, to: string) => boolean = () => false;
   /**
-   * How much longer than the shortest election timeout a node waits, in multiples of it; drawn in [0, 1) where nothing is said.
-   * Counts from the next leader on that the node hears of.
+   * Overrides the random part of a node's election timeout, in multiples of the minimum timeout; by default it is drawn
+   * from [0, 1). Takes effect when the node next hears of a new leader.
    */
-  readonly patience = new Map<string, number>();
+  readonly timeoutJitter = new Map<string, number>();
   readonly #options: WorldOptions;
   readonly #peers: Readonly<Record<string, string>>;
   readonly #recording: Disposable;
   readonly #clerk: Clerk;
   readonly #launched = new Map<number, Launched>();
   readonly #cut = new Set<string>();
-  /** What was written and not yet seen in a log, to name entries by. */
+  /** Recent writes, for labelling the log entries that contain them. */
   readonly #written: { readonly label: string; readonly parts: readonly string[] }[] = [];
   #nextFlight = 1;
 
-  /** All nodes start at once. */
+  /** Starts all nodes. */
   constructor(options: WorldOptions) {
     this.#options = options;
     const names = Array.from({ length: options.nodes }, (_, position) => `n${position + 1}`);
@@ -75,26 +75,26 @@ export class World implements Disposable {
       guard: false,
       network: { latency: { minMs: 0.001, maxMs: 0.001 }, fragmentProbability: 0 },
     });
-    this.simulation.network.intercept((frame) => this.#judge(frame));
+    this.simulation.network.intercept((frame) => this.#intercept(frame));
     this.#recording = record(this.simulation, this.tape);
     for (const name of names) this.powerOn(name);
     this.tape.notes.length = 0;
-    // Sooner than usual it asks another server, for time passes slowly here.
-    const patience = { timeoutMs: 3_000, attemptTimeoutMs: 300 };
-    this.#clerk = new Clerk(Object.values(this.#peers), { ...this.simulation.process("you").start(), ...patience });
+    // Fail over sooner than usual, because the playground runs in slow motion.
+    const timeouts = { timeoutMs: 3_000, attemptTimeoutMs: 300 };
+    this.#clerk = new Clerk(Object.values(this.#peers), { ...this.simulation.process("you").start(), ...timeouts });
   }
 
-  /** The time of the cluster, in milliseconds. */
+  /** Simulated time, in milliseconds. */
   get nowMs(): number {
     return this.simulation.nowMs;
   }
 
-  /** How a node is now. */
+  /** Returns a node's current frame. */
   node(name: string): NodeFrame | undefined {
     return latest(this.tape.frames[name] ?? [], this.nowMs);
   }
 
-  /** The node that leads the latest term, unless it is dead. */
+  /** The running leader with the highest term, or null. */
   get leader(): string | null {
     const leaders = this.tape.nodes.filter((name) =>
       this.node(name)?.power === "on" && this.node(name)?.role === "leader"
@@ -107,11 +107,11 @@ export class World implements Disposable {
     const process = this.simulation.process(name);
     if (process.isAlive) return;
     const machine = process.start();
-    const random = { next: () => this.patience.get(name) ?? machine.random.next() };
+    const random = { next: () => this.timeoutJitter.get(name) ?? machine.random.next() };
     const platform: Platform = { ...machine, random };
     const peers = this.#peers;
     KvServer.start({ id: name, listen: peers[name] ?? "", peers, dataDir: "data", platform, ...this.#options.server })
-      .catch((error) => this.#tell("fault", `${name} does not start: ${error.message}`));
+      .catch((error) => this.#note("fault", `${name} failed to start: ${error.message}`));
   }
 
   /** Cuts a node's power. */
@@ -124,7 +124,7 @@ export class World implements Disposable {
     return this.#cut.has(linkName(one, other));
   }
 
-  /** Cuts a link both ways, or mends it. */
+  /** Cuts or restores a link in both directions. */
   setCut(one: string, other: string, isCut: boolean): void {
     const name = linkName(one, other);
     if (one === other || this.#cut.has(name) === isCut) return;
@@ -141,7 +141,7 @@ export class World implements Disposable {
     }
   }
 
-  /** Cuts these nodes off from the others; without any, all reach each other again. */
+  /** Partitions these nodes from the others. Without arguments, restores all links. */
   partition(...group: readonly string[]): void {
     const { nodes } = this.tape;
     for (const one of nodes) {
@@ -149,7 +149,7 @@ export class World implements Disposable {
     }
   }
 
-  /** Loses a message that is under way. */
+  /** Drops a message in flight. */
   lose(id: number): void {
     const launched = this.#launched.get(id);
     if (launched === undefined) return;
@@ -157,7 +157,7 @@ export class World implements Disposable {
     this.#land(launched, true);
   }
 
-  /** Lets a message arrive later than it would. */
+  /** Delays a message in flight. */
   delay(id: number, byMs: number): void {
     const launched = this.#launched.get(id);
     if (launched === undefined) return;
@@ -172,30 +172,33 @@ export class World implements Disposable {
     if (leader !== null) this.powerOff(leader);
   }
 
-  /** Gives all nodes power, and mends all links. */
-  mend(): void {
+  /** Powers on all nodes and restores all links. */
+  heal(): void {
     this.partition();
     for (const name of this.tape.nodes) this.powerOn(name);
   }
 
-  /** Writes on and on, without a word about it, and tells `onWritten` how long each write took. Ends with the cluster. */
+  /**
+   * Writes continuously, without adding notes, until the simulation is disposed of. Passes each write's latency to
+   * `onWritten`.
+   */
   async keepWriting(key: string, onWritten: (tookMs: number) => void): Promise<void> {
     for (let count = 1;; count++) {
-      this.#name(key, String(count));
+      this.#rememberWrite(key, String(count));
       const startedMs = this.nowMs;
       if (await this.#clerk.put(key, String(count)).then(() => true, () => false)) onWritten(this.nowMs - startedMs);
       await this.sleep(pauseMs);
     }
   }
 
-  #name(key: string, value: string): void {
+  #rememberWrite(key: string, value: string): void {
     this.#written.push({ label: `${key}=${shorten(value)}`, parts: [asEncoded(key), asEncoded(value)] });
     if (this.#written.length > maxNamed) this.#written.shift();
   }
 
   /** Writes, as a client that reaches every node. */
   async put(key: string, value: string): Promise<string> {
-    this.#name(key, value);
+    this.#rememberWrite(key, value);
     return await this.#call(`put ${key} ${shorten(value)}`, async () => {
       await this.#clerk.put(key, value);
       return "done";
@@ -207,17 +210,17 @@ export class World implements Disposable {
     return await this.#call(`get ${key}`, async () => JSON.stringify(await this.#clerk.get(key)));
   }
 
-  /** Tells what a scene is about to show. */
-  tell(text: string): void {
-    this.#tell("story", text);
+  /** Adds a line of narration to the notes. */
+  narrate(text: string): void {
+    this.#note("story", text);
   }
 
-  /** Resolves after so much time of the cluster. */
+  /** Resolves after `durationMs` of simulated time. */
   sleep(durationMs: number): Promise<void> {
     return this.simulation.sleep(durationMs);
   }
 
-  /** Resolves once `condition` holds, which is asked every millisecond; rejects after a minute of the cluster's time. */
+  /** Polls `condition` every millisecond until it holds. Rejects after a minute of simulated time. */
   async until(condition: () => boolean, what: string): Promise<void> {
     const untilMs = this.nowMs + 60_000;
     while (!condition()) {
@@ -226,7 +229,7 @@ export class World implements Disposable {
     }
   }
 
-  /** Ends all processes. */
+  /** Kills all processes and stops the recording. */
   [Symbol.dispose](): void {
     this.simulation[Symbol.dispose]();
     this.#recording[Symbol.dispose]();
@@ -236,15 +239,15 @@ export class World implements Disposable {
     const startedMs = this.nowMs;
     const outcome = await run().catch((error) => error instanceof Error ? error.message : String(error));
     const text = `${what}: ${outcome}`;
-    this.#tell("client", `${text} (${Math.round(this.nowMs - startedMs)} ms)`);
+    this.#note("client", `${text} (${Math.round(this.nowMs - startedMs)} ms)`);
     return text;
   }
 
-  #tell(kind: "story" | "client" | "fault", text: string): void {
+  #note(kind: "story" | "client" | "fault", text: string): void {
     this.tape.notes.push({ atMs: this.nowMs, kind, text });
   }
 
-  #judge({ from, to, role, bytes }: FrameInfo): HeldFrame | null {
+  #intercept({ from, to, role, bytes }: FrameInfo): HeldFrame | null {
     const message = role === "peer" && from !== to ? readMessage(bytes.subarray(frameHeaderBytes)) : null;
     if (message === null || message.type === "StateDigest") return null;
     if (message.type === "AppendEntries") this.#label(message.entries);
@@ -253,7 +256,7 @@ export class World implements Disposable {
 
   #launch(message: Message, from: string, to: string, deliver: () => void): void {
     const { scheduler, random, nowMs } = this.simulation;
-    const takesMs = random.stream(linkName(from, to)).between(flightMs.least, flightMs.most);
+    const takesMs = random.stream(linkName(from, to)).between(flightMs.min, flightMs.max);
     const isLost = this.isCut(from, to) || this.losesMessage(message, from, to);
     const endMs = nowMs + (isLost ? takesMs / 2 : takesMs);
     const entries = message.type === "AppendEntries" ? message.entries.length : 0;
@@ -286,7 +289,7 @@ export class World implements Disposable {
     flight.isLost = isLost;
   }
 
-  /** Names entries that a leader sends by what was written. */
+  /** Labels the entries that a leader sends with the writes that they contain. */
   #label(entries: readonly Entry[]): void {
     for (const entry of entries) {
       const name = `${entry.index}.${entry.term}`;
@@ -298,14 +301,17 @@ export class World implements Disposable {
   }
 }
 
-/** Each byte as one character. */
+/** Decodes bytes as Latin-1. */
 function asText(bytes: Uint8Array): string {
   let text = "";
   for (const byte of bytes) text += String.fromCharCode(byte);
   return text;
 }
 
-/** A text as it stands in a command: CBOR puts the length before a short one, and so tells it from a part of another. */
+/**
+ * Returns a string as encoded in a command. Including the CBOR length prefix of a short string avoids matching a
+ * substring.
+ */
 function asEncoded(text: string): string {
   const bytes = new TextEncoder().encode(text);
   return (bytes.length < 24 ? String.fromCharCode(0x60 + bytes.length) : "") + asText(bytes);
@@ -315,7 +321,7 @@ function shorten(value: string): string {
   return value.length > 12 ? `${value.slice(0, 11)}…` : value;
 }
 
-/** The message in a frame; null for a handshake or a ping. */
+/** Decodes the message in a frame. Returns null for a handshake or a ping. */
 function readMessage(item: Uint8Array): PeerMessage | null {
   try {
     return decodeMessage(item);

@@ -7,20 +7,23 @@ import type { EventName } from "../monitoring/events.ts";
 import type { ManagedNode } from "../node/members_port.ts";
 import type { CertificateEnd } from "../ports/tls_files.ts";
 
-/** Returns why the process should be restarted; null if its node runs or is about to. */
+/** Returns the reason to restart the process, or null if the node is running or starting. */
 export function whyNotAlive(node: ManagedNode | null): string | null {
   const state = node?.status().state ?? "running";
-  return state === "running" ? null : `the node has ${state}; its log says why`;
+  return state === "running" ? null : `the node has ${state}; see its log for the reason`;
 }
 
-/** Returns why a node is not ready to serve clients; null if it is a member with room on its disk, knows a leader and has caught up. */
+/**
+ * Returns the reason the node is not ready for clients, or null. A ready node is a member, has free disk space, knows a
+ * leader and has caught up.
+ */
 export function whyNotReady(node: ManagedNode | null): string | null {
   if (node === null) return "the node is opening its data directory";
   const { leader, waiting, commitIndex, lastApplied, isDiskFull } = node.status();
   const problem = whyNotAlive(node) ?? (waiting === "" ? null : waiting);
   if (problem !== null) return problem;
   if (leader === null) return "the node knows no leader: a majority of the members must run and reach each other";
-  if (isDiskFull) return "the disk is full: the node takes no writes until there is room";
+  if (isDiskFull) return "the disk is full: the node takes no writes until there is diskSpace";
   return node.hasCaughtUp ? null : `the node is catching up: it has applied ${lastApplied} of ${commitIndex} entries`;
 }
 
@@ -30,103 +33,107 @@ export interface HealthSample {
   readonly slowestWriteMs: number;
   /** Whether the data directory was deleted. */
   readonly isDirectoryDeleted: boolean;
-  /** Size and free space of the disk; null if they are unknown. */
-  readonly room: { readonly freeBytes: number; readonly totalBytes: number } | null;
-  /** How far the node's clock is ahead of a majority's, in milliseconds; null if unknown. */
+  /** Size and free space of the disk; null if unknown. */
+  readonly diskSpace: { readonly freeBytes: number; readonly totalBytes: number } | null;
+  /** How far the node's clock is ahead of the majority's clocks, in milliseconds; null if unknown. */
   readonly clockOffsetMs: number | null;
-  /** How far cluster time is ahead of the clocks, in milliseconds. */
+  /** How far cluster time is ahead of the members' wall clocks, in milliseconds. */
   readonly clusterTimeAheadMs: number;
-  /** When the node's certificate expires; null without one. */
+  /** Expiry of the node's certificate; null without TLS. */
   readonly certificate: CertificateEnd | null;
-  /** The time of the node's clock, in milliseconds since the Unix epoch. */
+  /** The node's wall clock, in milliseconds since the Unix epoch. */
   readonly wallMs: number;
-  /** How large the store may become, and what fits into this node's memory, in bytes; null without a store. */
+  /** The store's quota, and the size that fits in this node's memory, in bytes; null without a store. */
   readonly store: { readonly quotaBytes: number; readonly fitBytes: number } | null;
-  /** When the newest scheduled backup was made, 0 for none, and the time between two, in milliseconds; null if none are scheduled. */
+  /**
+   * Time of the newest scheduled backup (0 if there is none) and the backup interval, in milliseconds; null if backups
+   * are not scheduled.
+   */
   readonly backup: { readonly newestMs: number; readonly everyMs: number } | null;
 }
 
-/** Duration of a slow write, in milliseconds. Heartbeats do not wait for the disk, but all callers do. */
+/** Threshold for a slow write, in milliseconds. Heartbeats do not wait for the disk, but all callers do. */
 const slowWriteMs = 500;
-/** Share of the disk that should be free: a snapshot takes as much as the state, before the old one is deleted. */
-const freeShare = 0.1;
-/** Largest normal difference in milliseconds; synchronized clocks differ by a few. */
+/** Fraction of the disk that should be free: a new snapshot is written in full before the old one is deleted. */
+const minFreeFraction = 0.1;
+/** Maximum normal clock offset, in milliseconds. Synchronized clocks differ by a few milliseconds. */
 const tolerableOffsetMs = 1_000;
-/** Machines of one kind report heaps that differ by little. */
+/** Allows for the slightly different heap limits that identical machines report. */
 const memoryTolerance = 1.05;
 
-/** Returns warnings about problems that may become an outage, each as an event with its message. */
-export function warningsOf(vitals: HealthSample): readonly (readonly [EventName, string])[] {
-  const { slowestWriteMs, isDirectoryDeleted, room, clockOffsetMs: offsetMs, clusterTimeAheadMs } = vitals;
-  const { certificate, wallMs, store, backup } = vitals;
-  const concerns: [EventName, string][] = [];
+/** Returns an event and a message for each condition that may lead to an outage. */
+export function warningsOf(sample: HealthSample): readonly (readonly [EventName, string])[] {
+  const { slowestWriteMs, isDirectoryDeleted, diskSpace, clockOffsetMs: offsetMs, clusterTimeAheadMs } = sample;
+  const { certificate, wallMs, store, backup } = sample;
+  const warnings: [EventName, string][] = [];
   if (isDirectoryDeleted) {
-    concerns.push([
+    warnings.push([
       "directoryDeleted",
-      "The data directory was deleted. What this node writes is lost when it stops. If the other members still have their " +
-      "directories, restart it: it gets the state from them. If not, save the state first, with balsa snapshot save",
+      "The data directory was deleted. This node's writes will be lost when it stops. If the other members still have their " +
+      "directories, restart it to recover the state from them. If not, save the state first with balsa snapshot save",
     ]);
   }
   if (slowestWriteMs >= slowWriteMs) {
-    concerns.push([
+    warnings.push([
       "diskSlow",
       `A write to the log took ${seconds(slowestWriteMs)}, and callers waited for it; ` +
-      "give the data directory a faster disk, or one that others use less",
+      "move the data directory to a faster or less busy disk",
     ]);
   }
-  if (room !== null && room.freeBytes < freeShare * room.totalBytes) {
-    const share = (100 * room.freeBytes / room.totalBytes).toFixed(1);
-    concerns.push([
+  if (diskSpace !== null && diskSpace.freeBytes < minFreeFraction * diskSpace.totalBytes) {
+    const share = (100 * diskSpace.freeBytes / diskSpace.totalBytes).toFixed(1);
+    warnings.push([
       "diskNearlyFull",
-      `${Math.floor(room.freeBytes / 2 ** 20)} MiB are left on the disk of the data directory, ${share} %; free some`,
+      `${
+        Math.floor(diskSpace.freeBytes / 2 ** 20)
+      } MiB are left on the disk of the data directory, ${share} %; free up space`,
     ]);
   }
   if (offsetMs !== null && Math.abs(offsetMs) > tolerableOffsetMs) {
-    concerns.push([
+    warnings.push([
       "clockWrong",
-      `This machine's clock is ${seconds(Math.abs(offsetMs))} ${
-        offsetMs > 0 ? "ahead of" : "behind"
-      } those of a majority ` +
-      "of the members; synchronize it, for instance with chrony. Until then the time of the others counts",
+      `This machine's clock is ${seconds(Math.abs(offsetMs))} ${offsetMs > 0 ? "ahead of" : "behind"} ` +
+      "the majority's; synchronize it, for example with chrony. Until then the cluster uses the other members' time",
     ]);
   }
   if (clusterTimeAheadMs > tolerableOffsetMs) {
-    concerns.push([
+    warnings.push([
       "clusterTimeAhead",
       `Cluster time is ${seconds(clusterTimeAheadMs)} ahead of the clocks, because of a wrong clock. ` +
-      "Leases and locks last a tenth longer until the clocks have caught up",
+      "Leases and locks last 10 % longer until the clocks have caught up",
     ]);
   }
   if (certificate !== null && wallMs >= certificate.warnMs) {
-    const end = minuteOf(certificate.endMs);
-    const has = wallMs >= certificate.endMs;
-    concerns.push([
+    const expiry = formatMinute(certificate.endMs);
+    const hasExpired = wallMs >= certificate.endMs;
+    warnings.push([
       "certificateExpires",
-      `The certificate ${has ? "expired" : "expires"} on ${end}: ${
-        has ? "no" : "after that no"
-      } node and no client can ` +
-      "connect to this node. Replace its files, or those of its authority; the node reads them without a restart",
+      `The certificate ${hasExpired ? "expired" : "expires"} on ${expiry}: ` +
+      `${hasExpired ? "no" : "after that no"} node or client can connect to this node. ` +
+      "Replace its files, or those of its certificate authority; the node reloads them without a restart",
     ]);
   }
   if (store !== null && store.quotaBytes > memoryTolerance * store.fitBytes) {
     const [quota, fit] = [store.quotaBytes, store.fitBytes].map((bytes) => `${Math.floor(bytes / 2 ** 20)} MiB`);
-    concerns.push([
+    warnings.push([
       "memorySmall",
-      `The store may grow to ${quota}, which fits into the leader's memory, and ${fit} fit into this node's: it would end before ` +
-      "the store is full. Give all members the same heap, --v8-flags=--max-old-space-size=MEBIBYTES",
+      `The store may grow to ${quota}, which fits in the leader's memory, but only ${fit} fit in this node's: it would run ` +
+      "out of memory. Give all members the same heap limit with --v8-flags=--max-old-space-size=MEBIBYTES",
     ]);
   }
   if (backup !== null && wallMs - backup.newestMs > 2 * backup.everyMs) {
-    const age = backup.newestMs === 0 ? "There is no backup" : `The newest backup is from ${minuteOf(backup.newestMs)}`;
-    concerns.push([
+    const age = backup.newestMs === 0
+      ? "There is no backup"
+      : `The newest backup is from ${formatMinute(backup.newestMs)}`;
+    warnings.push([
       "backupOld",
-      `${age}, though this node should save one every ${hours(backup.everyMs)}; its log says why it cannot`,
+      `${age}, though this node should save one every ${hours(backup.everyMs)}; see its log for the reason`,
     ]);
   }
-  return concerns;
+  return warnings;
 }
 
-function minuteOf(timeMs: number): string {
+function formatMinute(timeMs: number): string {
   return new Date(timeMs).toISOString().replace(/:\d\d\.\d+Z$/, " UTC").replace("T", " ");
 }
 

@@ -10,7 +10,7 @@ import type { ClusterClock } from "../members/clocks.ts";
 import type { Members } from "../members/members.ts";
 import { cachedFor } from "../monitoring/cached.ts";
 import { EventLog, type NodeEvent, type Tell, textLine, writeLine } from "../monitoring/events.ts";
-import { answer, type HttpServer, serveHttp, type Watched } from "../monitoring/http.ts";
+import { handleRequest, type HttpServer, type HttpSources, serveHttp } from "../monitoring/http.ts";
 import { exportMetrics, type Gauge, type NodeInstruments, NodeMetrics } from "../monitoring/metrics.ts";
 import type { ManagedNode } from "../node/members_port.ts";
 import type { Clock, Timer } from "../ports/clock.ts";
@@ -21,27 +21,29 @@ import { type HealthSample, warningsOf, whyNotAlive, whyNotReady } from "./healt
 import type { NodeOptions } from "./options.ts";
 
 /** Parts of a node that are monitored once its directory is open. */
-interface WatchedParts {
-  /** The members of the cluster, and the node itself. */
+interface MonitoredParts {
+  /** The cluster's membership; also holds the node itself. */
   readonly members: Members;
-  /** The clock by which the node stamps entries. */
+  /** The clock that timestamps log entries. */
   readonly clusterClock: ClusterClock;
   /** The data directory. */
   readonly fileSystem: FileSystem;
-  /** The storage in it. */
+  /** The log and snapshots in the data directory. */
   readonly storage: Storage;
 }
 
-/** Time between two checks, in milliseconds. Figures about durable writes cover the same time. */
-const checkMs = 60_000;
+/** Interval between health checks, in milliseconds. The statistics of durable writes cover the same window. */
+const checkIntervalMs = 60_000;
 
-/** Asks all members how they are, and returns what becomes JSON; null while the node cannot tell. */
+/** Collects the status of all members as a JSON-serializable object. Returns null while the node is starting. */
 export type ClusterStatusSource = (signal: AbortSignal) => Promise<object> | null;
 
-/** The members are asked again after this time, in milliseconds, however many pages are open. */
+/**
+ * How long the cluster status is cached, in milliseconds, so that the load does not grow with the number of open pages.
+ */
 const statusLifetimeMs = 1_000;
 
-/** Monitors one node, from before its directory is open. */
+/** Monitors one node. Created before the node's data directory is opened. */
 export class Monitor implements AsyncDisposable {
   /** The node's metrics. */
   readonly metrics: NodeMetrics = new NodeMetrics();
@@ -49,18 +51,18 @@ export class Monitor implements AsyncDisposable {
   readonly tell: Tell | undefined;
   readonly #events: EventLog | null;
   readonly #clock: Clock;
-  readonly #watched: Watched;
+  readonly #httpSources: HttpSources;
   #http: HttpServer | null = null;
   readonly #exported: Disposable;
-  readonly #ending = new AbortController();
-  #parts: WatchedParts | null = null;
-  #room: DiskRoom | null = null;
+  readonly #shutdown = new AbortController();
+  #parts: MonitoredParts | null = null;
+  #diskSpace: DiskRoom | null = null;
   readonly #tls: TlsOptions | undefined;
   #certificate: CertificateEnd | null = null;
   #concerns: readonly string[] = [];
   #timer: Timer | null = null;
 
-  /** Does not answer over HTTP yet: see {@link serve}. */
+  /** Does not start the HTTP server; see {@link serve}. */
   constructor(
     { id, clusterName = "balsa", platform, tls, onEvent = platform === undefined ? warnOnConsole : undefined }:
       NodeOptions,
@@ -72,11 +74,11 @@ export class Monitor implements AsyncDisposable {
     this.#events = onEvent === undefined ? null : new EventLog({ node: id, clock, onEvent });
     this.tell = this.#events?.tell;
     const node = () => this.#parts?.members.node ?? null;
-    this.#watched = {
+    this.#httpSources = {
       whyNotAlive: () => whyNotAlive(node()),
       whyNotReady: () => whyNotReady(node()),
       metrics: this.metrics,
-      clusterStatus: cachedFor(statusLifetimeMs, clock, () => clusterStatus(this.#ending.signal)),
+      clusterStatus: cachedFor(statusLifetimeMs, clock, () => clusterStatus(this.#shutdown.signal)),
     };
     this.metrics.onRead((instruments) => {
       instruments.info.set(1, { node: id, cluster: clusterName, cluster_id: this.#parts?.members.clusterId ?? "" });
@@ -86,22 +88,25 @@ export class Monitor implements AsyncDisposable {
     this.#exported = exportMetrics(this.metrics, id);
   }
 
-  /** Answers over HTTP. Call it before the directory is opened, as that can take long. Rejects if it cannot listen. */
+  /**
+   * Starts the HTTP server. Call it before opening the data directory, which can take a long time. Rejects if it cannot
+   * listen.
+   */
   async serve(address: string): Promise<void> {
-    this.#http = await serveHttp(address, (request) => answer(request, this.#watched));
+    this.#http = await serveHttp(address, (request) => handleRequest(request, this.#httpSources));
     this.tell?.(
       "httpListening",
-      `shows the cluster on http://${this.#http.address}; answers /livez, /readyz and /metrics`,
+      `shows the cluster on http://${this.#http.address}; serves /livez, /readyz and /metrics`,
     );
   }
 
-  /** What may become an outage, as of the last check: sentences for operators. */
+  /** The warnings of the last health check, as messages for operators. */
   get concerns(): readonly string[] {
     return this.#concerns;
   }
 
-  /** Starts to monitor the node once its directory is open. */
-  watch(parts: WatchedParts): void {
+  /** Starts the health checks. Call it once the data directory is open. */
+  watch(parts: MonitoredParts): void {
     this.#parts = parts;
     void this.#check(parts);
   }
@@ -109,27 +114,27 @@ export class Monitor implements AsyncDisposable {
   /** Stops monitoring. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#parts = null;
-    this.#ending.abort();
+    this.#shutdown.abort();
     this.#timer?.cancel();
     this.#exported[Symbol.dispose]();
     await this.#http?.[Symbol.asyncDispose]();
   }
 
-  #measure({ members }: WatchedParts, to: NodeInstruments): void {
+  #measure({ members }: MonitoredParts, instruments: NodeInstruments): void {
     const offsetMs = members.clocks.offsetMs();
-    if (offsetMs !== null) to.clockOffset.set(offsetMs / 1000);
-    to.diskFree.set(this.#room?.freeBytes);
-    to.diskSize.set(this.#room?.totalBytes);
-    if (this.#certificate !== null) to.certificateEnd.set(this.#certificate.endMs / 1000);
+    if (offsetMs !== null) instruments.clockOffset.set(offsetMs / 1000);
+    instruments.diskFree.set(this.#diskSpace?.freeBytes);
+    instruments.diskSize.set(this.#diskSpace?.totalBytes);
+    if (this.#certificate !== null) instruments.certificateEnd.set(this.#certificate.endMs / 1000);
     if (members.node === null) return;
-    measureNode(members.node, to);
-    // Followers connect to other members only when they have to send something.
+    measureNode(members.node, instruments);
+    // Only the leader reports connections, because followers connect to other members on demand.
     if (members.node.status().role !== "leader") return;
-    for (const { id, connected } of members.peers()) to.memberConnected.set(connected, { member: id });
+    for (const { id, connected } of members.peers()) instruments.memberConnected.set(connected, { member: id });
   }
 
-  #storeSizes({ members }: WatchedParts): HealthSample["store"] {
-    // Before the node has heard from a leader, the quota may be an old one.
+  #storeSizes({ members }: MonitoredParts): HealthSample["store"] {
+    // The quota may be stale until the node has caught up with a leader.
     if (members.node?.hasCaughtUp !== true) return null;
     const { storeQuota, storeFit } = this.metrics.instruments;
     const [quotaBytes, fitBytes] = valuesOf(storeQuota, storeFit);
@@ -137,24 +142,24 @@ export class Monitor implements AsyncDisposable {
   }
 
   #backup(): HealthSample["backup"] {
-    // A node that starts has had no time for one.
+    // Skip the first check: a node that has just started has had no time to save a backup.
     if (this.#timer === null) return null;
     const { backupTime, backupInterval } = this.metrics.instruments;
     const [time, interval] = valuesOf(backupTime, backupInterval);
     return time === undefined || interval === undefined ? null : { newestMs: time * 1000, everyMs: interval * 1000 };
   }
 
-  async #check(parts: WatchedParts): Promise<void> {
+  async #check(parts: MonitoredParts): Promise<void> {
     const { members, clusterClock, fileSystem, storage } = parts;
     // If this fails, the next write reports the error.
-    this.#room = await fileSystem.room?.().catch(() => null) ?? null;
+    this.#diskSpace = await fileSystem.room?.().catch(() => null) ?? null;
     if (this.#parts !== parts) return;
     this.#certificate = this.#tls === undefined ? null : certificateEndOf(this.#tls);
     this.metrics.read();
-    const vitals = {
+    const sample = {
       slowestWriteMs: storage.status().sync.maxMs,
       isDirectoryDeleted: fileSystem.isDeleted?.() ?? false,
-      room: this.#room,
+      diskSpace: this.#diskSpace,
       clockOffsetMs: members.clocks.offsetMs(),
       clusterTimeAheadMs: clusterClock.aheadMs(),
       certificate: this.#certificate,
@@ -162,17 +167,17 @@ export class Monitor implements AsyncDisposable {
       store: this.#storeSizes(parts),
       backup: this.#backup(),
     };
-    const concerns = warningsOf(vitals);
+    const concerns = warningsOf(sample);
     this.#concerns = concerns.map(([, message]) => message);
     for (const [event, message] of concerns) this.tell?.(event, message);
     this.#events?.flush();
-    this.#timer = this.#clock.after(checkMs, () => void this.#check(parts));
+    this.#timer = this.#clock.after(checkIntervalMs, () => void this.#check(parts));
   }
 }
 
 /**
- * Writes what a program must know whose node has no `onEvent`. Connections are left out: they end whenever a node is restarted, and
- * who is refused gets the reason.
+ * The default for `onEvent`: writes the events that need attention to the console. Connection events are omitted,
+ * because connections close whenever a node restarts, and a refused caller receives the reason itself.
  */
 function warnOnConsole(event: NodeEvent): void {
   const isRoutine = event.level === "info"
@@ -191,25 +196,27 @@ function measureProcess({ cpuSeconds, residentBytes, heapBytes, heapLimit }: Nod
 }
 
 /** Sets the gauges from a node's status. */
-function measureNode(node: ManagedNode, to: NodeInstruments): void {
+function measureNode(node: ManagedNode, instruments: NodeInstruments): void {
   const status = node.status();
   const { configuration: { voters, learners }, storage, last, commitIndex, lastApplied } = status;
-  to.ready.set(whyNotReady(node) === null);
-  to.hasLeader.set(status.leader !== null);
-  to.isLeader.set(status.role === "leader");
-  to.term.set(status.currentTerm);
-  to.members.set(voters.length, { kind: "voter" });
-  to.members.set(learners.length, { kind: "learner" });
-  to.commitIndex.set(commitIndex);
-  to.commitLag.set(last.index - commitIndex);
-  to.applyLag.set(commitIndex - lastApplied);
-  to.logBytes.set(storage.logBytes);
-  to.snapshotBytes.set(storage.snapshotBytes);
-  to.diskFull.set(status.isDiskFull);
-  for (const { id, matchIndex } of status.progress) to.memberLag.set(last.index - matchIndex, { member: nameOf(id) });
+  instruments.ready.set(whyNotReady(node) === null);
+  instruments.hasLeader.set(status.leader !== null);
+  instruments.isLeader.set(status.role === "leader");
+  instruments.term.set(status.currentTerm);
+  instruments.members.set(voters.length, { kind: "voter" });
+  instruments.members.set(learners.length, { kind: "learner" });
+  instruments.commitIndex.set(commitIndex);
+  instruments.commitLag.set(last.index - commitIndex);
+  instruments.applyLag.set(commitIndex - lastApplied);
+  instruments.logBytes.set(storage.logBytes);
+  instruments.snapshotBytes.set(storage.snapshotBytes);
+  instruments.diskFull.set(status.isDiskFull);
+  for (const { id, matchIndex } of status.progress) {
+    instruments.memberLag.set(last.index - matchIndex, { member: nameOf(id) });
+  }
 }
 
-/** Returns the values of gauges as they were last read; undefined for one without a value. */
+/** Returns the value of each gauge as of the last read; undefined for a gauge without a value. */
 function valuesOf(...gauges: readonly Gauge[]): readonly (number | undefined)[] {
   return gauges.map(({ samples }) => samples[0]?.value);
 }

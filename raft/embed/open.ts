@@ -1,8 +1,8 @@
 /**
- * The composition root: the only file that knows all concrete classes. It opens a node's data directory, its connections to the
- * other nodes, and its port, which other nodes and clients share.
+ * The composition root: the only file that names all concrete classes. It opens a node's data directory, its
+ * connections to the other nodes, and the port that serves both peers and clients.
  *
- * It uses the machine only through a {@link Platform}, so that a simulation runs the same code.
+ * It reaches the host only through a {@link Platform}, so a simulation runs the same code.
  *
  * @module
  */
@@ -28,16 +28,16 @@ import { latestConfiguration } from "../storage/directory.ts";
 import type { FileStorage } from "../storage/file_storage.ts";
 import type { Caller } from "../wire/hello.ts";
 import { type WireLimits, wireLimits } from "../wire/limits.ts";
-import { WireListener } from "../wire/listener.ts";
+import { WireListener, type WireListenerOptions } from "../wire/listener.ts";
 import type { BodyReader } from "../wire/rpc.ts";
 import { type RequestFailure, type RpcHandler, RpcServer } from "../wire/rpc_server.ts";
-import { TcpTransport } from "../wire/tcp_transport.ts";
+import { TcpTransport, type TcpTransportOptions } from "../wire/tcp_transport.ts";
 
 export { checkNode, type NodeFindings, type NodeOptions, NodeOptionsError, validateNodeOptions } from "./options.ts";
 export type { OperatorRefusal } from "../members/known_cluster.ts";
 export type { Platform } from "./platform.ts";
 
-/** This machine, whether the program runs on Deno, Node or Bun. */
+/** The real clock, network and disk, on Deno, Node or Bun. */
 export const realPlatform: Platform = {
   clock: realClock,
   random: realRandom,
@@ -45,7 +45,9 @@ export const realPlatform: Platform = {
   fileSystem: (directory) => new RealFileSystem(directory),
 };
 
-/** Earlier ones cannot lock a file, or end in a panic when they are asked for a meter of OpenTelemetry. */
+/**
+ * The oldest supported Deno. Earlier versions cannot lock a file, or panic when an OpenTelemetry meter is requested.
+ */
 export const oldestDeno = "2.7.5";
 
 function refuseOldDeno(): void {
@@ -54,7 +56,7 @@ function refuseOldDeno(): void {
   throw new Error(`Cannot start a node: ${found}; run deno upgrade`);
 }
 
-/** The open parts of a node. Dispose of them after the node has stopped. */
+/** The open resources of a node. Dispose of them after the node has stopped. */
 export interface OpenedRaft extends NodePorts, AsyncDisposable {
   /** The data directory. */
   readonly storage: FileStorage;
@@ -62,37 +64,39 @@ export interface OpenedRaft extends NodePorts, AsyncDisposable {
   readonly transport: TcpTransport;
   /** The node's view of its cluster's members. */
   readonly members: Members;
-  /** The address on which the node listens, with the chosen port for port 0. */
+  /** The address on which the node listens; if port 0 was requested, it contains the assigned port. */
   readonly address: string;
   /** Returns the number of connected clients. */
   readonly clientCount: () => number;
-  /** How many they may be. */
+  /** Maximum number of client connections. */
   readonly maxConnections: number;
-  /** What may become an outage, as of the last check: sentences for operators. */
+  /** Returns the warnings of the last health check, as messages for operators. */
   readonly concerns: () => readonly string[];
-  /** The network on which the node dials others, with TLS if it has certificates. */
+  /** The network used to dial other nodes, with TLS if the node has certificates. */
   readonly network: Network;
 }
 
-/** Handles requests of clients. */
+/** Handles client requests. */
 export interface ClientService<Request> {
   /** Decodes the body of a request; see {@link BodyReader}. */
   readonly readRequest: BodyReader<Request>;
   /** Handles a request. */
   readonly onRequest: RpcHandler<Request>;
-  /** Returns the reply to a request that has failed with an unexpected error. Without it the connection is closed. */
+  /**
+   * Returns the reply to a request that failed with an unexpected error. If omitted, the connection is closed instead.
+   */
   readonly failureReply?: (failure: RequestFailure<Request>) => CborValue;
-  /** Returns why a caller may not change the members; null if it may. Without this method all callers may. */
+  /** Returns the reason a caller may not change the membership, or null if it may. If omitted, all callers may. */
   readonly authorizeOperator?: (caller: Caller) => OperatorRefusal | null;
-  /** Asks all members how they are, for `/status.json`; null while the node starts. */
+  /** Collects the status of all members for `/status.json`. Returns null while the node is starting. */
   readonly clusterStatus?: ClusterStatusSource;
 }
 
 /**
- * Opens data directory and port. Rejects with a message for the operator when the options are wrong, the directory belongs to
- * another node, or the port is in use, and closes everything again.
+ * Opens the data directory and the port. If the options are invalid, the directory belongs to another node, or the port
+ * is in use, it closes what it has opened and rejects with a message for the operator.
  *
- * `service` handles requests of clients; without it clients are refused. It may be called as soon as the promise resolves.
+ * `service` handles client requests; without it, clients are refused. It may be called as soon as the promise resolves.
  */
 export async function openRaft<Request = never>(
   options: NodeOptions,
@@ -104,14 +108,14 @@ export async function openRaft<Request = never>(
   const monitor = new Monitor(options, platform.clock, service?.clusterStatus);
   try {
     if (http !== undefined) await monitor.serve(http);
-    return await openWatched(options, service, platform, monitor);
+    return await openMonitored(options, service, platform, monitor);
   } catch (error) {
     await monitor[Symbol.asyncDispose]();
     throw error;
   }
 }
 
-async function openWatched<Request>(
+async function openMonitored<Request>(
   options: NodeOptions,
   service: ClientService<Request> | undefined,
   platform: Platform,
@@ -123,51 +127,54 @@ async function openWatched<Request>(
   const network = networkWith(options.tls, platform.network, (problem) => tell?.("certificateProblem", problem));
   const timeoutMs = electionTimeoutMs({ ...defaultTiming, ...options.timing });
   const fileSystem = platform.fileSystem(dataDir);
-  const known = { contacts: contactsOf(options), network, clock, tell, metrics, electionTimeoutMs: timeoutMs };
-  const storage = await openStorage({
-    ...known,
-    ...{ name, clusterName, listen, walLimits, fileSystem, mintId: () => mintMemberId(name, random) },
-  });
+  const shared = { contacts: contactsOf(options), network, clock, tell, metrics, electionTimeoutMs: timeoutMs };
+  const mintId = () => mintMemberId(name, random);
+  const storage = await openStorage({ ...shared, name, clusterName, listen, walLimits, fileSystem, mintId });
   const { meta } = storage;
   const id = meta.meta.memberId;
   const limits = peerLimits(timeoutMs);
   let address = listen;
   const members = new Members({
-    ...known,
-    ...{ meta, version, peers, random },
+    ...shared,
+    meta,
+    version,
+    peers,
+    random,
     stored: latestConfiguration(storage.initial),
     askTimeoutMs: limits.peerConnectTimeoutMs,
     authorizeOperator: (caller) => service?.authorizeOperator?.(caller) ?? null,
     address: () => announcedAddress(peers?.[name], address),
   });
   const clusterClock = new ClusterClock(clock, () => members.clocks.majorityMs());
-  const transport = new TcpTransport({
-    ...{ id, network, clock, random, limits, tell },
-    hello: (peerId) => members.hello("peer", peerId),
-    addressesOf: (peerId, announced) => members.addressesOf(peerId, announced),
-    onRefused: (_peerId, at, reply) => members.answeredAt(at, reply),
-  });
+  const transport = peerTransport(members, { id, network, clock, random, limits, tell });
   const rpcServer = service === undefined ? null : serverOf(service, clock, tell);
   const { maxConnections = wireLimits.maxConnections } = options;
   try {
     const listener = await WireListener.listen(network, listen, {
-      ...{ version, clusterName, nodeId: id, clock, tell, metrics, limits: { maxConnections } },
-      clusterId: () => members.clusterId,
+      version,
+      clusterName,
+      nodeId: id,
+      clock,
+      tell,
+      metrics,
+      limits: { maxConnections },
       origin: () => meta.meta.origin ?? undefined,
-      addresses: () => members.clientAddresses(),
-      judge: (hello) => members.judge(hello),
-      onPeer: (connection, hello) => transport.accept(connection, hello),
-      onMember: (connection, hello) => members.answer(connection, hello),
-      onClient: (connection) => {
-        if (rpcServer !== null) rpcServer.accept(connection);
-        else connection.connection.close("this node serves no clients");
-      },
+      ...connectionHandlers(members, transport, rpcServer),
     });
     address = listener.address;
     members.start(transport);
     monitor.watch({ members, clusterClock, fileSystem, storage });
     return {
-      ...{ id, version, storage, transport, clock: clusterClock, random, members, address, tell, metrics },
+      id,
+      version,
+      storage,
+      transport,
+      clock: clusterClock,
+      random,
+      members,
+      address,
+      tell,
+      metrics,
       timing: options.timing,
       limits: options.limits,
       clientCount: () => rpcServer?.connectionCount ?? 0,
@@ -189,23 +196,50 @@ async function openWatched<Request>(
   }
 }
 
+function peerTransport(
+  members: Members,
+  options: Pick<TcpTransportOptions, "id" | "network" | "clock" | "random" | "limits" | "tell">,
+): TcpTransport {
+  return new TcpTransport({
+    ...options,
+    hello: (peerId) => members.hello("peer", peerId),
+    addressesOf: (peerId, announced) => members.addressesOf(peerId, announced),
+    onRefused: (_peerId, at, reply) => members.answeredAt(at, reply),
+  });
+}
+
+/** Returns the listener's callbacks, which authorize incoming connections and route them by role. */
+function connectionHandlers<Request>(members: Members, transport: TcpTransport, rpcServer: RpcServer<Request> | null) {
+  return {
+    clusterId: () => members.clusterId,
+    addresses: () => members.clientAddresses(),
+    judge: (hello) => members.judge(hello),
+    onPeer: (connection, hello) => transport.accept(connection, hello),
+    onMember: (connection, hello) => members.answer(connection, hello),
+    onClient: (connection) => {
+      if (rpcServer !== null) rpcServer.accept(connection);
+      else connection.connection.close("this node serves no clients");
+    },
+  } satisfies Partial<WireListenerOptions>;
+}
+
 function serverOf<Request>(service: ClientService<Request>, clock: Clock, emit: Tell | undefined): RpcServer<Request> {
   return new RpcServer(service.onRequest, service.readRequest, {
     clock,
     onFailure: (failure) => {
-      emit?.("requestFailed", `Cannot answer a request: ${failure.message}. Only that request has failed`);
+      emit?.("requestFailed", `Cannot answer a request: ${failure.message}. Other requests are not affected`);
       return service.failureReply?.(failure);
     },
   });
 }
 
-/** A port whose requests are answered without a node. */
+/** A port that serves client requests without a Raft node behind it. */
 export interface ServedPort extends Disposable {
-  /** The address on which it listens, with the chosen port for port 0. */
+  /** The listening address; if port 0 was requested, it contains the assigned port. */
   readonly address: string;
 }
 
-/** Answers the requests of clients at an address, as a node of the named cluster would, but without one. */
+/** Serves client requests at an address as a node of the named cluster would, but without running a node. */
 export async function servePort<Request>(
   options: Pick<NodeOptions, "id" | "listen" | "tls" | "insecure" | "platform"> & {
     readonly clusterName: string;
@@ -218,7 +252,10 @@ export async function servePort<Request>(
   const { clock, network } = options.platform ?? realPlatform;
   const requests = new RpcServer(onRequest, readRequest, { clock });
   const listener = await WireListener.listen(networkWith(tls, network), listen, {
-    ...{ clusterName, nodeId: id, clock, clusterId: () => clusterId },
+    clusterName,
+    nodeId: id,
+    clock,
+    clusterId: () => clusterId,
     onPeer: ({ connection }) => connection.close("this is no member"),
     onClient: (connection) => requests.accept(connection),
   });
@@ -226,8 +263,8 @@ export async function servePort<Request>(
 }
 
 /**
- * Returns the address that a node tells other members: its own one in `--peers`, or else the one on which it listens. Empty if that
- * means "all interfaces".
+ * Returns the address that a node advertises to other members: its own entry in `--peers`, or else its listening
+ * address. Returns an empty string if it listens on all interfaces.
  */
 function announcedAddress(own: string | undefined, listening: string): string {
   if (own !== undefined && parseAddress(own).port !== 0) return own;
@@ -235,9 +272,9 @@ function announcedAddress(own: string | undefined, listening: string): string {
 }
 
 /**
- * Returns timeouts for connections between nodes, by the election timeout. To elect a leader soon after a partition, nodes must
- * reconnect within a few election timeouts. So they abandon and repeat connection attempts at that pace. TCP itself repeats a lost
- * SYN after 1 s, then 3 s, which is slower than an election.
+ * Derives the timeouts of peer connections from the election timeout. To elect a leader soon after a partition heals,
+ * nodes must reconnect within a few election timeouts, so they abandon and retry connection attempts at that pace. TCP
+ * retransmits a lost SYN only after 1 s, then 3 s, which is slower than an election.
  */
 function peerLimits(
   timeoutMs: number,

@@ -25,42 +25,46 @@ export interface NodeOptions {
   /** Address on which this node listens for other nodes and for clients, `HOST:PORT`. */
   readonly listen: string;
   /**
-   * Addresses of the nodes that found a cluster together, by name, as *this* node connects to them. Its own address is the one that
-   * others use. All nodes need the same names. After the founding these are only first contacts, since the cluster's log has the
-   * members and their addresses. But an address that no member has or had, such as a proxy's, is always used.
+   * Addresses of the nodes that bootstrap a cluster together, by name, as *this* node dials them. Its own entry is the
+   * address that others dial. All nodes must list the same names. After the bootstrap these are only initial contacts,
+   * because the log records the members and their addresses. The exception is an address that no member has ever had,
+   * such as a proxy's: it is always used.
    */
   readonly peers?: Readonly<Record<string, string>> | undefined;
   /**
-   * Instead of `peers`: addresses of some nodes of a running cluster. A node with an empty directory then waits until the cluster
-   * adds it, and never founds one.
+   * Instead of `peers`: addresses of some nodes of a running cluster. A node with an empty directory then waits until
+   * the cluster adds it, and never bootstraps a cluster.
    */
   readonly join?: readonly string[] | undefined;
   /** Directory for this node's log and snapshots; created if it is missing. Each node needs its own. */
   readonly dataDir: string;
-  /** Name of the cluster; the node refuses nodes and clients of another one. "balsa" unless given. */
+  /** Name of the cluster; the node refuses nodes and clients of other clusters. Defaults to "balsa". */
   readonly clusterName?: string | undefined;
   /**
-   * Uses TLS with other nodes and with clients, and accepts only those with a certificate that an authority of the cluster has
-   * signed. The node's own certificate must name the hosts by which others connect to it. All nodes and all clients need `tls` then.
+   * Enables mutual TLS with other nodes and with clients: they must present a certificate signed by one of the
+   * cluster's certificate authorities. The node's own certificate must name the hosts that others dial. All nodes and
+   * clients must then set `tls`.
    */
   readonly tls?: TlsOptions | undefined;
   /** Without `tls`: allows `listen` to be reachable from other machines, although there is no authentication. */
   readonly insecure?: boolean | undefined;
   /** Heartbeats and election timeouts; the same on all nodes. */
   readonly timing?: Partial<Timing> | undefined;
-  /** Limits of the core. */
+  /** Limits of the Raft core. */
   readonly limits?: Partial<RaftLimits> | undefined;
-  /** Clock, disk and network of the node; those of this machine unless given. */
+  /** Clock, disk and network of the node. Defaults to the real ones. */
   readonly platform?: Platform | undefined;
-  /** Address for a page that shows the cluster, `/livez`, `/readyz` and `/metrics` over HTTP, `HOST:PORT`; none unless given. */
+  /**
+   * `HOST:PORT` on which to serve the status page, `/livez`, `/readyz` and `/metrics` over HTTP. Disabled by default.
+   */
   readonly http?: string | undefined;
-  /** Most open connections of clients; 4,096 unless given. Those of members and operators do not count. */
+  /** Maximum number of client connections; defaults to 4,096. Connections of members and operators do not count. */
   readonly maxConnections?: number | undefined;
   /** Called for each event of the node, for logs; see {@link consoleLog}. */
   readonly onEvent?: ((event: NodeEvent) => void) | undefined;
 }
 
-/** Options with which a node cannot start. The message says what to change, with the names of options in backticks. */
+/** Thrown for invalid node options. The message says what to change, with option names in backticks. */
 export class NodeOptionsError extends Error {
   /** The class name, for logs. */
   override readonly name = "NodeOptionsError";
@@ -74,7 +78,9 @@ export function validateNodeOptions(options: NodeOptions): void {
   };
   for (const [option, text] of Object.entries({ id, listen, dataDir })) {
     if (typeof text === "string" && text !== "") continue;
-    throw new NodeOptionsError(`Cannot start a node: \`${option}\` is ${text === "" ? "empty" : "no text"}; give one`);
+    throw new NodeOptionsError(
+      `Cannot start a node: \`${option}\` is ${text === "" ? "empty" : "not a string"}; give one`,
+    );
   }
   const names = Object.keys(peers);
   for (const name of [id, ...names]) {
@@ -84,7 +90,7 @@ export function validateNodeOptions(options: NodeOptions): void {
   }
   if (join !== undefined) {
     if (names.length > 0) {
-      fail("`join` and `peers` are both given; `peers` founds a cluster, `join` enters one that runs");
+      fail("`join` and `peers` are both given; `peers` bootstraps a new cluster, `join` joins a running one");
     }
     if (join.length === 0) fail("`join` is empty; give the address of at least one node of the cluster");
     for (const address of join) {
@@ -95,14 +101,14 @@ export function validateNodeOptions(options: NodeOptions): void {
   } else if (!names.includes(id)) {
     fail(
       names.length === 0
-        ? "neither `peers` nor `join` is given; name the nodes of a new cluster with their addresses, this one too, or " +
-          "the address of a node of a cluster that runs"
+        ? "neither `peers` nor `join` is given; list the nodes of a new cluster with their addresses, including this " +
+          "one, or give the address of a node of a running cluster"
         : `\`peers\` names ${names.join(", ")}; add ${id} and its HOST:PORT, or use another \`id\``,
     );
   }
   for (const [name, address] of Object.entries(peers)) {
     const parsed = tryParse(address);
-    // This node does not connect to its own address, so the system may choose the port, as for `listen`.
+    // A node never dials itself, so its own port may be 0, as in `listen`.
     if (parsed === null || (parsed.port === 0 && name !== id)) {
       fail(`the address ${JSON.stringify(address)} of peer ${name} is not HOST:PORT with a port from 1 to 65535`);
     }
@@ -114,12 +120,12 @@ export function validateNodeOptions(options: NodeOptions): void {
     fail(`\`http\` is ${JSON.stringify(http)}, which is not HOST:PORT, such as 127.0.0.1:7080`);
   }
   if (!(Number.isInteger(maxConnections) && maxConnections >= 1)) {
-    fail(`\`maxConnections\` is ${maxConnections}; it must be a whole number from 1 on`);
+    fail(`\`maxConnections\` is ${maxConnections}; it must be a positive integer`);
   }
   validateTiming(id, { ...defaultTiming, ...options.timing });
 }
 
-/** Returns the addresses of the other nodes in the options, by name or, if that is unknown, by address. */
+/** Returns the addresses of the other nodes in the options, keyed by name, or by address if the name is unknown. */
 export function contactsOf({ id, peers = {}, join = [] }: NodeOptions): Readonly<Record<string, string>> {
   const named = Object.entries(peers).filter(([name]) => name !== id);
   return Object.fromEntries([...named, ...join.map((address) => [address, address])]);
@@ -152,31 +158,31 @@ function validateTiming(id: string, timing: Timing): void {
   const { tickMs, heartbeatTicks, electionTimeoutTicks, clockDriftBound } = timing;
   if (!(clockDriftBound >= 1 && clockDriftBound < Infinity)) {
     throw new NodeOptionsError(
-      `Cannot start node ${id}: clockDriftBound is ${clockDriftBound}; it must be 1 or more: it says how many times as ` +
-        "fast as one clock another may run",
+      `Cannot start node ${id}: clockDriftBound is ${clockDriftBound}; it must be 1 or more: it is the maximum ratio ` +
+        "between the rates of two clocks",
     );
   }
   const areTicks = Number.isInteger(heartbeatTicks) && Number.isInteger(electionTimeoutTicks);
   if (tickMs > 0 && areTicks && heartbeatTicks >= 1 && electionTimeoutTicks > 2 * heartbeatTicks) return;
   throw new NodeOptionsError(
     `Cannot start node ${id}: timing is tickMs ${tickMs}, heartbeatTicks ${heartbeatTicks}, electionTimeoutTicks ` +
-      `${electionTimeoutTicks}; ticks must be whole, at least 1, and an election must take more than two heartbeats`,
+      `${electionTimeoutTicks}; ticks must be positive integers, and the election timeout must exceed two heartbeats`,
   );
 }
 
-// What `balsa node --check` looks at.
+// The checks of `balsa node --check`.
 
-/** What was found when a node's options were checked on its machine. */
+/** The result of checking a node's options against its host. */
 export interface NodeFindings {
-  /** Why the node could not start or serve, by option. Each says what to do. */
+  /** Problems that would keep the node from starting or serving, by option. Each message includes the next step. */
   readonly problems: readonly (readonly [option: string, problem: string])[];
-  /** What is no problem, but good to know. */
+  /** Informational notes that are not problems. */
   readonly remarks: readonly string[];
 }
 
 /**
- * Checks whether a node could start with these options: its certificates, directory and addresses, too. Starts no node and writes
- * nothing. `resolveName` looks a host up; it rejects if there is none.
+ * Checks whether a node could start with these options, including its certificates, directory and addresses. Starts no
+ * node and writes nothing. `resolveName` resolves a host name, and rejects if the name is unknown.
  */
 export async function checkNode(
   options: NodeOptions & { readonly backups?: { readonly directory: string } | undefined },
@@ -208,7 +214,7 @@ export async function checkNode(
     await check(option, async () => {
       await resolveName(hostname).catch((error) => {
         throw new Error(
-          `No address is known for ${hostname} (${messageOf(error)}); correct the name, or make it known`,
+          `No address is known for ${hostname} (${messageOf(error)}); correct the name, or add it to DNS`,
         );
       });
     });
@@ -241,17 +247,15 @@ async function checkDataDirectory({ id, dataDir, clusterName = "balsa" }: NodeOp
   const meta = nearest !== dataDir
     ? null
     : await checkDirectory({ fileSystem: new RealFileSystem(dataDir), clusterName, newMemberId: `${id}#` });
-  return meta === null
-    ? `${dataDir} has no data: the node would begin as an empty one`
-    : `${dataDir} has the data of ${id}`;
+  return meta === null ? `${dataDir} has no data: the node would start empty` : `${dataDir} has the data of ${id}`;
 }
 
-/** Returns a directory, or the nearest above it that exists. Throws if this process may not write there. */
+/** Returns `path`, or its nearest existing ancestor. Throws if this process cannot write there. */
 async function writableFolder(path: string, wanted = path): Promise<string> {
   const found = await stat(path).catch((error) => error);
   const isMissing = found instanceof Error && "code" in found && /^(?:ENOENT|ENOTDIR)$/.test(String(found.code));
   if (isMissing && folderOf(path) !== path) return await writableFolder(folderOf(path), wanted);
-  // Otherwise Deno may look only into the directory that is to be made.
+  // Deno's permissions may cover only the directory to be created, and not its ancestors.
   if (found instanceof Error) return path;
   if (!found.isDirectory()) throw new Error(`${path} is not a directory; give another one`);
   const problem = await whyNotWritable(wanted, path);
@@ -259,13 +263,13 @@ async function writableFolder(path: string, wanted = path): Promise<string> {
   throw new Error(`Cannot write to ${path}: ${problem}. Let this user write there, or give another directory`);
 }
 
-/** Throws unless this machine has the address. Its port may be in use: by this node, if it runs. */
+/** Throws unless the address belongs to this host. A port in use is not an error, because this node may be running. */
 async function checkListening(address: string): Promise<string | void> {
   const isBusy = (error: unknown): boolean => /the port is in use/.test(messageOf(error));
   try {
     (await realNetwork.listen(address, (socket) => socket.close("this was only a check"))).close();
   } catch (error) {
     if (!isBusy(error)) throw error;
-    return `${address} is in use: by this node, if it runs; otherwise choose another port`;
+    return `${address} is in use; unless this node is already running, choose another port`;
   }
 }

@@ -1,5 +1,5 @@
 /**
- * The four ports through which a node uses its machine, as one value: a real machine, or a simulated one.
+ * The four ports through which a node reaches its host (clock, randomness, network and disk), real or simulated.
  *
  * @module
  */
@@ -11,28 +11,35 @@ import type { WalLimits } from "../storage/wal.ts";
 
 /** The machine that a node runs on. */
 export interface Platform {
-  /** Time. */
+  /** Source of time. */
   readonly clock: Clock;
-  /** Randomness. */
+  /** Source of random numbers. */
   readonly random: Random;
-  /** Sockets. */
+  /** Opens and accepts connections. */
   readonly network: Network;
-  /** Returns the files in a data directory. */
+  /** Returns the file system of a data directory. */
   fileSystem(directory: string): FileSystem;
-  /** Sizes of the log's segments. Only simulations need other ones than the defaults, as their logs are too short to fill one. */
+  /**
+   * Sizes of the log segments. Only simulations override the defaults, because their logs are too short to fill a
+   * segment.
+   */
   readonly walLimits?: Partial<WalLimits>;
-  /** What the node understands, see `core/version.ts`; other than the program's own only in simulations of an upgrade. */
+  /**
+   * The highest cluster version that the node supports; see `core/version.ts`. Overridden only to simulate upgrades.
+   */
   readonly version?: number;
-  /** The largest heap that the process can have, in bytes; by default asked of V8. Simulations must not depend on the machine. */
+  /**
+   * The heap limit of the process, in bytes; read from V8 by default. Simulations set it so as not to depend on the
+   * host.
+   */
   readonly heapLimitBytes?: number;
 }
 
-// Files and network in memory, with real time, for tests.
-
 /**
- * Files and network in memory. It needs no permission, directory or port, and leaves no files. Give the same platform to all
- * nodes of a cluster, and its `network` to their clients. A data directory keeps its files for the next start on the same
- * platform. For faults and virtual time use `Simulation` in `@balsa/balsa/testing`.
+ * Files and network in memory, with real time, for tests. Needs no permissions, directory or port, and leaves no files
+ * behind. Pass the same platform to all nodes of a cluster, and its `network` to their clients. A data directory keeps
+ * its files across restarts on the same platform. For faults and virtual time, use `Simulation` from
+ * `@balsa/balsa/testing`.
  *
  * @example Run three servers in memory, and restart one with its data
  * ```ts
@@ -55,21 +62,21 @@ export interface Platform {
  * ```
  */
 export class MemoryPlatform implements Platform {
-  /** Time: real unless given. */
+  /** Defaults to the real clock. */
   readonly clock: Clock;
-  /** Randomness: real unless given. */
+  /** Defaults to real random numbers. */
   readonly random: Random;
   /** Connections within this platform. */
   readonly network: Network = new MemoryNetwork();
   readonly #directories = new Map<string, MemoryFileSystem>();
 
-  /** Creates a platform without files and listeners. */
+  /** Creates a platform with no files and no listeners. */
   constructor(options: { readonly clock?: Clock; readonly random?: Random } = {}) {
     this.clock = options.clock ?? realClock;
     this.random = options.random ?? realRandom;
   }
 
-  /** Returns the files of a directory, the same ones each time. */
+  /** Returns the file system of a directory; the same instance on every call. */
   fileSystem(directory: string): FileSystem {
     let fileSystem = this.#directories.get(directory);
     if (fileSystem === undefined) this.#directories.set(directory, fileSystem = new MemoryFileSystem(directory));

@@ -23,25 +23,25 @@ import { type Clock, sleep } from "../ports/clock.ts";
 
 /** How fresh a read must be. */
 export type Consistency =
-  /** Sees every command that was done on any node before the read began. Costs a round of messages. */
+  /** Sees every command that completed on any node before the read started. Costs one round of messages. */
   | "linearizable"
   /**
-   * The same without the messages if the leader has recently heard from a quorum; otherwise the same as "linearizable". It
-   * depends on clocks: see `Timing.clockDriftBound`.
+   * Like "linearizable", but skips the round of messages if the leader has recently heard from a quorum. Relies on
+   * bounded clock drift; see `Timing.clockDriftBound`.
    */
   | "lease"
   /** Sees what this node has applied, however old. Sends no messages. */
   | "stale";
 
-/** Options of one submit. */
+/** Options of {@link ReplicatedStateMachine.submit}. */
 export interface SubmitOptions {
   /** How long to wait for the outcome, in milliseconds. */
   readonly timeoutMs?: number;
-  /** Ends the wait. A command that was already proposed stays proposed. */
+  /** Aborts the wait. A command that has already been proposed may still take effect. */
   readonly signal?: AbortSignal | undefined;
 }
 
-/** Options of one read. */
+/** Options of {@link ReplicatedStateMachine.read}. */
 export interface ReadOptions extends SubmitOptions {
   /** "linearizable" by default. */
   readonly consistency?: Consistency;
@@ -51,7 +51,7 @@ export interface ReadOptions extends SubmitOptions {
 export interface ReplicatedStatus extends NodeStatus {
   /** Cluster time as of the last entry applied, in milliseconds since the Unix epoch; 0 before the first. */
   readonly clusterTimeMs: number;
-  /** Number of commands submitted here that are not decided yet. */
+  /** Number of commands submitted on this node whose outcome is still pending. */
   readonly pendingCommands: number;
   /** Whether a snapshot is being written. */
   readonly isTakingSnapshot: boolean;
@@ -59,7 +59,7 @@ export interface ReplicatedStatus extends NodeStatus {
 
 /** A replicated state machine. Each instance is one member of the cluster. */
 export class ReplicatedStateMachine<Command, Result, Query = never, Answer = never> implements AsyncDisposable {
-  /** The Raft node underneath, for configuration changes and leadership transfer. */
+  /** The underlying Raft node, for configuration changes and leadership transfer. */
   readonly node: RaftNode;
   readonly #clock: Clock;
   readonly #settings: ReturnType<typeof machineSettings>;
@@ -92,7 +92,7 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
     });
     this.node = new RaftNode({
       ...ports,
-      // A quarter of the log's limit: enough for a follower that lags briefly, and little compared to the rest.
+      // A quarter of the log's limit: enough for a follower that lags briefly, at a small cost in space.
       limits: { maxRetainedBytes: Math.max(0, this.#settings.maxRaftStateBytes / 4), ...ports.limits },
       applier: this.#driver,
       commands: this.#commands,
@@ -111,8 +111,8 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
   }
 
   /**
-   * Starts one member of a cluster: opens its data directory and its port, restores its state, and joins the others. Resolves
-   * when the node runs, which may be before the cluster has a leader. A submit waits for one.
+   * Starts one member of a cluster: opens its data directory and port, restores its state, and connects to the others.
+   * Resolves once the node is running, which may be before the cluster has a leader; {@link submit} waits for a leader.
    */
   static async start<Command, Result, Query = never, Answer = never>(
     options: NodeOptions & MachineOptions<Command, Result, Query, Answer>,
@@ -169,13 +169,13 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
    * leader is known.
    *
    * Rejects with {@link NotDoneError} if the command was not executed and never will be, and with
-   * {@link UnknownOutcomeError} if that is not known.
+   * {@link UnknownOutcomeError} if the outcome is unknown.
    */
   async submit(command: Command, options: SubmitOptions = {}): Promise<Result> {
     const { signal, timeoutMs = this.#settings.timeoutMs } = options;
     const bytes = this.#codec.encode(command);
     const deadlineMs = this.#clock.monotonicMs() + timeoutMs;
-    await this.#leaderKnown(timeoutMs, signal);
+    await this.#waitForLeader(timeoutMs, signal);
     return await new Promise((resolve, reject) => {
       const onAbort = (): void => reject(new UnknownOutcomeError("aborted", { cause: signal?.reason }));
       signal?.addEventListener("abort", onAbort);
@@ -189,8 +189,9 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
   }
 
   /**
-   * Like {@link submit}, for callers with a hundred thousand commands a second: takes encoded bytes, creates no promise, and
-   * does not wait for a leader. The caller must not change the bytes afterwards. The callback must not throw.
+   * Like {@link submit}, for high throughput (on the order of 100,000 commands a second): takes encoded bytes, creates
+   * no promise, and does not wait for a leader. The caller must not modify the bytes afterwards. The callback must not
+   * throw.
    */
   submitWith(
     command: Uint8Array,
@@ -201,25 +202,26 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
   }
 
   /**
-   * The same for servers that have already decoded the command, which saves decoding it again. `command` must equal the decoded
-   * `encoded`, and must not change afterwards. The outcome is unknown as soon as this node has lost its quorum: a server's
-   * clients can ask another node. A large command gets more time, because a client would send it again.
+   * Like {@link submitWith}, for servers that have already decoded the command; this avoids decoding it again.
+   * `command` must equal the decoded `encoded`, and must not change afterwards. The outcome is reported as unknown as
+   * soon as this node loses its quorum, so that clients can retry on another node. A large command gets a longer
+   * timeout, because its client would resend it.
    */
   submitDecoded(command: Command, encoded: Uint8Array, callback: SubmitCallback<Result>): void {
     this.#submit(encoded, command, callback, this.#settings.timeoutMs + encoded.length / slowestBytesPerMs);
   }
 
   /**
-   * Makes the cluster use a version if all members understand it, and were found to for `understoodForMs`. Resolves to
-   * the obstacle, or null. Works only on the leader.
+   * Raises the cluster version, provided that all members have been known to support `version` for `understoodForMs`.
+   * Resolves to null on success, or to the reason for the failure. Works only on the leader.
    */
   async raiseVersion(version: number, understoodForMs = 0): Promise<VersionObstacle | null> {
     return version <= this.node.clusterVersion ? null : await this.#raiseVersion(version, understoodForMs);
   }
 
   /**
-   * Whether a majority has the same state as this node at an index where replicas compare them, or there is nothing to
-   * compare. Otherwise it asks the others, so call it again later.
+   * Returns true if a majority has the same state digest as this node at `index`, or if there is nothing to compare.
+   * Otherwise requests the other members' digests and returns false; call it again later.
    */
   isAgreed(index: LogIndex): boolean {
     const { agreedIndex, configuration: { voters, outgoing } } = this.node.status();
@@ -240,9 +242,9 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
     }
     const since = command === undefined ? 0 : this.#codec.sinceOf?.(command) ?? 0;
     if (since > this.node.clusterVersion) {
-      return void this.#raiseVersion(since).then((obstacle) => {
-        if (obstacle === null) this.#submit(encoded, command, callback, timeoutMs);
-        else callback({ kind: "notDone", reason: obstacle, leader: this.node.leader });
+      return void this.#raiseVersion(since).then((reason) => {
+        if (reason === null) this.#submit(encoded, command, callback, timeoutMs);
+        else callback({ kind: "notDone", reason: reason, leader: this.node.leader });
       });
     }
     const startedMs = this.#clock.monotonicMs();
@@ -251,20 +253,20 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
 
   /**
    * Queries the machine. Works on every node that knows a leader. Rejects with {@link NotDoneError} if no leader confirmed the
-   * read in time, and with what the machine's `query` throws.
+   * read in time, and with any error that the machine's `query` throws.
    */
   async read(query: Query, options: ReadOptions = {}): Promise<Answer> {
     const { consistency = "linearizable", signal, timeoutMs = this.#settings.timeoutMs } = options;
     const deadlineMs = this.#clock.monotonicMs() + timeoutMs;
     for (;;) {
-      const restMs = deadlineMs - this.#clock.monotonicMs();
-      if (consistency !== "stale") await this.#leaderKnown(restMs, signal);
-      const outcome = await this.#readOnce(query, consistency, restMs, signal);
+      const remainingMs = deadlineMs - this.#clock.monotonicMs();
+      if (consistency !== "stale") await this.#waitForLeader(remainingMs, signal);
+      const outcome = await this.#readOnce(query, consistency, remainingMs, signal);
       if (outcome.kind === "done") return outcome.answer;
       if (outcome.kind === "failed") throw outcome.error;
-      const isPassing = outcome.reason === "notLeader" && this.#clock.monotonicMs() < deadlineMs;
-      if (!isPassing) throw new NotDoneError(outcome.reason, outcome.leader);
-      // Leadership has just changed. Repeating a read is safe.
+      const shouldRetry = outcome.reason === "notLeader" && this.#clock.monotonicMs() < deadlineMs;
+      if (!shouldRetry) throw new NotDoneError(outcome.reason, outcome.leader);
+      // Leadership has just changed. Reads are safe to retry.
       await sleep(this.#clock, retryDelayMs);
     }
   }
@@ -317,8 +319,8 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
   }
 
   /**
-   * Stops this member: transfers leadership, waits briefly for pending commands, stops the node, answers all waiting callers, and
-   * closes what `start` opened.
+   * Stops this member: transfers leadership, waits briefly for pending commands, stops the node, settles all pending
+   * calls, and closes the resources that `start` opened.
    */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.node.handOver();
@@ -328,8 +330,8 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
     await this.#opened?.[Symbol.asyncDispose]();
   }
 
-  /** Waits until a leader is known, the time is up or the node has stopped. Rejects when the signal is aborted. */
-  async #leaderKnown(timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
+  /** Waits until a leader is known, the timeout expires or the node stops. Rejects if the signal is aborted. */
+  async #waitForLeader(timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
     if (signal?.aborted !== true && (this.node.leader !== null || this.node.state !== "running")) return;
     if (signal?.aborted !== true) await this.#leaderWatch.wait(timeoutMs, signal);
     if (signal?.aborted === true) throw new NotDoneError("aborted", this.node.leader, { cause: signal.reason });
@@ -360,8 +362,8 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
   }
 }
 
-/** A command of this size fits a peer's frame of 4 MiB with all other fields. */
-const largestCommandBytes = 3 * 1024 * 1024;
+/** A command of this size, plus all other fields of its message, fits in a peer frame of 4 MiB. */
+const commandBytesLimit = 3 * 1024 * 1024;
 
 /** Fills in defaults. Throws a RangeError on invalid settings. */
 function machineSettings(
@@ -374,9 +376,9 @@ function machineSettings(
       `Cannot start node ${id}: maxRaftState is ${maxRaftState}; set it to a number of bytes, or to -1 for no snapshots`,
     );
   }
-  if (!(maxCommandBytes >= 1 && maxCommandBytes <= largestCommandBytes)) {
+  if (!(maxCommandBytes >= 1 && maxCommandBytes <= commandBytesLimit)) {
     throw new RangeError(
-      `Cannot start node ${id}: maxCommandBytes is ${maxCommandBytes}; it must be from 1 to ${largestCommandBytes}`,
+      `Cannot start node ${id}: maxCommandBytes is ${maxCommandBytes}; it must be from 1 to ${commandBytesLimit}`,
     );
   }
   if (!(timeoutMs > 0)) throw new RangeError(`Cannot start node ${id}: timeoutMs is ${timeoutMs}; it must be positive`);
@@ -387,20 +389,19 @@ function machineSettings(
 const drainMs = 200;
 const drainPollMs = 5;
 
-/** Pause before a refused read is repeated, in milliseconds. */
+/** Delay before a refused read is retried, in milliseconds. */
 const retryDelayMs = 20;
 
-/** Callers that wait until a leader is known. */
+/** Lets callers wait until a leader is known. */
 class LeaderWatch {
   readonly #clock: Clock;
   readonly #waiting = new Set<() => void>();
 
-  /** Makes a watch without callers. */
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  /** Ends all waits. Call it when a leader is known, or when the node has stopped. */
+  /** Wakes all waiters. Call it when a leader becomes known, or when the node stops. */
   wake(): void {
     for (const resolve of [...this.#waiting]) resolve();
   }

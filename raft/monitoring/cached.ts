@@ -6,8 +6,8 @@
 import type { Clock } from "../ports/clock.ts";
 
 /**
- * For answers that many may ask for, and that cost something: returns a function that calls `read`, and returns the same promise
- * until `lifetimeMs` after it has settled. A null is not kept.
+ * Returns a function that calls `read` and caches its promise until `lifetimeMs` after the promise settles, so
+ * concurrent callers share one call. A null result is not cached.
  */
 export function cachedFor<Value>(
   lifetimeMs: number,
@@ -15,12 +15,12 @@ export function cachedFor<Value>(
   read: () => Promise<Value> | null,
 ): () => Promise<Value> | null {
   let latest: Promise<Value> | null = null;
-  let endMs = 0;
+  let expiresMs = 0;
   return () => {
-    if (latest !== null && clock.monotonicMs() < endMs) return latest;
+    if (latest !== null && clock.monotonicMs() < expiresMs) return latest;
     latest = read();
-    endMs = Infinity;
-    const settled = (): void => void (endMs = clock.monotonicMs() + lifetimeMs);
+    expiresMs = Infinity;
+    const settled = (): void => void (expiresMs = clock.monotonicMs() + lifetimeMs);
     latest?.then(settled, settled);
     return latest;
   };

@@ -6,50 +6,62 @@
  */
 import type { Clock } from "../ports/clock.ts";
 
-/** "info": normal operation. "warn": the node works, but look into it. "error": the node needs help. */
+/** "info": normal operation. "warn": the node works, but should be checked. "error": the node needs intervention. */
 export type EventLevel = "info" | "warn" | "error";
 
 /** Every event: its level, and when it happens. */
 export const nodeEvents = {
-  listening: ["info", "The node has read its directory and listens."],
-  httpListening: ["info", "The node answers over HTTP; the message says where."],
-  waiting: ["info", "The node is not in a cluster yet; the message says why, and the next step."],
-  leaderChanged: ["info", "The node leads, follows another leader, or has lost its leader."],
-  membersChanged: ["info", "The leader changes the members of the cluster."],
-  roomAgain: ["info", "The disk has room again, and the node goes on."],
-  backupSaved: ["info", "A scheduled backup was saved; the message says where."],
-  stopping: ["info", "The node was told to stop."],
+  listening: ["info", "The node has loaded its data directory and is listening."],
+  httpListening: ["info", "The node serves HTTP; the message gives the address."],
+  waiting: ["info", "The node is not in a cluster yet; the message gives the reason and the next step."],
+  leaderChanged: ["info", "The node became the leader, follows a new leader, or lost its leader."],
+  membersChanged: ["info", "The leader is changing the cluster's membership."],
+  roomAgain: ["info", "The disk has free space again, and the node continues."],
+  backupSaved: ["info", "A scheduled backup was saved; the message gives its path."],
+  stopping: ["info", "The node was asked to stop."],
 
-  founded: ["warn", "A new, empty cluster was founded; the message says of which nodes."],
-  peersNotMembers: ["warn", "The node's `peers` name nodes that are no members; the message says how to add them."],
-  peerLost: ["warn", "A connection to or from another member has ended, or cannot be made."],
-  connectionRefused: ["warn", "A connection was refused: another cluster, another protocol, too many."],
+  founded: ["warn", "A new, empty cluster was bootstrapped; the message lists its nodes."],
+  peersNotMembers: ["warn", "The node's `peers` list nodes that are not members; the message says how to add them."],
+  peerLost: ["warn", "A connection to or from another member was closed, or cannot be established."],
+  connectionRefused: ["warn", "A connection was refused: wrong cluster, wrong protocol, or too many connections."],
   certificateProblem: [
     "warn",
-    "Changed certificate files cannot be used: the node keeps using the old ones.",
+    "The changed certificate files are unusable; the node keeps using the old ones.",
   ],
   certificateExpires: ["warn", "The node's certificate expires soon; nobody can connect after that."],
-  connectionsFull: ["warn", "Too many connections: the one that has been idle the longest gives way to each new one."],
-  messageRefused: ["warn", "An invalid message of another member was ignored."],
-  diskSlow: ["warn", "Writes to the log take long, and callers wait for them."],
-  diskNearlyFull: ["warn", "Less than a tenth of the disk is left."],
-  memorySmall: ["warn", "The store may grow larger than what fits into this node's memory."],
-  snapshotFailed: ["warn", "There was no room for a snapshot; the log grows until there is."],
-  backupFailed: ["warn", "A scheduled backup could not be saved; the message says why. It is tried again."],
-  backupOld: ["warn", "The newest scheduled backup is older than two of them should be apart."],
-  clockWrong: ["warn", "The node's clock differs from those of a majority of the members."],
+  connectionsFull: ["warn", "The connection limit is reached: each new connection evicts the longest-idle one."],
+  messageRefused: ["warn", "An invalid message from another member was ignored."],
+  diskSlow: ["warn", "Writes to the log are slow, and callers wait for them."],
+  diskNearlyFull: ["warn", "Less than 10 % of the disk is free."],
+  memorySmall: ["warn", "The store's quota exceeds the size that fits in this node's memory."],
+  snapshotFailed: ["warn", "There was no disk space for a snapshot; the log grows until space is freed."],
+  backupFailed: ["warn", "A scheduled backup failed and will be retried; the message gives the reason."],
+  backupOld: ["warn", "The newest scheduled backup is older than twice the backup interval."],
+  clockWrong: ["warn", "The node's clock differs from the clocks of a majority of the members."],
   clusterTimeAhead: ["warn", "Cluster time is ahead because of a wrong clock; the message says by how much."],
-  commandDiffers: ["warn", "A command of replicate() has another source on another member; the message says which."],
-  requestFailed: ["warn", "A request failed with an unexpected error, which its caller got; the node goes on."],
+  commandDiffers: ["warn", "A replicate() command has different source code on another member; the message names it."],
+  requestFailed: [
+    "warn",
+    "A request failed with an unexpected error; its caller got the error, and the node continues.",
+  ],
   callRanTwice: ["warn", "The log or a snapshot shows that an earlier release executed a call of replicate() twice."],
-  writeDropped: ["warn", "A write that a crash had interrupted was dropped at the start."],
-  damageFound: ["warn", "Files of the directory were damaged; the message says what the node does about it."],
+  writeDropped: ["warn", "A write that a crash had interrupted was dropped at startup."],
+  damageFound: ["warn", "Files in the data directory were damaged; the message says how the node recovers."],
 
-  outdated: ["error", "The cluster uses something newer than this node understands; the message says what to start."],
-  twoClusters: ["error", "Another cluster continues the node's own: the node waits, and the message says what to do."],
-  groupClosed: ["error", "A shard group serves no keys, because its controller contradicts it or is another store's."],
-  diskFull: ["error", "The disk is full: the node takes no writes until there is room."],
-  directoryDeleted: ["error", "The data directory was deleted while the node runs; the message says what to do."],
+  outdated: ["error", "The cluster uses a newer version than this node supports; the message says what to run."],
+  twoClusters: [
+    "error",
+    "Another cluster has succeeded the node's cluster; the node waits, and the message says what to do.",
+  ],
+  groupClosed: [
+    "error",
+    "A shard group serves no keys, because its controller contradicts it or belongs to another store.",
+  ],
+  diskFull: ["error", "The disk is full: the node accepts no writes until space is freed."],
+  directoryDeleted: [
+    "error",
+    "The data directory was deleted while the node was running; the message says what to do.",
+  ],
   stateDiffers: ["error", "The state of another member differs from the majority's: that member must stop."],
   failed: ["error", "The node has stopped because of an error; the message says why."],
 } as const satisfies Readonly<Record<string, readonly [EventLevel, string]>>;
@@ -57,7 +69,7 @@ export const nodeEvents = {
 /** The name of an event. */
 export type EventName = keyof typeof nodeEvents;
 
-/** Reports an event. The message is a sentence for the operator. */
+/** Emits an event. The message is a sentence for the operator. */
 export type Tell = (event: EventName, message: string) => void;
 
 /** An event of a node. */
@@ -70,9 +82,9 @@ export interface NodeEvent {
   readonly node: string;
   /** The name of the event. */
   readonly event: EventName;
-  /** What has happened, as a sentence. */
+  /** A sentence that describes the event. */
   readonly message: string;
-  /** How often it has happened since the last report; 1 for the first time. */
+  /** Number of occurrences since the last report; 1 for the first report. */
   readonly count: number;
 }
 
@@ -80,27 +92,30 @@ export interface NodeEvent {
 export interface EventLogOptions {
   /** The node's name. */
   readonly node: string;
-  /** Time. */
+  /** Timestamps events and times the suppression of repeats. */
   readonly clock: Clock;
-  /** Called for each event. If it throws, or returns a promise that rejects, the event goes to the console, and the node goes on. */
+  /**
+   * Called for each event. If it throws or returns a rejected promise, the event is written to the console and the node
+   * continues.
+   */
   readonly onEvent: (event: NodeEvent) => void;
 }
 
-/** An event with the same message is reported again after this time, in milliseconds. */
+/** Minimum interval between two reports of the same event and message, in milliseconds. */
 const repeatMs = 60_000;
-/** Most events that are remembered for that. */
-const maxRemembered = 1_000;
+/** Maximum number of events tracked for deduplication. */
+const maxTracked = 1_000;
 
-/** Reports events. One that repeats is reported once a minute, with a count. */
+/** Emits events. A repeated event is reported once a minute, with a count. */
 export class EventLog {
   readonly #options: EventLogOptions;
   /** Reported events, by event and message, oldest first. */
-  readonly #told = new Map<
+  readonly #reported = new Map<
     string,
     { readonly atMs: number; readonly event: EventName; message: string; count: number }
   >();
 
-  /** Creates a log without events. */
+  /** Creates an empty log. */
   constructor(options: EventLogOptions) {
     this.#options = options;
   }
@@ -109,46 +124,46 @@ export class EventLog {
   readonly tell: Tell = (event, message) => {
     this.flush();
     const key = `${event} ${message}`;
-    const before = this.#told.get(key);
+    const before = this.#reported.get(key);
     if (before !== undefined) before.count++;
-    else this.#pass(key, event, message, 1);
+    else this.#emit(key, event, message, 1);
   };
 
-  /** Reports events that have repeated, a minute after their last report. Call it from time to time. */
+  /** Reports the repeated events whose last report is a minute old. Call it periodically. */
   flush(): void {
     const nowMs = this.#options.clock.monotonicMs();
-    for (const [key, { atMs, event, message, count }] of this.#told) {
-      if (nowMs - atMs < repeatMs && this.#told.size < maxRemembered) return;
-      this.#told.delete(key);
-      if (count > 0) this.#pass(key, event, message, count);
+    for (const [key, { atMs, event, message, count }] of this.#reported) {
+      if (nowMs - atMs < repeatMs && this.#reported.size < maxTracked) return;
+      this.#reported.delete(key);
+      if (count > 0) this.#emit(key, event, message, count);
     }
   }
 
-  #pass(key: string, event: EventName, message: string, count: number): void {
+  #emit(key: string, event: EventName, message: string, count: number): void {
     const { node, clock, onEvent } = this.#options;
-    this.#told.set(key, { atMs: clock.monotonicMs(), event, message, count: 0 });
-    const told = { timeMs: clock.wallMs(), level: nodeEvents[event][0], node, event, message, count };
-    callListener("onEvent", () => onEvent(told), () => textLine(told));
+    this.#reported.set(key, { atMs: clock.monotonicMs(), event, message, count: 0 });
+    const nodeEvent = { timeMs: clock.wallMs(), level: nodeEvents[event][0], node, event, message, count };
+    callListener("onEvent", () => onEvent(nodeEvent), () => textLine(nodeEvent));
   }
 }
 
 /**
- * Calls a listener of the program. What it throws goes to the console, with what it was told: a problem in telling must not end what
- * is told of. `name` is the listener's option.
+ * Calls a listener supplied by the application. A listener must not crash the node, so an error that it throws is
+ * written to the console, after the text from `describe`. `name` is the option that holds the listener.
  */
 export function callListener(name: string, call: () => void, describe: () => string): void {
-  // An async function is accepted, too, and its rejection would end the process.
+  // The listener may be async, and an unhandled rejection would terminate the process.
   new Promise<void>((resolve) => resolve(call())).catch((error) => {
     writeLine("error", `${describe()} (${name} has thrown: ${oneLine(String(error))})`);
   });
 }
 
-/** Writes to the console. Does nothing if it cannot be written, such as a log on a full disk: the program goes on. */
+/** Writes to the console. Ignores errors, such as when the output goes to a file on a full disk. */
 export function writeLine(level: EventLevel, line: string): void {
   try {
     console[level](line);
   } catch {
-    // There is no other place to say so.
+    // There is nowhere else to report the error.
   }
 }
 
@@ -160,15 +175,16 @@ export const eventLevels: readonly EventLevel[] = ["info", "warn", "error"];
 
 /** Options of {@link consoleLog}. */
 export interface ConsoleLogOptions {
-  /** "text" unless given. */
+  /** Defaults to "text". */
   readonly format?: LogFormat | undefined;
-  /** The least severe level that is written; "info" unless given. */
+  /** The lowest level to write. Defaults to "info". */
   readonly level?: EventLevel | undefined;
 }
 
 /**
- * Returns a function that writes events to the console, one line each: "info" to standard output, the others to standard error. A
- * line that cannot be written is lost. With `OTEL_DENO=true` OpenTelemetry exports them from there, with their levels.
+ * Returns a function that writes events to the console, one per line: "info" to standard output, the other levels to
+ * standard error. A line that cannot be written is dropped. With `OTEL_DENO=true`, OpenTelemetry exports the lines with
+ * their levels.
  *
  * @example Log a node's events as JSON
  * ```ts
@@ -202,7 +218,7 @@ export function jsonLine({ timeMs, level, node, event, message, count }: NodeEve
   return JSON.stringify({ time, level, node, event, message, ...(count > 1 ? { count } : {}) });
 }
 
-/** Removes line breaks. A message may quote other machines, whose text must not look like a line of its own. */
+/** Removes control characters. A message may quote remote input, which must not be able to forge a log line. */
 function oneLine(text: string): string {
   // deno-lint-ignore no-control-regex
   return text.replace(/[\x00-\x1f\x7f]+/g, " ");

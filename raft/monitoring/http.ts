@@ -1,10 +1,10 @@
 /**
  * The HTTP endpoints of a node, for browsers, supervisors, load balancers and Prometheus:
  *
- * | path | answer |
+ * | path | response |
  * |---|---|
  * | `/` | a page that shows the cluster |
- * | `/status.json` | how all members are, as the node knows or was told within the last second; 503 while it starts |
+ * | `/status.json` | the status of all members, cached for up to a second; 503 while the node is starting |
  * | `/livez` | 200 while the node runs; 503 when it has stopped, so that a supervisor restarts the process |
  * | `/readyz` | 200 for a member that knows a leader and has caught up; otherwise 503 and the reason |
  * | `/metrics` | the metrics, for Prometheus |
@@ -16,36 +16,36 @@ import { describeListenError, formatAddress, parseAddress } from "../ports/netwo
 import { livePage } from "./live_page.ts";
 import { type NodeMetrics, prometheusText, prometheusType } from "./metrics.ts";
 
-/** Sources of the answers. */
-export interface Watched {
-  /** Returns why the node has stopped; null while it runs. */
+/** The data behind the endpoints. */
+export interface HttpSources {
+  /** Returns the reason the node has stopped, or null while it is running. */
   readonly whyNotAlive: () => string | null;
-  /** Returns why the node is not ready; null when it is. */
+  /** Returns the reason the node is not ready, or null if it is ready. */
   readonly whyNotReady: () => string | null;
   /** The node's metrics. */
   readonly metrics: NodeMetrics;
-  /** Returns how all members are; null while the node cannot tell. */
+  /** Returns the status of all members, or null while the node is starting. */
   readonly clusterStatus: () => Promise<object> | null;
 }
 
-/** Answers one request. */
-export async function answer({ method, url }: Asked, watched: Watched): Promise<Response> {
-  if (method !== "GET" && method !== "HEAD") return text(405, "only GET is answered here");
+/** Returns the response to one request. */
+export async function handleRequest({ method, url }: RequestLine, sources: HttpSources): Promise<Response> {
+  if (method !== "GET" && method !== "HEAD") return text(405, "only GET and HEAD are supported");
   switch (new URL(url).pathname) {
     case "/":
       return new Response(livePage, { headers: { "content-type": "text/html; charset=utf-8" } });
     case "/status.json": {
-      const status = await watched.clusterStatus();
-      return status === null ? text(503, watched.whyNotReady() ?? "the node is starting") : Response.json(status);
+      const status = await sources.clusterStatus();
+      return status === null ? text(503, sources.whyNotReady() ?? "the node is starting") : Response.json(status);
     }
     case "/livez":
-      return health(watched.whyNotAlive());
+      return health(sources.whyNotAlive());
     case "/readyz":
-      return health(watched.whyNotReady());
+      return health(sources.whyNotReady());
     case "/metrics":
-      return new Response(prometheusText(watched.metrics.read()), { headers: { "content-type": prometheusType } });
+      return new Response(prometheusText(sources.metrics.read()), { headers: { "content-type": prometheusType } });
     default:
-      return text(404, "ask for /, /status.json, /livez, /readyz or /metrics");
+      return text(404, "not found; try /, /status.json, /livez, /readyz or /metrics");
   }
 }
 
@@ -59,23 +59,26 @@ function text(status: number, body: string): Response {
 
 /** An HTTP server that runs until it is disposed of. */
 export interface HttpServer extends AsyncDisposable {
-  /** Where it listens, `HOST:PORT`, with the port the system chose if 0 was asked for. */
+  /** The listening address, `HOST:PORT`; if port 0 was requested, it contains the assigned port. */
   readonly address: string;
 }
 
-/** What a request asks for. */
-type Asked = Pick<Request, "method" | "url">;
+/** The parts of a request that the endpoints use. */
+type RequestLine = Pick<Request, "method" | "url">;
 
 /**
- * Serves HTTP on `HOST:PORT`, by `node:http`, which Deno, Node and Bun have. Rejects with an error that says why when it cannot listen
- * there.
+ * Serves HTTP on `HOST:PORT` using `node:http`, which is available on Deno, Node and Bun. Rejects with the reason if it
+ * cannot listen.
  */
-export async function serveHttp(address: string, answer: (request: Asked) => Promise<Response>): Promise<HttpServer> {
+export async function serveHttp(
+  address: string,
+  handler: (request: RequestLine) => Promise<Response>,
+): Promise<HttpServer> {
   const { hostname: host, port } = parseAddress(address);
   const server = createServer(async ({ method = "", url = "" }, outgoing) => {
-    const asked = { method, url: URL.parse(url, `http://${address}`)?.href ?? "" };
-    // An answer that fails must not end the process.
-    const response = await answer(asked).catch((error) => text(500, String(error)));
+    const request = { method, url: URL.parse(url, `http://${address}`)?.href ?? "" };
+    // A failing handler must not crash the process.
+    const response = await handler(request).catch((error) => text(500, String(error)));
     outgoing.writeHead(response.status, Object.fromEntries(response.headers));
     outgoing.end(method === "HEAD" ? undefined : await response.text());
   });
@@ -91,7 +94,7 @@ export async function serveHttp(address: string, answer: (request: Asked) => Pro
         [Symbol.asyncDispose]: () =>
           new Promise((closed) => {
             server.close(() => closed());
-            // Otherwise it waits for clients that keep their connection, and on Deno 2.9 for every HEAD.
+            // Otherwise `close` waits for keep-alive connections, and on Deno 2.9 for every HEAD request.
             server.closeAllConnections();
           }),
       });

@@ -1,23 +1,23 @@
 /**
- * The metrics of a node. Each is defined once, with name and unit after Prometheus' conventions: Prometheus, OpenTelemetry and the
- * table in `docs/monitoring.md` use these definitions.
+ * The metrics of a node. Each is defined once, with a name and unit that follow the Prometheus conventions. The
+ * Prometheus endpoint, the OpenTelemetry export and the table in `docs/monitoring.md` all use these definitions.
  *
- * Recording is cheap: an addition, and for a histogram a search among sixteen buckets. Nothing is sent.
+ * Recording is cheap: one addition, plus a search among sixteen buckets for a histogram. It performs no I/O.
  *
  * @module
  */
 
-/** Each metric by its name in the code: kind, name for Prometheus, and description. */
+/** The kind, Prometheus name and description of each metric, keyed by its name in the code. */
 export const nodeMetrics = {
   info: [
     "gauge",
     "balsa_node_info",
-    "Always 1; its labels are the names of node and cluster, and the id of the cluster.",
+    "Always 1; the labels are the node name, the cluster name and the cluster id.",
   ],
   ready: ["gauge", "balsa_ready", "1 for a member that knows a leader and has caught up, else 0."],
   hasLeader: ["gauge", "balsa_has_leader", "1 if the node knows a leader, else 0."],
-  isLeader: ["gauge", "balsa_is_leader", "1 if the node leads, else 0."],
-  leaderChanges: ["counter", "balsa_leader_changes_total", "How often the node has found a leader."],
+  isLeader: ["gauge", "balsa_is_leader", "1 if the node is the leader, else 0."],
+  leaderChanges: ["counter", "balsa_leader_changes_total", "Number of times the node has learned of a new leader."],
   term: ["gauge", "balsa_term", "The current term."],
   members: ["gauge", "balsa_members", "Members of the cluster, by kind: voter or learner."],
   memberConnected: [
@@ -25,20 +25,24 @@ export const nodeMetrics = {
     "balsa_member_connected",
     "1 if the leader is connected to that member; only the leader reports it.",
   ],
-  memberLag: ["gauge", "balsa_member_lag_entries", "Entries that a member lacks; only the leader reports it."],
+  memberLag: ["gauge", "balsa_member_lag_entries", "Entries that a member is behind; only the leader reports it."],
 
   commitIndex: ["gauge", "balsa_commit_index", "Index of the last entry that is known to be committed."],
   commitLag: ["gauge", "balsa_commit_lag_entries", "Entries in the log that are not known to be committed."],
-  applyLag: ["gauge", "balsa_apply_lag_entries", "Committed entries that the node has yet to execute."],
-  pendingCommands: ["gauge", "balsa_pending_commands", "Commands at this node that wait to be committed."],
-  commands: ["histogram", "balsa_command_duration_seconds", "From a command's arrival at the leader to its execution."],
-  reads: ["histogram", "balsa_read_duration_seconds", "Until a majority has confirmed a linearizable read."],
+  applyLag: ["gauge", "balsa_apply_lag_entries", "Committed entries that the node has not applied yet."],
+  pendingCommands: ["gauge", "balsa_pending_commands", "Commands on this node that are waiting to be committed."],
+  commands: [
+    "histogram",
+    "balsa_command_duration_seconds",
+    "Time from a command's arrival at the leader until it is applied.",
+  ],
+  reads: ["histogram", "balsa_read_duration_seconds", "Time until a majority has confirmed a linearizable read."],
 
-  logWrites: ["histogram", "balsa_log_write_duration_seconds", "One write to the log with its fsync."],
+  logWrites: ["histogram", "balsa_log_write_duration_seconds", "Duration of a write to the log, including its fsync."],
   logBytes: ["gauge", "balsa_log_size_bytes", "Size of the log after the newest snapshot."],
   snapshotBytes: ["gauge", "balsa_snapshot_size_bytes", "Size of the newest snapshot."],
-  diskFull: ["gauge", "balsa_disk_full", "1 while the node waits for room on its disk, else 0."],
-  diskFree: ["gauge", "balsa_disk_free_bytes", "Room on the disk of the data directory."],
+  diskFull: ["gauge", "balsa_disk_full", "1 while the node is waiting for free disk space, else 0."],
+  diskFree: ["gauge", "balsa_disk_free_bytes", "Free space on the disk of the data directory."],
   diskSize: ["gauge", "balsa_disk_size_bytes", "Size of the disk of the data directory."],
 
   storeKeys: ["gauge", "balsa_store_keys", "Keys in the store."],
@@ -48,16 +52,16 @@ export const nodeMetrics = {
     "Keys written through Deno.openKv; balsa_store_keys does not count them.",
   ],
   storeBytes: ["gauge", "balsa_store_size_bytes", "Size of all keys and values in the store."],
-  storeQuota: ["gauge", "balsa_store_quota_bytes", "Largest size of the store, if it is limited."],
-  storeFit: ["gauge", "balsa_store_memory_bytes", "Size of the store that fits into this node's memory."],
-  sessions: ["gauge", "balsa_sessions", "Sessions of clients that the state remembers."],
+  storeQuota: ["gauge", "balsa_store_quota_bytes", "Maximum size of the store, if it is limited."],
+  storeFit: ["gauge", "balsa_store_memory_bytes", "Maximum size of the store that fits in this node's memory."],
+  sessions: ["gauge", "balsa_sessions", "Client sessions in the replicated state."],
 
-  connections: ["gauge", "balsa_connections", "Connections that others have opened to the node, by role."],
-  maxConnections: ["gauge", "balsa_connections_limit", "Connections that clients may have open together."],
+  connections: ["gauge", "balsa_connections", "Inbound connections to the node, by role."],
+  maxConnections: ["gauge", "balsa_connections_limit", "Maximum number of client connections."],
   displacedClients: [
     "counter",
     "balsa_connections_displaced_total",
-    "Idle clients disconnected to make room for others.",
+    "Idle clients disconnected to admit new ones.",
   ],
 
   backupTime: [
@@ -65,26 +69,26 @@ export const nodeMetrics = {
     "balsa_backup_timestamp_seconds",
     "When the newest scheduled backup was made, in seconds since the Unix epoch; 0 if there is none.",
   ],
-  backupInterval: ["gauge", "balsa_backup_interval_seconds", "Time between two scheduled backups."],
+  backupInterval: ["gauge", "balsa_backup_interval_seconds", "Interval between scheduled backups."],
   certificateEnd: [
     "gauge",
     "balsa_certificate_expiry_timestamp_seconds",
     "When the node's certificate expires, in seconds since the Unix epoch.",
   ],
-  clockOffset: ["gauge", "balsa_clock_offset_seconds", "How far the node's clock is ahead of a majority's."],
-  cpuSeconds: ["counter", "process_cpu_seconds_total", "Processor time of the process."],
-  residentBytes: ["gauge", "process_resident_memory_bytes", "Memory of the process."],
-  heapBytes: ["gauge", "process_heap_bytes", "Memory of the objects on the heap."],
-  heapLimit: ["gauge", "balsa_heap_limit_bytes", "Size of the heap at which the process ends."],
+  clockOffset: ["gauge", "balsa_clock_offset_seconds", "How far the node's clock is ahead of the majority's."],
+  cpuSeconds: ["counter", "process_cpu_seconds_total", "CPU time of the process."],
+  residentBytes: ["gauge", "process_resident_memory_bytes", "Resident memory of the process."],
+  heapBytes: ["gauge", "process_heap_bytes", "Heap memory in use."],
+  heapLimit: ["gauge", "balsa_heap_limit_bytes", "Heap size at which the process runs out of memory."],
 } as const satisfies Readonly<Record<string, readonly [keyof InstrumentKinds, string, string]>>;
 
 /** The instrument for each kind of metric. */
 export interface InstrumentKinds {
-  /** Only grows. */
+  /** A value that only increases. */
   readonly counter: Counter;
-  /** Goes up and down. */
+  /** A value that goes up and down. */
   readonly gauge: Gauge;
-  /** Durations. */
+  /** A distribution of durations. */
   readonly histogram: Histogram;
 }
 
@@ -93,7 +97,7 @@ export type NodeInstruments = {
   readonly [Name in keyof typeof nodeMetrics]: InstrumentKinds[typeof nodeMetrics[Name][0]];
 };
 
-/** A metric with its present values. */
+/** A metric with its current values. */
 export type Metric =
   & { readonly name: string; readonly help: string }
   & (
@@ -101,9 +105,9 @@ export type Metric =
     | { readonly kind: "histogram"; readonly histogram: Histogram }
   );
 
-/** The metrics of one node, for all its layers. */
+/** The metrics of one node, shared by all its layers. */
 export class NodeMetrics {
-  /** The instruments. */
+  /** The counters, gauges and histograms. */
   readonly instruments: NodeInstruments = Object.fromEntries(
     Object.entries(nodeMetrics).map(([name, [kind]]) => [name, makeInstrument(kind)]),
   ) as NodeInstruments;
@@ -114,7 +118,7 @@ export class NodeMetrics {
     this.#sources.push(source);
   }
 
-  /** Returns all metrics with their present values. */
+  /** Returns all metrics with their current values. */
   read(): readonly Metric[] {
     for (const instrument of Object.values(this.instruments)) if (instrument instanceof Gauge) instrument.samples = [];
     for (const source of this.#sources) source(this.instruments);
@@ -139,7 +143,7 @@ export interface Sample {
   readonly value: number;
 }
 
-/** A value that only grows. */
+/** A value that only increases. */
 export class Counter {
   /** Total since the process started. */
   value = 0;
@@ -161,15 +165,29 @@ export class Gauge {
   }
 }
 
-/** Upper bounds of a histogram's buckets, in seconds: from a write to a fast disk to what callers see as an outage. */
+/** Upper bounds of the histogram buckets, in seconds: from a write to a fast disk up to what callers see as an outage. */
 export const bucketBounds: readonly number[] = [
-  ...[0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05],
-  ...[0.1, 0.25, 0.5, 1, 2.5, 5, 10],
+  0.0001,
+  0.00025,
+  0.0005,
+  0.001,
+  0.0025,
+  0.005,
+  0.01,
+  0.025,
+  0.05,
+  0.1,
+  0.25,
+  0.5,
+  1,
+  2.5,
+  5,
+  10,
 ];
 
-/** Counts durations by their length. */
+/** Counts durations in buckets. */
 export class Histogram {
-  /** Number of durations in each bucket of {@link bucketBounds}; the last number is for longer ones. */
+  /** Number of durations in each bucket of {@link bucketBounds}; the last element is the overflow bucket. */
   readonly counts: number[] = new Array(bucketBounds.length + 1).fill(0);
   /** The sum of all durations, in seconds. */
   sum = 0;
@@ -187,22 +205,25 @@ export class Histogram {
   }
 }
 
-/** Durations of the last minute. */
+/** Latency statistics for the last minute. */
 export interface LatencyFigures {
-  /** How many. */
+  /** Number of samples. */
   readonly count: number;
-  /** The median in milliseconds, to within a tenth; 0 without any. */
+  /** The median in milliseconds, accurate to 10 %; 0 without samples. */
   readonly p50Ms: number;
-  /** The 99th percentile in milliseconds, to within a tenth; 0 without any. */
+  /** The 99th percentile in milliseconds, accurate to 10 %; 0 without samples. */
   readonly p99Ms: number;
-  /** The longest, in milliseconds; 0 without any. */
+  /** The maximum in milliseconds; 0 without samples. */
   readonly maxMs: number;
 }
 
-/** The last minute in slices; the oldest slice is dropped as a whole. */
+/** The one-minute window consists of slices; the oldest slice is dropped as a whole. */
 const slices = 6;
 const sliceMs = 10_000;
-/** Each bin's bound is 2 ** binExponent times the one before, from {@link firstBoundMs} on: 0.01 ms to a quarter of an hour. */
+/**
+ * Bin bounds grow by a factor of 2 ** binExponent, starting at {@link firstBoundMs}. They cover 0.01 ms to about 15
+ * minutes.
+ */
 const binExponent = 1 / 4;
 const firstBoundMs = 0.01;
 const bins = 108;
@@ -214,7 +235,7 @@ interface Slice {
   readonly counts: Uint32Array;
 }
 
-/** Durations of the last minute, in finer steps than those of a {@link Histogram}. */
+/** A sliding window of the last minute's durations, with finer bins than a {@link Histogram}. */
 export class RecentDurations {
   readonly #all: Histogram | undefined;
   readonly #slices: readonly Slice[] = Array.from({ length: slices }, () => ({
@@ -223,12 +244,12 @@ export class RecentDurations {
     counts: new Uint32Array(bins),
   }));
 
-  /** `all` also records every duration, since the start of the process. */
+  /** Every duration is also recorded in `all`, which covers the lifetime of the process. */
   constructor(all?: Histogram) {
     this.#all = all;
   }
 
-  /** Records what ended at `nowMs` of the monotonic clock and took `tookMs`. */
+  /** Records an operation that completed at `nowMs` (monotonic clock) and took `tookMs`. */
   record(nowMs: number, tookMs: number): void {
     this.#all?.record(tookMs);
     const number = Math.floor(nowMs / sliceMs);
@@ -246,7 +267,10 @@ export class RecentDurations {
     slice.counts[bin] = (slice.counts[bin] ?? 0) + 1;
   }
 
-  /** Returns the figures of the last minute. `inFlightMs` is how long something has taken that has not ended, for the maximum. */
+  /**
+   * Returns the statistics of the last minute. `inFlightMs`, the age of an operation still in flight, counts toward the
+   * maximum.
+   */
   figures(nowMs: number, inFlightMs = 0): LatencyFigures {
     const oldest = Math.floor(nowMs / sliceMs) - slices + 1;
     const recent = this.#slices.filter(({ number }) => number >= oldest);
@@ -265,8 +289,8 @@ export class RecentDurations {
 }
 
 /**
- * Returns the middle of the bin in which the sum of counts reaches `wanted`, in whole microseconds: the last bit of a power
- * differs between runtimes, and simulations must run alike on all of them.
+ * Returns the midpoint of the bin in which the cumulative count reaches `wanted`. It is rounded to microseconds,
+ * because the last bit of `**` differs between runtimes, and simulations must be deterministic across them.
  */
 function middleOf(totals: Float64Array, wanted: number): number {
   let sum = 0;
@@ -279,10 +303,10 @@ function middleOf(totals: Float64Array, wanted: number): number {
   return 0;
 }
 
-/** The media type of Prometheus' text format. */
+/** The media type of the Prometheus text format. */
 export const prometheusType = "text/plain; version=0.0.4; charset=utf-8";
 
-/** Returns metrics as text, without those that have no value. */
+/** Formats metrics in the Prometheus text format, omitting those without a value. */
 export function prometheusText(metrics: readonly Metric[]): string {
   return metrics.map((metric) => {
     const { name, help, kind } = metric;
@@ -327,9 +351,9 @@ interface BatchResult {
 }
 
 /**
- * Exports metrics to OpenTelemetry until the result is disposed of, through the meter that Deno has with `OTEL_DENO=true`. They have
- * the same names as for Prometheus, so that the same dashboards and alerts work for both, with the settings that
- * `docs/monitoring.md` names.
+ * Exports metrics to OpenTelemetry until the result is disposed of, using the meter that Deno provides with
+ * `OTEL_DENO=true`. The names are the same as for Prometheus, so the same dashboards and alerts work for both, given
+ * the settings in `docs/monitoring.md`.
  */
 export function exportMetrics(metrics: NodeMetrics, node: string): Disposable {
   const meter = openMeter();

@@ -1,9 +1,11 @@
 /**
- * A directory of a simulated disk: what programs see of its files, and what a power failure would leave of them.
+ * A directory of a simulated disk: the file contents that programs see, and the contents that would survive a power
+ * failure.
  *
- * Writes are visible at once, and durable after a sync. For each unsynced write a file keeps the replaced bytes. A power failure
- * undoes all unsynced writes, newest first, which restores the state of the last sync. It then redoes some of them, complete or
- * torn at a 512-byte sector or any byte, because a disk may write unsynced data at any time.
+ * Writes are visible immediately, and durable after a sync. For each unsynced write, a file keeps the bytes that it
+ * replaced. A power failure undoes all unsynced writes, newest first, which restores the state of the last sync. It
+ * then redoes some of them, either whole or torn at a 512-byte sector or at any byte, because a disk may write unsynced
+ * data at any time.
  *
  * Names are durable only after a sync of the directory, even if the files were synced.
  *
@@ -18,8 +20,8 @@ import type { SeededRandom } from "./seeded_random.ts";
  */
 export type CrashPolicy = "none" | "all" | "prefix" | "random";
 
-/** Decides whether one unsynced piece survives a power failure: a sector, a truncation, or a change of a name. */
-export type Survives = (piece: "sector" | "truncation" | "name") => boolean;
+/** Decides whether one unsynced unit survives a power failure: a sector, a truncation, or a directory entry change. */
+export type Survives = (part: "sector" | "truncation" | "name") => boolean;
 
 /** Number of unsynced changes that power failures have destroyed. */
 export interface CrashTally {
@@ -29,7 +31,7 @@ export interface CrashTally {
   torn: number;
 }
 
-/** A change of names. */
+/** A change to the directory's entries. */
 type NameChange =
   | { readonly kind: "create"; readonly name: string; readonly file: DiskFile }
   | { readonly kind: "rename"; readonly from: string; readonly to: string; readonly file: DiskFile }
@@ -44,7 +46,7 @@ interface NumberedChange {
 /** Contents of a directory's files, by name. */
 export type DirectoryImage = ReadonlyMap<string, Uint8Array>;
 
-/** Names with their files. */
+/** Maps names to files, and tracks which entries are durable. */
 export class DiskDirectory {
   #names = new Map<string, DiskFile>();
   #durableNames = new Map<string, DiskFile>();
@@ -54,7 +56,7 @@ export class DiskDirectory {
   /** #durableNames contains the changes up to this one; #durableChange <= #changes. */
   #durableChange = 0;
   #powerFailures = 0;
-  /** How often all files were replaced by copies. */
+  /** Number of times all files were replaced by copies. */
   #copies = 0;
   /** The process that holds the lock. It releases the lock when it dies. */
   lockedBy: string | null = null;
@@ -107,7 +109,7 @@ export class DiskDirectory {
     const lastChange = this.#changes;
     const powerFailures = this.#powerFailures;
     return () => {
-      // A sync that started later may have ended earlier. It then includes this one.
+      // A later sync may have completed first; it covers this one.
       if (powerFailures !== this.#powerFailures || lastChange <= this.#durableChange) return;
       this.#durableNames = covered;
       this.#durableChange = lastChange;
@@ -132,7 +134,7 @@ export class DiskDirectory {
     }
   }
 
-  /** Returns what a power failure now would leave, if `survives` decides about each unsynced piece. */
+  /** Returns the files that a power failure would leave now; `survives` decides the outcome of each unsynced unit. */
   afterPowerFailure(survives: Survives): Map<string, Uint8Array> {
     const names = new Map(this.#durableNames);
     for (const { change } of this.#pending) if (survives("name")) applyChange(names, change);
@@ -145,8 +147,8 @@ export class DiskDirectory {
   }
 
   /**
-   * Replaces all files, durably. With `isCopy` they are new files, as when a backup is restored. Otherwise they are the same
-   * files with other contents, as when a disk is damaged.
+   * Durably replaces all files. With `isCopy` they get new identities, as when a backup is restored. Otherwise they
+   * keep their identities and only the contents change, as when a disk is corrupted.
    */
   restore(image: DirectoryImage, isCopy = false): void {
     if (isCopy) this.#copies++;
@@ -200,7 +202,7 @@ const sectorBytes = 512;
 
 /** An unsynced write or truncation. */
 interface PendingChange {
-  /** Where the change begins. */
+  /** Offset of the change in the file. */
   readonly offset: number;
   /** The written bytes; empty for a truncation. */
   readonly bytes: Uint8Array;
@@ -225,7 +227,6 @@ export class DiskFile {
   #size = 0;
   #pending: PendingChange[] = [];
 
-  /** An empty file. */
   constructor(identity = "") {
     this.identity = identity;
   }
@@ -259,7 +260,7 @@ export class DiskFile {
     this.#put(offset, bytes);
   }
 
-  /** Cuts or extends the file, unsynced. */
+  /** Shrinks or extends the file, unsynced. */
   truncate(size: number): void {
     this.#pending.push({
       offset: size,
@@ -324,7 +325,7 @@ export class DiskFile {
     return tally;
   }
 
-  /** Returns the bytes that a power failure now would leave, if `survives` decides about each unsynced piece. */
+  /** Returns the bytes that a power failure would leave now; `survives` decides the outcome of each unsynced unit. */
   afterPowerFailure(survives: Survives): Uint8Array {
     const file = new DiskFile();
     file.#put(0, this.#content.subarray(0, this.#size));
@@ -355,18 +356,18 @@ export class DiskFile {
   }
 
   #redoMaybe(change: PendingChange, random: SeededRandom, tally: CrashTally): void {
-    const fate = random.integer(4);
-    if (fate === 0) {
+    const outcome = random.integer(4);
+    if (outcome === 0) {
       tally.lost++;
       return;
     }
-    if (fate === 1) return this.#redo(change);
+    if (outcome === 1) return this.#redo(change);
     tally.torn++;
-    if (fate === 2) this.#redoTornAtByte(change, random);
+    if (outcome === 2) this.#redoTornAtByte(change, random);
     else this.#redoSomeSectors(change, random);
   }
 
-  /** Redoes a write up to some byte. The file may have grown to its full size, with other bytes in the rest. */
+  /** Redoes a prefix of a write. The file may still have grown to its full size, with zeros or garbage in the rest. */
   #redoTornAtByte(change: PendingChange, random: SeededRandom): void {
     if (change.bytes.length === 0) return;
     this.#growMaybe(change, random);
@@ -417,8 +418,8 @@ export class DiskFile {
 }
 
 /**
- * Returns the parts of a dropped change that later, durable changes have not overwritten. A program may rely on data that it
- * has written again. The file keeps the size that the later changes gave it.
+ * Returns the parts of a dropped change that later durable changes have not overwritten, since a program may rely on
+ * data that it has rewritten. The file keeps the size that the later changes gave it.
  */
 function stillLost(dropped: PendingChange, synced: readonly PendingChange[]): PendingChange[] {
   const size = synced.at(-1)?.sizeAfter;
@@ -435,7 +436,7 @@ function stillLost(dropped: PendingChange, synced: readonly PendingChange[]): Pe
   return ranges.flatMap(([from, to]): PendingChange[] => {
     const end = Math.min(to, size);
     if (from >= end) return [];
-    const piece = (bytes: Uint8Array): Uint8Array => bytes.slice(from - dropped.offset, end - dropped.offset);
-    return [{ ...dropped, offset: from, bytes: piece(dropped.bytes), before: piece(before), sizeBefore: size }];
+    const part = (bytes: Uint8Array): Uint8Array => bytes.slice(from - dropped.offset, end - dropped.offset);
+    return [{ ...dropped, offset: from, bytes: part(dropped.bytes), before: part(before), sizeBefore: size }];
   });
 }

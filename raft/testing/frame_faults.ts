@@ -1,8 +1,9 @@
 /**
- * Faults of single frames, with the two unreliable networks of the course's tests as presets.
+ * Per-frame network faults, with presets for the two unreliable networks in the tests of MIT 6.5840 ("the course").
  *
- * The bytes written to a simulated connection are cut into frames, and a frame's first bytes tell whether it is a request or a
- * reply: like the course's network, the simulated one counts and treats them differently. The formats are those of
+ * The bytes written to a simulated connection are split into frames, and a frame's first bytes identify it as a request
+ * or a reply. Like the course's network, the simulated one counts and treats the two differently. The formats are
+ * defined in
  * `wire/hello.ts`, `wire/message_codec.ts` and `wire/rpc.ts`.
  *
  * @module
@@ -13,11 +14,11 @@ import type { SeededRandom } from "./seeded_random.ts";
 /** `other` is a handshake, a ping or an unknown frame. */
 export type FrameKind = "request" | "reply" | "other";
 
-/** Delays single frames, so that later ones overtake them. */
+/** Delays individual frames, so that later frames overtake them. */
 export interface FrameDelay {
   /** Probability for each frame, in [0, 1]. */
   readonly probability: number;
-  /** Least delay in milliseconds, in addition to the link's latency. */
+  /** Minimum delay in milliseconds, in addition to the link's latency. */
   readonly minMs: number;
   /** Range of the delay above `minMs`, in milliseconds. */
   readonly spreadMs: number;
@@ -29,11 +30,11 @@ export interface FrameDelay {
 export interface KindFaults {
   /** The frame is lost. */
   readonly drop?: number;
-  /** The frame is delayed by itself. */
+  /** The frame is delayed without holding back later frames. */
   readonly delay?: FrameDelay;
   /** The frame arrives a second time, up to 50 ms later. */
   readonly duplicate?: number;
-  /** One bit of the frame or its length is flipped. */
+  /** One bit is flipped in the frame or its length prefix. */
   readonly corrupt?: number;
   /** Only a part of the frame arrives, and the connection breaks. */
   readonly cut?: number;
@@ -47,7 +48,9 @@ export interface FrameFaults {
   readonly reply?: KindFaults;
 }
 
-/** The course's `Reliable(false)`: every request waits 0 to 26 ms, one in ten is lost, and one in ten replies. */
+/**
+ * The course's `Reliable(false)`: every request is delayed by 0 to 26 ms, and 10 % of requests and of replies are lost.
+ */
 export const courseUnreliable: FrameFaults = {
   request: { drop: 0.1, delay: { probability: 1, minMs: 0, spreadMs: 27 } },
   reply: { drop: 0.1 },
@@ -66,14 +69,14 @@ export function mergeFaults(first: FrameFaults, second: FrameFaults): FrameFault
   };
 }
 
-/** The fate of one frame. */
+/** What the network does with one frame. */
 export type FrameVerdict =
   | { readonly kind: "drop" }
   /** Part of it arrives, then the connection breaks. */
   | { readonly kind: "cut" }
   | {
     readonly kind: "deliver";
-    /** Above 0, the frame is delayed by itself for this time. */
+    /** Extra delay for this frame alone, in milliseconds; 0 for none. */
     readonly extraDelayMs: number;
     /** Whether it arrives a second time. */
     readonly duplicate: boolean;
@@ -85,11 +88,11 @@ export type FrameVerdict =
 export interface HeldFrame {
   /** Distinguishes it from a {@link FrameVerdict}. */
   readonly kind: "held";
-  /** Called at once, with the function that delivers the frame. */
+  /** Called immediately with the function that delivers the frame. */
   readonly take: (deliver: () => void) => void;
 }
 
-/** The verdict without faults. */
+/** The verdict for a frame without faults. */
 export const deliverPlainly: Extract<FrameVerdict, { readonly kind: "deliver" }> = {
   kind: "deliver",
   extraDelayMs: 0,
@@ -97,7 +100,7 @@ export const deliverPlainly: Extract<FrameVerdict, { readonly kind: "deliver" }>
   corrupt: false,
 };
 
-/** Draws the fate of a frame. */
+/** Randomly picks the faults of a frame. */
 export function judgeFrame(
   faults: FrameFaults,
   kind: FrameKind,
@@ -121,7 +124,7 @@ function drawDelay(delay: FrameDelay, random: SeededRandom): number {
   return delay.minMs + random.next() * spreadMs;
 }
 
-/** Bytes of the length that precedes every item. */
+/** Size of the length prefix of a frame. */
 const headerBytes = 4;
 
 /** First byte of an empty CBOR array: a ping. */
@@ -139,19 +142,19 @@ export function roleOfHello(frame: Uint8Array): ConnectionRole | null {
   return outcome.kind === "ok" ? outcome.hello.role : null;
 }
 
-/** Returns the kind of a frame after the handshake. `isFromInitiator`: whether the side that connected sent it. */
+/** Classifies a frame sent after the handshake. `isFromInitiator` is true if the side that dialed sent it. */
 export function kindOfFrame(frame: Uint8Array, role: ConnectionRole | null, isFromInitiator: boolean): FrameKind {
   if (role === null || frame.length <= headerBytes || frame[headerBytes] === emptyArray) return "other";
   if (role !== "peer" || frame[headerBytes] === arrayOfOne) return isFromInitiator ? "request" : "reply";
   return replyCodes.has(frame[headerBytes + 1] ?? 0) ? "reply" : "request";
 }
 
-/** A stream with a greater length does not consist of frames, and is passed on unchanged from there. */
+/** A larger length prefix means that the stream is not framed; the rest of it is passed through unchanged. */
 const maxPlausibleLength = 64 * 1024 * 1024;
 
 const noBytes: Uint8Array = new Uint8Array(0);
 
-/** Receives a frame with its header, or other bytes. */
+/** Receives either a whole frame, including its header, or unframed bytes. */
 type UnitReceiver = (unit: Uint8Array, isFrame: boolean) => void;
 
 /** Collects bytes until a frame is complete. Complete frames in one write are not copied. */

@@ -1,7 +1,7 @@
 /**
- * One run of a simulated process. All events for the process (timers, bytes, ends of disk operations) pass through
- * {@link Incarnation.deliver}. So a killed process stops at once, and a paused one (SIGSTOP) gets no events until it is
- * resumed.
+ * One run of a simulated process. All its events (timers, received bytes, disk completions) pass through
+ * {@link Incarnation.deliver}, so a killed process stops immediately, and a paused one (SIGSTOP) receives no events
+ * until it is resumed.
  *
  * @module
  */
@@ -10,7 +10,7 @@ import type { Scheduler } from "./scheduler.ts";
 /** The state of a process. */
 export type LifeState = "running" | "paused" | "dead";
 
-/** One run of a process, from its start to its end. */
+/** One run of a process, from start to exit. */
 export class Incarnation {
   /** The process and the number of this run, `n1#2`. */
   readonly label: string;
@@ -28,12 +28,12 @@ export class Incarnation {
     this.processId = processId;
   }
 
-  /** The present state. */
+  /** The current state. */
   get state(): LifeState {
     return this.#state;
   }
 
-  /** False once it was killed. Its calls must then have no effect and no result. */
+  /** False once the process has been killed. From then on its calls must have no effect and never complete. */
   get isAlive(): boolean {
     return this.#state !== "dead";
   }
@@ -49,7 +49,7 @@ export class Incarnation {
     if (this.#state === "running") this.#state = "paused";
   }
 
-  /** Delivers the deferred events in order, each in its own turn, at the present time. */
+  /** Delivers the deferred events in order, each in its own turn, at the current time. */
   resume(): void {
     if (this.#state !== "paused") return;
     this.#state = "running";
@@ -58,7 +58,7 @@ export class Incarnation {
     for (const callback of held) this.#scheduler.after(0, () => this.deliver(callback));
   }
 
-  /** Ends the run. Drops deferred events and calls the {@link onKill} callbacks. */
+  /** Terminates the run. Drops deferred events and calls the {@link onKill} callbacks. */
   kill(reason: KillReason): void {
     if (this.#state === "dead") return;
     this.#state = "dead";
@@ -67,14 +67,14 @@ export class Incarnation {
     this.#onKill.length = 0;
   }
 
-  /** Adds a callback for the end of the run, with which simulated devices release their resources. */
+  /** Registers a callback for when the run is killed. Simulated devices use it to release their resources. */
   onKill(callback: (reason: KillReason) => void): void {
     this.#onKill.push(callback);
   }
 
   /**
-   * Returns a promise that is settled through {@link deliver}, and so never after the process has died. If it is dead already,
-   * `start` is not called and the promise stays pending.
+   * Returns a promise that settles through {@link deliver}, and therefore never after the process has died. If the
+   * process is already dead, `start` is not called and the promise stays pending.
    */
   promise<T>(start: (resolve: (value: T) => void, reject: (error: unknown) => void) => void): Promise<T> {
     return new Promise((resolve, reject) => {
@@ -85,7 +85,7 @@ export class Incarnation {
 }
 
 /**
- * How a run ends: `process` like SIGKILL, where the operating system closes its connections and keeps its dirty pages; `power`
- * like a power failure, where connections stay open at the other end and unsynced changes may be lost.
+ * How a run is killed. `process` is like SIGKILL: the operating system closes the connections and keeps the dirty
+ * pages. `power` is a power failure: connections stay open at the remote end, and unsynced changes may be lost.
  */
 export type KillReason = "process" | "power";

@@ -2,10 +2,11 @@
  * Runs a whole cluster in one process, in virtual time, from one seed. Clocks, network and disks are simulated; everything else
  * is the production code. A minute of a five-node cluster takes a tenth of a second. The same seed gives the same run, with all
  * its faults: processes killed or paused at any event, power failures during writes, links cut in one direction, frames lost,
- * delayed, repeated or damaged, and clocks that run too fast.
+ * delayed, duplicated or corrupted, and clocks that run too fast.
  *
- * To simulate your own program, take clock, randomness, sockets and files from the {@link Platform} of its
- * {@link SimulatedProcess}. Do not read a real clock (the simulation throws), and do not depend on an undefined iteration order.
+ * To simulate your own program, take its clock, randomness, sockets and files from the {@link Platform} of its
+ * {@link SimulatedProcess}. Do not read a real clock (the simulation throws), and do not depend on an unspecified
+ * iteration order.
  *
  * @example A counter on three nodes that survives the loss of its leader
  * ```ts

@@ -1,5 +1,5 @@
 /**
- * The machines of the simulated network, a link in each direction between any two of them, and the state that all share.
+ * The machines of the simulated network, the directed links between them, and the network's shared state.
  *
  * @module
  */
@@ -11,10 +11,11 @@ import type { SeededRandom } from "./seeded_random.ts";
 import type { Trace } from "./trace.ts";
 
 /**
- * The effect of a blocked link. `drop` silently loses everything (a lossy middlebox, the course's disabled link). `hold` delivers
- * everything in order once the link is unblocked, like TCP's retransmission. `reset` breaks connections and refuses new ones,
- * like a firewall. `finish` does the same only to connections opened in this direction, and ends them in good order, like a
- * proxy that exits: with both directions blocked, the process at the other end looks as if it had died.
+ * The effect of a blocked link. `drop` silently loses everything, like a lossy middlebox or a disabled link in MIT
+ * 6.5840. `hold` delivers everything in order once the link is unblocked, like TCP retransmission. `reset` breaks
+ * connections and refuses new ones, like a firewall. `finish` does the same, but only to connections opened in this
+ * direction, and closes them gracefully, like a proxy that exits; with both directions blocked, the remote process
+ * appears to have died.
  */
 export type BlockMode = "drop" | "hold" | "reset" | "finish";
 
@@ -28,13 +29,13 @@ export interface MsRange {
 
 /** Counters of traffic and faults. */
 export interface NetworkCounters {
-  /** Requests sent, including lost ones (the course counts these as RPCs). */
+  /** Requests sent, including lost ones (MIT 6.5840 counts these as RPCs). */
   requests: number;
   /** Replies sent, including lost ones. */
   replies: number;
   /** Bytes sent. */
   bytes: number;
-  /** Connections made. */
+  /** Connections established. */
   connections: number;
   /** Connection attempts refused. */
   refused: number;
@@ -54,7 +55,6 @@ export interface NetworkCounters {
   reset: number;
 }
 
-/** Returns counters at zero. */
 function zeroCounters(): NetworkCounters {
   return {
     requests: 0,
@@ -76,7 +76,7 @@ function zeroCounters(): NetworkCounters {
 export class NetworkMachine {
   /** The machine's name, usually that of the node on it. */
   readonly name: string;
-  /** A small number for the trace. */
+  /** A small integer that identifies the machine in the trace. */
   readonly number: number;
   /** Set while all links from and to other machines are blocked. */
   isolated: BlockMode | null = null;
@@ -85,7 +85,7 @@ export class NetworkMachine {
   /** Requests sent to it, including lost ones. */
   requestsTo = 0;
 
-  /** Made by {@link NetworkLinks}. */
+  /** Created by {@link NetworkLinks}. */
   constructor(name: string, number: number) {
     this.name = name;
     this.number = number;
@@ -94,9 +94,9 @@ export class NetworkMachine {
 
 /** One direction between two machines. */
 export class NetworkLink {
-  /** Where it begins. */
+  /** The sending machine. */
   readonly from: NetworkMachine;
-  /** Where it ends. */
+  /** The receiving machine. */
   readonly to: NetworkMachine;
   /** Set by {@link NetworkLinks.block}. */
   blocked: BlockMode | null = null;
@@ -108,10 +108,10 @@ export class NetworkLink {
   latency: MsRange | null = null;
   /** Overrides the network's bandwidth. */
   bytesPerSecond: number | null = null;
-  /** When the last byte sent so far leaves, in milliseconds; all connections share the link. */
+  /** The time at which the last byte queued so far departs, in milliseconds. All connections share the link. */
   busyUntilMs = 0;
 
-  /** Made by {@link NetworkLinks}. */
+  /** Created by {@link NetworkLinks}. */
   constructor(from: NetworkMachine, to: NetworkMachine) {
     this.from = from;
     this.to = to;
@@ -123,14 +123,17 @@ export class NetworkLink {
     return this.partitioned ?? this.blocked ?? this.from.isolated ?? this.to.isolated;
   }
 
-  /** Returns how the link is blocked for a connection. `isOpener`: whether it was opened in this direction. */
+  /**
+   * Returns how the link is blocked for one connection. `isOpener` is true if the connection was opened in this
+   * direction.
+   */
   blockOf(isOpener: boolean): BlockMode | null {
     const { block } = this;
     return block === "finish" && !isOpener ? null : block;
   }
 }
 
-/** All machines and links, created when first named. */
+/** All machines and links, created on first use. */
 class NetworkLinks {
   readonly #machines = new Map<string, NetworkMachine>();
   readonly #links = new Map<string, NetworkLink>();
@@ -157,7 +160,7 @@ class NetworkLinks {
   }
 
   /**
-   * Splits machines into groups that cannot reach each other, and replaces the former partition. Machines in no group, such as
+   * Splits machines into groups that cannot reach each other, and replaces the previous partition. Machines in no group, such as
    * clients, still reach all others.
    */
   partition(groups: readonly (readonly string[])[], mode: BlockMode): void {
@@ -184,8 +187,8 @@ export interface NetworkProfile {
   /** One-way latency between machines, uniform in the range. Within a machine it is a tenth. */
   readonly latency: MsRange;
   /**
-   * Bandwidth from one machine to another, in each direction; Infinity for no limit. What exceeds it waits in front of the link,
-   * as in a router with a large buffer.
+   * Bandwidth from one machine to another, in each direction; Infinity for no limit. Excess traffic is queued, as in a
+   * router with a large buffer.
    */
   readonly bytesPerSecond: number;
   /**
@@ -197,7 +200,7 @@ export interface NetworkProfile {
   readonly socketBufferBytes: number;
   /** Probability in [0, 1] that a read returns only 1 to 64 of the available bytes. */
   readonly fragmentProbability: number;
-  /** Pause before an unanswered connection attempt is repeated, in milliseconds. It doubles each time. */
+  /** Delay before an unanswered connection attempt is retried, in milliseconds. It doubles with each retry. */
   readonly connectRetryMs: number;
   /** Timeout of an unanswered connection attempt, in milliseconds. */
   readonly connectTimeoutMs: number;
@@ -224,11 +227,11 @@ export interface FrameInfo {
   readonly role: ConnectionRole | null;
   /** Whether the frame is a request or a reply. */
   readonly kind: FrameKind;
-  /** The frame with its length. Read-only. */
+  /** The frame, including its length prefix. Do not modify it. */
   readonly bytes: Uint8Array;
 }
 
-/** Decides the fate of single frames. Returns null to apply the configured faults. */
+/** Decides what happens to a frame. Returns null to apply the configured faults. */
 export type FrameInterceptor = (frame: FrameInfo) => FrameVerdict | HeldFrame | null;
 
 /** One direction of a connection. */
@@ -245,20 +248,20 @@ export interface OpenSocket {
   readonly outgoing: OpenPipe | null;
   /** Breaks the connection. */
   break(reason: string): void;
-  /** Ends the connection because the process has died. `tellOther`: whether the other end is notified. */
-  abandon(tellOther: boolean): void;
+  /** Closes the connection because the process has died. `notifyRemote` controls whether the other end finds out. */
+  abandon(notifyRemote: boolean): void;
 }
 
-/** Most bytes that one read returns. */
+/** Maximum number of bytes that one read returns. */
 const readBufferBytes = 64 * 1024;
 
 /** The state of a simulated network. */
 export class NetworkCore {
   /** Virtual time. */
   readonly scheduler: Scheduler;
-  /** What happened. */
+  /** The trace of the run. */
   readonly trace: Trace;
-  /** The network's own random numbers. */
+  /** The network's random stream. */
   readonly random: SeededRandom;
   /** The behaviour without faults. */
   readonly profile: NetworkProfile;
@@ -266,13 +269,13 @@ export class NetworkCore {
   readonly links = new NetworkLinks();
   /** Counters of traffic and faults. */
   readonly counters: NetworkCounters = zeroCounters();
-  /** The buffer in which receivers get their bytes. Overwritten after each call. */
+  /** The buffer passed to receivers. Overwritten after each call. */
   readonly readBuffer = new Uint8Array(readBufferBytes);
   /** All open sockets, in the order of their creation. */
   readonly openSockets = new Set<OpenSocket>();
   /** Pipes with units held by a blocked link. Their sender may be dead. */
   readonly holdingPipes = new Set<OpenPipe>();
-  /** Frame faults of all links without their own. */
+  /** The default frame faults, for links that do not override them. */
   faults: FrameFaults | null = null;
   /** Called for every frame before faults apply. */
   interceptor: FrameInterceptor | null = null;
@@ -280,7 +283,6 @@ export class NetworkCore {
   nextConnectionNumber = 1;
   readonly #socketsByIncarnation = new WeakMap<Incarnation, Set<OpenSocket>>();
 
-  /** Makes a network without machines. */
   constructor(scheduler: Scheduler, trace: Trace, random: SeededRandom, profile: NetworkProfile) {
     this.scheduler = scheduler;
     this.trace = trace;
@@ -298,7 +300,10 @@ export class NetworkCore {
     return sockets;
   }
 
-  /** Returns for how long `bytes` bytes wait for a link and then need to leave, in milliseconds; 0 without a limit. */
+  /**
+   * Reserves the link for `bytes` bytes, and returns their queueing plus transmission delay in milliseconds; 0 if
+   * bandwidth is unlimited.
+   */
   departureMs(link: NetworkLink, bytes: number): number {
     const bytesPerSecond = link.bytesPerSecond ?? this.profile.bytesPerSecond;
     if (bytesPerSecond === Infinity || link.from === link.to) return 0;
@@ -307,7 +312,7 @@ export class NetworkCore {
     return link.busyUntilMs - nowMs;
   }
 
-  /** Draws the one-way latency of a link. */
+  /** Returns a random one-way latency for a link. */
   latencyMs(link: NetworkLink): number {
     const { minMs, maxMs } = link.latency ?? this.profile.latency;
     const drawnMs = minMs === maxMs ? minMs : this.random.between(minMs, maxMs);

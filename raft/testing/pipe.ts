@@ -1,6 +1,6 @@
 /**
- * One direction of a simulated connection: a TCP stream with fault injection. Bytes written in one turn arrive together and in
- * order. Single frames may be lost, damaged, repeated or delayed.
+ * One direction of a simulated connection: a TCP stream with fault injection. Bytes written in one turn of the event
+ * loop arrive together and in order. Individual frames may be lost, corrupted, duplicated or delayed.
  *
  * @module
  */
@@ -18,14 +18,14 @@ import {
 import type { Incarnation } from "./incarnation.ts";
 import type { BlockMode, NetworkCore, NetworkLink, OpenPipe } from "./network_links.ts";
 
-/** Longest delay of a duplicate, in milliseconds. */
+/** Maximum delay of a duplicate, in milliseconds. */
 const duplicateSpreadMs = 50;
 
 /** State shared by the two directions. */
 export interface ConnectionState {
-  /** A small number for the trace. */
+  /** A small integer that identifies the connection in the trace. */
   readonly number: number;
-  /** The role in its hello; null before. */
+  /** The role announced in the hello; null until then. */
   role: ConnectionRole | null;
 }
 
@@ -34,13 +34,13 @@ export type Unit = Uint8Array | null;
 
 /** A socket at the end of a pipe. */
 export interface PipeEnd {
-  /** The process that has the socket. */
+  /** The process that owns the socket. */
   readonly incarnation: Incarnation;
-  /** Whether the connection has ended for this side. */
+  /** Whether this side of the connection is closed. */
   readonly isOver: boolean;
-  /** Receives units. The process is running. */
+  /** Receives units. Called only while the process is running. */
   receive(units: readonly Unit[]): void;
-  /** Breaks the connection. `isFinished`: a device between the machines has ended it in good order. */
+  /** Breaks the connection. `isFinished` means that a middlebox closed it gracefully. */
   break(reason: string, isFinished?: boolean): void;
 }
 
@@ -65,7 +65,7 @@ export class Pipe implements OpenPipe {
   /** The units sent in turn `#batchTurn`, which arrive together. */
   #batch: Unit[] = [];
   #batchTurn = -1;
-  /** Units held by a link blocked with `hold`, in order. While there are any, new arrivals are added. */
+  /** Units held by a link blocked with `hold`, in order. While it is not empty, new arrivals queue behind them. */
   #held: Unit[] = [];
   #isReleasing = false;
   /** Set when a fault has cut the stream within a frame: all further bytes are lost. */
@@ -91,7 +91,7 @@ export class Pipe implements OpenPipe {
     this.#lastArrivalMs = notBeforeMs;
   }
 
-  /** Bytes written in the present turn. */
+  /** Bytes written in the current turn. */
   get bytesOfThisTurn(): number {
     return this.#writeTurn === this.#core.scheduler.eventsRun ? this.#turnBytes : 0;
   }
@@ -105,7 +105,7 @@ export class Pipe implements OpenPipe {
     return this.link.blockOf(this.#isFromInitiator);
   }
 
-  /** Notes that the receiver has read `bytes` bytes. */
+  /** Records that the receiver has read `bytes` bytes. */
   hasBeenRead(bytes: number): void {
     this.#unreadBytes -= bytes;
   }
@@ -159,7 +159,7 @@ export class Pipe implements OpenPipe {
     }
     const kind = kindOfFrame(unit, this.#state.role, this.#isFromInitiator);
     this.#count(kind);
-    const verdict = this.#judge(unit, kind);
+    const verdict = this.#chooseVerdict(unit, kind);
     if (verdict === deliverPlainly) this.#sendInOrder(unit);
     else this.#sendWithFaults(unit, verdict);
   };
@@ -171,17 +171,17 @@ export class Pipe implements OpenPipe {
     } else if (kind === "reply") this.#core.counters.replies++;
   }
 
-  #judge(unit: Uint8Array, kind: FrameKind): FrameVerdict | HeldFrame {
+  #chooseVerdict(unit: Uint8Array, kind: FrameKind): FrameVerdict | HeldFrame {
     const core = this.#core;
     if (core.interceptor !== null) {
-      const own = core.interceptor({
+      const intercepted = core.interceptor({
         from: this.link.from.name,
         to: this.link.to.name,
         role: this.#state.role,
         kind,
         bytes: unit,
       });
-      if (own !== null) return own;
+      if (intercepted !== null) return intercepted;
     }
     const faults = this.link.faults ?? core.faults;
     return faults === null ? deliverPlainly : judgeFrame(faults, kind, core.random);
@@ -293,7 +293,9 @@ export class Pipe implements OpenPipe {
     this.#core.trace.line(this.#core.scheduler.nowMs, `${from.name} -> ${to.name} #${this.#state.number}: ${what}`);
   }
 
-  /** Sends a reset, because the receiving machine does not know the connection. Without power it sends none. */
+  /**
+   * Sends a reset, because the receiving machine no longer knows the connection. A machine without power sends nothing.
+   */
   #bounce(): void {
     const back = this.#core.links.link(this.link.to.name, this.link.from.name);
     if (this.link.to.isDown || back.block !== null) return;

@@ -13,7 +13,7 @@ import { setImmediate } from "node:timers";
 import type { Timer } from "../ports/clock.ts";
 import type { Trace } from "./trace.ts";
 
-/** Why {@link Scheduler.run} has ended. */
+/** Why {@link Scheduler.run} returned. */
 export type RunOutcome =
   /** `shouldStop` returned true. */
   | "stopped"
@@ -22,7 +22,7 @@ export type RunOutcome =
   /** No event is left. */
   | "idle";
 
-/** The simulation cannot continue: an endless loop without virtual time, or a run within a run. */
+/** Thrown when the simulation cannot continue: an endless loop that takes no virtual time, or a nested run. */
 export class SchedulerError extends Error {
   /** The class name, for logs. */
   override readonly name = "SchedulerError";
@@ -49,7 +49,7 @@ export class Scheduler {
   #eventsRun = 0;
   #eventsAtThisInstant = 0;
   #activeRun: ActiveRun | null = null;
-  /** Immediates queued that have not run; 0 <= #queuedImmediates <= batchSize. */
+  /** Number of queued immediates that have not run yet; 0 <= #queuedImmediates <= batchSize. */
   #queuedImmediates = 0;
   #failure: { readonly error: unknown } | null = null;
 
@@ -58,7 +58,7 @@ export class Scheduler {
     this.#trace = trace;
   }
 
-  /** Virtual time in milliseconds since the start, with fractions. */
+  /** Virtual time since the start, in fractional milliseconds. */
   get nowMs(): number {
     return this.#nowMs;
   }
@@ -90,12 +90,12 @@ export class Scheduler {
   }
 
   /**
-   * Runs events until `shouldStop` returns true, up to and including `untilMs`, or until none is left. Calls `shouldStop` before
-   * each event, when no microtask is left. Rejects with the error that an event throws.
+   * Runs events until `shouldStop` returns true, the next event is later than `untilMs`, or no events remain. Calls
+   * `shouldStop` before each event, after all microtasks have run. Rejects if an event throws.
    */
   run(shouldStop: () => boolean, untilMs: number): Promise<RunOutcome> {
     if (this.#activeRun !== null) {
-      throw new SchedulerError("Cannot run the simulation: it is running already; await the other run first");
+      throw new SchedulerError("Cannot run the simulation: it is already running; await the other run first");
     }
     return new Promise((resolve, reject) => {
       this.#activeRun = { shouldStop, untilMs, resolve, reject };
@@ -154,7 +154,7 @@ export class Scheduler {
       this.#eventsAtThisInstant = 0;
     } else if (++this.#eventsAtThisInstant > maxEventsPerInstant) {
       throw new SchedulerError(
-        `Cannot go on: ${maxEventsPerInstant} events at ${timeMs} ms of virtual time, an endless loop that takes no time`,
+        `Cannot continue: ${maxEventsPerInstant} events at ${timeMs} ms of virtual time, an endless loop that takes no time`,
       );
     }
   }
@@ -182,14 +182,17 @@ class ScheduledEvent implements Timer {
   cancel(): void {
     if (this.callback === null) return;
     this.callback = null;
-    this.#queue.forgetOne();
+    this.#queue.countCancellation();
   }
 }
 
-/** Least number of cancelled events for a compaction. */
+/** Minimum number of cancelled events before the heap is compacted. */
 const minimumCancelledToCompact = 256;
 
-/** Events by (time, sequence). Cancelled ones stay in the heap until they reach the top or outnumber the others. */
+/**
+ * A min-heap of events by (time, sequence). Cancelled events stay in it until they reach the top or outnumber the
+ * others.
+ */
 export class EventQueue {
   #heap: ScheduledEvent[] = [];
   #nextSequence = 0;
@@ -238,7 +241,7 @@ export class EventQueue {
   }
 
   /** Called by an event that was cancelled. */
-  forgetOne(): void {
+  countCancellation(): void {
     this.#cancelled++;
     if (this.#cancelled < minimumCancelledToCompact || this.#cancelled * 2 < this.#heap.length) return;
     this.#heap = this.#heap.filter((event) => event.callback !== null).sort(compareEvents);

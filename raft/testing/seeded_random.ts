@@ -1,6 +1,6 @@
 /**
- * Random numbers from a seed, split into named streams. Each consumer has its own stream. So a new consumer, or one that draws
- * more numbers, does not change those of others, and an old seed still reproduces its bug.
+ * Random numbers from a seed, split into named streams. Each consumer has its own stream, so adding a consumer or
+ * drawing more numbers does not affect the others, and an old seed still reproduces its bug.
  *
  * The generator is sfc32 ("small fast counting", Chris Doty-Humphrey, PractRand): 128 bits of state, 32-bit operations only,
  * so it gives the same numbers on every machine.
@@ -57,8 +57,8 @@ export class SeededRandom implements Random {
   }
 
   /**
-   * Returns the milliseconds until the next of independent events with an average of `perMinute`. Rounded to microseconds, because
-   * runtimes differ in the last bit of a logarithm.
+   * Returns the milliseconds until the next event of a Poisson process with a rate of `perMinute`. Rounded to
+   * microseconds, because runtimes differ in the last bit of a logarithm.
    */
   pauseMs(perMinute: number): number {
     return Math.round(-Math.log(1 - this.next()) * 60_000_000 / perMinute) / 1000;
@@ -78,7 +78,7 @@ export class SeededRandom implements Random {
     return item;
   }
 
-  /** Returns the items in random order (Fisher and Yates), as a new array. */
+  /** Returns the items in random order (Fisher-Yates), as a new array. */
   shuffle<T>(items: readonly T[]): T[] {
     const shuffled = [...items];
     for (let last = shuffled.length - 1; last > 0; last--) {

@@ -1,5 +1,5 @@
 /**
- * Clocks on virtual time, which can run at a wrong rate, be set wrong, and jump.
+ * Clocks on virtual time, which can drift, be offset, and jump.
  *
  * @module
  */
@@ -10,7 +10,9 @@ import type { Scheduler } from "./scheduler.ts";
 /** The wall time at virtual time 0: 2026-01-01T00:00:00Z, in milliseconds since the Unix epoch. */
 export const simulationEpochMs = 1_767_225_600_000;
 
-/** Local times closer than this, in milliseconds, are equal, because conversion between rates rounds. */
+/**
+ * Local times closer than this, in milliseconds, count as equal, because converting between rates has rounding errors.
+ */
 const roundingMs = 1e-6;
 
 /** The hardware clock of one machine. It outlives processes. */
@@ -56,7 +58,7 @@ export class SimulatedTime {
     this.#rate = rate;
   }
 
-  /** Moves the wall clock, back if negative. Monotonic time does not change. */
+  /** Steps the wall clock, backwards if `byMs` is negative. Monotonic time does not change. */
   jumpWall(byMs: number): void {
     this.#wallOffsetMs += byMs;
   }
@@ -68,7 +70,7 @@ export class SimulatedClock implements Clock {
   readonly #time: SimulatedTime;
   readonly #incarnation: Incarnation;
 
-  /** Timers end with `incarnation`. */
+  /** Timers stop firing when `incarnation` is killed. */
   constructor(scheduler: Scheduler, time: SimulatedTime, incarnation: Incarnation) {
     this.#scheduler = scheduler;
     this.#time = time;
@@ -126,7 +128,7 @@ class ClockTimer implements Timer {
   }
 
   readonly #wake = (): void => {
-    // The clock may have slowed down since. A timer must not fire before its local time.
+    // The clock may have slowed down since the timer was armed, and a timer must not fire early.
     const missingMs = this.#dueMs - this.#time.monotonicMs();
     if (missingMs > roundingMs) this.#arm(missingMs);
     else this.#incarnation.deliver(this.#fire);

@@ -1,6 +1,6 @@
 /**
- * A disk in memory that outlives processes, may lose unsynced changes at a power failure, and fails on demand: with latency,
- * with errors, when it is full, and with writes that falsely report success.
+ * An in-memory disk that outlives processes and may lose unsynced changes in a power failure. It can inject latency,
+ * errors, a full disk, and writes that falsely report success.
  *
  * @module
  */
@@ -31,13 +31,13 @@ const diskOperationCodes: Readonly<Record<DiskOperation, number>> = {
 
 /** Latency of one kind of operation. */
 export interface DiskLatency {
-  /** Least latency in milliseconds. */
+  /** Minimum latency in milliseconds. */
   readonly minMs: number;
-  /** Greatest latency without a stall, in milliseconds. At 0 the operation ends at once. */
+  /** Maximum latency without a stall, in milliseconds. If 0, the operation completes immediately. */
   readonly maxMs: number;
   /** Probability of a stall, in [0, 1]. */
   readonly stallProbability?: number;
-  /** Longest stall in milliseconds. */
+  /** Maximum stall in milliseconds. */
   readonly stallMs?: number;
 }
 
@@ -105,7 +105,7 @@ export class DiskFaultPlan {
   /** Called for each fault that occurs. */
   onHit: ((fault: DiskFault) => void) | null = null;
 
-  /** Makes an empty plan. */
+  /** Creates an empty plan. */
   constructor(random: SeededRandom) {
     this.#random = random;
   }
@@ -137,7 +137,7 @@ export class DiskFaultPlan {
   }
 }
 
-/** Draws the latency of an operation, in milliseconds. */
+/** Returns a random latency for an operation, in milliseconds. */
 function drawLatencyMs(latency: DiskLatency, random: SeededRandom): number {
   const plainMs = latency.maxMs > latency.minMs ? random.between(latency.minMs, latency.maxMs) : latency.minMs;
   return random.chance(latency.stallProbability ?? 0) ? plainMs + random.next() * (latency.stallMs ?? 0) : plainMs;
@@ -145,13 +145,13 @@ function drawLatencyMs(latency: DiskLatency, random: SeededRandom): number {
 
 /** A disk operation, for an observer. */
 export interface DiskEvent {
-  /** Its number on this disk, from 1. */
+  /** The operation's sequence number on this disk, starting at 1. */
   readonly number: number;
   /** The kind of operation. */
   readonly operation: DiskOperation;
   /** The file, or "" for a directory. */
   readonly name: string;
-  /** `before` it has an effect, or `after` that but before its caller gets the result. */
+  /** `before` the operation takes effect, or `after` it takes effect but before its caller gets the result. */
   readonly phase: "before" | "after";
 }
 
@@ -177,7 +177,7 @@ export class SimulatedDisk {
   /** Number of unsynced changes destroyed by power failures. */
   readonly crashTally: CrashTally = { lost: 0, torn: 0 };
 
-  /** Makes an empty disk. `number` identifies it in the trace. */
+  /** Creates an empty disk. `number` identifies it in the trace. */
   constructor(
     scheduler: Scheduler,
     trace: Trace,
@@ -240,7 +240,7 @@ export class SimulatedDisk {
     this.directory(directory).restore(image, isCopy);
   }
 
-  /** Returns the directory with that name, created when first named. */
+  /** Returns the directory with that name, creating it on first use. */
   directory(name: string): DiskDirectory {
     let directory = this.#directories.get(name);
     if (directory === undefined) {
@@ -250,7 +250,7 @@ export class SimulatedDisk {
     return directory;
   }
 
-  /** Returns whether the disk has room for `bytes` more bytes. */
+  /** Returns whether the disk has space for `bytes` more bytes. Counts a refusal if not. */
   hasRoomFor(bytes: number): boolean {
     const { capacityBytes } = this.profile;
     const hasRoom = capacityBytes === Infinity || this.usedBytes + bytes <= capacityBytes;
@@ -265,14 +265,14 @@ export class SimulatedDisk {
     return used;
   }
 
-  /** Draws a bit or an offset for a fault. */
+  /** Returns a random integer in [0, bound), to pick the bit or offset of a fault. */
   draw(bound: number): number {
     return this.#random.integer(bound);
   }
 
   /**
-   * Executes an operation of a process. Calls `begin` at once, and its result when the latency has passed, even if the process has
-   * died. The process gets the result only if it is alive.
+   * Executes an operation for a process. Calls `begin` immediately, and calls the function that `begin` returns once
+   * the latency has passed, even if the process has died by then. The process gets the result only if it is alive.
    */
   operate<T>(
     incarnation: Incarnation,
@@ -315,7 +315,7 @@ export class SimulatedDisk {
     return isSync(operation) ? sync : operation === "read" ? read : cached;
   }
 
-  /** Adds bytes that were written to the trace. */
+  /** Mixes written bytes into the trace. */
   traceBytes(bytes: Uint8Array): void {
     this.#trace.mixBytes(bytes);
   }
@@ -356,7 +356,7 @@ function isSync(operation: DiskOperation): boolean {
   return operation === "sync" || operation === "syncDirectory";
 }
 
-/** Returns a promise that is never settled, for a dead process. */
+/** Returns a promise that never settles, for a dead process. */
 function never<T>(): Promise<T> {
   return new Promise(() => {});
 }

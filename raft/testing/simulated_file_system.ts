@@ -15,7 +15,10 @@ export class SimulatedFileSystem implements FileSystem {
   readonly #content: DiskDirectory;
   readonly #incarnation: Incarnation;
 
-  /** Opens a directory for a process. Locks and pending operations end with the process. */
+  /**
+   * Opens a directory for a process. When the process dies, its lock is released and its pending operations never
+   * complete.
+   */
   constructor(disk: SimulatedDisk, directory: string, incarnation: Incarnation) {
     this.#disk = disk;
     this.directory = directory;

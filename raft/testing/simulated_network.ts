@@ -2,8 +2,8 @@
  * A network in memory and virtual time. It simulates sockets, so the production code for transport and RPC runs on it, with
  * handshakes, keepalives and reconnects.
  *
- * Machines and single directions of links can be blocked, partitioned and healed; see {@link BlockMode}. Single frames can be
- * lost, delayed, reordered, repeated, damaged or cut; see {@link FrameFaults}.
+ * Machines and individual link directions can be blocked, partitioned and healed; see {@link BlockMode}. Individual
+ * frames can be lost, delayed, reordered, duplicated, corrupted or truncated; see {@link FrameFaults}.
  *
  * @module
  */
@@ -35,7 +35,7 @@ export class SimulatedNetwork implements PortDirectory {
   readonly #owners = new Map<string, NetworkMachine>();
   #nextPort = firstEphemeralPort;
 
-  /** Makes a network in which all machines reach each other. */
+  /** Creates a fully connected network. */
   constructor(scheduler: Scheduler, trace: Trace, random: SeededRandom, profile: Partial<NetworkProfile> = {}) {
     this.#core = new NetworkCore(scheduler, trace, random, { ...defaultNetworkProfile, ...profile });
   }
@@ -50,7 +50,7 @@ export class SimulatedNetwork implements PortDirectory {
     return this.#core.links.machine(name).requestsTo;
   }
 
-  /** Returns the network for a process on the machine `name`. Its ports and connections end with the process. */
+  /** Returns the network for a process on the machine `name`. Its ports and connections close when the process dies. */
   endpoint(name: string, incarnation: Incarnation): Network {
     const machine = this.#core.links.machine(name);
     machine.isDown = false;
@@ -62,17 +62,17 @@ export class SimulatedNetwork implements PortDirectory {
     this.#core.faults = faults;
   }
 
-  /** Sets the frame faults of one direction of a link; null for the network's. */
+  /** Sets the frame faults of one direction of a link; null restores the default. */
   setLinkFaults(from: string, to: string, faults: FrameFaults | null): void {
     this.#core.links.link(from, to).faults = faults;
   }
 
-  /** Sets the latency of one direction of a link; null for the network's. */
+  /** Sets the latency of one direction of a link; null restores the default. */
   setLinkLatency(from: string, to: string, latency: MsRange | null): void {
     this.#core.links.link(from, to).latency = latency;
   }
 
-  /** Sets the bandwidth of one direction of a link; null for the network's. */
+  /** Sets the bandwidth of one direction of a link; null restores the default. */
   setLinkBandwidth(from: string, to: string, bytesPerSecond: number | null): void {
     this.#core.links.link(from, to).bytesPerSecond = bytesPerSecond;
   }
@@ -116,13 +116,13 @@ export class SimulatedNetwork implements PortDirectory {
     return this.#core.links.link(from, to).block !== null;
   }
 
-  /** Splits machines into groups that cannot reach each other, and replaces the former partition. */
+  /** Splits machines into groups that cannot reach each other, and replaces the previous partition. */
   partition(groups: readonly (readonly string[])[], mode: BlockMode = "drop"): void {
     this.#core.links.partition(groups, mode);
     this.#changed(`partition ${groups.map((group) => group.join(",")).join(" | ")} ${mode}`);
   }
 
-  /** Unblocks all links and machines. Frame faults stay. */
+  /** Unblocks all links and machines. Frame faults remain in effect. */
   heal(): void {
     this.#core.links.heal();
     this.#changed("heal");
@@ -137,7 +137,7 @@ export class SimulatedNetwork implements PortDirectory {
     this.#changed(`reset connections of ${name}`);
   }
 
-  /** Returns the machine that listens on an address, or did so last. */
+  /** Returns the machine that is listening on an address, or last listened on it. */
   machineAt(address: string): NetworkMachine | undefined {
     return this.#owners.get(address);
   }
@@ -243,10 +243,10 @@ class Endpoint implements Network {
   }
 
   #die(reason: KillReason): void {
-    const tellOthers = reason === "process";
+    const notifyRemote = reason === "process";
     this.#machine.isDown = reason === "power";
     for (const listener of [...this.#listeners]) listener.close();
-    for (const attempt of [...this.#attempts]) attempt.abandon(tellOthers);
-    for (const socket of [...this.#core.sockets(this.#incarnation)]) socket.abandon(tellOthers);
+    for (const attempt of [...this.#attempts]) attempt.abandon(notifyRemote);
+    for (const socket of [...this.#core.sockets(this.#incarnation)]) socket.abandon(notifyRemote);
   }
 }

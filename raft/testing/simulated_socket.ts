@@ -1,6 +1,6 @@
 /**
- * Connections on the simulated network: the attempt to make one, and its two ends. Like TCP, an unanswered attempt is repeated
- * after 1 s, 2 s, 4 s and so on.
+ * Connections on the simulated network: connection attempts, and the sockets at both ends. As in TCP, an unanswered
+ * attempt is retried after 1 s, 2 s, 4 s and so on.
  *
  * @module
  */
@@ -16,19 +16,19 @@ export interface ListeningPort {
   readonly address: string;
   /** The process that listens. */
   readonly incarnation: Incarnation;
-  /** Passes a new connection to it. */
+  /** Passes a new connection to the process. */
   readonly accept: (socket: Socket) => void;
 }
 
 /** Looks up machines and ports by address. */
 export interface PortDirectory {
-  /** Returns the machine that listens on an address, or did so last. */
+  /** Returns the machine that is listening on an address, or last listened on it. */
   machineAt(address: string): NetworkMachine | undefined;
   /** Returns the port that is open at an address. */
   portAt(address: string): ListeningPort | undefined;
 }
 
-/** Who connects to what, and who is told. */
+/** The endpoints and callbacks of a connection attempt. */
 interface ConnectRequest {
   /** The machine that connects. */
   readonly from: NetworkMachine;
@@ -38,9 +38,9 @@ interface ConnectRequest {
   readonly sourceAddress: string;
   /** The target, `HOST:PORT`. */
   readonly address: string;
-  /** Called once unless the process dies. */
+  /** Called on success, unless the process has died. */
   readonly connected: (socket: Socket) => void;
-  /** Called once unless the process dies. */
+  /** Called on failure, unless the process has died. */
   readonly failed: (error: unknown) => void;
 }
 
@@ -63,10 +63,10 @@ export class ConnectAttempt {
     this.#request = request;
     this.#startedMs = core.scheduler.nowMs;
     this.#pauses = new Backoff(core.profile.connectRetryMs);
-    this.#ask();
+    this.#dial();
   }
 
-  /** Cancels the attempt and fails with `error`, unless it has ended. */
+  /** Cancels the attempt and fails with `error`, unless it has already completed. */
   abort(error: unknown): void {
     if (this.#isOver) return;
     this.#end();
@@ -74,11 +74,11 @@ export class ConnectAttempt {
     this.#request.failed(error);
   }
 
-  /** Ends the attempt without a result, because the process has died. */
-  abandon(tellOther: boolean): void {
+  /** Stops the attempt without a result, because the process has died. */
+  abandon(notifyRemote: boolean): void {
     if (this.#isOver) return;
     this.#end();
-    this.#socket?.abandon(tellOther);
+    this.#socket?.abandon(notifyRemote);
   }
 
   #end(): void {
@@ -90,21 +90,21 @@ export class ConnectAttempt {
     this.#timer = this.#core.scheduler.after(delayMs, callback);
   }
 
-  #ask(): void {
+  #dial(): void {
     const target = this.#ports.machineAt(this.#request.address);
     if (target === undefined) return this.#after(1, () => this.#refuse("connection refused: nothing listens there"));
     const link = this.#core.links.link(this.#request.from.name, target.name);
     if (link.block === "reset" || link.block === "finish") {
       return this.#after(this.#core.latencyMs(link), () => this.#refuse("the link is cut"));
     }
-    if (link.block !== null) return this.#askAgain();
+    if (link.block !== null) return this.#retry();
     this.#after(this.#core.latencyMs(link), () => this.#reach(target));
   }
 
   #reach(target: NetworkMachine): void {
-    const there = this.#core.links.link(this.#request.from.name, target.name);
+    const forward = this.#core.links.link(this.#request.from.name, target.name);
     const back = this.#core.links.link(target.name, this.#request.from.name);
-    if (there.block !== null || target.isDown) return this.#askAgain();
+    if (forward.block !== null || target.isDown) return this.#retry();
     const returnMs = this.#core.latencyMs(back);
     const port = this.#ports.portAt(this.#request.address);
     if (port === undefined || !port.incarnation.isAlive) {
@@ -115,7 +115,7 @@ export class ConnectAttempt {
     const own = new SimulatedSocket(core, request.incarnation, request.address);
     const theirs = new SimulatedSocket(core, port.incarnation, request.sourceAddress);
     this.#socket = own;
-    connectSockets(core, own, theirs, there, back, core.scheduler.nowMs + returnMs);
+    connectSockets(core, own, theirs, forward, back, core.scheduler.nowMs + returnMs);
     port.incarnation.deliver(() => {
       // The port may have been closed while its process was paused.
       if (this.#ports.portAt(request.address) === port) port.accept(theirs);
@@ -135,10 +135,10 @@ export class ConnectAttempt {
     else this.#request.connected(own);
   }
 
-  #askAgain(): void {
+  #retry(): void {
     const pauseMs = this.#nextPauseMs();
     if (pauseMs === null) this.#timeOut();
-    else this.#after(pauseMs, () => this.#ask());
+    else this.#after(pauseMs, () => this.#dial());
   }
 
   #nextPauseMs(): number | null {
@@ -160,7 +160,7 @@ export class ConnectAttempt {
 /** One end of a simulated connection. */
 class SimulatedSocket implements Socket, PipeEnd, OpenSocket {
   readonly remoteAddress: string;
-  /** The process that has the socket. */
+  /** The process that owns the socket. */
   readonly incarnation: Incarnation;
   readonly #core: NetworkCore;
   readonly #incoming: Uint8Array[] = [];
@@ -186,7 +186,7 @@ class SimulatedSocket implements Socket, PipeEnd, OpenSocket {
     return Math.max(pipe.bytesOfThisTurn, pipe.unreadBytes - this.#core.profile.socketBufferBytes);
   }
 
-  /** Whether the connection has ended for this side. */
+  /** Whether this side of the connection is closed. */
   get isOver(): boolean {
     return this.#isOver;
   }
@@ -204,7 +204,7 @@ class SimulatedSocket implements Socket, PipeEnd, OpenSocket {
   }
 
   start(handler: SocketHandler): void {
-    if (this.#handler !== null) throw new Error(`Cannot start the socket to ${this.remoteAddress}: started already`);
+    if (this.#handler !== null) throw new Error(`Cannot start the socket to ${this.remoteAddress}: already started`);
     this.#handler = handler;
   }
 
@@ -224,11 +224,11 @@ class SimulatedSocket implements Socket, PipeEnd, OpenSocket {
     this.#finishSoon(reason);
   }
 
-  /** Ends the connection because the process has died. `tellOther` is false after a power failure. */
-  abandon(tellOther: boolean): void {
+  /** Closes the connection because the process has died. `notifyRemote` is false after a power failure. */
+  abandon(notifyRemote: boolean): void {
     if (this.#isOver) return;
     this.#finish();
-    if (tellOther) this.#outgoing?.end(false);
+    if (notifyRemote) this.#outgoing?.end(false);
   }
 
   /** Breaks the connection. Unread bytes are lost. */
@@ -238,7 +238,7 @@ class SimulatedSocket implements Socket, PipeEnd, OpenSocket {
     this.#finishSoon(reason, isFinished);
   }
 
-  /** Receives bytes or the end of the stream. The process is running. */
+  /** Receives bytes or the end of the stream. Called only while the process is running. */
   receive(units: readonly Unit[]): void {
     if (this.#isOver) return;
     for (const unit of units) {
@@ -271,21 +271,21 @@ class SimulatedSocket implements Socket, PipeEnd, OpenSocket {
     while (length < limit) {
       const unit = this.#incoming[0];
       if (unit === undefined) break;
-      const room = limit - length;
-      if (unit.length <= room) {
+      const capacity = limit - length;
+      if (unit.length <= capacity) {
         buffer.set(unit, length);
         length += unit.length;
         this.#incoming.shift();
       } else {
-        buffer.set(unit.subarray(0, room), length);
-        length += room;
-        this.#incoming[0] = unit.subarray(room);
+        buffer.set(unit.subarray(0, capacity), length);
+        length += capacity;
+        this.#incoming[0] = unit.subarray(capacity);
       }
     }
     return length;
   }
 
-  /** Ends the connection, and calls `closed` in a later turn. */
+  /** Closes the connection, and calls `closed` in a later turn. */
   #finishSoon(reason: string, isFinished = false): void {
     this.#finish();
     this.#core.scheduler.after(0, () => this.incarnation.deliver(() => this.#handler?.closed(reason, isFinished)));
@@ -310,16 +310,16 @@ function connectSockets(
   core: NetworkCore,
   initiator: SimulatedSocket,
   acceptor: SimulatedSocket,
-  there: NetworkLink,
+  forward: NetworkLink,
   back: NetworkLink,
   notBeforeMs: number,
 ): void {
   const state: ConnectionState = { number: core.nextConnectionNumber++, role: null };
-  const forth = new Pipe(core, state, there, initiator, acceptor, true, core.scheduler.nowMs);
+  const outbound = new Pipe(core, state, forward, initiator, acceptor, true, core.scheduler.nowMs);
   const reverse = new Pipe(core, state, back, acceptor, initiator, false, notBeforeMs);
-  initiator.attach(forth, reverse);
-  acceptor.attach(reverse, forth);
+  initiator.attach(outbound, reverse);
+  acceptor.attach(reverse, outbound);
   core.counters.connections++;
   core.trace.mix(state.number);
-  core.trace.line(core.scheduler.nowMs, `${there.from.name} -> ${there.to.name} #${state.number}: connected`);
+  core.trace.line(core.scheduler.nowMs, `${forward.from.name} -> ${forward.to.name} #${state.number}: connected`);
 }

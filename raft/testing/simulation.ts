@@ -1,9 +1,9 @@
 /**
- * A simulation from one seed: virtual time, machines with disks, and a network between them. On each machine runs one process,
- * which can be killed, paused and restarted; disk and clock outlive it.
+ * A simulation driven by one seed: virtual time, machines with disks, and a network between them. Each machine runs one
+ * process, which can be killed, paused and restarted; the machine's disk and clock outlive it.
  *
- * While a simulation runs, functions throw that read a real clock or real randomness, or set a real timer, and name what to use
- * instead: one such call would make two runs of a seed differ.
+ * While a simulation runs, a guard makes real clocks, timers and random number generators throw an error that names the
+ * replacement, because a single such call would make the run nondeterministic.
  *
  * @module
  */
@@ -35,7 +35,7 @@ export interface SimulationOptions {
   readonly guard?: boolean;
 }
 
-/** A simulation did not reach its end or a condition in time. */
+/** Thrown when a simulation does not finish, or does not reach a condition, in time. */
 export class SimulationError extends Error {
   /** The class name, for logs. */
   override readonly name = "SimulationError";
@@ -53,7 +53,7 @@ export class Simulation implements SimulatedWorld, Disposable {
   readonly random: SeededRandom;
   /** The network between the machines, with its faults. */
   readonly network: SimulatedNetwork;
-  /** A correct clock that no kill stops, for the code that controls the simulation. */
+  /** An accurate clock that is unaffected by kills, for the code that drives the simulation. */
   readonly clock: Clock;
   readonly #processes = new Map<string, SimulatedProcess>();
   readonly #disk: Partial<DiskProfile>;
@@ -85,7 +85,7 @@ export class Simulation implements SimulatedWorld, Disposable {
     return [...this.#processes.values()];
   }
 
-  /** Returns the machine with that name, created with `profile` when first named. */
+  /** Returns the machine with that name, creating it with `profile` on first use. */
   process(name: string, profile: MachineProfile = {}): SimulatedProcess {
     let process = this.#processes.get(name);
     if (process === undefined) {
@@ -160,10 +160,10 @@ export class Simulation implements SimulatedWorld, Disposable {
   }
 }
 
-/** Heap limit of every simulated process: V8's on most machines. */
+/** Heap limit of every simulated process: V8's default on most machines. */
 const heapLimitBytes = 4 * 1024 ** 3;
 
-/** How a process ends. */
+/** How a process is killed. */
 export type KillOptions =
   /** Like `kill -9`: the operating system closes its connections and keeps all its writes, synced or not. */
   | { readonly kind: "process" }
@@ -198,7 +198,7 @@ export class SimulatedProcess {
   readonly name: string;
   /** The machine's disk. */
   readonly disk: SimulatedDisk;
-  /** The machine's clock, which can be set wrong. */
+  /** The machine's clock, which can drift or jump. */
   readonly time: SimulatedTime;
   readonly #world: SimulatedWorld;
   readonly #number: number;
@@ -225,7 +225,7 @@ export class SimulatedProcess {
     return this.#incarnation?.isAlive === true;
   }
 
-  /** Number of starts. */
+  /** Number of times the process has been started. */
   get lives(): number {
     return this.#lives;
   }
@@ -250,8 +250,8 @@ export class SimulatedProcess {
   }
 
   /**
-   * Kills the process at once: its timers do not fire, it neither sends nor receives, and its disk operations and promises stay
-   * pending. Does nothing if it is dead.
+   * Kills the process immediately: its timers do not fire, it neither sends nor receives, and its disk operations and
+   * promises stay pending. Does nothing if it is already dead.
    */
   kill(options: KillOptions = { kind: "process" }): void {
     if (!this.isAlive) return;
@@ -260,7 +260,7 @@ export class SimulatedProcess {
     if (options.kind === "power") this.disk.crash(options.disk ?? "random");
   }
 
-  /** Pauses the process like SIGSTOP: time continues, and its events wait. */
+  /** Pauses the process like SIGSTOP: time continues, and its events are deferred. */
   pause(): void {
     this.#note("pause");
     this.#incarnation?.pause();
@@ -323,7 +323,9 @@ function refusal(label: string, instead: string): () => never {
 let depth = 0;
 let restore: (() => void)[] = [];
 
-/** Raises the guard until {@link lowerGuard} was called equally often. */
+/**
+ * Enables the guard against real clocks, timers and randomness. Calls nest; each needs a matching {@link lowerGuard}.
+ */
 export function raiseGuard(): void {
   if (depth++ > 0) return;
   for (const { owner, name, label, instead } of forbidden) replace(owner, name, refusal(label, instead));
@@ -353,8 +355,8 @@ export function lowerGuard(): void {
 }
 
 /**
- * Calls `onError` for every unhandled error and rejection until the result is disposed of. Deno and browsers tell of them in one
- * way, Node and Bun in another.
+ * Calls `onError` for every unhandled error and rejection until the result is disposed of. Deno and browsers report
+ * these as global events; Node and Bun report them on `process`.
  */
 function catchUnhandled(onError: (error: unknown) => void): Disposable {
   if (typeof Deno === "undefined" && process.versions.node !== undefined) {

@@ -38,15 +38,14 @@ import { Service, type ServiceOptions } from "../service/server/server.ts";
 import type { SeededRandom } from "./seeded_random.ts";
 import { Simulation } from "./simulation.ts";
 
-// Reports a digest after each command of a simulated machine. If two replicas have different digests after the same command, one
-// of them is wrong.
-
 /**
- * Calls back after each command, with its number and a digest of its result and of the whole state. If only the leader runs
- * commands: after the changes of several, with the number of the last one and null.
+ * Calls `onApplied` after each command with its number and a digest of its result and the whole state. If two replicas
+ * report different digests for the same command, they have diverged. When only the leader executes commands and the
+ * replicas apply its changes, the call follows each batch of changes, with the number of the last command and a null
+ * command.
  *
- * The state's digest is computed from the bytes of a snapshot. The node also compares it before a snapshot and after its restore,
- * which detects an incomplete restore at once.
+ * The state's digest is computed from the bytes of a snapshot. The node also compares it before taking a snapshot and
+ * after restoring it, which detects an incomplete restore immediately.
  */
 export function observe<Command, Result, Query, Answer>(
   machine: ServedMachine<Command, Result, Query, Answer>,
@@ -79,7 +78,7 @@ export function observe<Command, Result, Query, Answer>(
   );
 }
 
-// The tests that `testMachine` accepts, with the functions that start their nodes.
+// The kinds of test that `testMachine` accepts, and the functions that start their nodes.
 
 /** A command's name and its argument. */
 export type MachineCall<Commands> = {
@@ -90,7 +89,7 @@ export type MachineCall<Commands> = {
 
 /** Number and seeds of a test's runs. */
 export interface MachineTestRuns {
-  /** Number of runs, each with other faults; 20 by default. */
+  /** Number of runs, each with different faults; 20 by default. */
   readonly seeds?: number;
   /** The first seed; 1 by default. To repeat one run, set this to its seed, and `seeds` to 1. */
   readonly firstSeed?: number;
@@ -103,7 +102,7 @@ export interface MachineTest<State extends object, Commands extends Record<strin
   readonly machine: { readonly state: () => State; readonly commands: Commands };
   /** Returns the next call. Must use only `random` for its choices. */
   readonly command: (random: SeededRandom) => MachineCall<Commands>;
-  /** Returns false or throws if a state is wrong. Called after each command on each node. */
+  /** Returns false or throws if the state is invalid. Called after each command on each node. */
   readonly invariant?: (state: State) => boolean;
 }
 
@@ -113,34 +112,34 @@ export interface ServedMachineTest<Command, Result, Query, Answer, Machine> exte
   readonly machine: () => Machine & ServedMachine<Command, Result, Query, Answer>;
   /** Returns the next command. Must use only `random` for its choices. */
   readonly command: (random: SeededRandom) => Command;
-  /** Returns false or throws if a machine is wrong. Called after each command on each node. */
+  /** Returns false or throws if the machine's state is invalid. Called after each command on each node. */
   readonly invariant?: (machine: Machine) => boolean;
 }
 
 /** A command that a node has executed. */
 export interface Applied {
-  /** The command's number; null on the leader's copy of the state, which other replicas do not have. */
+  /** The command's number; null for a speculative execution on the leader, which other replicas do not repeat. */
   readonly number: number | null;
   /** Digest of the result and of the state after the command. */
   readonly digest: number;
   /** Returns the command as text. */
   readonly text: () => string;
   /** Checks the invariant. */
-  readonly isRight: () => boolean;
+  readonly invariantHolds: () => boolean;
 }
 
 /** A node under test. */
 export interface TestedNode {
   /** Executes the next command. Rejects with a {@link MachineTestError} if it is invalid. */
   call(random: SeededRandom): Promise<unknown>;
-  /** Resolves when the node has executed all commands that were answered. */
+  /** Resolves when the node has applied all acknowledged commands. */
   caughtUp(): Promise<unknown>;
 }
 
 /** Starts a node with a new machine. */
 export type StartNode = (options: ServiceOptions, onApplied: (applied: Applied) => void) => Promise<TestedNode>;
 
-/** A run has failed. The message describes the problem and how to repeat the run. */
+/** Thrown when a run fails. The message describes the problem and how to reproduce the run. */
 export class MachineTestError extends Error {
   /** The class name, for logs. */
   override readonly name = "MachineTestError";
@@ -155,7 +154,7 @@ export function replicatedNodes<State extends object, Commands extends Record<st
     observe(
       machine,
       (number, applied, digest) =>
-        onApplied({ number, digest, text: () => textOf(applied), isRight: () => machine.state.read(invariant) }),
+        onApplied({ number, digest, text: () => textOf(applied), invariantHolds: () => machine.state.read(invariant) }),
     );
     const running = machine.running.bind(machine);
     const { platform = realPlatform } = options;
@@ -165,8 +164,8 @@ export function replicatedNodes<State extends object, Commands extends Record<st
         ...copy,
         run(command, context, changes) {
           const result = withPlatform(platform, () => copy.run(command, context, changes));
-          const isRight = (): boolean => copy.state.read(invariant);
-          onApplied({ number: null, digest: 0, text: () => textOf(command), isRight });
+          const invariantHolds = (): boolean => copy.state.read(invariant);
+          onApplied({ number: null, digest: 0, text: () => textOf(command), invariantHolds });
           return result;
         },
       };
@@ -197,7 +196,7 @@ export function servedNodes<Command, Result, Query, Answer, Machine>(
     observe(
       machine,
       (number, applied, digest) =>
-        onApplied({ number, digest, text: () => JSON.stringify(applied), isRight: () => invariant(machine) }),
+        onApplied({ number, digest, text: () => JSON.stringify(applied), invariantHolds: () => invariant(machine) }),
     );
     const service = await Service.start(machine, options);
     const client = service.client();
@@ -216,7 +215,9 @@ export function servedNodes<Command, Result, Query, Answer, Machine>(
   };
 }
 
-/** Commands may use clocks and random numbers. Here they get simulated ones, so that a seed repeats a run. */
+/**
+ * Runs `run` with simulated global clocks and randomness, which commands may use, so that a seed reproduces its run.
+ */
 function withPlatform<Result>(platform: Platform, run: () => Result): Result {
   const { clock, random } = platform;
   const { Date: date } = globalThis;
@@ -244,7 +245,7 @@ function withPlatform<Result>(platform: Platform, run: () => Result): Result {
     return run();
   } finally {
     for (const [at, [owner, name]] of functions.entries()) {
-      // Without its own property the owner inherits the function again.
+      // Deleting the own property restores an inherited function.
       if (before[at] === undefined) Reflect.deleteProperty(owner, name);
       else Object.defineProperty(owner, name, before[at]);
     }
@@ -256,7 +257,7 @@ function hex(bytes: Uint8Array): string {
 }
 
 function textOf(command: ObjectCommand | null): string {
-  if (command === null) return "the changes of several";
+  if (command === null) return "a batch of changes";
   if (command.kind === "initialize") return "the initial state";
   const argument = decodePlain(command.argument);
   return `${command.name}(${
@@ -270,26 +271,27 @@ const peers = { n1: "10.0.0.1:7001", n2: "10.0.0.2:7001", n3: "10.0.0.3:7001" };
 type Name = keyof typeof peers;
 const names = Object.keys(peers) as Name[];
 
-/** Calls per run, callers, and the log size in bytes for a snapshot, which gives several per run. */
+/** Calls per run, concurrent callers, and the log size in bytes that triggers a snapshot (several times per run). */
 const calls = 240;
 const callers = 4;
 const maxRaftState = 4096;
 
 /** Virtual milliseconds after which a caller abandons a call, because the node may have been killed. */
-const patienceMs = 1_000;
+const callTimeoutMs = 1_000;
 
-/** Number of faults in a report: the last ones. */
+/** Number of most recent faults listed in a failure report. */
 const shownFaults = 8;
 
 /**
- * Runs your machine with power failures, killed processes and partitions, and compares the replicas after each command and each
- * restored snapshot. Rejects with a {@link MachineTestError} that names the seed, the faults and the first command after which a
- * state is wrong. So it finds a restore that loses something or puts it elsewhere, before any result shows it.
+ * Runs your machine under power failures, killed processes and partitions, and compares the replicas after each command
+ * and each snapshot restore. Rejects with a {@link MachineTestError} that names the seed, the faults and the first
+ * command after which a state is wrong. This catches a restore that loses or misplaces data before any result reveals
+ * it.
  */
 export function testMachine<Command, Result, Query, Answer, Machine>(
   test: ServedMachineTest<Command, Result, Query, Answer, Machine>,
 ): Promise<void>;
-/** The same for a state as `replicate()` takes it. */
+/** Tests a state and its commands, in the form that `replicate()` accepts. */
 export function testMachine<State extends object, Commands extends Record<string, ReplicatedCommand<State>>>(
   test: MachineTest<State, Commands>,
 ): Promise<void>;
@@ -348,7 +350,12 @@ class Run {
 
   async #start(name: Name): Promise<void> {
     const options = {
-      ...{ id: name, listen: peers[name], peers, dataDir: "data", insecure: true, maxRaftState },
+      id: name,
+      listen: peers[name],
+      peers,
+      dataDir: "data",
+      insecure: true,
+      maxRaftState,
       platform: this.#simulation.process(name).start(),
       onStopped: (error: unknown) => {
         if (error !== null) this.#problem ??= `node ${name} has stopped: ${String(error)}`;
@@ -365,7 +372,7 @@ class Run {
       const answered = node?.call(this.#random).catch((error) => {
         if (error instanceof MachineTestError) this.#problem ??= error.message;
       });
-      await Promise.race([answered, this.#simulation.sleep(patienceMs)]);
+      await Promise.race([answered, this.#simulation.sleep(callTimeoutMs)]);
       await this.#simulation.sleep(20 * this.#random.next());
     }
   }
@@ -389,17 +396,17 @@ class Run {
     await this.#start(name);
   }
 
-  #check(node: Name, { number, digest, text, isRight }: Applied): void {
+  #check(node: Name, { number, digest, text, invariantHolds }: Applied): void {
     const where = (): string => number === null ? `after ${text()},` : `after command ${number}, ${text()},`;
     const first = number === null ? undefined : this.#digests.get(number);
     if (first !== undefined && first.digest !== digest) {
       this.#problem ??=
-        `${where()} ${node} has another state or result than ${first.node}. Does a command use anything ` +
-        "besides the state, its argument and its context? Is anything missing in snapshots?";
+        `${where()} ${node} has a different state or result than ${first.node}. Does a command use anything ` +
+        "besides the state, its argument and its context? Is anything missing from snapshots?";
     }
     if (first === undefined && number !== null) this.#digests.set(number, { digest, node });
     try {
-      if (!isRight()) this.#problem ??= `${where()} the invariant does not hold on ${node}`;
+      if (!invariantHolds()) this.#problem ??= `${where()} the invariant does not hold on ${node}`;
     } catch (error) {
       this.#problem ??= `${where()} the invariant throws on ${node}: ${String(error)}`;
     }

@@ -28,7 +28,7 @@ import { PeerLink } from "./peer_link.ts";
 import type { Transport } from "./transport.ts";
 
 /** Options of a {@link TcpTransport}. */
-interface TcpTransportOptions {
+export interface TcpTransportOptions {
   /** This node's member id. */
   readonly id: NodeId;
   /** Returns this node's hello to a member. */

@@ -25,8 +25,8 @@ function serveFiles(directory: string): Deno.HttpServer<Deno.NetAddr> {
 /** Opens a scene, and lets it run at full speed. */
 async function startScene(page: BrowserPage, site: string, id: string): Promise<void> {
   await page.open(`${site}/docs/playground/index.html#${id}`);
-  // The page catches errors of the start, and shows them instead of the nodes.
-  const [shown] = await page.untilText("#stage .name, main", /^n1$|(?:scene cannot begin|playground cannot start).*/);
+  // The page catches startup errors, and shows them instead of the nodes.
+  const [shown] = await page.untilText("#stage .name, main", /^n1$|(?:scene cannot start|playground cannot start).*/);
   assertEquals(shown, "n1");
   await page.evaluate(`document.getElementById("speed").value = 4`);
 }
@@ -49,8 +49,8 @@ async function killTheLeader(page: BrowserPage, site: string): Promise<void> {
 }
 
 async function replayTrace(page: BrowserPage, site: string, directory: string): Promise<void> {
-  await replaySeed(2, { chaosMs: 2_000, focus: "coups" }, `${directory}/film.html`);
-  await page.open(`${site}/film.html`);
+  await replaySeed(2, { chaosMs: 2_000, focus: "coups" }, `${directory}/replay.html`);
+  await page.open(`${site}/replay.html`);
   await untilLeader(page);
   assertNotEquals(await page.texts("#logs td"), []);
   const [end] = await page.untilText("#time", /.+/);
@@ -86,7 +86,7 @@ Deno.test({
         await startScene(page, site, id);
         assertEquals(await page.texts("#title"), [title]);
         await untilLeader(page);
-        assertEquals((await page.texts("#notes li")).filter((text) => /ends here|does not start/.test(text)), []);
+        assertEquals((await page.texts("#notes li")).filter((text) => /scene failed|failed to start/.test(text)), []);
       });
     }
     await step('"Kill the leader" elects another, and writes continue', () => killTheLeader(page, site));

@@ -1,12 +1,12 @@
-/** What the page of a live cluster says of it, and that a node serves the page that its sources give. */
+/** The text of the live status page, and that the generated page is up to date. */
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import {
   changesBetween,
   cutLinks,
-  figuresOf,
   frameOf,
   leaderOf,
   problemOf,
+  statisticsOf,
   summaryOf,
   verdictOf,
 } from "../../web/live_view.ts";
@@ -19,8 +19,8 @@ import {
 import { livePageFile, livePageModule } from "../../tools/live_page.ts";
 
 function up(id: string, changes: Partial<ServiceStatus> = {}): MemberReport {
-  const told = { id, state: "running", role: "follower", term: 4, commitIndex: 9, lastApplied: 9 };
-  return { id, address: `${id}:7001`, kind: "up", status: { ...statusFromCbor(told), ...changes } };
+  const fields = { id, state: "running", role: "follower", term: 4, commitIndex: 9, lastApplied: 9 };
+  return { id, address: `${id}:7001`, kind: "up", status: { ...statusFromCbor(fields), ...changes } };
 }
 
 function down(id: string): MemberReport {
@@ -37,47 +37,47 @@ const peers = (isConnected: boolean) =>
 const leader = up("n2", { role: "leader", peers: peers(false) });
 const healthy = cluster(up("n1"), leader, up("n3"));
 
-Deno.test("live page: one sentence says how the cluster is", () => {
-  const says = (...members: MemberReport[]) => Object.values(verdictOf(cluster(...members)));
-  assertEquals(says(up("n1"), leader, up("n3")), ["All 3 members answer; n2 leads term 4.", "good"]);
-  assertEquals(says(up("n1"), leader, down("n3")), [
-    "n3 does not answer n1. The others are a majority and go on: n2 leads term 4.",
+Deno.test("live page: the headline summarizes the cluster's health", () => {
+  const headline = (...members: MemberReport[]) => Object.values(verdictOf(cluster(...members)));
+  assertEquals(headline(up("n1"), leader, up("n3")), ["All 3 members answer; n2 leads term 4.", "good"]);
+  assertEquals(headline(up("n1"), leader, down("n3")), [
+    "n3 does not answer n1. The others still form a majority: n2 leads term 4.",
     "warning",
   ]);
-  assertEquals(says(up("n1"), leader, up("n3", { state: "diverged" }))[0]?.slice(0, 16), "n3 has stopped. ");
-  assertEquals(says(up("n1"), down("n2"), up("n3")), [
+  assertEquals(headline(up("n1"), leader, up("n3", { state: "diverged" }))[0]?.slice(0, 16), "n3 has stopped. ");
+  assertEquals(headline(up("n1"), down("n2"), up("n3")), [
     "n2 does not answer n1. The cluster has no leader at the moment; the members are electing one.",
     "bad",
   ]);
-  assertEquals(says(up("n1"), down("n2"), down("n3")), [
+  assertEquals(headline(up("n1"), down("n2"), down("n3")), [
     "No majority: n2 and n3 do not answer n1. " +
-    "The cluster takes no writes until 2 of its 3 voters run and reach each other.",
+    "The cluster accepts no writes until 2 of its 3 voters are running and can reach each other.",
     "bad",
   ]);
-  assertEquals(says(up("n1", { state: "waiting", waiting: "n1 waits for n2" })), ["n1 waits for n2", "bad"]);
+  assertEquals(headline(up("n1", { state: "waiting", waiting: "n1 waits for n2" })), ["n1 waits for n2", "bad"]);
 });
 
-Deno.test("live page: the title says how many run", () => {
-  assertEquals([healthy, cluster(up("n1"), leader, down("n3"))].map(summaryOf), ["3 of 3 run", "2 of 3 run"]);
+Deno.test("live page: the title counts the running members", () => {
+  assertEquals([healthy, cluster(up("n1"), leader, down("n3"))].map(summaryOf), ["3 of 3 running", "2 of 3 running"]);
 });
 
-Deno.test("live page: a learner that answers is no part of a majority", () => {
+Deno.test("live page: a running learner does not count toward a majority", () => {
   assertMatch(verdictOf(cluster(up("n1"), down("n2"), down("n3"), up("n4"))).text, /^No majority: n2 and n3 do not/);
 });
 
-Deno.test("live page: the leader is the one of the latest term", () => {
+Deno.test("live page: the leader is the running leader with the highest term", () => {
   assertEquals(leaderOf(cluster(up("n1", { role: "leader", term: 3 }), leader))?.id, "n2");
   assertEquals(leaderOf(cluster(up("n1"), up("n2", { role: "leader", state: "failed" }))), null);
 });
 
-Deno.test("live page: a silent member that the leader reaches is cut from the reporting node only", () => {
+Deno.test("live page: if the leader reaches an unresponsive member, only the reporting node's link is shown as cut", () => {
   assertEquals(cutLinks(healthy), []);
   assertEquals(cutLinks(cluster(up("n1"), leader, down("n3"))), ["n1 n3", "n2 n3"]);
   const reached = up("n2", { role: "leader", peers: peers(true) });
   assertEquals(cutLinks(cluster(up("n1"), reached, down("n3"))), ["n1 n3"]);
 });
 
-Deno.test("live page: what has changed", () => {
+Deno.test("live page: changes between two statuses are listed", () => {
   assertEquals(changesBetween(healthy, healthy), []);
   const without = cluster(up("n1"), down("n2"), up("n3"));
   assertEquals(changesBetween(healthy, without), ["n2 does not answer", "No leader"]);
@@ -85,19 +85,19 @@ Deno.test("live page: what has changed", () => {
   assertEquals(changesBetween(without, after), [
     "n2 answers again",
     "n4 is a member",
-    "n3 is no member any more",
+    "n3 is no longer a member",
     "n1 leads term 5",
   ]);
 });
 
-Deno.test("live page: a member's figures and problems", () => {
+Deno.test("live page: a member's statistics and problems", () => {
   const status: ServiceStatus = {
     ...statusFromCbor({ id: "n1", commitIndex: 1_007, lastApplied: 1_006, logBytes: 1_536, connections: 3 }),
     maxConnections: 4_096,
     syncP99Ms: 0.419,
     figures: { storeBytes: 2 ** 20, quotaBytes: 2 ** 22 },
   };
-  assertEquals(Object.fromEntries(figuresOf(status, cluster(up("n2", { commitIndex: 1_009 })))), {
+  assertEquals(Object.fromEntries(statisticsOf(status, cluster(up("n2", { commitIndex: 1_009 })))), {
     "Committed": "entry 1,007",
     "Commit lag": "2 entries",
     "Apply lag": "1 entry",
@@ -109,7 +109,7 @@ Deno.test("live page: a member's figures and problems", () => {
   });
   assertEquals([up("n1"), down("n1")].map(problemOf), ["", "connection refused"]);
   assertMatch(problemOf(up("n1", { isDiskFull: true })), /^The disk is full/);
-  assertMatch(problemOf(up("n1", { state: "failed" })), /has failed; its log says why/);
+  assertMatch(problemOf(up("n1", { state: "failed" })), /has failed; see its log for the reason/);
   assertEquals([up("n1"), down("n1"), up("n1", { state: "failed" })].map((member) => frameOf(member).power), [
     "on",
     "silent",
@@ -117,7 +117,7 @@ Deno.test("live page: a member's figures and problems", () => {
   ]);
 });
 
-Deno.test("live page: the one in raft/monitoring is what its sources give", async () => {
+Deno.test("live page: the generated file in raft/monitoring is up to date", async () => {
   const isSame = await Deno.readTextFile(livePageFile) === await livePageModule();
-  assert(isSame, "raft/monitoring/live_page.ts is not what its sources give; run: deno task live-page");
+  assert(isSame, "raft/monitoring/live_page.ts is out of date; run: deno task live-page");
 });

@@ -1,5 +1,5 @@
 /**
- * The playground's scenes show what their texts say: the production code plays them here as it does in a page.
+ * The playground's scenes show what their descriptions claim. They run on the production code, as they do in a browser.
  *
  * @module
  */
@@ -21,22 +21,22 @@ async function play(id: string): Promise<World> {
   return world;
 }
 
-/** How all nodes were when something was said. */
+/** Returns the frames of all nodes at the time of the first note that contains `text`. */
 function framesAt(world: World, text: string): NodeFrame[] {
   const note = world.tape.notes.find((one) => one.text.includes(text));
-  assert(note !== undefined, `nothing was said of "${text}"`);
+  assert(note !== undefined, `no note contains "${text}"`);
   return world.tape.nodes.map((name) => latest(world.tape.frames[name] ?? [], note.atMs)).filter((one) =>
     one !== undefined
   );
 }
 
-function told(world: World, pattern: RegExp): number {
+function countNotes(world: World, pattern: RegExp): number {
   return world.tape.notes.filter(({ text }) => pattern.test(text)).length;
 }
 
-Deno.test("scene: an election, and another one when the leader is gone", async () => {
+Deno.test("scene: a leader is elected, and replaced when it dies", async () => {
   using world = await play("election");
-  assertEquals(told(world, /leads term/), 2);
+  assertEquals(countNotes(world, /leads term/), 2);
 });
 
 Deno.test("scene: a split vote leaves a term without a leader", async () => {
@@ -45,17 +45,17 @@ Deno.test("scene: a split vote leaves a term without a leader", async () => {
   assertEquals(candidates.length, 2);
   const [{ term } = { term: 0 }] = candidates;
   assertEquals(candidates.map((one) => one.term), [term, term]);
-  assertEquals(told(world, new RegExp(`leads term ${term}\\b`)), 0);
-  assertEquals(told(world, /leads term/), 1);
+  assertEquals(countNotes(world, new RegExp(`leads term ${term}\\b`)), 0);
+  assertEquals(countNotes(world, /leads term/), 1);
 });
 
-Deno.test("scene: after a partition the old leader gives up what it had not committed", async () => {
+Deno.test("scene: after a partition the old leader discards its uncommitted entries", async () => {
   using world = await play("partition");
-  assert(told(world, /gives up/) >= 1);
-  assertEquals(told(world, /^get color: "green"/), 1);
+  assert(countNotes(world, /discards/) >= 1);
+  assertEquals(countNotes(world, /^get color: "green"/), 1);
 });
 
-Deno.test("scene: Figure 8, an entry on a majority that is not committed, and then replaced", async () => {
+Deno.test("scene: in Figure 8, an uncommitted entry on a majority is overwritten", async () => {
   using world = await play("figure-8");
   const before = framesAt(world, "is on a majority");
   const index = Number(
@@ -64,8 +64,8 @@ Deno.test("scene: Figure 8, an entry on a majority that is not committed, and th
   const holders = before.filter((frame) => termAt(frame, index) === 2);
   assert(holders.length >= 3);
   for (const { commit } of before) assert(commit < index, `entry ${index} is committed`);
-  const said = world.tape.notes.find(({ text }) => text.includes("is on a majority"));
-  const shown = newestEntry(world.tape, said?.atMs ?? 0);
+  const note = world.tape.notes.find(({ text }) => text.includes("is on a majority"));
+  const shown = newestEntry(world.tape, note?.atMs ?? 0);
   assertEquals([shown?.index, shown?.isSafe], [index, false]);
   const after = world.tape.nodes.map((name) => world.node(name)).filter((one) => one?.power === "on");
   for (const frame of after) {
@@ -74,13 +74,13 @@ Deno.test("scene: Figure 8, an entry on a majority that is not committed, and th
   }
 });
 
-Deno.test("scene: a latecomer gets a snapshot", async () => {
+Deno.test("scene: a lagging follower gets a snapshot", async () => {
   using world = await play("snapshot");
-  assertEquals(told(world, /has received a snapshot/), 1);
+  assertEquals(countNotes(world, /has received a snapshot/), 1);
   assert(world.tape.flights.some(({ type }) => type === "InstallSnapshot"));
 });
 
-Deno.test("live: a client goes on when the leader is killed, and an entry is safe once a majority has it", async () => {
+Deno.test("live: a client continues when the leader is killed, and an entry is safe once a majority has it", async () => {
   using world = new World({ nodes: 5, seed: 1 });
   let writes = 0;
   await world.simulation.run(async () => {
@@ -101,12 +101,12 @@ Deno.test("live: a client goes on when the leader is killed, and an entry is saf
     const before = writes;
     await world.until(() => writes > before + 5, "more writes");
     assert(world.leader !== dead);
-    world.mend();
+    world.heal();
     await world.until(() => world.tape.nodes.every((name) => (world.node(name)?.commit ?? 0) > 10), "all nodes");
   });
 });
 
-Deno.test("scenes: the code that they name is there", async () => {
+Deno.test("scenes: the functions that they link to exist", async () => {
   for (const { source } of scenes) {
     const text = await Deno.readTextFile(new URL(`../../${source.file}`, import.meta.url));
     assert(

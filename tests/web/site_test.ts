@@ -1,12 +1,12 @@
 /**
- * The static site: whole, and good for any folder of any file host.
+ * The static site has no broken links, and works under any path of a static host.
  *
  * @module
  */
 import { assert, assertEquals } from "@std/assert";
 import { buildSite } from "../../tools/site.ts";
 
-/** The files below a directory, by their paths in it. */
+/** Returns the relative paths of all files under a directory. */
 async function filesIn(directory: string, folder = ""): Promise<string[]> {
   const files: string[] = [];
   for await (const { name, isDirectory } of Deno.readDir(`${directory}/${folder}`)) {
@@ -16,7 +16,7 @@ async function filesIn(directory: string, folder = ""): Promise<string[]> {
   return files;
 }
 
-Deno.test("site: every link leads to a file of the site, and to a place in it that is there", async () => {
+Deno.test("site: every link points to an existing file and anchor", async () => {
   const directory = await Deno.makeTempDir({ prefix: "balsa-site-" });
   try {
     await buildSite(directory);
@@ -30,10 +30,10 @@ Deno.test("site: every link leads to a file of the site, and to a place in it th
         if (/^(?:https?|data):/.test(link)) continue;
         const { pathname, hash } = new URL(link, `http://host/folder/${file}`);
         const target = texts.get(pathname.replace("/folder/", ""));
-        // The playground's places are its scenes.
-        const isThere = hash === "" || pathname.endsWith("playground/index.html") ||
+        // The playground's fragments name scenes, not anchors.
+        const hasAnchor = hash === "" || pathname.endsWith("playground/index.html") ||
           target?.includes(`id="${hash.slice(1)}"`);
-        if (target === undefined || !isThere) broken.push(`${file}: ${link}`);
+        if (target === undefined || !hasAnchor) broken.push(`${file}: ${link}`);
       }
     }
     assertEquals(broken, []);

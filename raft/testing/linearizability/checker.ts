@@ -1,6 +1,7 @@
 /**
- * Is a history linearizable? That is: can each call be given one instant between its invocation and its return, such that a
- * sequential object that takes the calls in that order answers as it was recorded (Herlihy & Wing 1990)?
+ * The linearizability checker. A history is linearizable if each call can be assigned an instant between its invocation
+ * and its return, such that a sequential object executing the calls in that order gives the recorded results (Herlihy &
+ * Wing 1990).
  *
  * @module
  */
@@ -11,15 +12,18 @@ import { registerSpecification } from "./register_model.ts";
 import { searchLinearization, type SearchResult, type StepCounter } from "./search.ts";
 import { storeVersionedSpecification, versionedSpecification } from "./versioned_model.ts";
 
-/** How far a check may go, and against what. */
+/** The specification to check against, and the limits of the search. */
 export interface CheckOptions {
-  /** The object that the history is of. Default: chosen for each key by its functions, see {@linkcode chooseSpecification}. */
+  /**
+   * The sequential specification. By default it is chosen for each key from the functions called; see {@linkcode
+   * chooseSpecification}.
+   */
   readonly specification?: Specification;
   /**
    * Configurations to try per partition before giving up. Default: 5,000,000, which take 2 to 5 s and up to about 300 MB.
    *
-   * A history seldom needs more than a few per call if each write has a text of its own. Where many clients write few
-   * different texts to one key, or delete it all the time, the orders that must be told apart grow exponentially.
+   * If every write has a unique value, a history seldom needs more than a few steps per call. If many clients write the
+   * same few values to one key, or delete it frequently, the number of orders to distinguish grows exponentially.
    */
   readonly maxSteps?: number;
   /** Milliseconds that the whole check may take before giving up. Default: no limit. */
@@ -28,56 +32,57 @@ export interface CheckOptions {
   readonly nowMilliseconds?: () => number;
 }
 
-/** What the checker found. `steps` counts the configurations tried; the same history takes the same number each time. */
+/** The result of a check. `steps` counts the configurations tried, and is deterministic for a given history. */
 export type Verdict = Linearizable | NotLinearizable | Undecided;
 
 /** The history is correct. */
 export interface Linearizable {
-  /** Tells the verdicts apart. */
+  /** The discriminant. */
   readonly kind: "linearizable";
-  /** The calls that took effect, in an order that explains all answers, over all keys. */
+  /** A linearization of the calls that took effect, across all keys. */
   readonly order: readonly Operation[];
   /** Configurations tried. */
   readonly steps: number;
 }
 
-/** The history is wrong: no order of its calls explains its answers. */
+/** The history is incorrect: no order of its calls explains their results. */
 export interface NotLinearizable {
-  /** Tells the verdicts apart. */
+  /** The discriminant. */
   readonly kind: "notLinearizable";
-  /** The partition (the key, as JSON) that is wrong; the others may not have been looked at. */
+  /** The partition (the key, as JSON) that is not linearizable. Other partitions may not have been checked. */
   readonly partition: string;
-  /** The name of the object that it was checked as. */
+  /** The name of the specification that it was checked against. */
   readonly specification: string;
-  /** Up to just before this call returned, the history can be explained; with its answer it cannot. */
+  /** The first call whose result cannot be explained: the history is linearizable until just before it returns. */
   readonly offending: Operation;
-  /** An order that explains every answer given before, on this partition: the longest prefix of the history that is correct. */
+  /** A linearization of the longest correct prefix of this partition's history. */
   readonly longestPartial: readonly Operation[];
   /** The object's state after `longestPartial`. */
   readonly stateAfterPartial: string;
-  /** The verdict in words. */
+  /** A human-readable description of the verdict. */
   readonly explanation: string;
   /** Configurations tried. */
   readonly steps: number;
 }
 
-/** The budget ran out first. This is not a pass: a test that gets it must fail. */
+/** The search budget ran out. This is not a pass: a test must fail on it. */
 export interface Undecided {
-  /** Tells the verdicts apart. */
+  /** The discriminant. */
   readonly kind: "undecided";
   /** The first partition that was not decided. */
   readonly partition: string;
   /** Which budget ran out. */
   readonly reason: "maxSteps" | "maxMilliseconds";
-  /** The verdict in words. */
+  /** A human-readable description of the verdict. */
   readonly explanation: string;
   /** Configurations tried. */
   readonly steps: number;
 }
 
 /**
- * Checks a history, one partition after another. Calls that failed are left out; calls of unknown fate may have taken effect at
- * any time after their invocation, or never. Throws {@linkcode ModelError} if the history is of another object.
+ * Checks a history, one partition at a time. Failed calls are ignored; a call with an unknown outcome may have taken
+ * effect at any time after its invocation, or never. Throws {@linkcode ModelError} if the history does not fit the
+ * specification.
  *
  * @example
  * ```ts
@@ -99,7 +104,7 @@ export function checkLinearizability(history: History, options: CheckOptions = {
   for (const [partition, operations] of partitionOperations(history.operations, options.specification)) {
     const specification = options.specification ?? chooseSpecification(operations, history.operations);
     // A call that failed had no effect, so there is nothing to explain.
-    const part = new Part(partition, specification, operations.filter((operation) => operation.status !== "fail"));
+    const part = new Partition(partition, specification, operations.filter((operation) => operation.status !== "fail"));
     budget.startPartition();
     const result = part.search(part.operations, budget);
     if (result.kind === "none") return explain(part, budget);
@@ -111,8 +116,9 @@ export function checkLinearizability(history: History, options: CheckOptions = {
 }
 
 /**
- * The object that a key's calls are of: a lock if there are acquires, renewals or releases; a register with versions if there are calls
- * with versions; otherwise a register. `all` are the calls on all keys: where some are deleted, new keys do not count from 1.
+ * Chooses the specification for one key's calls: a lock if they acquire, renew or release; a versioned register if they
+ * use versions; otherwise a register. `all` holds the calls on all keys: if any of them is a delete, the versions of
+ * new keys need not start at 1.
  */
 export function chooseSpecification(operations: readonly Operation[], all = operations): Specification {
   const functions = new Set(operations.map((operation) => operation.f));
@@ -126,7 +132,7 @@ export function chooseSpecification(operations: readonly Operation[], all = oper
 /** Counts steps against the limits. */
 class Budget implements StepCounter {
   steps = 0;
-  /** Which limit was met; undefined while none was. */
+  /** The limit that was reached, if any. */
   exceeded: "maxSteps" | "maxMilliseconds" | undefined;
   readonly maxSteps: number;
   readonly #maxMilliseconds: number;
@@ -163,8 +169,8 @@ class Budget implements StepCounter {
 }
 
 /** One partition of a history. */
-class Part {
-  /** Its operations, except those that failed: those that returned in order of return, then the unknown ones in order of call. */
+class Partition {
+  /** Its operations, except failed ones: first the completed ones by return, then the unknown ones by invocation. */
   readonly operations: readonly Operation[];
   readonly #byIndex: ReadonlyMap<number, Operation>;
 
@@ -173,7 +179,7 @@ class Part {
     this.#byIndex = new Map(operations.map((operation) => [operation.index, operation]));
   }
 
-  /** Looks for a linearization of some of the operations, given in search order. */
+  /** Searches for a linearization of `operations`, a subset of this partition given in search order. */
   search(operations: readonly Operation[], budget: Budget): PartResult {
     const space = this.specification.spaceFor(operations);
     const timing = {
@@ -187,7 +193,10 @@ class Part {
     return { kind: "found", order, searched };
   }
 
-  /** The history as it stood just before the return after the first `returns`: calls still open are unknown. */
+  /**
+   * Returns the history up to, but excluding, return number `returns + 1`. Calls still open at that point become
+   * unknown.
+   */
   prefix(returns: number): readonly Operation[] {
     const next = this.operations[returns];
     const end = next === undefined ? Infinity : next.returnLine;
@@ -205,20 +214,22 @@ class Part {
   }
 }
 
-/** How the search of a partition ended, in operations of the history. */
+/** The result of searching a partition. */
 type PartResult =
   | {
     readonly kind: "found";
-    /** The linearization, in operations as they were recorded. */
+    /** The linearization, with the operations as they were recorded. */
     readonly order: readonly Operation[];
-    /** The same, in operations as they were searched: those of a prefix have lost the answers that came after it. */
+    /**
+     * The linearization, with the operations as they were searched: a prefix lacks the results that arrived after it.
+     */
     readonly searched: readonly Operation[];
   }
   | { readonly kind: "none" }
   | { readonly kind: "gaveUp" };
 
 function inSearchOrder(operations: readonly Operation[]): readonly Operation[] {
-  // Infinity minus Infinity is not a number, so the unknown ones are compared by call.
+  // Infinity - Infinity is NaN, so unknown operations are compared by invocation.
   return [...operations].sort((left, right) =>
     left.returnLine === right.returnLine ? left.invokeLine - right.invokeLine : left.returnLine - right.returnLine
   );
@@ -239,10 +250,10 @@ function partitionOperations(
 }
 
 /**
- * Finds where a partition that is not linearizable breaks. Every prefix of a linearizable history is linearizable, so the first
- * return that cannot be explained is found by bisection: the history before it is correct, and with it is not.
+ * Locates the failure in a partition that is not linearizable. Every prefix of a linearizable history is linearizable,
+ * so bisection finds the first return that cannot be explained.
  */
-function explain(part: Part, budget: Budget): NotLinearizable {
+function explain(part: Partition, budget: Budget): NotLinearizable {
   const total = part.operations.filter((operation) => operation.returnLine !== Infinity).length;
   let correct = 0;
   let wrong = total;
@@ -255,7 +266,7 @@ function explain(part: Part, budget: Budget): NotLinearizable {
       correct = middle;
       best = result;
     } else if (result.kind === "none") wrong = middle;
-    // Out of budget: the verdict stands, only the place is known less well.
+    // Out of budget: the verdict stands, but the location is approximate.
     else break;
   }
   const offending = part.operations[wrong - 1];
@@ -288,14 +299,15 @@ function giveUp(partition: string, budget: Budget): Undecided {
     reason,
     explanation:
       `Key ${partition} was not decided: ${reason} ran out after ${budget.steps} steps. This is not a pass; ` +
-      `raise ${reason}, or record shorter histories or ones with fewer calls at a time.`,
+      `raise ${reason}, or record shorter histories or ones with fewer concurrent calls.`,
     steps: budget.steps,
   };
 }
 
 /**
- * One order for all partitions. Each call takes effect at the latest invocation among those that its partition's order puts
- * up to it: not before its own, and not after its return, or the order would be wrong. Ties are within a partition only.
+ * Merges the linearizations of all partitions. Each call takes effect at the latest invocation among itself and its
+ * predecessors in its partition's order. That instant is not before its own invocation, and not after its return, or
+ * the partition's order would be invalid. Ties occur only within a partition.
  */
 function mergeOrders(orders: readonly (readonly Operation[])[]): readonly Operation[] {
   const placed: { readonly operation: Operation; readonly line: number }[] = [];
@@ -309,7 +321,7 @@ function mergeOrders(orders: readonly (readonly Operation[])[]): readonly Operat
   return placed.sort((left, right) => left.line - right.line).map(({ operation }) => operation);
 }
 
-/** At most `length` characters of the text; a longer one ends in "…". Characters outside the basic plane are not cut in two. */
+/** Truncates a string to `length` characters, ending in "…". Never leaves half of a surrogate pair. */
 export function shorten(text: string, length: number): string {
   if (text.length <= length) return text;
   return length < 1 ? "" : `${text.slice(0, length - 1).toWellFormed()}…`;

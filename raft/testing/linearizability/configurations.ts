@@ -1,35 +1,39 @@
 /**
- * The configurations of a search: which operations of a partition are on the linearization so far, which could come next, and
- * where the search has been already. That memory is what Lowe 2017, section 4 ("Testing for linearizability") adds to the
- * algorithm of Wing & Gong, and it makes the search feasible.
+ * The configurations of a search: which operations of a partition are linearized so far, which may come next, and which
+ * configurations have been visited. Memoizing visited configurations is what makes the search feasible; Lowe 2017
+ * ("Testing for linearizability", section 4) added it to the algorithm of Wing & Gong.
  *
  * @module
  */
 
 /** When operations were called and when they returned. */
 export interface Timing {
-  /** Where in the history each operation was called. */
+  /** The position of each operation's invocation in the history. */
   readonly callPositions: readonly number[];
   /**
-   * Where each returned: ascending, first those that did ("required": they must be on the linearization), then Infinity for
-   * those of unknown fate ("optional"), in order of call.
+   * The position of each operation's return. Completed operations come first, in ascending order; they are "required"
+   * and must be linearized. Operations with an unknown outcome follow in order of invocation, with Infinity; they are
+   * "optional".
    */
   readonly returnPositions: readonly number[];
 }
 
 /**
- * The set of taken operations, as a bitset with a Zobrist hash kept up to date, and the operations not yet taken as linked
- * lists in order of call: taking is unlinking, and is undone by relinking in reverse order ("dancing links"), as in the
- * algorithm of Wing & Gong 1993.
+ * Tracks which operations are taken, that is, added to the linearization. The taken set is a bitset with an incremental
+ * Zobrist hash. The untaken operations form linked lists in order of invocation: taking unlinks one, and backtracking
+ * relinks in reverse order ("dancing links"), as in Wing & Gong 1993.
  */
 export class OpenOperations {
-  /** How many operations must be on the linearization; they are 0 to requiredCount - 1. */
+  /** Number of required operations; they are numbered 0 to requiredCount - 1. */
   readonly requiredCount: number;
-  /** Untaken required operation that returns first; requiredCount if there is none. Calls after its return must wait. */
+  /**
+   * The untaken required operation that returns first, or requiredCount. Operations invoked after its return cannot
+   * come next.
+   */
   frontier = 0;
   /** Hash of the set; equal sets have equal hashes. */
   hash = 0;
-  /** The set; the bits of optional operations begin at a word of their own, {@linkcode optionalWord}. */
+  /** The bitset. The bits of optional operations start at a word boundary, {@linkcode optionalWord}. */
   readonly words: Int32Array;
   /** First word of the optional operations' bits. */
   readonly optionalWord: number;
@@ -65,7 +69,7 @@ export class OpenOperations {
     this.#reach = this.#computeReach(order);
   }
 
-  /** Calls before this position may come next: the first return of an untaken operation bounds them. */
+  /** The earliest return of an untaken operation. Only operations invoked before it may come next. */
   get limit(): number {
     return this.#returnPositions[this.frontier] ?? Infinity;
   }
@@ -80,7 +84,7 @@ export class OpenOperations {
     return this.#within(this.#next[this.#optionalHead] ?? -1);
   }
 
-  /** The untaken operation called next after `operation`, of the same list, if it may come next; otherwise -1. */
+  /** The successor of `operation` in its list, if it may come next; otherwise -1. */
   after(operation: number): number {
     return this.#within(this.#next[operation] ?? -1);
   }
@@ -95,7 +99,7 @@ export class OpenOperations {
     while (this.frontier < this.requiredCount && this.#isTaken(this.frontier)) this.frontier++;
   }
 
-  /** Undoes the last {@linkcode take} that was not undone. */
+  /** Undoes the most recent {@linkcode take}. */
   untake(operation: number): void {
     this.#flip(operation);
     const next = this.#next[operation] ?? 0;
@@ -105,7 +109,10 @@ export class OpenOperations {
     if (operation < this.frontier) this.frontier = operation;
   }
 
-  /** The last word in which a taken required operation can be, given the frontier: the set is all ones before and zeros after. */
+  /**
+   * The last word that can hold a taken required operation. Required bits are all ones before the frontier and zeros
+   * after this word.
+   */
   lastRequiredWord(): number {
     return this.frontier < this.requiredCount ? this.#reach[this.frontier] ?? 0 : this.optionalWord - 1;
   }
@@ -141,7 +148,7 @@ export class OpenOperations {
     this.hash ^= this.#zobrist[operation] ?? 0;
   }
 
-  /** An operation can be taken before the frontier has returned only if it was called before that. */
+  /** An operation can be taken before the frontier operation only if it was invoked before that operation returned. */
   #computeReach(orderOfCall: readonly number[]): Int32Array {
     const reach = new Int32Array(this.requiredCount);
     let called = 0;
@@ -159,24 +166,24 @@ export class OpenOperations {
   }
 }
 
-/** Fixed pseudo-random words (xorshift32, Marsaglia 2003): the same history is searched in the same way each time. */
+/** Returns fixed pseudo-random words (xorshift32, Marsaglia 2003), so that the search is deterministic. */
 function randomWords(count: number): Int32Array {
   const words = new Int32Array(count);
   let word = 0x9e3779b9 | 0;
-  for (let place = 0; place < count; place++) {
+  for (let index = 0; index < count; index++) {
     word ^= word << 13;
     word ^= word >>> 17;
     word ^= word << 5;
-    words[place] = word;
+    words[index] = word;
   }
   return words;
 }
 
-/** A set of operations, with all before the frontier in it ({@linkcode OpenOperations}). */
+/** A set of operations that includes all operations before the frontier; see {@linkcode OpenOperations}. */
 export interface TakenSet {
   /** Equal for equal sets. */
   readonly hash: number;
-  /** All operations before this are in the set, this is not. */
+  /** The lowest operation that is not in the set. */
   readonly frontier: number;
   /** The bits of the set. */
   readonly words: Int32Array;
@@ -186,18 +193,21 @@ export interface TakenSet {
   lastRequiredWord(): number;
 }
 
-/** A set of pairs (operations taken, state). Equal hashes are compared word by word, so it never takes one for another. */
+/**
+ * A hash set of (taken operations, state) pairs. Entries with equal hashes are compared in full, so there are no false
+ * positives.
+ */
 export class VisitedConfigurations {
-  /** Configurations one after another: state, frontier, and the words of the set that the frontier leaves open. */
+  /** Packed configurations: the state, the frontier, and the words of the set that the frontier does not determine. */
   #arena = new Int32Array(1024);
   #arenaLength = 0;
-  /** Open addressing: place in #arena plus 1, or 0 for a free slot. */
+  /** Open addressing: offset in #arena plus 1, or 0 for a free slot. */
   #slots = new Int32Array(256);
   /** The hash of each slot's configuration. */
   #hashes = new Int32Array(256);
   #count = 0;
 
-  /** Adds the configuration; false if it was there. */
+  /** Adds the configuration. Returns false if it was already present. */
   add(open: TakenSet, state: number): boolean {
     const hash = mix(open.hash ^ Math.imul(state + 1, 0x9e3779b1));
     const start = this.#append(open, state);
@@ -218,14 +228,14 @@ export class VisitedConfigurations {
     return true;
   }
 
-  /** Writes the configuration to the end of the arena; returns where it begins. */
+  /** Appends the configuration to the arena, and returns its offset. */
   #append(open: TakenSet, state: number): number {
     const firstWord = open.frontier >>> 5;
     const lastWord = open.lastRequiredWord();
     const start = this.#arenaLength;
-    const most = start + 2 + open.words.length;
-    if (most > this.#arena.length) {
-      const larger = new Int32Array(Math.max(most, this.#arena.length * 2));
+    const maxEnd = start + 2 + open.words.length;
+    if (maxEnd > this.#arena.length) {
+      const larger = new Int32Array(Math.max(maxEnd, this.#arena.length * 2));
       larger.set(this.#arena);
       this.#arena = larger;
     }
@@ -238,7 +248,7 @@ export class VisitedConfigurations {
     return start;
   }
 
-  /** Compares the configuration at `held` with the one at the end of the arena; equal frontiers make equal lengths. */
+  /** Compares the configuration at `held` with the one at the end of the arena; equal frontiers imply equal lengths. */
   #equal(held: number, start: number): boolean {
     for (let offset = 0; start + offset < this.#arenaLength; offset++) {
       if (this.#arena[held + offset] !== this.#arena[start + offset]) return false;

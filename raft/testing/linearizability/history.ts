@@ -1,8 +1,9 @@
 /**
- * A history: what clients called, what they were answered, and in which order the two happened (Herlihy & Wing 1990,
- * section 2). Events come in the Jepsen manner: an invocation, and later its completion by the same process.
+ * A history records the calls of clients, their results, and the order of these events (Herlihy & Wing 1990, section
+ * 2). Events follow Jepsen's format: an invocation, and later a completion by the same process.
  *
- * {@linkcode HistoryRecorder} records one. As text it is JSON Lines: one event a line, each ended by a line feed.
+ * {@linkcode HistoryRecorder} records a history. The text format is JSON Lines: one event per line, each terminated by
+ * a line feed.
  *
  * @module
  */
@@ -17,8 +18,8 @@ export type JsonValue =
   | { readonly [name: string]: JsonValue };
 
 /**
- * What an event says about its call: `invoke` starts it, `ok` ends it with an answer, `fail` ends it as certainly not done,
- * `info` ends it with its fate unknown: it may take effect at any later time, or never.
+ * `invoke` starts a call. `ok` completes it with a result, `fail` as certainly not done, and `info` with an unknown
+ * outcome: the call may take effect at any later time, or never.
  */
 export type EventType = "invoke" | "ok" | "fail" | "info";
 
@@ -29,7 +30,7 @@ export const eventTypes: readonly EventType[] = ["invoke", "ok", "fail", "info"]
 export interface HistoryEvent {
   /** The client thread, an integer >= 0. It has at most one call open, and none after an `info`. */
   readonly process: number;
-  /** Start of a call, or how it ended. */
+  /** An invocation, or the kind of completion. */
   readonly type: EventType;
   /** The function called: "put", "get", "append", "delete", "putIfVersion", "getWithVersion", "acquire", "release" … */
   readonly f: string;
@@ -37,18 +38,18 @@ export interface HistoryEvent {
   readonly key: string | number;
   /** The argument in an `invoke`, the result in an `ok`; null where there is none. */
   readonly value: JsonValue;
-  /** When it happened: integer nanoseconds from any fixed start, never less than in the event before. */
+  /** Timestamp in integer nanoseconds from any fixed origin; never less than that of the previous event. */
   readonly time: number;
 }
 
-/** How a call ended. A call that the history leaves open is unknown, like one that ended in `info`. */
+/** The outcome of a call. A call that never completes is unknown, like one that completed with `info`. */
 export type OperationStatus = "ok" | "fail" | "unknown";
 
 /** One call with its completion. */
 export interface Operation {
-  /** Its place among the calls of the history, from 0, in order of invocation. */
+  /** Its zero-based index among the history's calls, in order of invocation. */
   readonly index: number;
-  /** The process that called. */
+  /** The calling process. */
   readonly process: number;
   /** The function called. */
   readonly f: string;
@@ -56,13 +57,13 @@ export interface Operation {
   readonly key: string | number;
   /** The argument. */
   readonly value: JsonValue;
-  /** How it ended. */
+  /** The outcome. */
   readonly status: OperationStatus;
-  /** The answer; null unless `status` is "ok". */
+  /** The result; null unless `status` is "ok". */
   readonly result: JsonValue;
-  /** Line of the invocation, from 1. Lines, not times, order events: clocks have ties. */
+  /** One-based line of the invocation. Events are ordered by line, because timestamps can tie. */
   readonly invokeLine: number;
-  /** Line of the completion; Infinity when unknown, for such a call never ends. >= invokeLine + 1. */
+  /** Line of the completion, greater than `invokeLine`; Infinity if the outcome is unknown. */
   readonly returnLine: number;
   /** Time of the invocation. */
   readonly invokeTimeNanoseconds: number;
@@ -70,7 +71,7 @@ export interface Operation {
   readonly returnTimeNanoseconds: number;
 }
 
-/** A history that was read whole and found well-formed. */
+/** A complete, well-formed history. */
 export interface History {
   /** Every event, in order. */
   readonly events: readonly HistoryEvent[];
@@ -78,16 +79,16 @@ export interface History {
   readonly operations: readonly Operation[];
 }
 
-/** A history that cannot be trusted: cut short, out of order, or not in the format. Nothing in it was checked. */
+/** Thrown for a history that is truncated, out of order or malformed. No part of it was checked. */
 export class HistoryError extends Error {
   /** The class name, for logs. */
   override readonly name = "HistoryError";
 
-  /** Line `lineNumber` (from 1) is refused for `reason`. */
+  /** Creates an error for the one-based line `lineNumber`. */
   constructor(
-    /** The line at fault, from 1. */
+    /** The one-based number of the invalid line. */
     readonly lineNumber: number,
-    /** What is wrong with it, and what would be right. */
+    /** What is wrong with the line, and what was expected. */
     readonly reason: string,
   ) {
     super(`Cannot read history: line ${lineNumber}: ${reason}`);
@@ -102,14 +103,17 @@ interface OpenCall {
 }
 
 /**
- * Takes events one at a time and pairs each completion with its call; throws {@linkcode HistoryError} at the first that
- * does not fit.
+ * Accepts events one at a time and pairs each completion with its invocation. Throws {@linkcode HistoryError} at the
+ * first invalid event.
  */
 export class HistoryBuilder {
   readonly #events: HistoryEvent[] = [];
   readonly #operations: Operation[] = [];
   readonly #openCalls = new Map<number, OpenCall>();
-  /** The line of the `info` that retired each process: it may not call again, for its last call may still be running. */
+  /**
+   * The line of the `info` that retired each process. A retired process must not call again, as its last call may still
+   * be running.
+   */
   readonly #retiredAtLine = new Map<number, number>();
   #lastTimeNanoseconds = 0;
 
@@ -128,7 +132,7 @@ export class HistoryBuilder {
     this.#lastTimeNanoseconds = event.time;
   }
 
-  /** Everything added so far; calls still open count as unknown. */
+  /** Returns the history so far; open calls count as unknown. */
   build(): History {
     return { events: [...this.#events], operations: [...this.#operations] };
   }
@@ -195,23 +199,26 @@ export class HistoryBuilder {
   }
 }
 
-/** Pairs the events of a history held in memory; throws {@linkcode HistoryError}, where a line is an event's place from 1. */
+/**
+ * Builds a history from events in memory. Throws {@linkcode HistoryError} with the event's one-based position as the
+ * line number.
+ */
 export function historyOf(events: Iterable<HistoryEvent>): History {
   const builder = new HistoryBuilder();
   for (const event of events) builder.add(event);
   return builder.build();
 }
 
-// As text.
+// The text format.
 
-/** One event as one line, without the line feed. */
+/** Formats an event as one line, without the line feed. */
 export function formatEvent(event: HistoryEvent): string {
-  // Spelled out: the order of the fields is part of what a reader of the file sees, and extra fields stay out.
+  // Listing the fields fixes their order in the file, and drops any extra fields.
   const { process, type, f, key, value, time } = event;
   return JSON.stringify({ process, type, f, key, value, time });
 }
 
-/** Events as JSON Lines. */
+/** Formats events as JSON Lines. */
 export function formatHistory(events: Iterable<HistoryEvent>): string {
   let text = "";
   for (const event of events) text += formatEvent(event) + "\n";
@@ -226,23 +233,23 @@ export function parseHistory(text: string): History {
 }
 
 /**
- * Reads a history from pieces of text, cut anywhere (a file's decoded stream); rejects with {@linkcode HistoryError} and the
- * number of the first bad line.
+ * Reads a history from arbitrary chunks of text, such as a file's decoded stream. Rejects with a {@linkcode
+ * HistoryError} that names the first invalid line.
  */
 export async function readHistory(pieces: AsyncIterable<string> | Iterable<string>): Promise<History> {
   const reader = new LineReader();
-  for await (const piece of pieces) reader.push(piece);
+  for await (const chunk of pieces) reader.push(chunk);
   return reader.finish();
 }
 
-/** Cuts text into lines and feeds them to a {@linkcode HistoryBuilder}. */
+/** Splits text into lines and feeds them to a {@linkcode HistoryBuilder}. */
 class LineReader {
   readonly #builder = new HistoryBuilder();
   #rest = "";
   #lineCount = 0;
 
-  push(piece: string): void {
-    const lines = (this.#rest + piece).split("\n");
+  push(chunk: string): void {
+    const lines = (this.#rest + chunk).split("\n");
     this.#rest = lines.pop() ?? "";
     for (const line of lines) this.#line(line, false);
   }
@@ -252,14 +259,17 @@ class LineReader {
     return this.#builder.build();
   }
 
-  #line(line: string, isUnended: boolean): void {
+  #line(line: string, isUnterminated: boolean): void {
     this.#lineCount++;
-    this.#builder.add(parseEvent(line, this.#lineCount, isUnended));
+    this.#builder.add(parseEvent(line, this.#lineCount, isUnterminated));
   }
 }
 
-/** One line as an event. `isUnended` tells that no line feed followed, as when a writer died half-way through the line. */
-function parseEvent(line: string, lineNumber: number, isUnended: boolean): HistoryEvent {
+/**
+ * Parses one line. `isUnterminated` means that no line feed followed, as when the writer died in the middle of the
+ * line.
+ */
+function parseEvent(line: string, lineNumber: number, isUnterminated: boolean): HistoryEvent {
   if (line.trim() === "") throw new HistoryError(lineNumber, "the line is empty; each line must hold one event");
   let parsed: JsonValue;
   try {
@@ -268,7 +278,7 @@ function parseEvent(line: string, lineNumber: number, isUnended: boolean): Histo
     const detail = error instanceof Error ? error.message : String(error);
     throw new HistoryError(
       lineNumber,
-      isUnended
+      isUnterminated
         ? `the file ends in the middle of an event (${detail}); it was truncated, so calls and answers may be missing`
         : `not JSON (${detail})`,
     );
@@ -307,7 +317,7 @@ function field(record: JsonRecord, fieldName: string, lineNumber: number): JsonV
   return value;
 }
 
-/** A whole number from 0 that a double holds exactly: 2^53 nanoseconds are 104 days, enough for a relative time. */
+/** Reads a non-negative safe integer. 2^53 nanoseconds are 104 days, which is enough for a relative time. */
 function count(record: JsonRecord, fieldName: "process" | "time", lineNumber: number): number {
   const value = field(record, fieldName, lineNumber);
   if (typeof value !== "number" || !Number.isSafeInteger(value) || value < 0) {
@@ -344,9 +354,9 @@ function key(record: JsonRecord, lineNumber: number): string | number {
   return value;
 }
 
-// Recorded.
+// Recording.
 
-/** What a client is about to call. */
+/** Describes a call that a client is about to make. */
 export interface CallDescription {
   /** The function: "put", "get", "append" … */
   readonly f: string;
@@ -360,19 +370,19 @@ export interface CallDescription {
 export interface RecordedCall {
   /** The process number the call was given. */
   readonly process: number;
-  /** It was answered, with `value` (null, the default, where there is no answer to speak of). */
+  /** The call succeeded with `value`, which defaults to null for calls without a result. */
   ok(value?: JsonValue): void;
-  /** It had no effect and never will. */
+  /** The call had no effect and never will. */
   fail(): void;
-  /** Its outcome is unknown: it may have taken effect, may still do so, or never. */
+  /** The outcome is unknown: the call may have taken effect, may still do so, or may never. */
   info(): void;
 }
 
 /**
- * Writes down calls and answers in the order in which they happen.
+ * Records invocations and completions in the order in which they happen.
  *
- * A Clerk may have many calls in flight while a process may have one, so the recorder gives out process numbers itself:
- * each call gets the lowest that is free, and a number whose call ended in `info` is never free again.
+ * A Clerk may have many calls in flight, but a process only one, so the recorder assigns process numbers: each call
+ * gets the lowest free number, and the number of a call that completed with `info` is never reused.
  *
  * @example
  * ```ts
@@ -391,12 +401,12 @@ export class HistoryRecorder {
   #processCount = 0;
   #lastTimeNanoseconds = 0;
 
-  /** `nowNanoseconds` is read at each event; a monotonic clock, of any start. */
+  /** `nowNanoseconds` timestamps each event. It should be monotonic, and may have any origin. */
   constructor(nowNanoseconds: () => number) {
     this.#nowNanoseconds = nowNanoseconds;
   }
 
-  /** Records the start of a call; to be called just before the request is made. */
+  /** Records an invocation. Call it just before sending the request. */
   begin(description: CallDescription): RecordedCall {
     const process = this.#allocateProcess();
     const { f, key, value = null } = description;
@@ -420,26 +430,26 @@ export class HistoryRecorder {
     };
   }
 
-  /** Everything recorded so far, as events. */
+  /** Returns the events recorded so far. */
   events(): readonly HistoryEvent[] {
     return [...this.#events];
   }
 
-  /** Everything recorded so far, with calls and answers paired; calls still open count as unknown. */
+  /** Returns the history recorded so far; open calls count as unknown. */
   history(): History {
     return historyOf(this.#events);
   }
 
   #allocateProcess(): number {
     let lowest = 0;
-    for (let place = 1; place < this.#freeProcesses.length; place++) {
-      if ((this.#freeProcesses[place] ?? 0) < (this.#freeProcesses[lowest] ?? 0)) lowest = place;
+    for (let index = 1; index < this.#freeProcesses.length; index++) {
+      if ((this.#freeProcesses[index] ?? 0) < (this.#freeProcesses[lowest] ?? 0)) lowest = index;
     }
     return this.#freeProcesses.splice(lowest, 1)[0] ?? this.#processCount++;
   }
 
   #record(event: Omit<HistoryEvent, "time">): void {
-    // The order of events is what was seen, in one thread; a clock that steps back must not deny it, so time is held.
+    // The recorded order is authoritative, so timestamps must not decrease even if the clock steps back.
     const time = Math.max(this.#lastTimeNanoseconds, Math.floor(this.#nowNanoseconds()));
     this.#lastTimeNanoseconds = time;
     this.#events.push({ ...event, time });

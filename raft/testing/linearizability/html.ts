@@ -1,5 +1,5 @@
 /**
- * A history as a picture: one self-contained HTML page, without scripts and without anything from the network.
+ * Visualizes a history as one self-contained HTML page, without scripts or external resources.
  *
  * @module
  */
@@ -7,18 +7,18 @@ import { chooseSpecification, shorten, type Verdict } from "./checker.ts";
 import type { History, Operation } from "./history.ts";
 import { keyOf, type Specification } from "./model.ts";
 
-/** How to draw a history. */
+/** Options of {@linkcode drawHistory}. */
 export interface DrawOptions {
   /** The heading. Default: "History". */
   readonly title?: string;
-  /** What the history was checked against, if it was not left to the checker to choose. */
+  /** The specification that was passed to the checker, if any. */
   readonly specification?: Specification;
 }
 
 /**
- * Draws a history and what the checker found: a section per key, in it a lane per process, in it a bar per call. Bars carry
- * their place in the linearization; where there is none, the longest part that can be explained is numbered and the call that
- * cannot be is red. Throws {@linkcode ModelError} as the checker does.
+ * Draws a history and its verdict, with one section per key, one lane per process and one bar per call. Bars are
+ * numbered by their position in the linearization. If there is no linearization, the longest correct prefix is numbered
+ * and the offending call is red. Throws {@linkcode ModelError} as the checker does.
  *
  * @example
  * ```ts
@@ -67,7 +67,7 @@ function sections(history: History, verdict: Verdict, specification: Specificati
     if (members === undefined) partitions.set(partition, [operation]);
     else members.push(operation);
   }
-  // Sets keep their order, so the position of a call among its partition's is its place in that partition's linearization.
+  // Sets preserve insertion order, so filtering by partition yields that partition's linearization.
   const order = new Set(orderOf(verdict).map((operation) => operation.index));
   const wrong = verdict.kind === "linearizable" ? undefined : verdict.partition;
   const names = [...partitions.keys()].sort((left, right) => Number(right === wrong) - Number(left === wrong));
@@ -99,15 +99,15 @@ function remark(verdict: Verdict, partition: string): string {
 
 // One partition of a history as an SVG image: a lane per process, a bar per call.
 
-/** What to draw. */
+/** The input of {@linkcode drawLanes}. */
 interface Lanes {
   /** The calls, in order of invocation. */
   readonly operations: readonly Operation[];
-  /** Those that took effect, in the order found. */
+  /** The calls that took effect, in linearization order. */
   readonly order: readonly Operation[];
   /** The index of the call that cannot be explained, if there is one. */
   readonly offending: number | undefined;
-  /** A call for a reader. */
+  /** Formats a call for display. */
   readonly describe: (operation: Operation) => string;
 }
 
@@ -117,7 +117,6 @@ const barHeightPixels = 20;
 const gutterPixels = 90;
 const characterWidthPixels = 6.7;
 
-/** Draws the lanes. */
 function drawLanes(lanes: Lanes): string {
   const columns = columnsOf(lanes.operations);
   const processes = [...new Set(lanes.operations.map((operation) => operation.process))].sort((a, b) => a - b);
@@ -139,9 +138,9 @@ function drawLanes(lanes: Lanes): string {
     `${parts.join("\n")}\n</svg></div>`;
 }
 
-/** Where a call is put on the linearization. */
+/** The linearization point of a call. */
 interface Point {
-  /** Its place, from 1. */
+  /** Its one-based position in the linearization. */
   readonly number: number;
   /** Its instant, in columns. */
   readonly column: number;
@@ -155,8 +154,8 @@ function columnsOf(operations: readonly Operation[]): Map<number, number> {
 }
 
 /**
- * The instants: a call takes effect at the latest invocation of those up to it in the order. Several at one instant are spread
- * between it and the next event.
+ * Computes the linearization points. A call takes effect at the latest invocation among itself and its predecessors.
+ * Points that share an instant are spread out between it and the next event.
  */
 function pointsOf(order: readonly Operation[], columns: ReadonlyMap<number, number>): Map<number, Point> {
   const groups: { readonly column: number; readonly members: Operation[] }[] = [];
@@ -221,7 +220,7 @@ function tooltip(operation: Operation, description: string, point: Point | undef
   const { process, status, invokeLine, returnLine, invokeTimeNanoseconds, returnTimeNanoseconds } = operation;
   const place = point === undefined ? "not in the order" : `number ${point.number} in the order`;
   const end = status === "unknown"
-    ? "fate unknown"
+    ? "outcome unknown"
     : `${status} at ${returnTimeNanoseconds} ns (line ${returnLine}), after ${
       returnTimeNanoseconds - invokeTimeNanoseconds
     } ns`;
@@ -236,7 +235,7 @@ const entities: ReadonlyMap<string, string> = new Map([
   ["'", "&#39;"],
 ]);
 
-/** Text as it must be written to be read as text, between tags and in attributes. */
+/** Escapes a string for use in HTML text and attribute values. */
 function escapeHtml(text: string): string {
   return text.toWellFormed().replace(/[&<>"']/g, (character) => entities.get(character) ?? character);
 }
@@ -245,9 +244,9 @@ const legend = `<ul class="legend">
 <li><span class="swatch placed"></span>in the order, at the dot</li>
 <li><span class="swatch offending"></span>cannot be explained</li>
 <li><span class="swatch rest"></span>not in the order</li>
-<li><span class="swatch unknown"></span>fate unknown: may take effect later, or never</li>
+<li><span class="swatch unknown"></span>outcome unknown: may take effect later, or never</li>
 <li><span class="swatch failed"></span>failed: no effect</li>
-<li>Across: the order of invocations and returns, not time. Point at a bar for its times.</li>
+<li>The horizontal axis is the order of events, not time. Hover over a bar for its times.</li>
 </ul>`;
 
 const style = `

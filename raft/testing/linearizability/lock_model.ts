@@ -1,8 +1,8 @@
 /**
- * The lock: at most one holder, each with a fencing token greater than all before (Kleppmann 2016, "How to do distributed
- * locking").
+ * The model of a lock: it has at most one holder, and each holder's fencing token is greater than all earlier tokens
+ * (Kleppmann 2016, "How to do distributed locking").
  *
- * | function | argument | answer |
+ * | function | argument | result |
  * |---|---|---|
  * | `acquire` | the holder's name | the fencing token, a whole number; null if the lock was held |
  * | `renew` | the fencing token | true if the lock was held under that token, false if not; nothing changes |
@@ -13,15 +13,15 @@
 import type { Operation } from "./history.ts";
 import { keyOf, type Model, ModelError, type Specification, specificationOf } from "./model.ts";
 
-/** Who holds the lock, and how far its tokens have come. */
+/** The holder of a lock, and what is known about its fencing tokens. */
 export interface LockState {
   /** The holder's name; undefined if the lock is free. */
   readonly holder: string | undefined;
-  /** No token up to this was given out later; the holder's own token if `isExact`. */
+  /** All future tokens are greater than this one. It is the holder's token if `isExact`. */
   readonly token: number;
-  /** False while the holder's token was not told, because its `acquire` was never answered: it is then `token` or more. */
+  /** False while the holder's token is unknown because its `acquire` never returned; `token` is then a lower bound. */
   readonly isExact: boolean;
-  /** Tokens above `token` that were found not to be the holder's, ascending; none if `isExact`. */
+  /** Tokens above `token` that are known not to be the holder's, in ascending order; empty if `isExact`. */
   readonly refused: readonly number[];
 }
 
@@ -30,24 +30,24 @@ export type LockInput =
   | { readonly kind: "acquire"; readonly holder: string }
   | { readonly kind: "release" | "renew"; readonly token: number };
 
-/** The answer of a call on a lock. */
+/** The result of a call on a lock. */
 export interface LockOutput {
-  /** Whether the call did what was asked: changed who holds the lock, or found it held under the token. */
+  /** Whether the call succeeded: it acquired or released the lock, or found it held under the token. */
   readonly isDone: boolean;
-  /** The token that `acquire` gave; undefined for the others. */
+  /** The token that `acquire` returned; undefined for other calls. */
   readonly token?: number;
 }
 
-/** What a lock promises beyond its tokens. */
+/** Options of {@linkcode lockModel}. */
 export interface LockModelOptions {
   /**
-   * Whether a held lock may pass to another without a release, because leases run out. Then only the tokens keep holders
-   * apart: each must be greater than all before. Default: false.
+   * Whether a held lock may pass to another holder without a release, because its lease expires. Holders are then
+   * separated only by their increasing tokens. Default: false.
    */
   readonly leasesExpire?: boolean;
 }
 
-/** One lock, free at first, with no token given. */
+/** Returns the model of one lock, which is initially free and has issued no token. */
 export function lockModel(options: LockModelOptions = {}): Model<LockState, LockInput, LockOutput> {
   const { leasesExpire = false } = options;
   return {
@@ -59,9 +59,10 @@ export function lockModel(options: LockModelOptions = {}): Model<LockState, Lock
     step: (state, input, output) =>
       input.kind === "acquire"
         ? acquire(state, input.holder, output, leasesExpire)
-        : ofToken(state, input, output, leasesExpire),
+        : renewOrRelease(state, input, output, leasesExpire),
     stateKey: (state) => JSON.stringify([state.holder ?? null, state.token, state.isExact, state.refused]),
-    // That a token was refused says something of one that was not told, or that the lease has run out.
+    // A refused renewal or release is not read-only: it narrows down an unknown token, or shows that the lease has
+    // expired.
     isReadOnly: (input, output) => output?.isDone === false && input.kind === "acquire",
     describe(input, output) {
       const argument = input.kind === "acquire" ? JSON.stringify(input.holder) : `token ${input.token}`;
@@ -91,15 +92,15 @@ function acquire(
 ): readonly LockState[] {
   const isFree = state.holder === undefined || leasesExpire;
   if (output?.isDone === false) return state.holder === undefined ? [] : [state];
-  // An acquire whose answer is unknown may have found the lock held, and changed nothing.
+  // An acquire whose outcome is unknown may have found the lock held, and changed nothing.
   if (!isFree) return output === undefined ? [state] : [];
   const token = output?.token;
   if (token === undefined) return [{ holder, token: state.token + 1, isExact: false, refused: [] }];
   return token > state.token ? [{ holder, token, isExact: true, refused: [] }] : [];
 }
 
-/** A renewal, or a release. */
-function ofToken(
+/** Applies a renewal or a release. */
+function renewOrRelease(
   state: LockState,
   { kind, token }: Extract<LockInput, { readonly token: number }>,
   output: LockOutput | undefined,
@@ -113,19 +114,19 @@ function ofToken(
   if (output.isDone) return isHeld ? [after] : [];
   if (!isHeld) return [state];
   const others = state.isExact ? [] : [withRefused(state, token)];
-  // Or it was the holder's, and the lease was over: it does not come back.
+  // Alternatively the token was the holder's and the lease had expired, which is permanent.
   return leasesExpire ? [...others, { ...after, holder: undefined }] : others;
 }
 
-/** The state in which the holder's token, which was not told, is not that one either. */
+/** Returns the state after ruling out `token` as the holder's unknown token. */
 function withRefused(state: LockState, token: number): LockState {
   const refused = [...state.refused, token].sort((left, right) => left - right);
-  let least = state.token;
-  while (refused[0] === least) {
+  let lowest = state.token;
+  while (refused[0] === lowest) {
     refused.shift();
-    least++;
+    lowest++;
   }
-  return { ...state, token: least, refused };
+  return { ...state, token: lowest, refused };
 }
 
 function readInput(operation: Operation): LockInput {

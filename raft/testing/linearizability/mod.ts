@@ -1,5 +1,5 @@
 /**
- * Linearizability: record what clients of a store saw, check it, and draw it.
+ * Linearizability: record the history that a store's clients observe, check it, and draw it.
  *
  * @module
  */

@@ -1,7 +1,7 @@
 /**
- * What "correct" means: a sequential object, against which the checker holds a concurrent history (Herlihy & Wing 1990,
- * section 2.2, "sequential specification"). `register_model.ts`, `versioned_model.ts`, `lock_model.ts` and `store_model.ts` are
- * such objects.
+ * A model is the sequential object that the checker compares a concurrent history against (Herlihy & Wing 1990, section
+ * 2.2, "sequential specification"). The models are in `register_model.ts`, `versioned_model.ts`, `lock_model.ts` and
+ * `store_model.ts`.
  *
  * @module
  */
@@ -9,8 +9,8 @@ import type { Operation } from "./history.ts";
 import { groupEqual, type SearchSpace } from "./search.ts";
 
 /**
- * A sequential object. `Input` is a call's argument, `Output` its answer; an output of undefined is an unknown answer, which
- * agrees with everything.
+ * A sequential object. `Input` is a call's argument and `Output` its result. An undefined output stands for an unknown
+ * result, which matches anything.
  *
  * Every method must be a pure function of its arguments.
  */
@@ -19,42 +19,46 @@ export interface Model<State, Input, Output> {
   readonly name: string;
   /** Reads a call's function and argument; throws {@linkcode ModelError} if the model has no such call. */
   input(operation: Operation): Input;
-  /** Reads the answer of a call whose status is "ok"; throws {@linkcode ModelError} if such a call cannot answer so. */
+  /** Reads the result of a call whose status is "ok"; throws {@linkcode ModelError} if the result is malformed. */
   output(operation: Operation): Output;
   /**
-   * Which object a call is on. Histories of different objects are checked apart: linearizability is a local property
-   * (Herlihy & Wing 1990, theorem 1).
+   * Returns the key of the object that a call operates on. Each object is checked separately, because linearizability
+   * is a local property (Herlihy & Wing 1990, theorem 1).
    */
   partitionKey(operation: Operation): string;
   /** The state before the first call. */
   initial(): State;
-  /** The states that the call may leave when it is made in `state` and answered `output`; none if it cannot be so answered. */
+  /**
+   * Returns the possible states after the call runs in `state` and returns `output`; empty if that result is
+   * impossible.
+   */
   step(state: State, input: Input, output: Output | undefined): readonly State[];
-  /** Equal for two states if and only if no later call can tell them apart. */
+  /** Returns a key that is equal for two states if and only if no later call can distinguish them. */
   stateKey(state: State): string | number;
   /**
-   * Whether the call, so answered, leaves *every* state as it is. The checker places such a call as soon as it agrees with the
-   * state, without trying other places, so a wrong "true" makes wrong verdicts; "false" is always safe.
+   * Whether the call with this result leaves *every* state unchanged. The checker linearizes such a call as soon as it
+   * matches the state, without trying other positions, so an incorrect `true` causes wrong verdicts; `false` is always
+   * safe.
    */
   isReadOnly(input: Input, output: Output | undefined): boolean;
-  /** The call for a reader, as `get() -> "blue"`. */
+  /** Formats a call for display, such as `get() -> "blue"`. */
   describe(input: Input, output: Output | undefined): string;
-  /** The state for a reader. */
+  /** Formats a state for display. */
   describeState(state: State): string;
 }
 
-/** A call that the model does not know, or an argument or answer that it cannot have. The history was not checked. */
+/** Thrown for a call that the model does not support, or an invalid argument or result. The history was not checked. */
 export class ModelError extends Error {
   /** The class name, for logs. */
   override readonly name = "ModelError";
 
-  /** `operation` is refused by the model for `reason`. */
+  /** Creates an error for an operation that the model rejects. */
   constructor(
-    /** The model that refuses. */
+    /** The name of the model. */
     readonly modelName: string,
-    /** The call that is refused. */
+    /** The rejected call. */
     readonly operation: Operation,
-    /** What is wrong with it. */
+    /** Why it was rejected. */
     readonly reason: string,
   ) {
     super(
@@ -64,38 +68,38 @@ export class ModelError extends Error {
   }
 }
 
-/** One object per key; a number and a string that look alike are different keys. */
+/** Partitions by key. The number 1 and the string "1" are different keys. */
 export function keyOf(operation: Operation): string {
   return JSON.stringify(operation.key);
 }
 
-// Versions of keys in the states of models. A version below 0 is open: minus the least that it can be.
+// Key versions in model states. A negative version is "open": not observed yet, and at least its absolute value.
 
-/** Returns the version after one more write; that of a key that is missing, 0, becomes open. */
+/** Returns the version after one more write. The version of a missing key, 0, becomes open. */
 export function versionAfter(version: number): number {
   return version > 0 ? version + 1 : version - 1;
 }
 
-/** Whether a key of this version can have the version that an answer tells. */
+/** Whether a key with `version`, which may be open, can report the version `answered`. */
 export function canBe(version: number, answered: number): boolean {
   return version < 0 ? answered >= -version : answered === version;
 }
 
-/** A {@linkcode Model} with its three types put away, as the checker takes it. */
+/** A {@linkcode Model} with its type parameters erased, as the checker accepts it. */
 export interface Specification {
   /** The object's name, for messages. */
   readonly name: string;
-  /** Which object a call is on. */
+  /** Returns the key of the object that a call operates on. */
   partitionKey(operation: Operation): string;
-  /** The call for a reader. */
+  /** Formats a call for display. */
   describe(operation: Operation): string;
-  /** The state that calls made in this order leave, for a reader. */
+  /** Formats the state that results from running the calls in this order. */
   describeStateAfter(order: readonly Operation[]): string;
-  /** The space to search, for calls of one partition; a call whose status is not "ok" has an unknown answer in it. */
+  /** Returns the search space for the calls of one partition. A call whose status is not "ok" has an unknown result. */
   spaceFor(operations: readonly Operation[]): SearchSpace;
 }
 
-/** Makes a model ready for the checker. */
+/** Converts a model into a specification for the checker. */
 export function specificationOf<State, Input, Output>(model: Model<State, Input, Output>): Specification {
   return {
     name: model.name,
@@ -121,20 +125,20 @@ function describeStateAfter<State, Input, Output>(
   return [...states.values()].map((state) => model.describeState(state)).join(" or ");
 }
 
-/** One operation, read by its model. */
+/** An operation as parsed by its model. */
 interface Call<Input, Output> {
   readonly input: Input;
   readonly output: Output | undefined;
   readonly isReadOnly: boolean;
 }
 
-/** The space of any model: states get numbers as they turn up, and each step of the model is computed once. */
+/** The search space for any model: interns states as numbers, and memoizes the model's steps. */
 class InternedSpace<State, Input, Output> implements SearchSpace {
   readonly initial: number;
   readonly #model: Model<State, Input, Output>;
   readonly #calls: readonly Call<Input, Output>[];
   readonly #twinGroups: Int32Array;
-  /** Boxed, so that a state may be any value, undefined too. */
+  /** Boxed, so that a state may be any value, including undefined. */
   readonly #states: { readonly state: State }[] = [];
   readonly #numberByKey = new Map<string | number, number>();
   /** Key: state * operation count + operation. */
@@ -147,7 +151,7 @@ class InternedSpace<State, Input, Output> implements SearchSpace {
       const output = operation.status === "ok" ? model.output(operation) : undefined;
       return { input, output, isReadOnly: model.isReadOnly(input, output) };
     });
-    // What was called and answered alike is read alike by the model.
+    // Calls with the same argument and result are interchangeable.
     this.#twinGroups = groupEqual(
       operations.map(({ f, key, value, status, result }) => JSON.stringify([f, key, value, status, result])),
     );
@@ -195,7 +199,7 @@ class InternedSpace<State, Input, Output> implements SearchSpace {
   #step(state: number, operation: number): readonly State[] {
     const before = this.#states[state];
     const call = this.#calls[operation];
-    // Both are there: numbers come from #intern, and from the operations that the space was made for.
+    // Never undefined: states come from #intern, and operations from the constructor.
     if (before === undefined || call === undefined) return [];
     return this.#model.step(before.state, call.input, call.output);
   }

@@ -1,11 +1,11 @@
 /**
- * The register with append: what one key of the store is (the model of MIT 6.5840, 2024).
+ * The model of one key of the store: a register with append (as in MIT 6.5840, 2024).
  *
- * | function | argument | answer |
+ * | function | argument | result |
  * |---|---|---|
  * | `get` | none | the value; "" if there is none |
  * | `put` | the new value | null, or the argument again |
- * | `append` | what to add at the end | null, or `{"old": the value before}` |
+ * | `append` | the string to append | null, or `{"old": the value before}` |
  * | `delete` | none | null |
  *
  * @module
@@ -21,13 +21,13 @@ export type RegisterInput =
   | { readonly kind: "append"; readonly value: string }
   | { readonly kind: "delete" };
 
-/** The answer of a call on a register. */
+/** The result of a call on a register. */
 export interface RegisterOutput {
-  /** The value that the call saw: of a `get`, and of an `append` that tells; otherwise undefined. */
+  /** The value seen by a `get`, or by an `append` that returns the old value; otherwise undefined. */
   readonly observed: string | undefined;
 }
 
-/** One register: a string, "" at first and after `delete`. */
+/** One register: a string, which is "" initially and after `delete`. */
 export const registerModel: Model<string, RegisterInput, RegisterOutput> = {
   name: "register",
   partitionKey: keyOf,
@@ -57,7 +57,7 @@ export const registerModel: Model<string, RegisterInput, RegisterOutput> = {
   describeState: (state) => JSON.stringify(state),
 };
 
-/** {@linkcode registerModel} for the checker, with a search space that looks ahead at what reads will want. */
+/** {@linkcode registerModel} for the checker, with a search space that prunes by looking ahead at the reads. */
 export const registerSpecification: Specification = {
   ...specificationOf(registerModel),
   spaceFor: (operations) =>
@@ -97,7 +97,7 @@ function text(operation: Operation, value: JsonValue, what: string): string {
   throw new ModelError("register", operation, `its ${what} must be a string: found ${JSON.stringify(value)}`);
 }
 
-/** A bare string is refused: it could be the old value, or the argument repeated as Jepsen does, and the two check differently. */
+/** Rejects a bare string as ambiguous: it could be the old value, or the argument echoed as Jepsen does. */
 function old(operation: Operation, result: JsonValue): string {
   if (typeof result === "object" && result !== null && "old" in result && typeof result.old === "string") {
     return result.old;

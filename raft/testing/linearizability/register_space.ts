@@ -1,9 +1,10 @@
 /**
- * The search space of a register, which looks ahead: reads have told what the value must become, so most ways of ordering
- * writes are seen to be wrong when they are taken, not when a later read disagrees.
+ * The search space of a register, with lookahead. The reads reveal which values must occur, so most wrong orders of
+ * writes are pruned as soon as they are tried, rather than when a later read disagrees.
  *
- * A value matters only as far as reads can see it. So a state is a text that some observed value begins with ("live"), or else
- * `hidden`: a value that no read will see until a write replaces it, even after appends. This is exact.
+ * A value matters only if a read can observe it. A state is therefore either a prefix of some observed value ("live"),
+ * or `hidden`: no read will observe the value, even after appends, until a write replaces it. This abstraction is
+ * exact.
  *
  * @module
  */
@@ -13,16 +14,16 @@ import { groupEqual, type SearchSpace } from "./search.ts";
 interface RegisterCall {
   /** The function. */
   readonly kind: "get" | "put" | "append" | "delete";
-  /** What is put or appended; "" for the others. */
+  /** The string that is put or appended; "" for other calls. */
   readonly text: string;
   /** The value that was seen; undefined if none was. */
   readonly observed: string | undefined;
 }
 
-/** The state of a value that no read to come will see. */
+/** The state of a value that no future read will observe. */
 const hidden = 0;
 
-/** The first `length` characters of the observed values from `low` up to `high`: all of them that begin so. */
+/** A prefix of `length` characters. The observed values in [low, high) are exactly those that start with it. */
 interface LiveState {
   readonly low: number;
   readonly high: number;
@@ -48,19 +49,19 @@ export class RegisterSpace implements SearchSpace {
   readonly #twinGroups: Int32Array;
   /** By operation: see {@linkcode Derivation.neededBy}. */
   readonly #neededBy: Int32Array;
-  /** Whether some observed value cannot come about: then every move is hopeless. */
+  /** Whether some observed value cannot be produced by any writes, which makes every move hopeless. */
   readonly #isImpossible: boolean;
-  /** By value: how many operations not taken must still see it. */
-  readonly #readers: Tally;
-  /** By value: how many operations not taken replace the value by a non-empty beginning of it. */
+  /** By value: the number of untaken operations that must still observe it. */
+  readonly #readers: FenwickTree;
+  /** By value: the number of untaken operations that set the register to a non-empty prefix of it. */
   readonly #sources: Int32Array;
-  /** How many operations not taken replace the value by "", of which every value is a continuation. */
+  /** Number of untaken operations that set the register to "", which is a prefix of every value. */
   #emptySources = 0;
 
   constructor(calls: readonly RegisterCall[]) {
     this.#calls = calls;
     this.#values = new ObservedValues(calls.flatMap((call) => call.observed ?? []));
-    this.#readers = new Tally(this.#values.values.length);
+    this.#readers = new FenwickTree(this.#values.values.length);
     this.#sources = new Int32Array(this.#values.values.length);
     this.#observes = Int32Array.from(
       calls,
@@ -95,7 +96,10 @@ export class RegisterSpace implements SearchSpace {
     return states;
   }
 
-  /** An unknown write that would leave the value hidden could only help a read if another write came between. */
+  /**
+   * An unknown write that always hides the value cannot affect any read, since another write must replace the value
+   * first.
+   */
   canMatter(operation: number): boolean {
     const call = this.#calls[operation];
     if (call === undefined || call.kind === "get" || this.#alwaysHides[operation]) return false;
@@ -124,7 +128,7 @@ export class RegisterSpace implements SearchSpace {
     const { low, high } = this.#state(after);
     const needed = this.#neededBy[operation] ?? -1;
     if (needed >= 0 && (needed < low || needed >= high) && this.#isStillToBeSeen(needed, operation)) return true;
-    // What was to grow out of the value before must now grow out of the value after, or out of another replacement.
+    // Every value that extended the old state must now extend the new state, or follow from another replacement.
     if (this.#emptySources > (this.#isEmptySource(operation) ? 1 : 0)) return false;
     const left = this.#state(before);
     for (let value = left.low; value < left.high; value++) {
@@ -135,9 +139,10 @@ export class RegisterSpace implements SearchSpace {
   }
 
   /**
-   * Two moves are sure where the value was hidden and is so again. An operation that always hides does no harm here, and would
-   * elsewhere. And a replacement whose readers could all be taken at once need not wait: wherever it stood instead, it and its
-   * readers could be cut out and put here, for what came after it there saw nothing before the next replacement.
+   * Two moves from a hidden state to a hidden state are always safe. An operation that always hides the value is
+   * harmless here, and could only do harm elsewhere. A replacement whose readers can all be taken immediately need not
+   * wait either: in any other linearization, it and its readers could be moved here, because the operations that
+   * followed them observed nothing until the next replacement.
    */
   isSureMove(before: number, operation: number, after: number): boolean {
     if (before !== hidden || after !== hidden) return false;
@@ -154,7 +159,8 @@ export class RegisterSpace implements SearchSpace {
     const { low, high, length } = this.#state(state);
     const observes = this.#observes[operation] ?? -1;
     if (call.observed !== undefined) {
-      // The state is the observed value itself if it is as long: of those that begin so, the value itself sorts first.
+      // A prefix sorts before its extensions, so the state equals the observed value if that is first and has the same
+      // length.
       if (state === hidden || observes !== low || call.observed.length !== length) return [];
     }
     if (call.kind === "get") return [state];
@@ -193,12 +199,12 @@ export class RegisterSpace implements SearchSpace {
     return call !== undefined && replaces(call) && call.text === "";
   }
 
-  /** Whether another operation not taken must see the value. */
+  /** Whether an untaken operation other than `operation` must observe the value. */
   #isStillToBeSeen(value: number, operation: number): boolean {
     return this.#readers.at(value) > (this.#observes[operation] === value ? 1 : 0);
   }
 
-  /** Counts the operation among those not taken (1), or no longer (-1). */
+  /** Adds the operation to the counts of untaken operations (1), or removes it (-1). */
   #count(operation: number, change: number): void {
     const observes = this.#observes[operation] ?? -1;
     if (observes >= 0) this.#readers.add(observes, change);
@@ -224,11 +230,11 @@ interface ValueRange {
   readonly high: number;
 }
 
-/** The values that reads have seen, sorted by code units without duplicates, so that "those that begin with this text" are a range. */
+/** The distinct values that reads observed, sorted by code unit so that the values with a given prefix form a range. */
 class ObservedValues {
-  /** The strings. */
+  /** The sorted values. */
   readonly values: readonly string[];
-  /** The strings that are no prefix of another one. Every substring of `values` occurs in one of these. */
+  /** The values that are not a prefix of another value. Every substring of `values` occurs in one of these. */
   readonly longest: readonly string[];
   readonly #indexes: ReadonlyMap<string, number>;
 
@@ -239,17 +245,17 @@ class ObservedValues {
     this.#indexes = new Map(sorted.map((value, index) => [value, index]));
   }
 
-  /** Where the string stands; -1 if it is not there. */
+  /** Returns the index of a value, or -1. */
   indexOf(value: string): number {
     return this.#indexes.get(value) ?? -1;
   }
 
-  /** The strings that begin with `prefix`. */
+  /** Returns the range of values that start with `prefix`. */
   rangeOf(prefix: string): ValueRange {
     return this.narrow({ low: 0, high: this.values.length }, 0, prefix);
   }
 
-  /** Of a range whose strings agree in their first `length` characters, those that go on with `text`. */
+  /** Narrows a range of values that share their first `length` characters to those that continue with `text`. */
   narrow(range: ValueRange, length: number, text: string): ValueRange {
     const { low, high } = range;
     const end = length + text.length;
@@ -257,7 +263,7 @@ class ObservedValues {
     return { low: first, high: this.#search(first, high, (value) => value.slice(length, end) <= text) };
   }
 
-  /** The first index in [low, high) of which `isBefore` is false; it must be true up to some index and false from there. */
+  /** Binary search for the first index in [low, high) at which `isBefore` is false. */
   #search(low: number, high: number, isBefore: (value: string) => boolean): number {
     while (low < high) {
       const middle = (low + high) >>> 1;
@@ -272,26 +278,26 @@ class ObservedValues {
 interface RegisterWrite {
   /** Its number. */
   readonly operation: number;
-  /** Whether it adds to the value; otherwise it replaces it, by "" if it deletes. */
+  /** True for an append; otherwise the write replaces the value, with "" for a delete. */
   readonly isAppend: boolean;
-  /** What it adds or puts. */
+  /** The string that it appends or puts. */
   readonly text: string;
 }
 
-/** What {@linkcode deriveValues} found. */
+/** The result of {@linkcode deriveValues}. */
 interface Derivation {
   /**
-   * For each operation, the index of a value that cannot come about without it, the longest known; -1 for none. To take the
-   * operation in such a way that the value does not come about then loses the value for good.
+   * For each operation, the index of the longest known value that cannot be produced without it, or -1. Taking the
+   * operation in a state that does not lead to that value makes the value unreachable.
    */
   readonly neededBy: Int32Array;
-  /** Whether some value cannot come about at all. */
+  /** Whether some observed value cannot be produced at all. */
   readonly isImpossible: boolean;
 }
 
 /**
- * Derives every observed value from the writes, read off its text: the last append that made "abc" wrote some end of it, and so
- * on backwards, down to a put. As long as only one operation fits, that operation is certain.
+ * Works out which writes produced each observed value. The last append that produced "abc" wrote a suffix of it, and so
+ * on backwards until a put. As long as exactly one write matches, that write is certain.
  */
 function deriveValues(
   observed: ObservedValues,
@@ -301,7 +307,7 @@ function deriveValues(
   const table = new WriteTable(writes);
   const neededBy = new Int32Array(operationCount).fill(-1);
   let isImpossible = false;
-  // Lengths at which the derivation of the value before, which is longer, was sure of the whole text up to there.
+  // Prefix lengths already derived for the previous, longer value, which shares this value as a prefix.
   let passed = new Set<number>();
   for (let index = observed.values.length - 1; index >= 0; index--) {
     const value = observed.values[index] ?? "";
@@ -345,7 +351,7 @@ class WriteTable {
     this.#putLengths = new Set([...this.#puts.keys()].map((text) => text.length));
   }
 
-  /** The writes that may have been the last to make the first `length` (> 0) characters of `value`. */
+  /** Returns the writes that could have completed the first `length` (> 0) characters of `value`. */
   lastWrites(value: string, length: number): readonly RegisterWrite[] {
     const found: RegisterWrite[] = [];
     if (this.#putLengths.has(length)) found.push(...this.#puts.get(value.slice(0, length)) ?? []);
@@ -357,8 +363,8 @@ class WriteTable {
   }
 }
 
-/** A list of counts with sums over ranges, as a binary indexed tree (Fenwick 1994): both take time in the logarithm of its length. */
-class Tally {
+/** Counts with range sums, as a binary indexed tree (Fenwick 1994). Updates and sums take logarithmic time. */
+class FenwickTree {
   readonly #counts: Int32Array;
   /** Node n, from 1, holds the sum of the last lowbit(n) counts up to n. */
   readonly #nodes: Int32Array;

@@ -1,53 +1,55 @@
 /**
- * The search for a linearization of one partition: Wing & Gong 1993 with the memory of Lowe 2017, as in Porcupine.
+ * Searches for a linearization of one partition: Wing & Gong 1993 with the memoization of Lowe 2017, as in Porcupine.
  *
- * A configuration is the set of operations taken so far and the state they left. From it, the operations that may come next
- * are those called before the first return of an operation not taken. Two things differ from Porcupine:
+ * A configuration is the set of operations taken so far and the resulting state. An operation may come next if it was
+ * invoked before the earliest return of an untaken operation. The search differs from Porcupine in two ways:
  *
- * - A read that agrees with the state is taken at once, without a branch: if some linearization goes on from here, then so does
- *   the same one with the read moved to the front, for a read changes nothing and nothing that must precede it is left.
- * - An operation of unknown fate has no return. It may be taken at any time or never, so the search is over when those that
- *   returned are taken, and one that would not change the state is left alone.
+ * - A read that matches the state is taken immediately, without branching. If a linearization continues from here, it
+ *   remains valid with the read moved to the front, because a read changes nothing and all its predecessors are already
+ *   taken.
+ * - An operation with an unknown outcome has no return, and may be taken at any time or never. The search therefore
+ *   succeeds once all completed operations are taken, and skips an unknown operation that would not change the state.
  *
  * @module
  */
 import { OpenOperations, type Timing, VisitedConfigurations } from "./configurations.ts";
 
 /**
- * What the search asks about one partition. States and operations are small integers, so that to compare and to remember them is
- * cheap for any model: operation `i` is the i-th that the space was made for.
+ * The search's view of one partition. States and operations are small integers, so they are cheap to compare and
+ * memoize for any model. Operation `i` is the i-th operation that the space was created with.
  *
- * The last six methods let a space that knows more of its object cut the search, as that of the register does; the space that
- * `specificationOf` makes of any model cuts nothing. A cut must never lose the last linearization.
+ * The methods from `canMatter` on let a space prune the search using knowledge of its object, as the register's space
+ * does. The generic space of `specificationOf` prunes only reads and twins. Pruning must always leave at least one
+ * linearization, if any exists.
  */
 export interface SearchSpace {
   /** The state before the first operation. */
   readonly initial: number;
-  /** Whether the operation leaves every state as it is. */
+  /** Whether the operation leaves every state unchanged. */
   isReadOnly(operation: number): boolean;
-  /** The states that the operation may leave; none if it cannot come next. */
+  /** Returns the possible states after the operation; empty if it cannot come next. */
   next(state: number, operation: number): readonly number[];
 
-  /** Whether any answer could reveal that this operation of unknown fate took effect. If not, it is left out. */
+  /** Whether any result could reveal that this operation with an unknown outcome took effect. If not, it is skipped. */
   canMatter(operation: number): boolean;
-  /** Operations of one group are twins: from each state, they may leave the same states. */
+  /** Operations in the same group are twins: from every state, they lead to the same states. */
   twinGroup(operation: number): number;
-  /** The search puts the operation on its linearization. */
+  /** Called when the search adds the operation to its linearization. */
   take(operation: number): void;
-  /** The search takes the last operation off its linearization. */
+  /** Called when the search backtracks and removes the last operation. */
   untake(operation: number): void;
-  /** The representative of all states that the operations not yet taken cannot tell from `state`. */
+  /** Returns the canonical representative of all states that the untaken operations cannot distinguish from `state`. */
   settle(state: number): number;
-  /** Whether some operation not yet taken can no longer be, once `operation` leads from `before` to `after`. */
+  /** Whether some untaken operation becomes impossible once `operation` leads from `before` to `after`. */
   isHopeless(before: number, operation: number, after: number): boolean;
   /**
-   * Whether to have taken `operation` in `before` and then every read that agrees, so that the state settled to `after`, is
-   * as good as anything else that could have been done in `before`.
+   * Whether taking `operation` in `before`, followed by every matching read, and settling in `after`, is at least as
+   * good as any other move from `before`. If so, the search skips the alternatives.
    */
   isSureMove(before: number, operation: number, after: number): boolean;
 }
 
-/** Numbers the different keys from 0, and gives each place the number of its key. */
+/** Numbers the distinct keys from 0, and returns the number of each element's key. */
 export function groupEqual(keys: readonly string[]): Int32Array {
   const groups = new Map<string, number>();
   return Int32Array.from(keys, (key) => {
@@ -57,13 +59,13 @@ export function groupEqual(keys: readonly string[]): Int32Array {
   });
 }
 
-/** Counts the steps of searches, and says when to give up. */
+/** Counts search steps, and decides when to give up. */
 export interface StepCounter {
-  /** One more configuration is tried; false to give up. */
+  /** Counts one configuration. Returns false to give up. */
   step(): boolean;
 }
 
-/** How a search ended. */
+/** The result of a search. */
 export type SearchResult =
   | {
     readonly kind: "found";
@@ -73,17 +75,17 @@ export type SearchResult =
   | { readonly kind: "none" }
   | { readonly kind: "gaveUp" };
 
-/** Looks for a linearization of the operations that `timing` and `space` describe. */
+/** Searches for a linearization of the operations that `timing` and `space` describe. */
 export function searchLinearization(timing: Timing, space: SearchSpace, counter: StepCounter): SearchResult {
   return new Search(timing, space).run(counter);
 }
 
-/** A configuration on the current path: what it was reached with, and which candidates are left to try from it. */
+/** A configuration on the current search path, with the candidates that remain to be tried from it. */
 interface Frame {
   readonly state: number;
   /** Length of the linearization before the operation that led here. */
   readonly mark: number;
-  /** Where this frame's candidates begin, and the next to try. */
+  /** The index of this frame's first candidate; `nextCandidate` is the next to try. */
   readonly firstCandidate: number;
   nextCandidate: number;
 }
@@ -121,7 +123,7 @@ class Search {
     return { kind: "found", order: [...this.#taken] };
   }
 
-  /** Takes one candidate; true if that ended the search. */
+  /** Takes one candidate. Returns true if that completes the linearization. */
   #tryCandidate(frame: Frame, candidate: number): boolean {
     const operation = this.#candidateOperations[candidate] ?? 0;
     const mark = this.#taken.length;
@@ -130,8 +132,8 @@ class Search {
   }
 
   /**
-   * Enters the configuration reached: takes the reads that agree, and makes a frame unless it was visited before. True if
-   * nothing is left to take.
+   * Enters a configuration: takes the matching reads, and pushes a frame unless the configuration was already visited.
+   * Returns true if all required operations are taken.
    */
   #enter(reached: number, mark: number, parent?: Frame, operation = -1): boolean {
     this.#takeReads(reached);
@@ -150,7 +152,7 @@ class Search {
     return false;
   }
 
-  /** Where the candidates of a new frame begin: after those that its parent has left. */
+  /** Returns the start index for a new frame's candidates, just after its parent's remaining candidates. */
   #candidatesEnd(parent: Frame | undefined): number {
     const end = parent === undefined ? 0 : parent.nextCandidate + 1;
     this.#candidateOperations.length = end;
@@ -177,23 +179,23 @@ class Search {
     }
   }
 
-  /** One pass is enough: each read taken only lets later calls in, and these are met further on in the pass. */
+  /** One pass is enough: taking a read can only enable operations invoked later, which the pass has yet to reach. */
   #takeReads(state: number): void {
     const open = this.#open;
     for (let operation = open.firstRequired(); operation >= 0;) {
       const taken = this.#space.isReadOnly(operation) && this.#space.next(state, operation).length > 0;
       if (taken) this.#take(operation);
-      // A taken operation keeps its links, so the pass goes on from it.
+      // A taken operation keeps its links, so the pass can continue from it.
       operation = open.after(operation);
     }
   }
 
   /**
-   * Last comes what is tried first: what makes the read agree that must be next to return, if it is a read; then what returns
-   * first. Operations of unknown fate come when all else failed.
+   * Collects the candidates, which are tried from last to first. If the next operation to return is a read, the writes
+   * that satisfy it are tried first; then the others in order of return; and operations with an unknown outcome last.
    *
-   * Of twins that may come next, the one that returns first stands for all: where another comes next and this one later, the
-   * two can change places.
+   * Among twins that may come next, only the one that returns first is tried, because it can swap places with any of
+   * the others.
    */
   #collectCandidates(state: number): void {
     const groups = new Set<number>();
@@ -213,7 +215,10 @@ class Search {
     }
   }
 
-  /** The operations that may come next, from `first` on, except reads: those that agree were taken. */
+  /**
+   * Returns the operations that may come next, starting at `first`. Skips reads, since the matching ones are already
+   * taken.
+   */
   #untaken(first: number): number[] {
     const operations: number[] = [];
     for (let operation = first; operation >= 0; operation = this.#open.after(operation)) {
@@ -230,7 +235,7 @@ class Search {
   }
 
   #candidate(before: number, operation: number, after: number): void {
-    // What may be left out is worth taking only for what it changes.
+    // An optional operation is worth taking only if it changes the state.
     if (operation >= this.#open.requiredCount && this.#space.settle(after) === before) return;
     if (this.#space.isHopeless(before, operation, after)) return;
     this.#candidateOperations.push(operation);

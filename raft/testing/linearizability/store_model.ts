@@ -1,35 +1,35 @@
 /**
- * A store of many keys, for calls that see or change several of them at once: ranges, counts and transactions. Where every
- * call is on one key the versioned register says as much, and is checked much faster.
+ * The model of a store with many keys, for calls that read or change several keys atomically: ranges, counts and
+ * transactions. If every call is on a single key, the versioned register is equivalent and much faster to check.
  *
- * All calls with the same `key` in the history are on one store; the keys within it stand in the arguments.
+ * All calls with the same `key` in the history operate on one store; the store's own keys are in the arguments.
  *
- * | function | argument | answer |
+ * | function | argument | result |
  * |---|---|---|
  * | `get` | the key | `[value, version]`; `["", 0]` if there is none |
  * | `range` | `{"from"?, "to"?, "limit"?, "reverse"?}` | `[[key, value, version], …]` |
- * | `count` | `{"from"?, "to"?}` | how many |
- * | `write` | a {@linkcode StoreWrite} | null, or the number that the write tells |
- * | `transaction` | `{"compare", "then", "else"}` | whether the comparisons held; all of it is refused if a write of it is |
+ * | `count` | `{"from"?, "to"?}` | the number of keys |
+ * | `write` | a {@linkcode StoreWrite} | null, or the number that the write returns |
+ * | `transaction` | `{"compare", "then", "else"}` | whether the comparisons held; refused entirely if any of its writes is refused |
  *
- * A new key may have any version, and each write raises it by one: see `versioned_model.ts`.
+ * A new key may have any version, and each write increments it; see `versioned_model.ts`.
  *
  * @module
  */
 import type { JsonValue, Operation } from "./history.ts";
 import { canBe, keyOf, type Model, ModelError, type Specification, specificationOf, versionAfter } from "./model.ts";
 
-/** A change of one key, or of those in a range. */
+/** A write to one key, or to all keys with a prefix. */
 export type StoreWrite =
   | { readonly kind: "put" | "append"; readonly key: string; readonly value: string }
-  /** Tells 1 if the key was there, otherwise 0. */
+  /** Returns 1 if the key existed, otherwise 0. */
   | { readonly kind: "delete"; readonly key: string }
-  /** Tells the sum; refused if the key holds no whole number. A missing key counts as 0. */
+  /** Returns the sum; refused if the value is not an integer. A missing key counts as 0. */
   | { readonly kind: "increment"; readonly key: string; readonly by: number }
-  /** Tells how many keys are gone. */
+  /** Returns the number of deleted keys. */
   | { readonly kind: "deletePrefix"; readonly prefix: string };
 
-/** What a transaction compares: the version of a key (0 if it is missing), or its value. */
+/** A condition of a transaction, on a key's version (0 if the key is missing) or value. */
 export type StoreComparison =
   | { readonly key: string; readonly version: number }
   | { readonly key: string; readonly value: string };
@@ -53,19 +53,19 @@ export type StoreInput =
     readonly else: readonly StoreWrite[];
   };
 
-/** A key with what it holds. In a state, a version below 0 is open; see `VersionedState`. */
+/** A key with its value and version. In a state, a negative version is a lower bound; see `VersionedState`. */
 export type StoreEntry = readonly [key: string, value: string, version: number];
 
 /** All entries, keys ascending. */
 export type StoreState = readonly StoreEntry[];
 
-/** The answer as JSON: the model compares it with what it would have said. */
+/** The result of a call, which the model compares with its own result. */
 export interface StoreOutput {
-  /** See the table. */
+  /** The result as JSON; see the table in the module's documentation. */
   readonly answer: JsonValue;
 }
 
-/** A store, empty at first. */
+/** A store, initially empty. */
 export const storeModel: Model<StoreState, StoreInput, StoreOutput> = {
   name: "store",
   partitionKey: keyOf,
@@ -75,7 +75,7 @@ export const storeModel: Model<StoreState, StoreInput, StoreOutput> = {
   step(state, input, output) {
     return readingsOf(state, input, output).flatMap(({ before, holds }) => {
       const executed = execute(before, input, holds);
-      // Refused: it changes nothing, and is not answered so.
+      // A refused call changes nothing, and cannot have completed with "ok".
       if (executed === null) return output === undefined ? [state] : [];
       const { after, answer } = executed;
       const agrees = output === undefined || isSilent(input) ||
@@ -84,7 +84,7 @@ export const storeModel: Model<StoreState, StoreInput, StoreOutput> = {
     });
   },
   stateKey: (state) => JSON.stringify(state),
-  // An answer that tells an open version leaves another state.
+  // A result that reveals an open version changes the state, so such reads are not read-only.
   isReadOnly: ({ kind }, output) => kind === "count" || (output === undefined && (kind === "get" || kind === "range")),
   describe(input, output) {
     const answer = output === undefined ? "" : ` -> ${JSON.stringify(output.answer)}`;
@@ -96,14 +96,14 @@ export const storeModel: Model<StoreState, StoreInput, StoreOutput> = {
 /** {@linkcode storeModel} for the checker. */
 export const storeSpecification: Specification = specificationOf(storeModel);
 
-/** Puts and appends tell nothing. */
+/** Whether the call has no result, like put and append. */
 function isSilent(input: StoreInput): boolean {
   return input.kind === "write" && (input.write.kind === "put" || input.write.kind === "append");
 }
 
-/** What a call may have found. */
+/** One interpretation of the state that a call ran in. */
 interface Reading {
-  /** The state, with the versions that it has told or asked for. */
+  /** The state, with open versions resolved to those that the call returned or compared. */
   readonly before: StoreState;
   /** Whether the comparisons of a transaction hold. */
   readonly holds: boolean;
@@ -111,36 +111,36 @@ interface Reading {
 
 function readingsOf(state: StoreState, input: StoreInput, output: StoreOutput | undefined): readonly Reading[] {
   if (input.kind === "transaction") {
-    const asked = new Map(input.compare.flatMap((one) => "version" in one ? [[one.key, one.version]] : []));
-    const before = withVersions(state, asked);
+    const compared = new Map(input.compare.flatMap((one) => "version" in one ? [[one.key, one.version]] : []));
+    const before = withVersions(state, compared);
     const readings = [{ before, holds: true }, { before: state, holds: false }];
     return readings.filter(({ before, holds }) => holds === input.compare.every((one) => isTrue(before, one)));
   }
   const answer = Array.isArray(output?.answer) ? output.answer : [];
-  const told = input.kind === "get"
+  const observed = input.kind === "get"
     ? [[input.key, Number(answer[1])] as const]
     : input.kind === "range"
     ? answer.map((entry) => Array.isArray(entry) ? [String(entry[0]), Number(entry[2])] as const : ["", 0] as const)
     : [];
-  return [{ before: withVersions(state, new Map(told)), holds: true }];
+  return [{ before: withVersions(state, new Map(observed)), holds: true }];
 }
 
 /** Returns the state with these versions in place of open ones, where that is possible. */
 function withVersions(state: StoreState, versions: ReadonlyMap<string, number>): StoreState {
   return state.map((entry) => {
     const [key, value, version] = entry;
-    const told = versions.get(key);
-    return version < 0 && told !== undefined && canBe(version, told) ? [key, value, told] : entry;
+    const observed = versions.get(key);
+    return version < 0 && observed !== undefined && canBe(version, observed) ? [key, value, observed] : entry;
   });
 }
 
-/** What a call has done. */
+/** The effect and result of a call. */
 interface Executed {
   readonly after: StoreState;
   readonly answer: JsonValue;
 }
 
-/** What a store does; null when it refuses, as no number can be made of a text. */
+/** Executes a call. Returns null if the store refuses it, because it increments a value that is not an integer. */
 function execute(state: StoreState, input: StoreInput, holds: boolean): Executed | null {
   switch (input.kind) {
     case "get": {
@@ -207,7 +207,7 @@ function set(state: StoreState, key: string, value: string): StoreState {
   return place < 0 ? [...others, entry] : [...others.slice(0, place), entry, ...others.slice(place)];
 }
 
-/** Entries from `from` on and before `to`; "" for no bound. */
+/** Returns the entries in [from, to); "" means unbounded. */
 function between(state: StoreState, from: string, to: string): StoreState {
   return state.filter(([key]) => key >= from && (to === "" || key < to));
 }
@@ -226,7 +226,9 @@ function readInput(operation: Operation): StoreInput {
     case "range": {
       const limit = fields.get("limit");
       return {
-        ...{ kind: "range", ...range(), reverse: fields.get("reverse") === true },
+        kind: "range",
+        ...range(),
+        reverse: fields.get("reverse") === true,
         limit: typeof limit === "number" ? limit : Infinity,
       };
     }

@@ -1,14 +1,14 @@
 /**
- * The register with versions: what one key of the store is to `putIfVersion` (the model of MIT 6.5840, 2025).
+ * The model of one key of the store with `putIfVersion`: a versioned register (as in MIT 6.5840, 2025).
  *
- * | function | argument | answer |
+ * | function | argument | result |
  * |---|---|---|
  * | `getWithVersion` | none | `{"value", "version"}`; "" and 0 if there is none |
  * | `putIfVersion` | `{"value", "version"}` | `{"outcome", "version"?}`, see {@linkcode VersionedOutcome} |
- * | `get`, `put`, `append`, `delete` | as of a register | as of a register; each `put` and `append` counts the version up by one |
+ * | `get`, `put`, `append`, `delete` | as for a register | as for a register; `put` and `append` increment the version |
  *
- * A new key has version 1. In a store that deletes keys it may have any, since no key has the same version twice there: then the
- * version is open until an answer tells it.
+ * A new key has version 1. In a store that deletes keys it may have any version, because a key never reuses a version
+ * there. Its version is then "open" until a result reveals it.
  *
  * @module
  */
@@ -17,9 +17,9 @@ import { canBe, keyOf, type Model, ModelError, type Specification, specification
 import { type RegisterInput, registerModel } from "./register_model.ts";
 
 /**
- * How a `putIfVersion` ended. "ok": the versions agreed, and the new one is one more. "versionMismatch": there is a value of
- * another version. "noKey": there is no value, and the version asked for was not 0. "maybe": the truth cannot be known; the
- * call was served, but perhaps as the second delivery of one that had taken effect.
+ * The outcome of a `putIfVersion`. "ok": the version matched and was incremented. "versionMismatch": the key has a
+ * different version. "noKey": the key does not exist, and the expected version was not 0. "maybe": unknown, because the
+ * call may have been a retry of one that had already taken effect.
  */
 export type VersionedOutcome = "ok" | "versionMismatch" | "noKey" | "maybe";
 
@@ -27,7 +27,10 @@ export type VersionedOutcome = "ok" | "versionMismatch" | "noKey" | "maybe";
 export interface VersionedState {
   /** The value; "" if there is none. */
   readonly value: string;
-  /** The version; 0 if there is no value. If it is open, minus the least that it can be: how often the key was written since it is there. */
+  /**
+   * The version; 0 if there is no value. An open version is negative: its magnitude, the number of writes since the key
+   * was created, is a lower bound.
+   */
   readonly version: number;
 }
 
@@ -37,13 +40,13 @@ export type VersionedInput =
   | { readonly kind: "getWithVersion" }
   | { readonly kind: "putIfVersion"; readonly value: string; readonly version: number };
 
-/** The answer of a call on a register with versions; what it did not tell is undefined. */
+/** The result of a call on a versioned register. Fields that the call does not return are undefined. */
 export interface VersionedOutput {
   /** The value that the call saw. */
   readonly observed?: string | undefined;
-  /** The version that the call saw, or of an "ok" made. */
+  /** The version that the call observed, or the new version after an "ok". */
   readonly version?: number | undefined;
-  /** How a `putIfVersion` ended. */
+  /** The outcome of a `putIfVersion`. */
   readonly outcome?: VersionedOutcome | undefined;
 }
 
@@ -63,7 +66,7 @@ const modelWith = (first: 1 | -1): Model<VersionedState, VersionedInput, Version
     switch (input.kind) {
       case "get":
       case "getWithVersion":
-        return told(state, output.version);
+        return withVersion(state, output.version);
       case "put":
         return [{ value: input.value, version }];
       case "append":
@@ -74,7 +77,7 @@ const modelWith = (first: 1 | -1): Model<VersionedState, VersionedInput, Version
   },
   stateKey: (state) => `${state.version}:${state.value}`,
   isReadOnly(input, output) {
-    // An answer that tells an open version leaves another state.
+    // A result that reveals an open version changes the state.
     if (first === -1 && (output?.version ?? 0) > 0) return false;
     return input.kind === "get" || input.kind === "getWithVersion" || output?.outcome === "versionMismatch" ||
       output?.outcome === "noKey";
@@ -92,17 +95,17 @@ const modelWith = (first: 1 | -1): Model<VersionedState, VersionedInput, Version
   },
 });
 
-/** One register with versions: absent at first and after `delete`. */
+/** One versioned register, which is absent initially and after `delete`. */
 export const versionedModel: Model<VersionedState, VersionedInput, VersionedOutput> = modelWith(1);
 
 /** {@linkcode versionedModel} for the checker. */
 export const versionedSpecification: Specification = specificationOf(versionedModel);
 
-/** The same for keys of a store in which keys are deleted, these or others. */
+/** Like {@linkcode versionedSpecification}, for a store in which any key is deleted: new keys may have any version. */
 export const storeVersionedSpecification: Specification = specificationOf(modelWith(-1));
 
-/** Returns the state with the version that an answer tells, if it can have it. */
-function told(state: VersionedState, version: number | undefined): readonly VersionedState[] {
+/** Returns the state with the version that a result reported; empty if the state cannot have that version. */
+function withVersion(state: VersionedState, version: number | undefined): readonly VersionedState[] {
   if (version === undefined) return [state];
   return canBe(state.version, version) ? [{ value: state.value, version }] : [];
 }
@@ -114,19 +117,19 @@ function putIfVersion(
   output: VersionedOutput,
   first: number,
 ): readonly VersionedState[] {
-  const isThere = state.version !== 0;
+  const exists = state.version !== 0;
   // Both may be possible if the version is open.
   const made = canBe(state.version, version)
-    ? told({ value, version: isThere ? version + 1 : first }, output.version)
+    ? withVersion({ value, version: exists ? version + 1 : first }, output.version)
     : [];
-  const refused = state.version === version || output.version === version ? [] : told(state, output.version);
+  const refused = state.version === version || output.version === version ? [] : withVersion(state, output.version);
   switch (output.outcome) {
     case "ok":
       return made;
     case "versionMismatch":
-      return isThere ? refused : [];
+      return exists ? refused : [];
     case "noKey":
-      return isThere ? [] : refused;
+      return exists ? [] : refused;
     case "maybe":
     case undefined:
       return [...made, ...refused];

@@ -1,5 +1,5 @@
 /**
- * A replica that goes its own way is found out, stops, and says why; the others go on.
+ * A replica that diverges is detected and stops with the reason, while the others continue.
  *
  * @module
  */
@@ -10,14 +10,14 @@ import { digestOf } from "../../../raft/node/value_digest.ts";
 import { Cluster, type Member } from "../node/support/cluster.ts";
 import { Journal } from "../node/support/journal.ts";
 
-/** A journal that can tell what its state comes to. */
+/** A journal that provides a digest of its state. */
 class JournalWithDigest extends Journal {
   digest(): number {
     return digestOf(this.lines);
   }
 }
 
-/** Submits at most `count` commands to the leader, until `isReached`. */
+/** Submits up to `count` commands to the leader, stopping early once `isReached` returns true. */
 async function submitUntil(cluster: Cluster, count: number, isReached: () => boolean): Promise<void> {
   const batch = 16;
   for (let done = 0; done < count && !isReached(); done += batch) {
@@ -31,14 +31,14 @@ function runningIds(cluster: Cluster): string[] {
   return [...cluster.members.values()].filter(({ replica }) => replica.node.state === "running").map(({ id }) => id);
 }
 
-/** The victim has stopped for the right reason, and the others serve. */
-async function assertFoundOut(cluster: Cluster, victim: Member): Promise<void> {
+/** Asserts that the victim has stopped because it diverged, and that the others still serve. */
+async function assertDiverged(cluster: Cluster, victim: Member): Promise<void> {
   assertEquals(victim.replica.status().state, "diverged");
   const [reason] = victim.stopped;
   assert(reason instanceof DivergenceError, String(reason));
   assertEquals(reason.verdict, "minority");
   assertMatch(reason.message, /states differ at index \d+ \(n1 has [0-9a-f]{8}, n2 has .*\)\. A majority has another/);
-  const error = await assertRejects(() => victim.replica.submit("wrong door"), NotDoneError);
+  const error = await assertRejects(() => victim.replica.submit("refused"), NotDoneError);
   assertEquals(error.reason, "stopped");
   await assertRejects(() => victim.replica.read("all", { consistency: "stale" }), NotDoneError, "stopped");
   const others = cluster.others(victim);
@@ -50,33 +50,33 @@ async function assertFoundOut(cluster: Cluster, victim: Member): Promise<void> {
 for (const isLeader of [false, true]) {
   const who = isLeader ? "the leader" : "a follower";
 
-  Deno.test(`${who} that answers once what no other does is found out within 1,000 entries`, async () => {
+  Deno.test(`${who} that returns one divergent result is detected within 1,000 entries`, async () => {
     await using cluster = await Cluster.start(3);
     const leader = await cluster.elect();
     const victim = isLeader ? leader : cluster.others(leader)[0] ?? leader;
     await submitUntil(cluster, 100, () => false);
     const { journal } = victim;
     journal.apply = (command, context) => {
-      // The state is right, only the answer is not.
+      // The state is correct; only the result differs.
       Object.assign(journal, { apply: Journal.prototype.apply });
       return journal.apply(command, context) + 1;
     };
     await submitUntil(cluster, 1000, () => victim.stopped.length > 0);
-    await assertFoundOut(cluster, victim);
+    await assertDiverged(cluster, victim);
   });
 
-  Deno.test(`${who} whose memory changes is found out within 1,000 entries`, async () => {
+  Deno.test(`${who} whose state is corrupted in memory is detected within 1,000 entries`, async () => {
     await using cluster = await Cluster.start(3, {}, () => new JournalWithDigest());
     const leader = await cluster.elect();
     const victim = isLeader ? leader : cluster.others(leader)[0] ?? leader;
     await submitUntil(cluster, 100, () => false);
     victim.journal.lines[7] = "never written";
     await submitUntil(cluster, 1000, () => victim.stopped.length > 0);
-    await assertFoundOut(cluster, victim);
+    await assertDiverged(cluster, victim);
   });
 }
 
-Deno.test("a replica that once went apart is found out although its snapshots and states are as they should be since", async () => {
+Deno.test("a single divergent result is detected later, even after snapshots and although the states are equal", async () => {
   await using cluster = await Cluster.start(3, { maxRaftState: 2000 });
   const leader = await cluster.elect();
   const [victim] = cluster.others(leader);
@@ -92,10 +92,10 @@ Deno.test("a replica that once went apart is found out although its snapshots an
   assert(victim.journal.snapshots > 0);
   cluster.network.drop = () => false;
   await submitUntil(cluster, 320, () => victim.stopped.length > 0);
-  await assertFoundOut(cluster, victim);
+  await assertDiverged(cluster, victim);
 });
 
-Deno.test("replicas that are equal agree, also after a snapshot was installed", async () => {
+Deno.test("identical replicas agree, including after a snapshot is installed", async () => {
   await using cluster = await Cluster.start(3, { maxRaftState: 2000 }, () => new JournalWithDigest());
   const leader = await cluster.elect();
   const [away] = cluster.others(leader);
@@ -113,7 +113,7 @@ Deno.test("replicas that are equal agree, also after a snapshot was installed", 
   assertEquals([...cluster.members.values()].flatMap(({ stopped }) => stopped), []);
 });
 
-Deno.test("a replica that hears of a checkpoint late, because it was away, is told what the others came to", async () => {
+Deno.test("a replica that reaches a checkpoint late, after a partition, still receives the others' digests", async () => {
   await using cluster = await Cluster.start(3, { maxRaftState: -1 });
   const leader = await cluster.elect();
   const [away] = cluster.others(leader);
@@ -122,15 +122,15 @@ Deno.test("a replica that hears of a checkpoint late, because it was away, is to
   await submitUntil(cluster, 300, () => false);
   away.journal.apply = (command, context) => Journal.prototype.apply.call(away.journal, command, context) + 1;
   cluster.network.heal();
-  await cluster.clock.until("it is found out", () => away.stopped.length > 0);
-  await assertFoundOut(cluster, away);
+  await cluster.clock.until("the divergence is detected", () => away.stopped.length > 0);
+  await assertDiverged(cluster, away);
 });
 
 Deno.test("two replicas that differ both stop, because neither can prove that it is right", async () => {
   await using cluster = await Cluster.start(2);
   await cluster.elect();
-  const spoiled = cluster.member("n2").journal;
-  spoiled.apply = (command, context) => Journal.prototype.apply.call(spoiled, command, context) + 1;
+  const corrupted = cluster.member("n2").journal;
+  corrupted.apply = (command, context) => Journal.prototype.apply.call(corrupted, command, context) + 1;
   await submitUntil(cluster, 1000, () => runningIds(cluster).length < 2);
   await cluster.clock.until("both stop", () => runningIds(cluster).length === 0);
   for (const { stopped } of cluster.members.values()) {
@@ -139,13 +139,13 @@ Deno.test("two replicas that differ both stop, because neither can prove that it
   }
 });
 
-Deno.test("two of three that differ while the third is away wait for it, then stop", async () => {
+Deno.test("if two of three replicas differ while the third is unreachable, they wait for it and then stop", async () => {
   await using cluster = await Cluster.start(3);
   const leader = await cluster.elect();
-  const [spoiled, away] = cluster.others(leader);
-  assert(spoiled !== undefined && away !== undefined);
+  const [corrupted, away] = cluster.others(leader);
+  assert(corrupted !== undefined && away !== undefined);
   cluster.network.isolate(away.id);
-  const { journal } = spoiled;
+  const { journal } = corrupted;
   journal.apply = (command, context) => Journal.prototype.apply.call(journal, command, context) + 1;
   await submitUntil(cluster, 256, () => false);
   assertEquals(runningIds(cluster).length, 3);
@@ -153,23 +153,23 @@ Deno.test("two of three that differ while the third is away wait for it, then st
   assertEquals(runningIds(cluster), [away.id]);
 });
 
-Deno.test("two of three that differ are told apart when the third comes back in time", async () => {
+Deno.test("if two of three replicas differ, the third breaks the tie when it returns in time", async () => {
   await using cluster = await Cluster.start(3);
   const leader = await cluster.elect();
-  const [spoiled, away] = cluster.others(leader);
-  assert(spoiled !== undefined && away !== undefined);
+  const [corrupted, away] = cluster.others(leader);
+  assert(corrupted !== undefined && away !== undefined);
   cluster.network.isolate(away.id);
-  const { journal } = spoiled;
+  const { journal } = corrupted;
   journal.apply = (command, context) => Journal.prototype.apply.call(journal, command, context) + 1;
   await submitUntil(cluster, 256, () => false);
   cluster.network.heal();
   await cluster.clock.until("one stops", () => runningIds(cluster).length < 3);
-  assertEquals(runningIds(cluster).includes(spoiled.id), false);
+  assertEquals(runningIds(cluster).includes(corrupted.id), false);
   await cluster.clock.advance(20_000);
-  await assertFoundOut(cluster, spoiled);
+  await assertDiverged(cluster, corrupted);
 });
 
-Deno.test("a snapshot that restores to another state than it was taken of stops the node at once", async () => {
+Deno.test("a snapshot that restores to a different state stops the node immediately", async () => {
   await using cluster = await Cluster.start(3, { maxRaftState: 2000 }, () => new JournalWithDigest());
   const leader = await cluster.elect();
   const [away] = cluster.others(leader);

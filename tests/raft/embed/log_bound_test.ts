@@ -1,5 +1,5 @@
 /**
- * The bound of the log, and the pace at which it may be approached.
+ * The bound on the log's size, and the throttling of commands as the log approaches it.
  *
  * @module
  */
@@ -16,13 +16,14 @@ const maxRaftStateBytes = 25_000;
 const boundBytes = 100_000;
 const urgentBytes = 50_000;
 
-/** A pace over a log that the test sets. */
+/** A `LogPace` over a log whose size the test controls. */
 class Bench {
   readonly clock = new ManualClock();
   logBytes = 0;
   readonly snapshots = { isRunning: true, expectedMs: 1_000 };
-  readonly under = new LogPace({
-    ...{ maxRaftStateBytes, clock: this.clock },
+  readonly pace = new LogPace({
+    maxRaftStateBytes,
+    clock: this.clock,
     node: () => ({
       appliedIndex: 1,
       storageStatus: () => ({ logBytes: this.logBytes, snapshotBytes: 0 }),
@@ -32,36 +33,39 @@ class Bench {
     }),
   }, this.snapshots);
 
-  /** For so long, every 5 ms, commands of `commandBytes` as many as may go, of `offered` at the most. Returns how many went. */
+  /**
+   * For `forMs`, admits as many commands of `commandBytes` as allowed every 5 ms, up to `offered` each time. Returns
+   * the number admitted.
+   */
   run(forMs: number, commandBytes: number, offered: number = Infinity): number {
     let count = 0;
     for (let ms = 0; ms < forMs; ms += 5) {
       this.clock.stall(5);
-      const roomBytes = this.under.bytes(0);
+      const allowedBytes = this.pace.bytes(0);
       let takenBytes = 0;
-      for (let at = 0; at < offered && takenBytes < roomBytes; at++, count++) takenBytes += commandBytes;
-      this.under.fill(takenBytes);
+      for (let at = 0; at < offered && takenBytes < allowedBytes; at++, count++) takenBytes += commandBytes;
+      this.pace.fill(takenBytes);
       this.logBytes += takenBytes;
     }
     return count;
   }
 }
 
-Deno.test("the log may be four times its limit, or as large as the state, and never less than a page", () => {
+Deno.test("the log bound is the largest of four times the limit, the state's size and one page", () => {
   assertEquals(logBoundBytes(1_000_000, 0), 4_000_000);
   assertEquals(logBoundBytes(1_000_000, 10_000_000), 10_000_000);
   assertEquals(logBoundBytes(1, 0), 4_096);
   assertEquals(urgentLogBytes(1_000_000, 10_000_000), 5_000_000);
 });
 
-Deno.test("up to half of the bound commands go as they come", () => {
+Deno.test("commands are not throttled up to half of the bound", () => {
   const bench = new Bench();
-  assertEquals(bench.under.bytes(0), urgentBytes);
+  assertEquals(bench.pace.bytes(0), urgentBytes);
   bench.logBytes = 49_000;
-  assertEquals(bench.under.bytes(400), 600);
+  assertEquals(bench.pace.bytes(400), 600);
 });
 
-Deno.test("a snapshot that never ends: the log comes close to its bound, and never passes it by more than a command", () => {
+Deno.test("if a snapshot never finishes, the log approaches its bound and exceeds it by at most one command", () => {
   for (const commandBytes of [1, 70, 3_000, 200_000]) {
     const bench = new Bench();
     for (let round = 0; round < 2_000; round++) {
@@ -72,24 +76,24 @@ Deno.test("a snapshot that never ends: the log comes close to its bound, and nev
   }
 });
 
-Deno.test("after a time without commands no more than an eighth of the room goes at once", () => {
+Deno.test("after an idle period, a burst is limited to an eighth of the remaining space", () => {
   const bench = new Bench();
   bench.logBytes = 60_000;
   bench.clock.stall(10_000);
-  assertEquals(bench.under.bytes(0), 40_000 / 8);
+  assertEquals(bench.pace.bytes(0), 40_000 / 8);
   bench.clock.stall(10_000);
-  assertEquals(bench.under.bytes(0), 40_000 / 8);
+  assertEquals(bench.pace.bytes(0), 40_000 / 8);
 });
 
-Deno.test("what has been given to no write yet counts", () => {
+Deno.test("bytes not yet handed to storage count toward the bound", () => {
   const bench = new Bench();
   bench.logBytes = 60_000;
-  bench.under.bytes(0);
+  bench.pace.bytes(0);
   bench.clock.stall(1_000_000);
-  assertEquals(bench.under.bytes(30_000), 10_000 / 8);
+  assertEquals(bench.pace.bytes(30_000), 10_000 / 8);
 });
 
-Deno.test("commands become slower little by little, and some room is left when the snapshot takes as long as expected", () => {
+Deno.test("throttling increases gradually, and space remains if the snapshot takes as long as expected", () => {
   const bench = new Bench();
   bench.run(5, 50);
   assertEquals(bench.logBytes, urgentBytes);
@@ -102,10 +106,10 @@ Deno.test("commands become slower little by little, and some room is left when t
   assert(unused > 0.3 && unused < 0.4, `${unused}`);
 });
 
-Deno.test("a snapshot that takes ten times as long as expected slows commands down, and does not stop them", () => {
+Deno.test("a snapshot that takes ten times as long as expected throttles commands but does not stop them", () => {
   const bench = new Bench();
   bench.logBytes = urgentBytes;
-  bench.under.bytes(0);
+  bench.pace.bytes(0);
   for (let tenths = 1; tenths <= 100; tenths++) {
     bench.snapshots.expectedMs = Math.max(1_000, tenths * 100);
     const count = bench.run(100, 1);
@@ -113,7 +117,7 @@ Deno.test("a snapshot that takes ten times as long as expected slows commands do
   }
 });
 
-Deno.test("a command larger than what is left is made up for by those behind it", () => {
+Deno.test("a command that exceeds the allowance delays the following commands", () => {
   const bench = new Bench();
   bench.logBytes = urgentBytes;
   assertEquals(bench.run(5, 10_000), 1);
@@ -122,27 +126,27 @@ Deno.test("a command larger than what is left is made up for by those behind it"
   assertEquals(bench.run(10, 10_000), 1);
 });
 
-Deno.test("a follower is full at twice the bound, and only while a snapshot is on its way to make room", () => {
+Deno.test("a follower is full at twice the bound, but only while a snapshot is running", () => {
   const bench = new Bench();
   bench.logBytes = 2 * boundBytes;
-  assertEquals(bench.under.isExceeded, false);
+  assertEquals(bench.pace.isExceeded, false);
   bench.logBytes++;
-  assertEquals(bench.under.isExceeded, true);
+  assertEquals(bench.pace.isExceeded, true);
   bench.snapshots.isRunning = false;
-  assertEquals(bench.under.isExceeded, false);
+  assertEquals(bench.pace.isExceeded, false);
 });
 
-/** A journal whose snapshots can be held up. */
+/** A journal whose snapshots can be blocked. */
 class HeldJournal extends Journal {
   #held: PromiseWithResolvers<void> | null = null;
 
-  /** From now on snapshots do not come to their end. */
+  /** Blocks all snapshots started from now on. */
   hold(): void {
     this.#held = Promise.withResolvers();
   }
 
-  /** Those that were held go on. */
-  go(): void {
+  /** Unblocks the held snapshots. */
+  unblock(): void {
     this.#held?.resolve();
     this.#held = null;
   }
@@ -161,16 +165,16 @@ class HeldJournal extends Journal {
 }
 
 const line = "x".repeat(100);
-/** What a line takes in the log at the most. */
+/** Maximum size of a line in the log. */
 const lineBytes = line.length + entryOverheadBytes;
-/** With a limit of 1,000 bytes, and snapshots of less than 4 KiB. */
+/** The log bound for a limit of 1,000 bytes and snapshots of less than 4 KiB. */
 const smallBoundBytes = 4_096;
 
 function logBytesOf({ replica }: Member): number {
   return replica.status().storage.logBytes;
 }
 
-/** A cluster with a leader, whose snapshots can be held up. */
+/** A cluster with a leader, in which snapshots can be blocked. */
 class HeldCluster implements AsyncDisposable {
   readonly cluster: Cluster;
   readonly leader: Member;
@@ -199,14 +203,14 @@ class HeldCluster implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    for (const journal of this.#journals) journal.go();
-    // A snapshot that is being streamed lets others have their turn, and time has to move for that.
+    for (const journal of this.#journals) journal.unblock();
+    // A streaming snapshot yields to other tasks through timers, so time must advance.
     await this.cluster.clock.advance(1_000);
     await this.cluster[Symbol.asyncDispose]();
   }
 }
 
-/** Returns the greatest size of a member's log within a time. */
+/** Advances the clock by `forMs`, and returns the maximum size of the member's log in that time. */
 async function watchLog(cluster: Cluster, member: Member, forMs: number): Promise<number> {
   let maxBytes = 0;
   for (let ms = 0; ms < forMs; ms++) {
@@ -216,7 +220,7 @@ async function watchLog(cluster: Cluster, member: Member, forMs: number): Promis
   return maxBytes;
 }
 
-Deno.test("a leader whose snapshot does not end keeps the bound, leads on, reads, and refuses what waits too long", async () => {
+Deno.test("a leader with a blocked snapshot stays within the bound, keeps leading, serves reads, and refuses overdue commands", async () => {
   await using held = await HeldCluster.start(3);
   const { cluster, leader } = held;
   held.journalOf(leader).hold();
@@ -235,11 +239,11 @@ Deno.test("a leader whose snapshot does not end keeps the bound, leads on, reads
   assert(done >= 20 && refused >= 100, `${done} done, ${refused} refused`);
   assertEquals((await cluster.outcome(leader.replica.read("all"), 100)).length, done);
   assertEquals(leader.replica.status().role, "leader");
-  held.journalOf(leader).go();
+  held.journalOf(leader).unblock();
   assertEquals(await cluster.outcome(leader.replica.submit("last"), 100), done + 1);
 });
 
-Deno.test("a follower whose snapshot does not end keeps to twice the bound, delays no other member, and catches up", async () => {
+Deno.test("a follower with a blocked snapshot stays within twice the bound, delays no other member, and catches up", async () => {
   await using held = await HeldCluster.start(3);
   const { cluster, leader } = held;
   const [slow] = cluster.others(leader);
@@ -253,7 +257,7 @@ Deno.test("a follower whose snapshot does not end keeps to twice the bound, dela
   maxBytes = Math.max(maxBytes, await watchLog(cluster, slow, 300));
   assert(maxBytes <= 2 * smallBoundBytes + 5 * lineBytes && maxBytes > 2 * smallBoundBytes, `${maxBytes}`);
   assert(slow.journal.lines.length < 150, "it was never full");
-  held.journalOf(slow).go();
+  held.journalOf(slow).unblock();
   await cluster.clock.until("it has caught up", () => slow.journal.lines.length === 150);
   assert(logBytesOf(slow) <= 2 * smallBoundBytes);
 });

@@ -5,19 +5,25 @@ import type { ClusterStatus } from "../../../raft/service/status.ts";
 import { freePorts } from "../../support/free_ports.ts";
 import { until } from "../../support/until.ts";
 
-/** A cluster of one in memory, but for its port for HTTP. */
+/** Returns the options of a single-node cluster in memory. Only its HTTP port is real. */
 function options() {
   const events: NodeEvent[] = [];
   const [port] = freePorts(1);
   const http = `127.0.0.1:${port}`;
   return {
-    ...{ id: "n1", listen: "127.0.0.1:1", peers: { n1: "127.0.0.1:1" }, dataDir: "d", platform: new MemoryPlatform() },
-    ...{ http, events, onEvent: (event: NodeEvent) => void events.push(event) },
+    id: "n1",
+    listen: "127.0.0.1:1",
+    peers: { n1: "127.0.0.1:1" },
+    dataDir: "d",
+    platform: new MemoryPlatform(),
+    http,
+    events,
+    onEvent: (event: NodeEvent) => void events.push(event),
   };
 }
 
 async function untilReady(http: string): Promise<void> {
-  await until("it to be ready", async () => {
+  await until("the node to be ready", async () => {
     const response = await fetch(`http://${http}/readyz`);
     await response.text();
     return response.status === 200;
@@ -28,7 +34,7 @@ async function metricsOf(http: string): Promise<string> {
   return await (await fetch(`http://${http}/metrics`)).text();
 }
 
-Deno.test("monitor: a store's server reports the size of the store and the duration of commands", async () => {
+Deno.test("monitor: a key/value server reports the size of the store and the duration of commands", async () => {
   const given = options();
   await using server = await KvServer.start(given);
   await using clerk = server.clerk();
@@ -46,7 +52,7 @@ Deno.test("monitor: a store's server reports the size of the store and the durat
   ]);
 });
 
-Deno.test("monitor: a replicated state and a server of a shard group have the same", async () => {
+Deno.test("monitor: replicate() and shard servers serve readiness and metrics too", async () => {
   const own = options();
   await using count = await replicate({
     ...own,
@@ -62,7 +68,7 @@ Deno.test("monitor: a replicated state and a server of a shard group have the sa
   }
 });
 
-Deno.test("monitor: a node tells how all members are, of a store and of a shard group", async () => {
+Deno.test("monitor: /status.json reports all members, for a store and for a shard group", async () => {
   const peers = { n1: "127.0.0.1:1", n2: "127.0.0.1:2" };
   for (const group of [null, 1]) {
     const { platform, http } = options();
@@ -81,11 +87,11 @@ Deno.test("monitor: a node tells how all members are, of a store and of a shard 
     assert(own?.kind === "up" && other?.kind === "up");
     assertEquals([own.status.maxConnections, other.status.id, other.address], [50, "n2", "127.0.0.1:2"]);
     await second[Symbol.asyncDispose]();
-    await until("n2 to be missed", async () => (await read()).members[1]?.kind === "down");
+    await until("n2 to be reported down", async () => (await read()).members[1]?.kind === "down");
   }
 });
 
-Deno.test("monitor: a node whose port for HTTP is taken does not start, and leaves nothing open", async () => {
+Deno.test("monitor: a node whose HTTP port is in use does not start, and leaves nothing open", async () => {
   const given = options();
   {
     using _holder = Deno.listen({ hostname: "127.0.0.1", port: Number(given.http.split(":")[1]) });
@@ -102,7 +108,9 @@ Deno.test("monitor: a node whose port for HTTP is taken does not start, and leav
 Deno.test("monitor: a nearly full disk is reported", async () => {
   const { http: _http, ...given } = options();
   const platform = {
-    ...{ clock: given.platform.clock, random: given.platform.random, network: given.platform.network },
+    clock: given.platform.clock,
+    random: given.platform.random,
+    network: given.platform.network,
     fileSystem: (directory: string) =>
       Object.assign(given.platform.fileSystem(directory), {
         room: () => Promise.resolve({ freeBytes: 2 ** 20, totalBytes: 2 ** 30 }),

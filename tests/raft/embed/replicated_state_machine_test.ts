@@ -1,5 +1,5 @@
 /**
- * A replicated state machine among three members, and alone.
+ * A replicated state machine, in clusters of three members and of one.
  *
  * @module
  */
@@ -20,12 +20,12 @@ Deno.test("a command submitted to the leader is executed on all members, once, w
   for (const { journal } of cluster.members.values()) assertEquals(journal.lines, ["one", "two"]);
 });
 
-Deno.test("a cluster of one leads at once and commits by its own disk alone", async () => {
+Deno.test("a single-node cluster elects itself immediately and commits alone", async () => {
   await using cluster = await Cluster.start(1);
   assertEquals(await cluster.outcome(cluster.member("n1").replica.submit("alone"), 100), 1);
 });
 
-Deno.test("a submit waits for an election to end", async () => {
+Deno.test("a submit waits for the first election", async () => {
   await using cluster = await Cluster.start(3);
   const outcomes = [...cluster.members.values()].map(({ replica }) => replica.submit("early").catch((error) => error));
   const results = await cluster.outcome(Promise.all(outcomes));
@@ -39,7 +39,7 @@ Deno.test("a follower refuses a command and names the leader", async () => {
   await using cluster = await Cluster.start(3);
   const leader = await cluster.elect();
   for (const { replica, journal } of cluster.others(leader)) {
-    const error = await assertRejects(() => cluster.outcome(replica.submit("wrong door")), NotDoneError);
+    const error = await assertRejects(() => cluster.outcome(replica.submit("refused")), NotDoneError);
     assertEquals([error.reason, error.leader], ["notLeader", leader.id]);
     assertEquals(journal.lines, []);
   }
@@ -70,10 +70,10 @@ Deno.test("a deposed leader's caller learns that its slot was taken by another c
   assertEquals(old.journal.lines, ["won"]);
 });
 
-Deno.test("losing leadership decides nothing: an entry that survives is reported done", async () => {
+Deno.test("losing leadership does not fail a command: an entry that survives is reported done", async () => {
   await using cluster = await Cluster.start(3);
   const old = await cluster.elect();
-  // Followers get the entry, but the leader never hears so.
+  // The followers get the entry, but their replies never reach the leader.
   cluster.network.drop = ({ type, to }) => type === "AppendEntriesReply" && to === old.id;
   const outcome = old.replica.submit("survivor");
   await cluster.clock.until("it steps down", () => old.replica.status().role !== "leader");
@@ -81,7 +81,7 @@ Deno.test("losing leadership decides nothing: an entry that survives is reported
   assertEquals(await cluster.outcome(outcome), 1);
 });
 
-Deno.test("a leader cut off for good answers unknown when the caller's time is up", async () => {
+Deno.test("a permanently partitioned leader reports an unknown outcome when the timeout expires", async () => {
   await using cluster = await Cluster.start(3);
   const old = await cluster.elect();
   cluster.network.isolate(old.id);
@@ -90,7 +90,7 @@ Deno.test("a leader cut off for good answers unknown when the caller's time is u
   assertEquals(error.reason, "timeout");
 });
 
-Deno.test("a leader that is cut off tells clients so after an election timeout, and what comes later at once", async () => {
+Deno.test("a partitioned leader fails pending commands after an election timeout, and later commands immediately", async () => {
   await using cluster = await Cluster.start(3);
   const { id, replica } = await cluster.elect();
   await cluster.clock.advance(100);
@@ -110,7 +110,7 @@ Deno.test("a leader that is cut off tells clients so after an election timeout, 
   assertEquals(outcomes, ["unknown noQuorum", "notDone notLeader"]);
 });
 
-Deno.test("what comes while there is no leader waits for the next one, and 400 ms at the most", async () => {
+Deno.test("a command submitted while there is no leader waits up to 400 ms for the next one", async () => {
   await using cluster = await Cluster.start(3);
   const leader = await cluster.elect();
   await cluster.clock.advance(100);
@@ -124,7 +124,7 @@ Deno.test("what comes while there is no leader waits for the next one, and 400 m
       outcomes.push(`${id} ${outcome.kind}${outcome.kind === "notDone" ? ` ${outcome.leader}` : ""}`);
     });
   for (const member of [one, two]) submit(member);
-  assertEquals(outcomes, [], "no caller is sent to a silent leader");
+  assertEquals(outcomes, [], "no caller is redirected to a silent leader");
   const next = await cluster.elect([one.id, two.id]);
   await cluster.clock.until("both are answered", () => outcomes.length === 2);
   const other = next === one ? two : one;
@@ -141,10 +141,10 @@ Deno.test("what comes while there is no leader waits for the next one, and 400 m
   assert(tookMs > 400 && tookMs <= 600, `${tookMs} ms`);
   submit(other);
   await cluster.clock.advance(0);
-  assertEquals(outcomes.length, 2, "there will be no leader soon");
+  assertEquals(outcomes.length, 2, "later commands fail immediately");
 });
 
-Deno.test("what waits when the node stops is of unknown fate; what comes later is not done", async () => {
+Deno.test("a command pending when the node stops has an unknown outcome, and a later one is not done", async () => {
   await using cluster = await Cluster.start(3);
   const leader = await cluster.elect();
   cluster.network.drop = () => true;
@@ -158,7 +158,7 @@ Deno.test("what waits when the node stops is of unknown fate; what comes later i
   assertEquals(leader.stopped, [null]);
 });
 
-Deno.test("reads are served on every member and see what was done before them", async () => {
+Deno.test("reads are served on every member and see all earlier commands", async () => {
   await using cluster = await Cluster.start(3);
   const leader = await cluster.elect();
   for (let count = 1; count <= 3; count++) {
@@ -169,13 +169,13 @@ Deno.test("reads are served on every member and see what was done before them", 
   }
 });
 
-Deno.test("a member cut off cannot serve a linearizable read, but a stale one", async () => {
+Deno.test("a partitioned member serves stale reads but not linearizable ones", async () => {
   await using cluster = await Cluster.start(3);
   const leader = await cluster.elect();
   await cluster.outcome(leader.replica.submit("old"));
   const [away] = cluster.others(leader);
   assert(away !== undefined);
-  await cluster.clock.until("it has it", () => away.journal.lines.length === 1);
+  await cluster.clock.until("the follower has applied the command", () => away.journal.lines.length === 1);
   cluster.network.isolate(away.id);
   await cluster.outcome(leader.replica.submit("new"));
   assertEquals(await cluster.outcome(away.replica.read("all", { consistency: "stale" })), ["old"]);
@@ -200,18 +200,18 @@ Deno.test("a member that has just started refuses stale reads until it has caugh
   assertEquals(await read(), ["old"]);
 });
 
-/** Reads by lease at a leader; how long it took, and the messages that were sent meanwhile. */
+/** Performs a lease read on a member. Returns the number of lines read, and of messages sent meanwhile. */
 async function readByLease(cluster: Cluster, { replica }: Member): Promise<{ lines: number; sent: number }> {
   const sent = cluster.network.sent.length;
   const lines = await cluster.outcome(replica.read("all", { consistency: "lease" }));
   return { lines: lines.length, sent: cluster.network.sent.length - sent };
 }
 
-Deno.test("a leader with a lease answers a read without a message, any other member and a leader without asks a quorum", async () => {
+Deno.test("a leader with a lease reads without messages; a follower or a leader without a lease contacts a quorum", async () => {
   await using cluster = await Cluster.start(3);
   const leader = await cluster.elect();
   await cluster.outcome(leader.replica.submit("one"));
-  assert((await readByLease(cluster, leader)).sent > 0, "the first one asks a quorum, and for leases from now on");
+  assert((await readByLease(cluster, leader)).sent > 0, "the first read contacts a quorum, and enables leases");
   await cluster.clock.advance(200);
   assertEquals(await readByLease(cluster, leader), { lines: 1, sent: 0 });
   const [follower] = cluster.others(leader);
@@ -219,14 +219,14 @@ Deno.test("a leader with a lease answers a read without a message, any other mem
   const atFollower = await readByLease(cluster, follower);
   assertEquals(atFollower.lines, 1);
   assert(atFollower.sent > 0);
-  // The process is stopped for longer than the lease, and asked before anything else has its turn: it asks a quorum.
+  // The process stalls for longer than the lease, and the read runs first afterwards: it must contact a quorum.
   cluster.clock.stall(120);
   const afterPause = await readByLease(cluster, leader);
   assertEquals(afterPause.lines, 1);
   assert(afterPause.sent > 0);
 });
 
-Deno.test("a leader that was cut off answers by lease for a while, and when the lease is over not at all", async () => {
+Deno.test("a partitioned leader serves lease reads only until its lease expires", async () => {
   await using cluster = await Cluster.start(3);
   const leader = await cluster.elect();
   await cluster.outcome(leader.replica.submit("one"));
@@ -242,7 +242,7 @@ Deno.test("a leader that was cut off answers by lease for a while, and when the 
   assert(error.reason === "timeout" || error.reason === "notLeader", error.message);
 });
 
-Deno.test("a deposed leader does not serve a read from the past", async () => {
+Deno.test("a deposed leader does not serve a stale result for a linearizable read", async () => {
   await using cluster = await Cluster.start(3);
   const old = await cluster.elect();
   await cluster.outcome(old.replica.submit("old"));
@@ -254,7 +254,7 @@ Deno.test("a deposed leader does not serve a read from the past", async () => {
   assertEquals(await cluster.outcome(read), ["old", "new"]);
 });
 
-Deno.test("an aborted submit is not done before it was proposed, and unknown afterwards", async () => {
+Deno.test("a submit aborted before it is proposed is not done, and one aborted afterwards is unknown", async () => {
   await using cluster = await Cluster.start(3);
   const early = await assertRejects(
     () => cluster.outcome(cluster.member("n1").replica.submit("x", { signal: AbortSignal.abort() })),
@@ -280,7 +280,7 @@ Deno.test("a command larger than the limit is refused before it is proposed", as
   assertEquals(error.reason, "tooLarge");
 });
 
-Deno.test("a machine that throws stops the node, whose callers are told", async () => {
+Deno.test("a machine that throws stops the node, and pending calls fail", async () => {
   await using cluster = await Cluster.start(1);
   const { replica, stopped } = cluster.member("n1");
   const error = await assertRejects(() => cluster.outcome(replica.submit("poison")), UnknownOutcomeError);
@@ -289,7 +289,7 @@ Deno.test("a machine that throws stops the node, whose callers are told", async 
   assert(stopped[0]?.message.includes("cannot swallow poison"), stopped[0]?.message);
 });
 
-Deno.test("cluster time is equal everywhere, and stands still while the leader's clock has gone back", async () => {
+Deno.test("cluster time is equal on all members, and does not go back with the leader's clock", async () => {
   await using cluster = await Cluster.start(3);
   const leader = await cluster.elect();
   for (const offsetMs of [0, 5, -60_000, 0]) {
@@ -303,7 +303,7 @@ Deno.test("cluster time is equal everywhere, and stands still while the leader's
   for (const { journal } of cluster.others(leader)) assertEquals(journal.contexts, leader.journal.contexts);
 });
 
-Deno.test("what waits for a leader ends when the node stops", async () => {
+Deno.test("calls waiting for a leader fail when the node stops", async () => {
   await using cluster = await Cluster.start(3);
   const member = cluster.member("n1");
   const { replica } = member;

@@ -1,5 +1,5 @@
 /**
- * Snapshots: when they are taken, how a member that is far behind gets one, and what their bytes are.
+ * Snapshots: when they are taken, how a lagging member receives one, and their header format.
  *
  * @module
  */
@@ -22,7 +22,7 @@ async function submitMany(cluster: Cluster, leader: Member, count: number): Prom
   }
 }
 
-Deno.test("with a limit of 1,000 bytes no log ever passes eight times that", async () => {
+Deno.test("with a limit of 1,000 bytes, no log ever exceeds 8,000 bytes", async () => {
   await using cluster = await Cluster.start(3, { maxRaftState: 1_000 });
   const leader = await cluster.elect();
   await submitMany(cluster, leader, 1_000);
@@ -32,12 +32,12 @@ Deno.test("with a limit of 1,000 bytes no log ever passes eight times that", asy
   }
 });
 
-Deno.test("a snapshot frees at least half the limit, so a large state does not cause one after the other", async () => {
+Deno.test("a snapshot frees at least half the limit, so a large state does not cause back-to-back snapshots", async () => {
   await using cluster = await Cluster.start(1, { maxRaftState: 1_000 });
   const member = cluster.member("n1");
   member.journal.paddingBytes = 100_000;
   await submitMany(cluster, member, 1_000);
-  // 1,000 entries of some 35 bytes: at most one snapshot per 500 bytes.
+  // 1,000 entries of about 35 bytes: at most one snapshot per 500 bytes.
   assert(member.journal.snapshots <= 80, `${member.journal.snapshots} snapshots`);
 });
 
@@ -48,7 +48,7 @@ Deno.test("with a limit of -1 there is never a snapshot", async () => {
   assertEquals(member.journal.snapshots, 0);
 });
 
-Deno.test("a member that was away longer than the log reaches back is brought up by a snapshot", async () => {
+Deno.test("a member that needs compacted entries catches up from a snapshot", async () => {
   await using cluster = await Cluster.start(3, { maxRaftState: 1_000 });
   const leader = await cluster.elect();
   const [away] = cluster.others(leader);
@@ -64,7 +64,7 @@ Deno.test("a member that was away longer than the log reaches back is brought up
   assertEquals((await cluster.outcome(away.replica.read("all"))).length, 301);
 });
 
-Deno.test("a deposed leader's caller whose slot is within an installed snapshot gets unknown", async () => {
+Deno.test("a deposed leader reports an unknown outcome for a command whose index an installed snapshot covers", async () => {
   await using cluster = await Cluster.start(3, { maxRaftState: 1_000 });
   const old = await cluster.elect();
   cluster.network.isolate(old.id);
@@ -76,7 +76,7 @@ Deno.test("a deposed leader's caller whose slot is within an installed snapshot 
   assert(error instanceof UnknownOutcomeError && error.reason === "compacted", `${error}`);
 });
 
-Deno.test("while a snapshot is being restored reads wait, and nothing is read half-way", async () => {
+Deno.test("reads wait while a snapshot is being restored, and never see a partial state", async () => {
   await using cluster = await Cluster.start(3, { maxRaftState: 1_000 });
   const leader = await cluster.elect();
   const [away] = cluster.others(leader);
@@ -91,7 +91,7 @@ Deno.test("while a snapshot is being restored reads wait, and nothing is read ha
     await restore(chunks);
   };
   cluster.network.heal();
-  await cluster.clock.until("it begins to restore", () => away.journal.lines[0] === "half-way");
+  await cluster.clock.until("the restore starts", () => away.journal.lines[0] === "half-way");
   const reads = Promise.all([away.replica.read("all", { consistency: "stale" }), away.replica.read("all")]);
   await cluster.clock.advance(500);
   finish();
@@ -138,7 +138,7 @@ Deno.test("a machine whose snapshot fails stops the node, and the view is releas
   assertEquals([stopped[0]?.message, journal.released], ["cannot describe myself", 1]);
 });
 
-Deno.test("a snapshot's header is found however the stream is cut", async () => {
+Deno.test("a snapshot's header is parsed for every chunk size", async () => {
   const position = { clusterTimeMs: 1_700_000_000_123, applied: { index: 2 ** 40, term: 7 } };
   const header = { ...position, replicaDigest: 0xfedcba98, machineDigest: null };
   const whole = new Uint8Array([...encodeSnapshotHeader(header), 1, 2, 3]);
@@ -154,9 +154,12 @@ Deno.test("a snapshot's header is found however the stream is cut", async () => 
   }
 });
 
-Deno.test("a snapshot that is cut short or of another format is refused", async () => {
+Deno.test("a truncated snapshot or an unknown format version is refused", async () => {
   const bytes = encodeSnapshotHeader({
-    ...{ clusterTimeMs: 1, applied: { index: 1, term: 1 }, replicaDigest: 1, machineDigest: 2 },
+    clusterTimeMs: 1,
+    applied: { index: 1, term: 1 },
+    replicaDigest: 1,
+    machineDigest: 2,
   });
   for (const size of [24, 33]) {
     const cut = ReadableStream.from([bytes.slice(0, size)]);
@@ -166,7 +169,7 @@ Deno.test("a snapshot that is cut short or of another format is refused", async 
   await assertRejects(() => openSnapshot(ReadableStream.from([bytes])), SnapshotFormatError, "version 9");
 });
 
-Deno.test("a snapshot of the format without digests is read", async () => {
+Deno.test("a snapshot in the older format without digests can be read", async () => {
   const position = { clusterTimeMs: 5, applied: { index: 3, term: 1 } };
   const bytes = encodeSnapshotHeader({ ...position, replicaDigest: 1, machineDigest: 2 }).slice(0, 25);
   bytes[0] = 1;

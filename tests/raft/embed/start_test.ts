@@ -1,5 +1,5 @@
 /**
- * Members on real files and real sockets, and what is refused before anything is opened.
+ * Starting members on real files and sockets, and the validation of their options.
  *
  * @module
  */
@@ -11,9 +11,9 @@ import { type NodeOptions, NodeOptionsError, openRaft } from "../../../raft/embe
 import { Journal } from "../node/support/journal.ts";
 import { freeAddress } from "../../support/free_ports.ts";
 
-/** Calls back on every change of status, so that a test can wait for one. */
+/** Tracks the status of nodes, so that a test can wait for a change. */
 class StatusWatch {
-  /** By the nodes' names. */
+  /** The latest status of each node, by name. */
   readonly latest = new Map<string, NodeStatus>();
   #waiting: (() => void)[] = [];
 
@@ -32,7 +32,7 @@ function options(dataDir: string, changes: Partial<NodeOptions> = {}): NodeOptio
   return { id: "n1", listen: address, peers: { n1: address }, dataDir, ...changes };
 }
 
-Deno.test("a cluster of one keeps what it has done, over a restart with a snapshot", async () => {
+Deno.test("a single-node cluster keeps its state across restarts from a snapshot", async () => {
   const dataDir = await Deno.makeTempDir();
   const settings = options(dataDir);
   const expected: string[] = [];
@@ -55,7 +55,7 @@ Deno.test("a cluster of one keeps what it has done, over a restart with a snapsh
   }
 });
 
-Deno.test("three members over TCP: commands, loss of the leader, its return", async () => {
+Deno.test("three members over TCP survive the loss and the return of the leader", async () => {
   const directory = await Deno.makeTempDir();
   const peers = { n1: freeAddress(), n2: freeAddress(), n3: freeAddress() };
   const watch = new StatusWatch();
@@ -64,7 +64,11 @@ Deno.test("three members over TCP: commands, loss of the leader, its return", as
     const machine = new Journal();
     journals.set(id, machine);
     return ReplicatedStateMachine.start({
-      ...{ id, listen: peers[id], peers, dataDir: `${directory}/${id}`, machine },
+      id,
+      listen: peers[id],
+      peers,
+      dataDir: `${directory}/${id}`,
+      machine,
       onStatus: (status) => watch.note(status),
     });
   };
@@ -93,7 +97,7 @@ Deno.test("three members over TCP: commands, loss of the leader, its return", as
   }
 });
 
-Deno.test("what cannot work is refused with a message that says what to do", async () => {
+Deno.test("invalid options are refused with a message that says what to change", async () => {
   const dataDir = await Deno.makeTempDir();
   const peers = { n1: "127.0.0.1:7001", n2: "127.0.0.1:7002", n3: "127.0.0.1:7003" };
   const cases: readonly (readonly [Partial<NodeOptions>, string])[] = [
@@ -109,7 +113,7 @@ Deno.test("what cannot work is refused with a message that says what to do", asy
     [{ listen: "0.0.0.0:7001" }, "Cannot listen on 0.0.0.0:7001: without certificates there is no authentication"],
     [{ listen: "[::]:7001" }, "set `insecure` if the network is trusted"],
     [{ dataDir: "" }, "`dataDir` is empty"],
-    [{ timing: { heartbeatTicks: 12 } }, "an election must take more than two heartbeats"],
+    [{ timing: { heartbeatTicks: 12 } }, "the election timeout must exceed two heartbeats"],
     [{ timing: { clockDriftBound: 0.9 } }, "clockDriftBound is 0.9; it must be 1 or more"],
   ];
   try {
@@ -122,12 +126,13 @@ Deno.test("what cannot work is refused with a message that says what to do", asy
   }
 });
 
-Deno.test("a port in use is an error, and lets go of the data directory", async () => {
+Deno.test("a port in use is an error, and the data directory is released", async () => {
   const dataDir = await Deno.makeTempDir();
   try {
     const settings = options(dataDir);
     using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
-    await assertRejects(() => openRaft({ ...settings, listen: `127.0.0.1:${listener.addr.port}` }));
+    const listen = `127.0.0.1:${listener.addr.port}`;
+    await assertRejects(() => openRaft({ ...settings, listen }), Error, "the port is in use");
     await using opened = await openRaft(settings);
     assertEquals(opened.address, settings.listen);
   } finally {

@@ -1,10 +1,10 @@
-/** What operators are given is true: alerts and dashboard name metrics that exist, and the page lists them all. */
+/** The alerts and the dashboard use only metrics that exist, and docs/monitoring.md lists all metrics and events. */
 import { assert, assertEquals, assertNotEquals } from "@std/assert";
 import { nodeEvents, nodeMetrics } from "../../../raft/mod.ts";
 
 const docs = new URL("../../../docs/", import.meta.url);
 
-/** Names of metrics in a text, without what Prometheus adds for a histogram's parts. */
+/** Returns the metric names in a string, without the suffixes that Prometheus adds for histograms. */
 function metricsIn(text: string): Set<string> {
   const names = [...text.matchAll(/\b(?:balsa|process)_[a-z_]+\b/g)].map(([name]) => name);
   return new Set(names.map((name) => name.replace(/_seconds_(?:bucket|sum|count)$/, "_seconds")));
@@ -20,7 +20,7 @@ for (const file of ["alerts.yml", "dashboard.json"]) {
   });
 }
 
-Deno.test("docs/monitoring/dashboard.json: each panel has a place and a number of its own", async () => {
+Deno.test("docs/monitoring/dashboard.json: each panel has a unique position and id", async () => {
   const { panels } = JSON.parse(await Deno.readTextFile(new URL("monitoring/dashboard.json", docs)));
   const places = panels.map(({ gridPos: { x, y } }: { gridPos: { x: number; y: number } }) => `${x},${y}`);
   assertEquals([new Set(places).size, new Set(panels.map(({ id }: { id: number }) => id)).size], [
@@ -29,7 +29,7 @@ Deno.test("docs/monitoring/dashboard.json: each panel has a place and a number o
   ]);
 });
 
-Deno.test("docs/monitoring/dashboard.json: single figures show the present, and not the last value of each dead node", async () => {
+Deno.test("docs/monitoring/dashboard.json: stat panels use instant queries, so dead nodes drop out", async () => {
   const { panels } = JSON.parse(await Deno.readTextFile(new URL("monitoring/dashboard.json", docs)));
   const single = panels.filter(({ type }: { type: string }) => type === "stat");
   assert(single.length > 0);
@@ -38,7 +38,7 @@ Deno.test("docs/monitoring/dashboard.json: single figures show the present, and 
   }
 });
 
-Deno.test("docs/monitoring.md lists every metric and every event, as the code has them", async () => {
+Deno.test("docs/monitoring.md lists every metric and every event, exactly as the code defines them", async () => {
   const page = await Deno.readTextFile(new URL("monitoring.md", docs));
   const rows = page.split("\n").filter((line) => /^\| `[a-z]/i.test(line))
     .map((line) => line.split("|").slice(1, -1).map((cell) => cell.trim().replace(/^`|`$/g, "")));
@@ -50,12 +50,12 @@ Deno.test("docs/monitoring.md lists every metric and every event, as the code ha
 });
 
 const promtool = new Deno.Command("promtool", { args: ["--version"], stdout: "null", stderr: "null" });
-// Throws at once when there is no such command.
+// Throws synchronously if the command does not exist.
 const hasPromtool = await Promise.try(() => promtool.output())
   .then(({ success }) => success, () => false);
 
 Deno.test({
-  name: "docs/monitoring/alerts.yml: promtool finds nothing wrong",
+  name: "docs/monitoring/alerts.yml: promtool accepts the rules",
   ignore: !hasPromtool,
   async fn() {
     const check = async (path: URL) => {

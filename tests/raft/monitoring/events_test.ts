@@ -4,78 +4,85 @@ import { consoleLog, EventLog, jsonLine, type NodeEvent, textLine } from "../../
 import { ManualClock } from "../../support/manual_clock.ts";
 
 const event: NodeEvent = {
-  ...{ timeMs: 1_767_225_600_000, level: "warn", node: "n1", event: "peerLost", count: 1 },
+  timeMs: 1_767_225_600_000,
+  level: "warn",
+  node: "n1",
+  event: "peerLost",
+  count: 1,
   message: "Lost the connection from n2",
 };
 
-/** Events as they are passed on, with a clock that the test moves. */
-function watched(): { readonly clock: ManualClock; readonly log: EventLog; readonly told: string[] } {
+/** Returns an event log on a manual clock, and the list of events that it emits. */
+function newLog(): { readonly clock: ManualClock; readonly log: EventLog; readonly emitted: string[] } {
   const clock = new ManualClock();
-  const told: string[] = [];
-  const onEvent = ({ message, count }: NodeEvent): void => void told.push(`${message} ${count}`);
-  return { clock, told, log: new EventLog({ node: "n1", clock, onEvent }) };
+  const emitted: string[] = [];
+  const onEvent = ({ message, count }: NodeEvent): void => void emitted.push(`${message} ${count}`);
+  return { clock, emitted, log: new EventLog({ node: "n1", clock, onEvent }) };
 }
 
 Deno.test("events: a repeated event is reported once a minute, with a count", () => {
-  const { clock, log, told } = watched();
+  const { clock, log, emitted } = newLog();
   for (let time = 0; time < 5; time++) {
     log.tell("connectionRefused", "a");
     clock.advanceNow(10_000);
   }
   log.tell("connectionRefused", "b");
-  assertEquals(told.splice(0), ["a 1", "b 1"]);
+  assertEquals(emitted.splice(0), ["a 1", "b 1"]);
   clock.advanceNow(10_000);
   log.flush();
-  assertEquals(told.splice(0), ["a 4"]);
+  assertEquals(emitted.splice(0), ["a 4"]);
   clock.advanceNow(60_000);
   log.flush();
-  assertEquals(told, [], "it has not happened again");
+  assertEquals(emitted, [], "it has not happened again");
   log.tell("connectionRefused", "a");
-  assertEquals(told, ["a 1"]);
+  assertEquals(emitted, ["a 1"]);
 });
 
-Deno.test("events: two events with the same message are both reported; the number of remembered events has a limit", () => {
-  const { log, told } = watched();
+Deno.test("events: different events with the same message are both reported, and the deduplication table is bounded", () => {
+  const { log, emitted } = newLog();
   log.tell("diskFull", "a");
   log.tell("snapshotFailed", "a");
-  assertEquals(told.splice(0), ["a 1", "a 1"]);
+  assertEquals(emitted.splice(0), ["a 1", "a 1"]);
   for (let number = 0; number < 5_000; number++) log.tell("connectionRefused", String(number));
-  assertEquals(told.length, 5_000);
+  assertEquals(emitted.length, 5_000);
   log.tell("connectionRefused", "0");
-  assertEquals(told.at(-1), "0 1", "it was forgotten long ago");
+  assertEquals(emitted.at(-1), "0 1", "the first event was evicted");
 });
 
 Deno.test("log lines: as text, and as JSON", () => {
   assertEquals(textLine(event), "2026-01-01T00:00:00.000Z warn n1 peerLost: Lost the connection from n2");
   assertMatch(textLine({ ...event, count: 7 }), /from n2 \(7 times since the last report\)$/);
   assertEquals(JSON.parse(jsonLine(event)), {
-    ...{ time: "2026-01-01T00:00:00.000Z", level: "warn", node: "n1", event: "peerLost" },
+    time: "2026-01-01T00:00:00.000Z",
+    level: "warn",
+    node: "n1",
+    event: "peerLost",
     message: "Lost the connection from n2",
   });
   assertEquals(JSON.parse(jsonLine({ ...event, count: 7 })).count, 7);
 });
 
-Deno.test("log lines: text from other machines cannot look like a line of its own", () => {
+Deno.test("log lines: remote input cannot forge a line", () => {
   const message = 'cluster "\n2026-01-01T00:00:00.000Z info n1 listening: \u001b[31m';
   assertEquals(textLine({ ...event, message }).split("\n").length, 1);
   assertEquals(textLine({ ...event, message }).includes("\u001b"), false);
   assertEquals(jsonLine({ ...event, message }).split("\n").length, 1);
 });
 
-Deno.test("log: each level has its method of the console, and less severe levels are dropped", () => {
-  const said: string[] = [];
+Deno.test("log: each level uses its console method, and levels below the threshold are dropped", () => {
+  const methods: string[] = [];
   const { info, warn, error } = console;
-  for (const level of ["info", "warn", "error"] as const) console[level] = () => said.push(level);
+  for (const level of ["info", "warn", "error"] as const) console[level] = () => methods.push(level);
   try {
     for (const level of ["info", "warn", "error"] as const) consoleLog()({ ...event, level });
     for (const level of ["info", "warn", "error"] as const) consoleLog({ level: "warn" })({ ...event, level });
   } finally {
     Object.assign(console, { info, warn, error });
   }
-  assertEquals(said, ["info", "warn", "error", "warn", "error"]);
+  assertEquals(methods, ["info", "warn", "error", "warn", "error"]);
 });
 
-Deno.test("events: a listener that throws, or rejects later, ends nothing; the event goes to the console", async () => {
+Deno.test("events: if a listener throws or rejects, the event goes to the console and nothing crashes", async () => {
   const lines: string[] = [];
   const { error } = console;
   console.error = (line: string) => void lines.push(line);

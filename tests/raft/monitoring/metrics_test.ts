@@ -1,4 +1,4 @@
-/** Metrics, and their format for Prometheus. */
+/** Metrics, and the Prometheus text format. */
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import {
   bucketBounds,
@@ -9,7 +9,7 @@ import {
   RecentDurations,
 } from "../../../raft/monitoring/metrics.ts";
 
-Deno.test("metrics: names follow Prometheus' conventions, and none is used twice", () => {
+Deno.test("metrics: names follow the Prometheus conventions and are unique", () => {
   const names = Object.values(nodeMetrics).map(([, name]) => name);
   assertEquals(new Set(names).size, names.length);
   for (const [kind, name, help] of Object.values(nodeMetrics)) {
@@ -20,7 +20,7 @@ Deno.test("metrics: names follow Prometheus' conventions, and none is used twice
   }
 });
 
-Deno.test("histogram: a duration counts in the bucket whose bound it does not exceed", () => {
+Deno.test("histogram: a duration counts in the first bucket whose bound it does not exceed", () => {
   const histogram = new Histogram();
   for (const ms of [0, 0.1, 0.100001, 250, 10_000, 10_001]) histogram.record(ms);
   const filled = histogram.counts.flatMap((count, bucket) => count === 0 ? [] : [[bucketBounds[bucket], count]]);
@@ -28,7 +28,7 @@ Deno.test("histogram: a duration counts in the bucket whose bound it does not ex
   assertEquals(Math.round(histogram.sum * 1000), 20_251);
 });
 
-Deno.test("metrics: a gauge has the values of its source at the time of reading, and no older ones", () => {
+Deno.test("metrics: a gauge reports only the current values of its source", () => {
   const metrics = new NodeMetrics();
   let followers = ["n2", "n3"];
   metrics.onRead(({ memberLag }) => {
@@ -44,12 +44,12 @@ Deno.test("metrics: a gauge has the values of its source at the time of reading,
   assertEquals(text.includes("balsa_member_lag_entries"), false);
   assertStringIncludes(
     text,
-    "# HELP balsa_leader_changes_total How often the node has found a leader.\n" +
+    "# HELP balsa_leader_changes_total Number of times the node has learned of a new leader.\n" +
       "# TYPE balsa_leader_changes_total counter\nbalsa_leader_changes_total 1\n",
   );
 });
 
-Deno.test("prometheus: buckets add up, and labels cannot break out of their quotes", () => {
+Deno.test("prometheus: buckets are cumulative, and label values are escaped", () => {
   const metrics = new NodeMetrics();
   metrics.onRead(({ info }) => info.set(1, { node: 'a"b\\c\nd' }));
   for (const ms of [0.05, 3, 20_000]) metrics.instruments.logWrites.record(ms);
@@ -66,7 +66,7 @@ Deno.test("prometheus: buckets add up, and labels cannot break out of their quot
   assertMatch(text, /^balsa_log_write_duration_seconds_sum 20\.00305$/m);
 });
 
-Deno.test("recent durations: percentiles to within a tenth, of the last minute, and one that is under way", () => {
+Deno.test("recent durations: percentiles are within 10 %, cover the last minute, and the maximum includes an operation in flight", () => {
   const latency = new RecentDurations();
   assertEquals(latency.figures(0), { count: 0, p50Ms: 0, p99Ms: 0, maxMs: 0 });
   for (let at = 1; at <= 1000; at++) latency.record(100_000 + at, at / 100);

@@ -6,7 +6,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { Simulation, simulationEpochMs } from "../../../raft/testing/mod.ts";
 
-Deno.test("a clock runs at its rate, and timers fire in its time", async () => {
+Deno.test("a clock runs at its rate, and timers fire in local time", async () => {
   using simulation = new Simulation({ seed: 1 });
   const fast = simulation.process("fast", { clockRate: 2 }).start().clock;
   const slow = simulation.process("slow", { clockRate: 0.5 }).start().clock;
@@ -18,7 +18,7 @@ Deno.test("a clock runs at its rate, and timers fire in its time", async () => {
   assertEquals([fast.monotonicMs(), slow.monotonicMs()], [2_000, 500]);
 });
 
-Deno.test("wall clocks may be set wrong and jump, which monotonic time does not notice", async () => {
+Deno.test("a wall clock can be offset and can jump without affecting monotonic time", async () => {
   using simulation = new Simulation({ seed: 1 });
   const process = simulation.process("n1", { wallOffsetMs: 5_000 });
   const { clock } = process.start();
@@ -29,7 +29,7 @@ Deno.test("wall clocks may be set wrong and jump, which monotonic time does not 
   assertEquals(clock.monotonicMs(), 10.5);
 });
 
-Deno.test("a clock that changes its rate goes on from where it was, and no timer fires before its local time", async () => {
+Deno.test("a clock stays continuous when its rate changes, and no timer fires early", async () => {
   using simulation = new Simulation({ seed: 1 });
   const process = simulation.process("n1");
   const { clock } = process.start();
@@ -45,7 +45,7 @@ Deno.test("a clock that changes its rate goes on from where it was, and no timer
   assertEquals(clock.monotonicMs(), 50 + 1_000 * 0.25);
 });
 
-Deno.test("no timer of a killed process fires, nor of its next life's predecessor", async () => {
+Deno.test("the timers of a killed process never fire, even after a restart", async () => {
   using simulation = new Simulation({ seed: 1 });
   const process = simulation.process("n1");
   const old = process.start();
@@ -53,12 +53,12 @@ Deno.test("no timer of a killed process fires, nor of its next life's predecesso
   old.clock.after(10, () => fired.push("old"));
   process.kill();
   process.start().clock.after(10, () => fired.push("new"));
-  old.clock.after(5, () => fired.push("set by the dead"));
+  old.clock.after(5, () => fired.push("set after the kill"));
   await simulation.runFor(100);
   assertEquals(fired, ["new"]);
 });
 
-Deno.test("a paused process gets its timers when it is resumed, in order; cancelled ones never", async () => {
+Deno.test("a resumed process gets its deferred timers in order, except cancelled ones", async () => {
   using simulation = new Simulation({ seed: 1 });
   const process = simulation.process("n1");
   const { clock } = process.start();
@@ -77,7 +77,7 @@ Deno.test("a paused process gets its timers when it is resumed, in order; cancel
   assertEquals(fired, [["first", 100], ["third", 100]]);
 });
 
-Deno.test("a process paused again before all was delivered keeps the rest, in order", async () => {
+Deno.test("a process paused again during delivery keeps the remaining events in order", async () => {
   using simulation = new Simulation({ seed: 1 });
   const process = simulation.process("n1");
   const { clock } = process.start();

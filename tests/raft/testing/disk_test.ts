@@ -1,5 +1,5 @@
 /**
- * What a simulated disk keeps and loses when processes and machines die, and how it fails on demand.
+ * The simulated disk: durability under process kills and power failures, and injected faults.
  *
  * @module
  */
@@ -13,18 +13,21 @@ function bytesOf(length: number, value: number): Uint8Array {
   return new Uint8Array(length).fill(value);
 }
 
-/** A fresh disk, and a function that runs on it. */
-function world(seed: number | string, latent = false): {
+/** Returns a simulation with one machine. `files` starts its process and opens the data directory. */
+function world(seed: number | string, hasLatency = false): {
   simulation: Simulation;
   process: SimulatedProcess;
   files(): FileSystem;
 } {
-  const simulation = new Simulation({ seed, ...(latent ? {} : { disk: instantDiskProfile }) });
+  const simulation = new Simulation({ seed, ...(hasLatency ? {} : { disk: instantDiskProfile }) });
   const process = simulation.process("n1");
   return { simulation, process, files: () => process.start().fileSystem(directory) };
 }
 
-/** Writes `synced` and syncs it, then writes `unsynced` behind it, and lets the power fail. */
+/**
+ * Writes and syncs 700 bytes, appends and overwrites some without syncing, and cuts the power. Returns the surviving
+ * bytes.
+ */
 async function crashAfterWrite(seed: number, disk: CrashPolicy): Promise<Uint8Array> {
   const { simulation, process, files } = world(seed);
   await simulation.run(async () => {
@@ -41,7 +44,7 @@ async function crashAfterWrite(seed: number, disk: CrashPolicy): Promise<Uint8Ar
   return process.disk.bytes(directory, "log");
 }
 
-Deno.test("a killed process loses nothing of what it wrote, synced or not", async () => {
+Deno.test("a process kill loses no writes, synced or not", async () => {
   const { simulation, process, files } = world(1);
   await simulation.run(async () => {
     const fileSystem = files();
@@ -52,7 +55,7 @@ Deno.test("a killed process loses nothing of what it wrote, synced or not", asyn
   assertEquals(process.disk.bytes(directory, "log"), bytesOf(10, 1));
 });
 
-Deno.test("reads take as long as everything that the page cache serves, or as long as is said of them", async () => {
+Deno.test("reads have the page cache's latency, unless the profile sets a read latency", async () => {
   const { simulation, process, files } = world(1);
   const { disk } = process;
   const instant = { minMs: 0, maxMs: 0 };
@@ -75,7 +78,7 @@ Deno.test("reads take as long as everything that the page cache serves, or as lo
   });
 });
 
-Deno.test("at a power failure what was synced survives, and what was not survives as the policy says", async () => {
+Deno.test("in a power failure, synced writes survive, and unsynced writes follow the crash policy", async () => {
   const synced = bytesOf(700, 1);
   assertEquals(await crashAfterWrite(1, "none"), synced);
   const all = new Uint8Array([...synced, ...bytesOf(2_000, 2)]);
@@ -85,7 +88,7 @@ Deno.test("at a power failure what was synced survives, and what was not survive
   for (const policy of ["prefix", "random"] as const) {
     for (let seed = 0; seed < 100; seed++) {
       const left = await crashAfterWrite(seed, policy);
-      // The overwrite of synced bytes may have happened; nothing else of them may have changed.
+      // The overwrite may have survived, but no other synced byte may have changed.
       const restored = left.slice(0, 700);
       for (let at = 100; at < 110; at++) if (restored[at] === 3) restored[at] = 1;
       assertEquals(restored, synced, `seed ${seed}, ${policy}`);
@@ -97,11 +100,11 @@ Deno.test("at a power failure what was synced survives, and what was not survive
     }
   }
   for (const [outcome, count] of Object.entries(outcomes)) {
-    assert(count >= 10, `${outcome} came up ${count} times only`);
+    assert(count >= 10, `${outcome} occurred only ${count} times`);
   }
 });
 
-Deno.test("names created, renamed and removed are in doubt until the directory is synced", async () => {
+Deno.test("creates, renames and removals may be lost until the directory is synced", async () => {
   const seen = new Map<string, number>();
   for (let seed = 0; seed < 60; seed++) {
     const { simulation, process, files } = world(seed);
@@ -140,7 +143,7 @@ Deno.test("a file whose name was not synced is lost with its synced contents", a
   assertEquals(process.disk.list(directory), []);
 });
 
-Deno.test("directory syncs that overlap cover what each of them saw", async () => {
+Deno.test("overlapping directory syncs each cover the changes made before they started", async () => {
   for (let seed = 0; seed < 20; seed++) {
     const { simulation, process, files } = world(seed, true);
     await simulation.run(async () => {
@@ -158,7 +161,7 @@ Deno.test("directory syncs that overlap cover what each of them saw", async () =
   }
 });
 
-Deno.test("a name that was made while the directory was being synced is in doubt, not gone", async () => {
+Deno.test("a file created during a directory sync can still survive a power failure", async () => {
   const { simulation, process, files } = world(1, true);
   await simulation.run(async () => {
     const fileSystem = files();
@@ -172,7 +175,7 @@ Deno.test("a name that was made while the directory was being synced is in doubt
   assertEquals(process.disk.list(directory), ["a", "b"]);
 });
 
-Deno.test("names that were synced are in doubt no more", async () => {
+Deno.test("synced directory changes always survive", async () => {
   for (let seed = 0; seed < 20; seed++) {
     const { simulation, process, files } = world(seed);
     await simulation.run(async () => {
@@ -188,7 +191,7 @@ Deno.test("names that were synced are in doubt no more", async () => {
   }
 });
 
-Deno.test("a sync makes durable what was written before it, not what was written while it ran", async () => {
+Deno.test("a sync covers the writes before it, but not those made while it is in flight", async () => {
   const { simulation, process, files } = world(1, true);
   await simulation.run(async () => {
     const fileSystem = files();
@@ -204,7 +207,7 @@ Deno.test("a sync makes durable what was written before it, not what was written
   assertEquals(process.disk.bytes(directory, "log"), bytesOf(10, 1));
 });
 
-Deno.test("a sync that was under way when the power failed promises nothing afterwards", async () => {
+Deno.test("a sync in flight during a power failure has no effect after the restart", async () => {
   const { simulation, process, files } = world(1, true);
   await simulation.run(async () => {
     const fileSystem = files();
@@ -225,7 +228,7 @@ Deno.test("a sync that was under way when the power failed promises nothing afte
   assertEquals(process.disk.bytes(directory, "log"), new Uint8Array(0));
 });
 
-Deno.test("after a failed sync, what it should have written is gone at the next power failure, retried or not", async () => {
+Deno.test("writes covered by a failed sync are lost in the next power failure, even if the sync is retried", async () => {
   const { simulation, process, files } = world(1);
   await simulation.run(async () => {
     const fileSystem = files();
@@ -242,7 +245,7 @@ Deno.test("after a failed sync, what it should have written is gone at the next 
   assertEquals(process.disk.bytes(directory, "log"), new Uint8Array(0));
 });
 
-Deno.test("what is written and synced after a failed sync is durable, and what it overwrote is lost no more", async () => {
+Deno.test("writes synced after a failed sync are durable, also where they overwrite dropped writes", async () => {
   const { simulation, process, files } = world(1);
   await simulation.run(async () => {
     const fileSystem = files();
@@ -262,7 +265,7 @@ Deno.test("what is written and synced after a failed sync is durable, and what i
   assertEquals(process.disk.bytes(directory, "log"), new Uint8Array([9, 9, 0, 0, 2, 2, 2, 0, 0, 0, 0, 3, 3]));
 });
 
-Deno.test("a full disk takes what fits and refuses the rest; space that is freed can be used again", async () => {
+Deno.test("a full disk writes what fits and refuses the rest, and freed space can be reused", async () => {
   const simulation = new Simulation({ seed: 1, disk: { ...instantDiskProfile, capacityBytes: 100 } });
   const process = simulation.process("n1");
   await simulation.run(async () => {
@@ -279,7 +282,7 @@ Deno.test("a full disk takes what fits and refuses the rest; space that is freed
   });
 });
 
-Deno.test("faults strike the operation they are meant for: short, lost, misdirected, flipped", async () => {
+Deno.test("injected faults affect the intended operation: short, lost, misdirected, flipped", async () => {
   const { simulation, process, files } = world(1);
   await simulation.run(async () => {
     const fileSystem = files();
@@ -307,11 +310,11 @@ Deno.test("faults strike the operation they are meant for: short, lost, misdirec
   });
 });
 
-Deno.test("a process killed by an observer before or after an operation never hears of its end", async () => {
+Deno.test("a process killed by an observer before or after an operation never sees it complete", async () => {
   for (const operation of ["write", "sync"] as const) {
     for (const phase of ["before", "after"] as const) {
       const { simulation, process, files } = world(1, true);
-      let heard = false;
+      let completed = false;
       const fileSystem = files();
       process.disk.observer = (event) => {
         if (event.operation === operation && event.phase === phase) process.kill({ kind: "process" });
@@ -322,32 +325,32 @@ Deno.test("a process killed by an observer before or after an operation never he
         const written = file.write(0, bytesOf(10, 1));
         if (operation === "sync") await written;
         const end = operation === "sync" ? file.sync() : written;
-        end.finally(() => heard = true);
+        end.finally(() => completed = true);
         await simulation.sleep(100);
       });
-      assert(!heard && !process.isAlive);
+      assert(!completed && !process.isAlive);
       const isWritten = operation === "sync" || phase === "after";
       assertEquals(process.disk.bytes(directory, "log").length, isWritten ? 10 : 0);
     }
   }
 });
 
-Deno.test("a paused process hears of the end of its operations when it is resumed", async () => {
+Deno.test("a paused process sees its operations complete when it is resumed", async () => {
   const { simulation, process, files } = world(1, true);
-  let heardMs = 0;
+  let completedMs = 0;
   const fileSystem = files();
   await simulation.run(async () => {
     await fileSystem.prepare();
-    fileSystem.syncDirectory().then(() => heardMs = simulation.nowMs);
+    fileSystem.syncDirectory().then(() => completedMs = simulation.nowMs);
     process.pause();
     await simulation.sleep(100);
     process.resume();
     await simulation.sleep(1);
   });
-  assertEquals(heardMs, 100);
+  assertEquals(completedMs, 100);
 });
 
-Deno.test("the lock names its holder, and ends with it", async () => {
+Deno.test("the lock names its holder, and is released when the holder dies", async () => {
   const { simulation, process, files } = world(1);
   const fileSystem = files();
   await simulation.run(async () => {
@@ -376,9 +379,9 @@ Deno.test("a disk can be rolled back to an older image", async () => {
   assertEquals(process.disk.bytes(directory, "log"), bytesOf(10, 1));
 });
 
-Deno.test("a file is the same one after a crash, a new name and damage, and another one once a backup was put back", async () => {
+Deno.test("a file keeps its identity across a crash, a rename and corruption, but not a restored backup", async () => {
   const { simulation, process, files } = world(1);
-  /** Starts the process, and lets the power fail when it is done. */
+  /** Starts the process, runs `work`, and then cuts the power. */
   const during = async <Result>(work: (fileSystem: FileSystem) => Promise<Result>): Promise<Result> => {
     const result = await simulation.run(() => work(files()));
     process.kill({ kind: "power", disk: "none" });
@@ -405,5 +408,5 @@ Deno.test("a file is the same one after a crash, a new name and damage, and anot
   const copied = await identityOf("meta");
   assertNotEquals(copied, own);
   process.disk.restore(directory, image, true);
-  assert(![own, copied].includes(await identityOf("meta")), "each copy is a file of its own");
+  assert(![own, copied].includes(await identityOf("meta")), "each copy has a new identity");
 });

@@ -1,6 +1,6 @@
 /**
- * The file system contract on the simulated disk, fast and slow. Time must pass while the suite awaits, so the scheduler
- * runs beside it.
+ * Runs the file system contract on a fast and a slow simulated disk. Virtual time must pass while the suite awaits, so
+ * the scheduler runs concurrently.
  *
  * @module
  */
@@ -13,7 +13,7 @@ function onSimulatedDisk(name: string, disk: Partial<DiskProfile>): void {
     const simulation = new Simulation({ seed: name, disk, guard: false });
     const platform = simulation.process("n1").start();
     const stop = new AbortController();
-    // Keeps virtual time going for as long as the test lasts.
+    // Keeps virtual time advancing for the duration of the test.
     const beat = (): void => {
       simulation.scheduler.after(1, beat);
     };

@@ -1,5 +1,5 @@
 /**
- * The simulated network: the contract of all networks, and its faults.
+ * The simulated network: the network contract, and its faults.
  *
  * @module
  */
@@ -36,16 +36,16 @@ contractOn("simulated network (slow, in fragments)", {
   socketBufferBytes: 1_000,
 });
 
-/** One end of a connection, with what happened to it. */
+/** One end of a connection, with a record of what it received. */
 class End {
   /** The second field of each frame `[_, id]` that arrived. */
   readonly received: number[] = [];
-  /** When each arrived. */
+  /** The arrival time of each frame. */
   readonly arrivals: number[] = [];
   /** All bytes that arrived. */
   readonly raw: number[] = [];
   closed: string | null = null;
-  /** Whether the other side has ended it in good order, as it was told. */
+  /** Whether the connection was reported as closed gracefully by the other side. */
   isFinished = false;
   readonly socket: Socket;
 
@@ -71,7 +71,7 @@ class End {
   }
 }
 
-/** A frame of a client's connection: `[correlationId, 0]`. */
+/** Returns a frame for a client connection: `[correlationId, correlationId]`. */
 function callFrame(correlationId: number): Uint8Array {
   assert(correlationId < 24);
   return Uint8Array.of(0, 0, 0, 3, 0x82, correlationId, correlationId);
@@ -105,7 +105,7 @@ async function connected(seed: number | string, profile: Partial<NetworkProfile>
   return { simulation, near, far, a, b };
 }
 
-/** Sends `count` requests, one a millisecond, with the faults; every one is answered as soon as it comes. */
+/** Sends `count` requests, one per millisecond, under the given faults. */
 async function exchange(seed: number, faults: FrameFaults, count = 20): Promise<Pair> {
   const pair = await connected(seed);
   const { simulation, near } = pair;
@@ -120,7 +120,7 @@ async function exchange(seed: number, faults: FrameFaults, count = 20): Promise<
   return pair;
 }
 
-Deno.test("frames are dropped, duplicated, delayed and overtaken one by one, and the rest keeps its order", async () => {
+Deno.test("individual frames are dropped, duplicated, delayed and reordered", async () => {
   let dropped = 0, duplicated = 0, delayed = 0, reordered = 0;
   for (let seed = 0; seed < 30; seed++) {
     const { simulation, far } = await exchange(seed, {
@@ -139,7 +139,7 @@ Deno.test("frames are dropped, duplicated, delayed and overtaken one by one, and
   assert(dropped > 30 && dropped < 90 && duplicated > 30 && delayed > 60 && reordered > 15);
 });
 
-Deno.test("without faults frames arrive in order, and what is written in a turn arrives together", async () => {
+Deno.test("without faults, frames arrive in order, and the writes of one turn arrive together", async () => {
   const { simulation, near, far } = await connected(1);
   await simulation.run(async () => {
     for (let id = 1; id <= 20; id++) {
@@ -152,7 +152,7 @@ Deno.test("without faults frames arrive in order, and what is written in a turn 
   assertEquals(new Set(far.arrivals).size <= 4, true);
 });
 
-Deno.test("the course's unreliable network: requests wait 0 to 26 ms, one in ten requests and replies is lost", async () => {
+Deno.test("the course's unreliable network delays requests by 0 to 26 ms, and loses 10 % of requests and replies", async () => {
   let requests = 0, replies = 0;
   for (let seed = 0; seed < 60; seed++) {
     const { simulation, far, near } = await connected(seed);
@@ -189,8 +189,7 @@ Deno.test("the course's long reordering: two thirds of the replies come 200 to 2
   assert(late / total > 0.6 && late / total < 0.73, `${late} of ${total} replies were late`);
 });
 
-Deno.test("a corrupt frame differs in one bit; a cut one breaks the connection after a part of it", async () => {
-  let broken = 0;
+Deno.test("a corrupted frame differs in one bit, and a truncated frame breaks the connection", async () => {
   for (let seed = 0; seed < 20; seed++) {
     const { simulation, near, far } = await connected(seed);
     simulation.network.intercept((frame) =>
@@ -200,9 +199,7 @@ Deno.test("a corrupt frame differs in one bit; a cut one breaks the connection a
     await simulation.runFor(100);
     assert(far.received.length <= 6 && simulation.network.counters.cut === 1);
     assert(near.closed !== null && far.closed !== null);
-    broken++;
   }
-  assertEquals(broken, 20);
   const { simulation, near, far } = await connected(3);
   simulation.network.setLinkFaults("a", "b", { request: { corrupt: 1 } });
   far.raw.length = 0;
@@ -216,7 +213,7 @@ Deno.test("a corrupt frame differs in one bit; a cut one breaks the connection a
   assertEquals([far.raw.length, flipped, simulation.network.counters.corrupted], [7, 1, 1]);
 });
 
-Deno.test("a link blocked one way loses in silence, and the other way goes on", async () => {
+Deno.test("a link blocked in one direction drops frames silently, and the other direction still works", async () => {
   const { simulation, near, far } = await connected(1);
   simulation.network.block("a", "b");
   near.socket.write(callFrame(1));
@@ -230,7 +227,7 @@ Deno.test("a link blocked one way loses in silence, and the other way goes on", 
   assertEquals(simulation.network.counters.blocked, 1);
 });
 
-Deno.test("a link that holds delivers everything in order once it is free, even what was under way", async () => {
+Deno.test("a holding link delivers everything in order once unblocked, including frames that were in flight", async () => {
   const { simulation, near, far } = await connected(1);
   near.socket.write(callFrame(1));
   simulation.network.disconnect("b", "hold");
@@ -246,7 +243,7 @@ Deno.test("a link that holds delivers everything in order once it is free, even 
   assert(far.closed !== null);
 });
 
-Deno.test("what is sent while held frames are released does not overtake them", async () => {
+Deno.test("new frames do not overtake held frames that are being released", async () => {
   for (let seed = 0; seed < 20; seed++) {
     const { simulation, near, far } = await connected(seed, { latency: { minMs: 1, maxMs: 100 } });
     simulation.network.disconnect("b", "hold");
@@ -270,7 +267,7 @@ Deno.test("a link that resets breaks connections and refuses new ones", async ()
   await simulation.run(() => a.connect("b:1").then((socket) => socket.close("enough")));
 });
 
-Deno.test("a link that finishes ends and refuses what is opened in its direction, as if the other process were gone", async () => {
+Deno.test("a finishing link closes and refuses connections opened in its direction, as if the remote process had exited", async () => {
   const { simulation, near, far, a, b } = await connected(1);
   await simulation.run(() => a.listen("a:1", (socket) => socket.start({ data: () => {}, closed: () => {} })));
   let isFinished: boolean | undefined;
@@ -287,7 +284,7 @@ Deno.test("a link that finishes ends and refuses what is opened in its direction
   assertEquals(isFinished, true);
 });
 
-Deno.test("connecting over a silent link goes on until it is free, is aborted or times out", async () => {
+Deno.test("a connection attempt over a silent link retries until the link is unblocked or the attempt times out", async () => {
   const { simulation, a } = await connected(1, { connectTimeoutMs: 10_000 });
   simulation.network.disconnect("b");
   let socket: Socket | null = null;
@@ -339,7 +336,7 @@ Deno.test("a partition splits only the machines named in it, and a new one repla
   assertEquals(await simulation.run(() => reach("n3")), "n1,n2,client");
 });
 
-Deno.test("a killed process resets its connections; one without power falls silent until it is back", async () => {
+Deno.test("a killed process closes its connections, and a machine without power stays silent until it restarts", async () => {
   for (const kind of ["process", "power"] as const) {
     const { simulation, near, a } = await connected(1);
     simulation.process("b").kill({ kind });
@@ -357,20 +354,20 @@ Deno.test("a killed process resets its connections; one without power falls sile
   }
 });
 
-Deno.test("nothing that a killed process does has an effect, and nothing it waits for comes", async () => {
+Deno.test("the calls of a killed process have no effect and never complete", async () => {
   const { simulation, near, far, a } = await connected(1);
-  let heard = false;
-  a.connect("b:1").finally(() => heard = true);
+  let completed = false;
+  a.connect("b:1").finally(() => completed = true);
   near.socket.write(callFrame(1));
   simulation.process("a").kill();
   near.socket.write(callFrame(2));
-  near.socket.close("from the grave");
-  a.connect("b:1").finally(() => heard = true);
-  a.listen("a:1", () => {}).finally(() => heard = true);
+  near.socket.close("after the kill");
+  a.connect("b:1").finally(() => completed = true);
+  a.listen("a:1", () => {}).finally(() => completed = true);
   await simulation.runFor(1_000);
-  assertEquals([heard, near.closed, far.received], [false, null, []]);
+  assertEquals([completed, near.closed, far.received], [false, null, []]);
   assert(far.closed !== null);
-  // The port that the dead asked for is free.
+  // The killed process did not bind the port.
   const again = simulation.process("a").start().network;
   await simulation.run(() => again.listen("a:1", () => {}));
 });
@@ -392,7 +389,7 @@ Deno.test("a connection attempt dies with its process", async () => {
   assertEquals(accepted, 0);
 });
 
-Deno.test("a partition blocks both directions of connections that exist", async () => {
+Deno.test("a partition blocks both directions of existing connections", async () => {
   const { simulation, near, far } = await connected(1);
   simulation.network.partition([["a"], ["b"]]);
   near.socket.write(callFrame(1));
@@ -414,7 +411,7 @@ Deno.test("a paused process receives in order when it is resumed; its kernel acc
   assertEquals(far.received, [1, 2]);
 });
 
-Deno.test("what is not read is queued and counted beyond the kernels' buffers", async () => {
+Deno.test("unread bytes beyond the kernel buffers count as queued", async () => {
   const { simulation, near, far } = await connected(1, { socketBufferBytes: 100 });
   far.socket.setPaused(true);
   for (let id = 1; id <= 20; id++) near.socket.write(callFrame(id));

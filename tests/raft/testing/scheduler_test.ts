@@ -1,5 +1,5 @@
 /**
- * Virtual time: order, draining of microtasks, ends and failures.
+ * Virtual time: event order, draining of microtasks, stop conditions and failures.
  *
  * @module
  */
@@ -9,7 +9,7 @@ import { EventQueue } from "../../../raft/testing/scheduler.ts";
 
 const never = (): boolean => false;
 
-Deno.test("events run in the order of their times, and of their scheduling at equal times", async () => {
+Deno.test("events run in time order, and in scheduling order at equal times", async () => {
   const scheduler = new Scheduler();
   const order: string[] = [];
   scheduler.after(5, () => order.push("c"));
@@ -42,11 +42,11 @@ Deno.test("the heap agrees with a sorted list, cancellations and compactions inc
     } else {
       const event = queue.pop();
       const first = [...waiting.values()].reduce<{ timeMs: number; sequence: number } | undefined>(
-        (least, other) =>
-          least === undefined || other.timeMs < least.timeMs ||
-            (other.timeMs === least.timeMs && other.sequence < least.sequence)
+        (earliest, other) =>
+          earliest === undefined || other.timeMs < earliest.timeMs ||
+            (other.timeMs === earliest.timeMs && other.sequence < earliest.sequence)
             ? other
-            : least,
+            : earliest,
         undefined,
       );
       assertEquals(event?.sequence, first?.sequence);
@@ -56,16 +56,15 @@ Deno.test("the heap agrees with a sorted list, cancellations and compactions inc
   }
 });
 
-Deno.test("many events cancelled at once are forgotten, and the rest keep their order", () => {
+Deno.test("a mass cancellation removes the events, and the rest keep their order", () => {
   const queue = new EventQueue();
   const events = Array.from({ length: 3_000 }, (_, index) => queue.push((index * 7919) % 1_000, () => {}));
   events.forEach((event, index) => index % 3 !== 0 && event.cancel());
   assertEquals(queue.size, 1_000);
-  let lastMs = 0;
-  for (let event = queue.pop(); event !== undefined; event = queue.pop()) {
-    assert(event.timeMs >= lastMs);
-    lastMs = event.timeMs;
-  }
+  const timesMs: number[] = [];
+  for (let event = queue.pop(); event !== undefined; event = queue.pop()) timesMs.push(event.timeMs);
+  const expectedMs = events.filter((_, index) => index % 3 === 0).map(({ timeMs }) => timeMs);
+  assertEquals(timesMs, expectedMs.sort((left, right) => left - right));
 });
 
 Deno.test("all microtasks of an event run before the next one, at the same virtual time", async () => {
@@ -80,7 +79,7 @@ Deno.test("all microtasks of an event run before the next one, at the same virtu
   assertEquals(order, ["hops done at 1", "next"]);
 });
 
-Deno.test("a run ends at its time limit, which passes even if nothing happens, or at its condition", async () => {
+Deno.test("a run stops at its condition or its time limit, and time advances to the limit", async () => {
   const scheduler = new Scheduler();
   let count = 0;
   const again = (): void => {
@@ -106,7 +105,7 @@ Deno.test("cancelled events do not run; cancelling twice or late is harmless", a
   assertEquals([ran, scheduler.pendingEvents], [1, 0]);
 });
 
-Deno.test("what an event throws, and an unhandled rejection, make the run fail", async () => {
+Deno.test("an exception in an event or microtask, or an unhandled rejection, fails the run", async () => {
   using simulation = new Simulation({ seed: 1 });
   simulation.scheduler.after(1, () => {
     throw new Error("thrown in an event");
@@ -124,10 +123,10 @@ Deno.test("what an event throws, and an unhandled rejection, make the run fail",
   await simulation.runFor(10);
 });
 
-Deno.test("a run within a run, and an endless loop in no time, are reported", async () => {
+Deno.test("a nested run and an endless loop at one instant are reported", async () => {
   const scheduler = new Scheduler();
   const run = scheduler.run(never, 10);
-  assertThrows(() => scheduler.run(never, 10), SchedulerError, "running already");
+  assertThrows(() => scheduler.run(never, 10), SchedulerError, "already running");
   await run;
   const loop = (): void => {
     scheduler.after(0, loop);
@@ -136,7 +135,7 @@ Deno.test("a run within a run, and an endless loop in no time, are reported", as
   await assertRejects(() => scheduler.run(never, Infinity), SchedulerError, "endless loop");
 });
 
-Deno.test("a run that cannot end says so, with its seed", async () => {
+Deno.test("a run that cannot finish fails with the reason and its seed", async () => {
   using simulation = new Simulation({ seed: 4711 });
   await assertRejects(() => simulation.run(() => new Promise(() => {})), SimulationError, "no event is left");
   const error = await assertRejects(
@@ -170,7 +169,7 @@ Deno.test("real clocks, timers and randomness throw while a simulation runs, and
   clearTimeout(setTimeout(() => {}, 0));
 });
 
-Deno.test("random streams: same name same numbers, other names unrelated, uniform enough", () => {
+Deno.test("random streams are determined by their name, differ between names, and are roughly uniform", () => {
   const random = new SeededRandom(7);
   const first = random.stream("a");
   random.uint32();

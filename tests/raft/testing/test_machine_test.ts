@@ -32,24 +32,24 @@ function bankWith(command: typeof transfer): MachineTest<Bank, Commands> {
   };
 }
 
-async function finding(command: typeof transfer): Promise<string> {
+async function failureMessage(command: typeof transfer): Promise<string> {
   const { message } = await assertRejects(() => testMachine(bankWith(command)), MachineTestError);
   return message;
 }
 
-Deno.test("testMachine: finds nothing in a bank that is right", async () => {
+Deno.test("testMachine: passes a correct bank", async () => {
   await testMachine(bankWith(transfer));
 });
 
-Deno.test("testMachine: names the command that makes money, and the seed", async () => {
-  const message = await finding((bank, argument) => {
+Deno.test("testMachine: reports the command that breaks the invariant, and the seed", async () => {
+  const message = await failureMessage((bank, argument) => {
     transfer(bank, argument);
     if (argument.amount === 13) bank.accounts[argument.to] = 14;
   });
   assert(/^Seed 1: after transfer\(\{.*\}\), the invariant does not hold on n\d/.test(message), message);
 });
 
-Deno.test("testMachine: a command may draw lots and ask for the time, and a seed still repeats its run", async () => {
+Deno.test("testMachine: a seed reproduces its run even if commands use randomness and clocks", async () => {
   const seen: string[][] = [];
   for (let run = 0; run < 2; run++) {
     const drawn: string[] = [];

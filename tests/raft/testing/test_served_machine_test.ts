@@ -1,4 +1,7 @@
-/** `testMachine` with a machine that takes and restores its own snapshots: the bank of docs/embedding.md, by hand. */
+/**
+ * `testMachine` with a machine that implements its own snapshots: the bank of docs/embedding.md, written without
+ * `replicate()`.
+ */
 import { assert, assertRejects } from "@std/assert";
 import type { Protocol, Restoring, ServedMachine, Shape } from "../../../raft/mod.ts";
 import { MachineTestError, type ServedMachineTest, testMachine } from "../../../raft/testing/mod.ts";
@@ -23,7 +26,9 @@ const protocol: Protocol<Transfer, number, number, number> = {
     },
     read: (from) => ({ from: from.text(), to: from.text(), amount: from.integer() }),
   },
-  ...{ result: count, query: count, answer: count },
+  result: count,
+  query: count,
+  answer: count,
 };
 
 type Accounts = [name: string, balance: number][];
@@ -67,27 +72,27 @@ class Bank implements ServedMachine<Transfer, number, number, number> {
   }
 }
 
-function testOf(machine: () => Bank, most = 49): ServedMachineTest<Transfer, number, number, number, Bank> {
+function testOf(machine: () => Bank, amountBound = 49): ServedMachineTest<Transfer, number, number, number, Bank> {
   return {
     machine,
-    command: (random) => ({ from: random.pick(people), to: random.pick(people), amount: random.integer(most) }),
+    command: (random) => ({ from: random.pick(people), to: random.pick(people), amount: random.integer(amountBound) }),
   };
 }
 
-async function finding(machine: () => Bank): Promise<string> {
+async function failureMessage(machine: () => Bank): Promise<string> {
   const { message } = await assertRejects(() => testMachine(testOf(machine)), MachineTestError);
   return message;
 }
 
-Deno.test("testMachine: finds nothing in a machine with snapshots of its own that is right", async () => {
+Deno.test("testMachine: passes a correct machine that implements its own snapshots", async () => {
   await testMachine({
     ...testOf(() => new Bank()),
     invariant: ({ accounts }) => accounts.values().reduce((sum, balance) => sum + balance, 0) === 300,
   });
 });
 
-Deno.test("testMachine: a restore that loses an entry is found, though the invariant knows nothing of it", async () => {
-  const message = await finding(() =>
+Deno.test("testMachine: detects a restore that loses an entry, without an invariant", async () => {
+  const message = await failureMessage(() =>
     new class extends Bank {
       override restored(accounts: Accounts): Accounts {
         return accounts.slice(0, 2);
@@ -97,8 +102,8 @@ Deno.test("testMachine: a restore that loses an entry is found, though the invar
   assert(message.includes("Cannot restore snapshot"), message);
 });
 
-Deno.test("testMachine: a restore that swaps two entries is found", async () => {
-  const message = await finding(() =>
+Deno.test("testMachine: detects a restore that swaps two entries", async () => {
+  const message = await failureMessage(() =>
     new class extends Bank {
       override restored(accounts: Accounts): Accounts {
         return accounts.toReversed();
@@ -108,18 +113,18 @@ Deno.test("testMachine: a restore that swaps two entries is found", async () => 
   assert(message.includes("Cannot restore snapshot"), message);
 });
 
-Deno.test("testMachine: what a snapshot leaves out is found by the next result", async () => {
-  const message = await finding(() =>
+Deno.test("testMachine: detects a field missing from snapshots by the next result", async () => {
+  const message = await failureMessage(() =>
     new class extends Bank {
       override saved(): { accounts: Accounts } {
         return { accounts: [...this.accounts] };
       }
     }()
   );
-  assert(/after command \d+, \{.*\}, n\d has another state or result than/.test(message), message);
+  assert(/after command \d+, \{.*\}, n\d has a different state or result than/.test(message), message);
 });
 
-Deno.test("testMachine: a command that cannot be sent is found", async () => {
+Deno.test("testMachine: detects a command that cannot be encoded", async () => {
   const { message } = await assertRejects(() => testMachine(testOf(() => new Bank(), 50)), MachineTestError);
   assert(message.includes("an amount of 49 cannot be sent"), message);
 });

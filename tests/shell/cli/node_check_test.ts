@@ -25,7 +25,7 @@ Deno.test("node --check: a node that could start", async () => {
     `id = "n1"\nlisten = "127.0.0.1:${port}"\npeers = "n1=localhost:${port}"\ndata = "${directory}/new/data"\n`
   );
   assertEquals({ code, results }, { code: 0, results: ["n1 can start"] });
-  assertEquals(notes, "DIR/new/data has no data: the node would begin as an empty one");
+  assertEquals(notes, "DIR/new/data has no data: the node would start empty");
 });
 
 Deno.test("node --check: every problem, with its line and what to do", async () => {
@@ -53,7 +53,7 @@ Deno.test("node --check: beside the running node, for another name, and with a h
   await using _server = await KvServer.start({ ...options, onEvent: () => {} });
   const { problems, remarks } = await checkNode(options);
   assertEquals(problems, []);
-  assertMatch(remarks.join("\n"), /has the data of n1\n.* is in use: by this node, if it runs/);
+  assertMatch(remarks.join("\n"), /has the data of n1\n.* is in use; unless this node is already running/);
   const peers = { n2: "nowhere:1" };
   const unknown = await checkNode({ ...options, id: "n2", peers }, () => Promise.reject(new Error("not found")));
   assertEquals(unknown.problems.map(([option]) => option), ["dataDir", "peers"]);

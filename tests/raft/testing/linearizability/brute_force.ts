@@ -1,12 +1,15 @@
 /**
- * Linearizability by its definition: every subset of the unknown calls, in every order, with nothing clever. It shares no code
- * with the checker, and its register is its own.
+ * A brute-force linearizability checker that follows the definition: it tries every subset of the unknown calls, in
+ * every order. It shares no code or models with the real checker.
  *
  * @module
  */
 import type { JsonValue, Operation } from "../../../../raft/testing/linearizability/mod.ts";
 
-/** The states after a call; none if it cannot be answered so. Written anew for each object under test. */
+/**
+ * Returns the possible states after a call; empty if its result is impossible. Implemented independently for each
+ * object.
+ */
 export type Replay<State> = (state: State, operation: Operation) => readonly State[];
 
 /** Whether some order of the calls, with any of the unknown ones left out, respects real time and replays from `initial`. */
@@ -19,7 +22,7 @@ export function isLinearizableByDefinition<State>(
   const go = (remaining: readonly Operation[], placed: readonly Operation[], state: State): boolean => {
     if (remaining.every((operation) => operation.status === "unknown")) return true;
     return remaining.some((operation) => {
-      // The order must not put a call after one that was invoked when it had returned.
+      // A call must not be placed after a call that was invoked after it returned.
       if (placed.some((earlier) => operation.returnLine < earlier.invokeLine)) return false;
       const others = remaining.filter((other) => other !== operation);
       return replay(state, operation).some((after) => go(others, [...placed, operation], after));
@@ -57,8 +60,8 @@ export function replayVersioned(state: string, operation: Operation): readonly s
 }
 
 /**
- * A lock whose tokens are small numbers. Where no client was told which token was given it may be any of them: as many more as there
- * are calls leave room for all that matter.
+ * A lock whose tokens are small integers. If no client learned which token was issued, it may be any larger one; trying
+ * the next 24 covers every token that these small histories can name.
  */
 export function replayLock(state: string, { f, value, result, status }: Operation): readonly string[] {
   const [held, token] = [state.startsWith("held"), Number(state.split(":")[1])];
@@ -72,7 +75,7 @@ export function replayLock(state: string, { f, value, result, status }: Operatio
   return [isHolders && f === "release" ? `free:${token}` : state];
 }
 
-/** The same lock, whose lease may run out before any call. */
+/** The same lock, with a lease that may expire before any call. */
 export function replayLease(state: string, operation: Operation): readonly string[] {
   const expired = state.replace("held", "free");
   return [...new Set([state, expired])].flatMap((before) => replayLock(before, operation));

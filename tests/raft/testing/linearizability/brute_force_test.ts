@@ -26,13 +26,13 @@ import { locks } from "./objects.ts";
 import { below, pick } from "./random.ts";
 import { simulateClients } from "./simulate_clients.ts";
 
-/** What the definition said of the histories that were checked. */
+/** Number of checked histories that the brute-force checker accepted and rejected. */
 interface Counts {
   good: number;
   bad: number;
 }
 
-/** Checks one small history by definition and by every specification, and fails with the history where they disagree. */
+/** Checks one small history by brute force and with every specification. Fails with the history if they disagree. */
 function crossCheck(
   events: readonly HistoryEvent[],
   initial: string,
@@ -50,20 +50,20 @@ function crossCheck(
     assertEquals(verdict.kind, expected ? "linearizable" : "notLinearizable", shown);
     if (verdict.kind === "notLinearizable") offending.add(verdict.offending.index);
     if (verdict.kind !== "linearizable") continue;
-    // The order found must itself pass, made one call after another.
-    const inSequence = verdict.order.map((operation, place) => ({
+    // The linearization must itself be valid when its calls run sequentially.
+    const inSequence = verdict.order.map((operation, index) => ({
       ...operation,
-      invokeLine: 2 * place,
-      returnLine: 2 * place + 1,
+      invokeLine: 2 * index,
+      returnLine: 2 * index + 1,
     }));
     assert(isLinearizableByDefinition(inSequence, initial, replay), shown);
-    for (const [place, operation] of verdict.order.entries()) {
-      assert(verdict.order.slice(place).every((later) => later.returnLine > operation.invokeLine), shown);
+    for (const [index, operation] of verdict.order.entries()) {
+      assert(verdict.order.slice(index).every((later) => later.returnLine > operation.invokeLine), shown);
     }
     const answered = history.operations.filter((operation) => operation.status === "ok").length;
     assertEquals(verdict.order.filter((operation) => operation.status === "ok").length, answered, shown);
   }
-  // Searched in different ways, a history still breaks at one place.
+  // All search spaces must report the same offending call.
   assert(offending.size <= 1, formatHistory(events));
 }
 
@@ -77,10 +77,12 @@ const functionSets = [
   ["put", "appendOld", "append", "delete", "get"],
 ] as const;
 
-/** Texts that are told apart, texts that are not, and texts that begin, end or make up one another. */
+/**
+ * Values to write: unique ones, repeated ones, and ones that are prefixes, suffixes or concatenations of each other.
+ */
 const textSets = [undefined, ["a", "b"], ["a", "aa", "b", "ab"], ["a", "", "ba", "a"], ["<1>", "<2>", "<3>"]];
 
-Deno.test("the register: the checker agrees with the definition on 6,000 small histories, looking ahead or not", () => {
+Deno.test("the register: the checker agrees with the definition on 6,000 small histories, with and without lookahead", () => {
   const counts = { good: 0, bad: 0 };
   for (let seed = 1; seed <= 6000; seed++) {
     const random = seededRandom(seed);
@@ -95,14 +97,14 @@ Deno.test("the register: the checker agrees with the definition on 6,000 small h
       failShare: 0.05,
       ...(texts === undefined ? {} : { texts }),
     });
-    const mutated = random() < 0.9 ? spoilAnswers(events, random) : events;
+    const mutated = random() < 0.9 ? corruptResults(events, random) : events;
     crossCheck(mutated, "", replayRegister, [registerSpecification, specificationOf(registerModel)], counts);
   }
   assert(counts.good > 2000 && counts.bad > 1500, JSON.stringify(counts));
 });
 
-/** Gives some reads the value that some other read saw, or a likely one. */
-function spoilAnswers(events: readonly HistoryEvent[], random: () => number): HistoryEvent[] {
+/** Replaces the results of some reads with a value that another read saw, or with a plausible one. */
+function corruptResults(events: readonly HistoryEvent[], random: () => number): HistoryEvent[] {
   const seen = events.flatMap((event) => event.type === "ok" && event.f === "get" ? [String(event.value)] : []);
   const values = [...seen, ...seen, "", "a", "b", "ab", "aa"];
   return events.map((event) => {
@@ -112,7 +114,7 @@ function spoilAnswers(events: readonly HistoryEvent[], random: () => number): Hi
   });
 }
 
-Deno.test("the register with versions: the checker agrees with the definition on 3,000 small histories", () => {
+Deno.test("the versioned register: the checker agrees with the definition on 3,000 small histories", () => {
   const counts = { good: 0, bad: 0 };
   for (let seed = 1; seed <= 3000; seed++) {
     const events = randomVersionedHistory(seededRandom(seed));
@@ -123,7 +125,7 @@ Deno.test("the register with versions: the checker agrees with the definition on
 
 const lockKinds = [
   ["lock", replayLock, false, 4000],
-  // Fewer: by definition there are twice as many states before each call.
+  // Fewer histories, because brute force has twice as many states before each call.
   ["lock with leases", replayLease, true, 1000],
 ] as const;
 
@@ -138,7 +140,7 @@ for (const [name, replay, leasesExpire, histories] of lockKinds) {
   });
 }
 
-/** Calls on a simulated lock; now and then an answer is spoilt, or the token that a call names. */
+/** Returns a history of a simulated lock, in which some results and token arguments are corrupted. */
 function randomLockHistory(random: () => number): HistoryEvent[] {
   const events = simulateClients({
     random,
@@ -148,22 +150,25 @@ function randomLockHistory(random: () => number): HistoryEvent[] {
     infoShare: pick(random, [0, 0.2, 0.4]),
     failShare: 0.05,
   });
-  const spoilShare = pick(random, [0, 0.2, 0.5]);
-  return events.map((event) => random() < spoilShare ? withOtherToken(event, random) : event);
+  const corruptShare = pick(random, [0, 0.2, 0.5]);
+  return events.map((event) => random() < corruptShare ? withOtherToken(event, random) : event);
 }
 
-/** Another answer, or another token named by the call. */
+/** Corrupts an event's result or token argument. */
 function withOtherToken(event: HistoryEvent, random: () => number): HistoryEvent {
   const token = below(random, 5);
   if (event.type === "ok") return { ...event, value: event.f === "acquire" ? pick(random, [token, null]) : token < 3 };
   return event.type === "invoke" && event.f !== "acquire" ? { ...event, value: token } : event;
 }
 
-/** Calls on a simulated register, each made at its invocation or at its completion; now and then an answer is spoilt. */
+/**
+ * Returns a history of a versioned register. Each call takes effect at its invocation or completion; some results are
+ * corrupted.
+ */
 function randomVersionedHistory(random: () => number): HistoryEvent[] {
   const events: HistoryEvent[] = [];
   const clients = 2 + below(random, 3);
-  const spoilShare = pick(random, [0, 0.2]);
+  const corruptShare = pick(random, [0, 0.2]);
   const open = new Map<number, { f: string; value: JsonValue; answer: JsonValue | undefined }>();
   const processes = Array.from({ length: clients }, (_, client) => client);
   const server = new VersionedServer();
@@ -190,7 +195,7 @@ function randomVersionedHistory(random: () => number): HistoryEvent[] {
       continue;
     }
     const answer = call.answer ?? server.serve(call.value, random);
-    events.push({ ...common, type: "ok", value: random() < spoilShare ? randomAnswer(call.f, random) : answer });
+    events.push({ ...common, type: "ok", value: random() < corruptShare ? randomAnswer(call.f, random) : answer });
   }
   return events;
 }

@@ -4,7 +4,7 @@ import { get, put, sketch } from "./sketch.ts";
 
 const command = new URL("../../../check_history.ts", import.meta.url).href;
 
-/** Runs the command in a folder that holds the text as "history.jsonl". */
+/** Runs the command in a temporary folder in which "history.jsonl" contains `text`. */
 async function run(
   text: string,
   ...options: string[]
@@ -27,20 +27,20 @@ async function run(
 const good = formatHistory(sketch(["|-|", put("a")], ["    |-|", get("a")]).events);
 const bad = formatHistory(sketch(["|-|", put("a")], ["    |-|", get("b")]).events);
 
-Deno.test("check-history: a right history has status 0", async () => {
+Deno.test("check-history: exits with 0 for a linearizable history", async () => {
   const { code, out } = await run(good, "history.jsonl");
   assertEquals(code, 0);
   assertStringIncludes(out, "Linearizable: 2 calls on 1 keys.");
 });
 
-Deno.test("check-history: a wrong history has status 1, and is drawn", async () => {
+Deno.test("check-history: exits with 1 for a non-linearizable history, and draws it", async () => {
   const { code, out, page } = await run(bad, "history.jsonl", "--html", "out.html");
   assertEquals(code, 1);
   assertStringIncludes(out, 'no order of its calls explains get() -> "b" by process 1 (lines 3 to 4)');
   assertStringIncludes(page, "<!DOCTYPE html>");
 });
 
-Deno.test("check-history: what cannot be read has status 3, and says why", async () => {
+Deno.test("check-history: exits with 3 and the reason for unreadable input", async () => {
   for (
     const [text, options, reason] of [
       [good.slice(0, -9), ["history.jsonl"], "line 4: the file ends in the middle of an event"],

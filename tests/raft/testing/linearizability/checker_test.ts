@@ -20,7 +20,7 @@ const linearizable: Record<string, Sketch> = {
   "a missing key is empty": [["|-|", get("")], ["    |-|", append("a")], ["        |-|", get("a")]],
   "a read may see a put that is still running": [["|--------|", put("a")], ["  |-|", get("a")]],
   "a read may miss a put that is still running": [["|--------|", put("a")], ["  |-|", get("")]],
-  "the figure of Herlihy and Wing 1990, 1(a), for a register": [
+  "Figure 1(a) of Herlihy and Wing 1990, for a register": [
     ["|----|", put("a")],
     ["   |---------|", put("b")],
     ["        |--|", get("a")],
@@ -36,12 +36,12 @@ const linearizable: Record<string, Sketch> = {
     ["                |-|", get("c")],
   ],
   "a failed put has no effect": [["|-!", put("a")], ["    |-|", get("")]],
-  "an append tells the value before": [["|-----|", append("a", "")], [" |--|", append("b", "a")], [
+  "an append returns the old value": [["|-----|", append("a", "")], [" |--|", append("b", "a")], [
     "       |-|",
     get("ab"),
   ]],
   "a deleted key is empty": [["|-|", put("a")], ["    |-|", remove], ["        |-|", get("")]],
-  "keys are apart": [["|-|", put("a")], ["    |-|", { ...get(""), key: "y" }]],
+  "keys are independent": [["|-|", put("a")], ["    |-|", { ...get(""), key: "y" }]],
 };
 
 const notLinearizable: Record<string, { sketch: Sketch; offending: number; partial: number }> = {
@@ -51,7 +51,7 @@ const notLinearizable: Record<string, { sketch: Sketch; offending: number; parti
     offending: 2,
     partial: 2,
   },
-  "two reads see a running put, then not": {
+  "one read sees a running put, and a later read does not": {
     sketch: [["|---------|", put("a")], ["  |-|", get("a")], ["      |-|", get("")]],
     offending: 2,
     partial: 2,
@@ -79,7 +79,7 @@ const notLinearizable: Record<string, { sketch: Sketch; offending: number; parti
     offending: 4,
     partial: 4,
   },
-  "an unknown put takes effect, and does so again": {
+  "an unknown put takes effect twice": {
     sketch: [["|-?", put("a")], ["    |-|", get("a")], ["        |-|", put("b")], ["            |-|", get("a")]],
     offending: 3,
     partial: 3,
@@ -90,7 +90,7 @@ const notLinearizable: Record<string, { sketch: Sketch; offending: number; parti
     partial: 0,
   },
   "a failed put took effect": { sketch: [["|-!", put("a")], ["    |-|", get("a")]], offending: 1, partial: 0 },
-  "an append tells a value that it cannot have seen": {
+  "an append returns an old value that it cannot have seen": {
     sketch: [["|-|", append("a", "")], ["    |-|", append("b", "")]],
     offending: 1,
     partial: 1,
@@ -102,9 +102,9 @@ const notLinearizable: Record<string, { sketch: Sketch; offending: number; parti
   },
 };
 
-/** The same object searched with and without looking ahead. */
+/** The register's search space with and without lookahead. */
 const spaces: Record<string, CheckOptions> = {
-  "looking ahead": { specification: registerSpecification },
+  "lookahead": { specification: registerSpecification },
   "plain": { specification: specificationOf(registerModel) },
 };
 
@@ -126,7 +126,7 @@ for (const [space, options] of Object.entries(spaces)) {
   }
 }
 
-Deno.test("the order found explains the history, over all keys", () => {
+Deno.test("the linearization covers all keys", () => {
   const verdict = checkLinearizability(sketch(
     ["|----------------|", put("a")],
     [" |-|", { ...put("1"), key: "y" }],
@@ -138,13 +138,13 @@ Deno.test("the order found explains the history, over all keys", () => {
   assertEquals(verdict.order.map((operation) => operation.process), [1, 2, 0, 3, 4]);
 });
 
-Deno.test("the order leaves out what did not take effect", () => {
+Deno.test("the linearization omits calls that did not take effect", () => {
   const verdict = checkLinearizability(sketch(["|-?", put("a")], ["|-!", put("b")], ["    |-|", get("")]));
   assert(verdict.kind === "linearizable");
   assertEquals(verdict.order.map((operation) => operation.process), [2]);
 });
 
-Deno.test("a return and a call at one time are in the order of their lines", () => {
+Deno.test("a return and an invocation with the same timestamp are ordered by line", () => {
   const lines = (first: "ok" | "invoke"): Verdict => {
     const end = { process: 0, type: "ok", f: "put", key: "x", value: null, time: 5 } as const;
     const call = { process: 1, type: "invoke", f: "get", key: "x", value: null, time: 5 } as const;
@@ -158,7 +158,7 @@ Deno.test("a return and a call at one time are in the order of their lines", () 
   assertEquals(lines("ok").kind, "notLinearizable");
 });
 
-Deno.test("a wrong key is found among right ones", () => {
+Deno.test("an incorrect key is found among correct ones", () => {
   const verdict = checkLinearizability(sketch(
     ["|-|", put("a")],
     ["    |-|", { ...get("b"), key: "y" }],
@@ -193,7 +193,7 @@ Deno.test("a check that runs out of time is undecided", () => {
   assertEquals([verdict.reason, verdict.steps], ["maxMilliseconds", 512]);
 });
 
-Deno.test("a wrong key outweighs an undecided one", () => {
+Deno.test("a non-linearizable key takes precedence over an undecided one", () => {
   const events = generate({ random: seededRandom(3), operations: 60, clients: 6, keys: 1, functions: ["put", "get"] });
   const wrong = { process: 99, f: "get", key: "other", time: 10_000_000 } as const;
   const history = historyOf([
@@ -209,16 +209,19 @@ const refused: Record<string, { sketch: Sketch; reason: string }> = {
     sketch: [["|-|", { f: "push", value: "a" }]],
     reason: "its functions are get, put, append and delete",
   },
-  "an argument that is no string": {
+  "an argument that is not a string": {
     sketch: [["|-|", { f: "put", value: 5 }]],
     reason: "argument must be a string: found 5",
   },
   "a get without a value": { sketch: [["|-|", { f: "get" }]], reason: "answer must be a string: found null" },
-  "an append that answers a bare string": {
+  "an append that returns a bare string": {
     sketch: [["|-|", { f: "append", value: "a", result: "a" }]],
     reason: 'null or {"old": the value before}',
   },
-  "a delete that answers": { sketch: [["|-|", { f: "delete", result: 1 }]], reason: "answer must be null: found 1" },
+  "a delete that returns a value": {
+    sketch: [["|-|", { f: "delete", result: 1 }]],
+    reason: "answer must be null: found 1",
+  },
 };
 
 for (const [name, { sketch: calls, reason }] of Object.entries(refused)) {

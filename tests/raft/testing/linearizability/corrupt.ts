@@ -1,15 +1,15 @@
 /**
- * Ways to write a history down wrongly, in one place each. Most are not linearizable afterwards; some still are.
+ * Ways to corrupt a history in one place. Most corrupted histories are not linearizable, but some still are.
  *
  * @module
  */
 import { type HistoryEvent, historyOf, type Operation } from "../../../../raft/testing/linearizability/mod.ts";
 import { pick } from "./random.ts";
 
-/** The history as it is written down; as it was when there is nothing to spoil. */
-export type Spoil = (events: readonly HistoryEvent[], random: () => number) => HistoryEvent[];
+/** Returns a corrupted history, or an unchanged copy if there is nothing to corrupt. */
+export type Corruption = (events: readonly HistoryEvent[], random: () => number) => HistoryEvent[];
 
-export const spoils: Readonly<Record<string, Spoil>> = {
+export const corruptions: Readonly<Record<string, Corruption>> = {
   "answer-of-another-call": (events, random) => {
     const calls = answered(events);
     if (calls.length === 0) return [...events];
@@ -27,7 +27,7 @@ export const spoils: Readonly<Record<string, Spoil>> = {
     const { returnLine } = pick(random, calls);
     return events.with(returnLine - 1, { ...eventAt(events, returnLine), type: "fail", value: null });
   },
-  // The call ends before others that it overlapped with begin, so that it must take effect before them.
+  // The call returns before calls that it overlapped with are invoked, so it must take effect before them.
   "return-too-early": (events, random) => {
     const calls = answered(events);
     if (calls.length === 0) return [...events];

@@ -1,27 +1,28 @@
 /**
- * `deno run -A tests/raft/testing/linearizability/export_histories.ts DIRECTORY [--count N] [--seed S]`: writes N histories (10,000
- * unless told otherwise) for other checkers to judge, so that their verdicts can be compared with ours.
+ * `deno run -A tests/raft/testing/linearizability/export_histories.ts DIRECTORY [--count N] [--seed S]`: writes N
+ * histories (10,000 by default), so that the verdicts of other checkers can be compared with ours.
  *
- * Each is a file of events, `00001.jsonl` and so on, in the format of `deno task check-history`. `verdicts.jsonl` has a line for
- * each: `{"file", "object", "made", "verdict"}`.
+ * Each history is a file of events, `00001.jsonl` and so on, in the format of `deno task check-history`.
+ * `verdicts.jsonl` has one line for each: `{"file", "object", "made", "verdict"}`.
  *
- * | object | its calls and answers |
+ * | object | its calls and results |
  * |---|---|
  * | `register` | the table in `raft/testing/linearizability/register_model.ts` |
- * | `versioned` | that in `versioned_model.ts` |
- * | `lock` | that in `lock_model.ts`, leases do not run out |
+ * | `versioned` | the table in `versioned_model.ts` |
+ * | `lock` | the table in `lock_model.ts`; leases do not expire |
  *
- * What a comparison must know besides: events are in order, their times only repeat it. Every key is an object of its own. A
- * call that ends with `fail` did nothing; one that ends with `info`, or does not end, takes effect at any time after its
- * invocation, or never, and has no answer. An `acquire` of that kind gives out a token that no client was told.
+ * Events are in order, and their timestamps agree with that order. Every key is a separate object. A call that
+ * completes with `fail` had no effect. A call that completes with `info`, or never completes, has no result and takes
+ * effect at any time after its invocation, or never. Such an `acquire` issues a token that no client learned.
  *
- * `made` says how the history came about. "correct": clients of an atomic object, so the verdict must be "linearizable".
- * Anything else: something went wrong, in the object (`fault-…`) or in writing it down, which may or may not show. The verdict
- * is "linearizable", "notLinearizable" or "undecided".
+ * `made` records how the history was generated. "correct" means clients of an atomic object, so the verdict must be
+ * "linearizable". Any other value names a fault in the object (`fault-…`) or a corruption of the history, which may or
+ * may not be observable. The verdict is "linearizable", "notLinearizable" or "undecided".
  *
- * So it was compared with Porcupine (github.com/anishathalye/porcupine): its models of the three objects were written from those
- * tables, calls without an end were ended behind all others, and an `acquire` whose token is unknown chose any whole number
- * (a `NondeterministicModel`; those that the history names, and the least one that it does not, are enough).
+ * The checker was compared with Porcupine (github.com/anishathalye/porcupine) in this way. Porcupine's models of the
+ * three objects were written from those tables, open calls were completed after all others, and an `acquire` with an
+ * unknown token could choose any integer (a `NondeterministicModel`; it is enough to try the tokens that the history
+ * names and the smallest one that it does not).
  *
  * @module
  */
@@ -29,7 +30,7 @@ import { parseArgs } from "node:util";
 import { checkLinearizability, formatHistory, historyOf } from "../../../../raft/testing/linearizability/mod.ts";
 import { provenHistory } from "./provenance.ts";
 
-/** What is said of one history. */
+/** One line of `verdicts.jsonl`. */
 export interface VerdictLine {
   readonly file: string;
   readonly object: string;
@@ -37,14 +38,14 @@ export interface VerdictLine {
   readonly verdict: string;
 }
 
-/** Writes the histories of the numbers from `seed` on; returns what `verdicts.jsonl` says of them. */
+/** Writes the histories for `count` consecutive seeds starting at `seed`. Returns the lines of `verdicts.jsonl`. */
 export async function exportHistories(directory: string, count: number, seed: number): Promise<VerdictLine[]> {
   await Deno.mkdir(directory, { recursive: true });
   const lines: VerdictLine[] = [];
   const width = Math.max(5, String(count).length);
-  for (let place = 0; place < count; place++) {
-    const { object, made, events } = provenHistory(seed + place);
-    const file = `${String(place + 1).padStart(width, "0")}.jsonl`;
+  for (let index = 0; index < count; index++) {
+    const { object, made, events } = provenHistory(seed + index);
+    const file = `${String(index + 1).padStart(width, "0")}.jsonl`;
     await Deno.writeTextFile(`${directory}/${file}`, formatHistory(events));
     lines.push({ file, object, made, verdict: checkLinearizability(historyOf(events)).kind });
   }
@@ -53,7 +54,7 @@ export async function exportHistories(directory: string, count: number, seed: nu
   return lines;
 }
 
-/** How often each verdict was given, by object and by how histories were made. */
+/** Counts the verdicts by object and generation method. */
 function tally(lines: readonly VerdictLine[]): string {
   const counts = new Map<string, number>();
   for (const { object, made, verdict } of lines) {
@@ -63,7 +64,7 @@ function tally(lines: readonly VerdictLine[]): string {
   return [...counts].sort().map(([name, times]) => `${String(times).padStart(7)}  ${name}`).join("\n");
 }
 
-function whole(name: string, text: string): number {
+function positiveInteger(name: string, text: string): number {
   const number = Number(text);
   if (Number.isSafeInteger(number) && number > 0) return number;
   throw new TypeError(`Cannot export: --${name} must be a whole number above 0: found "${text}"`);
@@ -77,7 +78,11 @@ async function main(): Promise<void> {
   });
   const [directory, ...others] = positionals;
   if (directory === undefined || others.length > 0) throw new TypeError("Cannot export: name one directory");
-  const lines = await exportHistories(directory, whole("count", values.count), whole("seed", values.seed));
+  const lines = await exportHistories(
+    directory,
+    positiveInteger("count", values.count),
+    positiveInteger("seed", values.seed),
+  );
   console.log(`${tally(lines)}\n${lines.length} histories in ${directory}`);
   const misjudged = lines.filter(({ made, verdict }) => made === "correct" && verdict !== "linearizable");
   for (const { file, verdict } of misjudged) console.error(`${file} is correct, the checker says: ${verdict}`);

@@ -3,12 +3,12 @@ import { checkLinearizability, historyOf, parseHistory } from "../../../../raft/
 import { exportHistories, type VerdictLine } from "./export_histories.ts";
 import { objectNames, provenHistory, waysToBeWrong } from "./provenance.ts";
 
-Deno.test("exported: files that any checker can read again, and the verdict on each", async () => {
+Deno.test("export: the files parse back to the same histories, with the recorded verdicts", async () => {
   const directory = await Deno.makeTempDir();
   try {
     const lines = await exportHistories(`${directory}/histories`, 20, 7);
-    const told = (await Deno.readTextFile(`${directory}/histories/verdicts.jsonl`)).trimEnd().split("\n");
-    assertEquals(told.map((line): VerdictLine => JSON.parse(line)), lines);
+    const verdicts = (await Deno.readTextFile(`${directory}/histories/verdicts.jsonl`)).trimEnd().split("\n");
+    assertEquals(verdicts.map((line): VerdictLine => JSON.parse(line)), lines);
     for (const [place, { file, object, made, verdict }] of lines.entries()) {
       const history = parseHistory(await Deno.readTextFile(`${directory}/histories/${file}`));
       const proven = provenHistory(7 + place);
@@ -21,7 +21,7 @@ Deno.test("exported: files that any checker can read again, and the verdict on e
   }
 });
 
-Deno.test("exported: what is right by construction is judged right, and every way to be wrong shows in every object", () => {
+Deno.test("export: correct histories are linearizable, and every kind of fault is detected for every object", () => {
   const wrong = new Set<string>();
   let right = 0;
   for (let number = 1; number <= 2000; number++) {
@@ -35,6 +35,6 @@ Deno.test("exported: what is right by construction is judged right, and every wa
   assert(right > 500, `${right}`);
   const missing = objectNames.flatMap((object) => waysToBeWrong.map((made) => `${object} ${made}`))
     .filter((name) => !wrong.has(name));
-  // On a lock a call does nothing when it is made again at once.
+  // Lock calls are idempotent when repeated immediately.
   assertEquals(missing, ["lock fault-twice"]);
 });

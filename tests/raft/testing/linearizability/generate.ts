@@ -7,25 +7,25 @@ import type { HistoryEvent } from "../../../../raft/testing/linearizability/mod.
 import { below, pick } from "./random.ts";
 import { type Call, type SequentialObject, simulateClients } from "./simulate_clients.ts";
 
-/** Which calls are made. */
+/** Options that select the calls. */
 export interface RegisterOptions {
   readonly random: () => number;
   readonly keys: number;
-  /** Functions, each as often as it is listed. */
+  /** The functions to choose from; repeat one to increase its weight. */
   readonly functions: readonly ("get" | "put" | "append" | "appendOld" | "delete")[];
-  /** The texts of writes, each as often as it is listed; by default each write has one of its own. */
+  /** The values to write; repeat one to increase its weight. By default every write has a unique value. */
   readonly texts?: readonly string[];
 }
 
-/** What to generate. */
+/** Options of {@linkcode generate}. */
 export interface GenerateOptions extends RegisterOptions {
   /** Calls to invoke. */
   readonly operations: number;
-  /** Calls open at a time, nearly always. */
+  /** Number of concurrent clients. */
   readonly clients: number;
-  /** The part of calls that end unknown; half of them take effect. Default: 0. */
+  /** Fraction of calls with an unknown outcome; half of them take effect. Default: 0. */
   readonly infoShare?: number;
-  /** The part of calls that fail without effect. Default: 0. */
+  /** Fraction of calls that fail without effect. Default: 0. */
   readonly failShare?: number;
 }
 
@@ -35,8 +35,8 @@ export function generate(options: GenerateOptions): HistoryEvent[] {
 }
 
 interface RegisterCall extends Call {
-  /** Whether the answer of an append is the value before. */
-  readonly tellsOld: boolean;
+  /** Whether an append returns the old value. */
+  readonly returnsOld: boolean;
 }
 
 /** Registers with append. */
@@ -48,13 +48,13 @@ export function registers({ random, functions, keys, texts }: RegisterOptions): 
       const key = `key${below(random, keys)}`;
       const text = texts === undefined ? `<${index}>` : pick(random, texts);
       const value = f === "get" || f === "delete" ? null : text;
-      return { f: f === "appendOld" ? "append" : f, key, value, tellsOld: f === "appendOld" };
+      return { f: f === "appendOld" ? "append" : f, key, value, returnsOld: f === "appendOld" };
     },
-    step(before, { f, value, tellsOld }) {
+    step(before, { f, value, returnsOld }) {
       if (f === "get") return [before, before];
       if (f === "delete") return ["", null];
       if (f === "put") return [String(value), null];
-      return [before + String(value), tellsOld ? { old: before } : null];
+      return [before + String(value), returnsOld ? { old: before } : null];
     },
   };
 }

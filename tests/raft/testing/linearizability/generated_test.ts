@@ -40,19 +40,21 @@ Deno.test("300 generated histories of 50 to 250 calls are linearizable", () => {
   assert(unknown > 1000, `only ${unknown} unknown calls were generated`);
 });
 
-/** A read, by what it answered and where its answer stands in the events. */
+/** A completed read and its result. */
 interface Read {
   readonly operation: Operation;
   readonly value: string;
 }
 
-/** One way to make a history wrong for certain: another answer for one of its reads, or undefined where there is no chance. */
+/**
+ * A way to make a history certainly incorrect: `corrupt` returns another result for a read, or undefined if it cannot.
+ */
 interface Mutation {
   readonly functions: readonly ("get" | "put" | "append")[];
-  spoil(read: Read, completed: readonly Operation[], random: () => number): string | undefined;
+  corrupt(read: Read, completed: readonly Operation[], random: () => number): string | undefined;
 }
 
-/** Pairs of writes of which the first had returned when the second was called, and the second when the read was. */
+/** Returns the pairs of writes in which the first strictly precedes the second, and the second precedes the read. */
 function orderedWrites(read: Read, completed: readonly Operation[]): readonly (readonly [string, string])[] {
   const before = completed.filter((write) => write.f !== "get" && write.returnLine < read.operation.invokeLine);
   return before.flatMap((first) =>
@@ -62,7 +64,7 @@ function orderedWrites(read: Read, completed: readonly Operation[]): readonly (r
   );
 }
 
-/** The texts of appends that the read must see. */
+/** The values of the appends that the read must see. */
 function mustSee(read: Read, completed: readonly Operation[]): readonly string[] {
   return completed.filter((write) => write.f === "append" && write.returnLine < read.operation.invokeLine)
     .map((write) => String(write.value));
@@ -71,32 +73,32 @@ function mustSee(read: Read, completed: readonly Operation[]): readonly string[]
 const mutations: Record<string, Mutation> = {
   "a value that was never written": {
     functions: ["put", "append", "get"],
-    spoil: (read) => `${read.value}<never>`,
+    corrupt: (read) => `${read.value}<never>`,
   },
   "a stale value, replaced before the read began": {
     functions: ["put", "get"],
-    spoil: (read, completed, random) => {
+    corrupt: (read, completed, random) => {
       const pairs = orderedWrites(read, completed);
       return pairs.length === 0 ? undefined : pick(random, pairs)[0];
     },
   },
   "a lost append": {
     functions: ["append", "get"],
-    spoil: (read, completed, random) => {
+    corrupt: (read, completed, random) => {
       const texts = mustSee(read, completed);
       return texts.length === 0 ? undefined : read.value.replace(pick(random, texts), "");
     },
   },
   "an append that took effect twice": {
     functions: ["append", "get"],
-    spoil: (read, completed, random) => {
+    corrupt: (read, completed, random) => {
       const texts = mustSee(read, completed);
       return texts.length === 0 ? undefined : read.value + pick(random, texts);
     },
   },
-  "two appends against the order of time": {
+  "two appends out of real-time order": {
     functions: ["append", "get"],
-    spoil: (read, completed, random) => {
+    corrupt: (read, completed, random) => {
       const pairs = orderedWrites(read, completed);
       if (pairs.length === 0) return undefined;
       const [first, second] = pick(random, pairs);
@@ -105,21 +107,21 @@ const mutations: Record<string, Mutation> = {
   },
 };
 
-/** Gives one read of a history another answer, in the way of the mutation. */
+/** Applies the mutation to one random read of a history. */
 function mutate(events: readonly HistoryEvent[], mutation: Mutation, random: () => number): HistoryEvent[] | undefined {
   const completed = historyOf(events).operations.filter((operation) => operation.status === "ok");
   const reads = completed.filter((operation) => operation.f === "get");
   if (reads.length === 0) return undefined;
   const operation = pick(random, reads);
-  const spoilt = mutation.spoil({ operation, value: String(operation.result) }, completed, random);
-  if (spoilt === undefined) return undefined;
-  return events.map((event, place) => place === operation.returnLine - 1 ? { ...event, value: spoilt } : event);
+  const corrupted = mutation.corrupt({ operation, value: String(operation.result) }, completed, random);
+  if (corrupted === undefined) return undefined;
+  return events.map((event, place) => place === operation.returnLine - 1 ? { ...event, value: corrupted } : event);
 }
 
 for (const [name, mutation] of Object.entries(mutations)) {
   Deno.test(`60 generated histories with ${name} are not linearizable`, () => {
-    let spoilt = 0;
-    for (let seed = 1; spoilt < 60; seed++) {
+    let corrupted = 0;
+    for (let seed = 1; corrupted < 60; seed++) {
       const random = seededRandom(seed);
       const events = generate({
         random,
@@ -131,7 +133,7 @@ for (const [name, mutation] of Object.entries(mutations)) {
       });
       const mutated = mutate(events, mutation, random);
       if (mutated === undefined) continue;
-      spoilt++;
+      corrupted++;
       assertEquals(checkLinearizability(historyOf(events)).kind, "linearizable", `seed ${seed} before the mutation`);
       const verdict = checkLinearizability(historyOf(mutated));
       assertEquals(verdict.kind, "notLinearizable", `seed ${seed}\n${formatHistory(mutated)}`);

@@ -20,12 +20,12 @@ const good = [
   '{"process":0,"type":"invoke","f":"get","key":"x","value":null,"time":14}',
 ];
 
-/** The good lines with line `lineNumber` replaced, or left out. */
+/** Returns the valid history with line `lineNumber` replaced or removed. */
 function replaced(lineNumber: number, ...lines: string[]): string {
   return good.toSpliced(lineNumber - 1, 1, ...lines).join("\n") + "\n";
 }
 
-Deno.test("a history is read, calls are paired with their ends, and open calls are unknown", () => {
+Deno.test("parsing pairs invocations with completions, and open calls are unknown", () => {
   const { events, operations } = parseHistory(good.join("\n") + "\n");
   assertEquals(events.length, 9);
   assertEquals(operations.map(({ f, status }) => `${f} ${status}`), [
@@ -51,28 +51,28 @@ Deno.test("a history is read, calls are paired with their ends, and open calls a
   assertEquals(operations[3]?.returnLine, Infinity);
 });
 
-Deno.test("what is written is read back the same, and what is read is written back the same", () => {
+Deno.test("parsing and formatting round-trip", () => {
   const text = good.join("\n") + "\n";
   assertEquals(formatHistory(parseHistory(text).events), text);
 });
 
-Deno.test("a history may come in pieces cut anywhere, and without the last line feed", async () => {
+Deno.test("a history can be read in arbitrary chunks, and without the final line feed", async () => {
   const text = good.join("\n");
   const whole = parseHistory(text);
   for (const size of [1, 2, 7, 100, 10_000]) {
-    const pieces: string[] = [];
-    for (let start = 0; start < text.length; start += size) pieces.push(text.slice(start, start + size));
-    assertEquals(await readHistory(pieces), whole);
+    const chunks: string[] = [];
+    for (let start = 0; start < text.length; start += size) chunks.push(text.slice(start, start + size));
+    assertEquals(await readHistory(chunks), whole);
   }
 });
 
-Deno.test("an empty text is an empty history", () => {
+Deno.test("an empty string is an empty history", () => {
   assertEquals(parseHistory(""), { events: [], operations: [] });
 });
 
 const badHistories: readonly { name: string; text: string; line: number; reason: string }[] = [
   {
-    name: "the last line is cut",
+    name: "the last line is truncated",
     text: good.join("\n").slice(0, -10),
     line: 9,
     reason: "it was truncated",
@@ -99,13 +99,13 @@ const badHistories: readonly { name: string; text: string; line: number; reason:
     reason: `field "${field}" is missing`,
   })),
   ...[-1, 1.5, "0", null, 2 ** 53].map((process) => ({
-    name: `process ${process} is no number of a process`,
+    name: `process ${process} is not a valid process number`,
     text: replaced(1, JSON.stringify({ ...JSON.parse(good[0] ?? ""), process })),
     line: 1,
     reason: 'field "process" must be a whole number',
   })),
   {
-    name: "a field is inherited, not there",
+    name: "a field is only inherited",
     text: replaced(1, '{"process":0,"type":"invoke","key":"x","value":"a","time":5,"__proto__":{"f":"put"}}'),
     line: 1,
     reason: 'field "f" is missing',
@@ -128,7 +128,7 @@ const badHistories: readonly { name: string; text: string; line: number; reason:
     line: 4,
     reason: "time runs backwards: 6 after 7",
   },
-  { name: "a call has ended before it began", text: replaced(1), line: 2, reason: "process 0 completes" },
+  { name: "a call completes before it is invoked", text: replaced(1), line: 2, reason: "process 0 completes" },
   {
     name: "a process has two calls open",
     text: replaced(2, '{"process":0,"type":"invoke","f":"get","key":"x","value":null,"time":5}'),
@@ -156,7 +156,7 @@ const badHistories: readonly { name: string; text: string; line: number; reason:
 ];
 
 for (const { name, text, line, reason } of badHistories) {
-  Deno.test(`refused, with the line: ${name}`, async () => {
+  Deno.test(`rejected with its line number: ${name}`, async () => {
     const error = assertThrows(() => parseHistory(text), HistoryError);
     if (!(error instanceof HistoryError)) throw new TypeError("expected a HistoryError");
     assertEquals(error.lineNumber, line);
@@ -166,7 +166,7 @@ for (const { name, text, line, reason } of badHistories) {
   });
 }
 
-Deno.test("events in memory are held to the same rules", () => {
+Deno.test("events in memory are validated by the same rules", () => {
   const event: HistoryEvent = { process: 0, type: "ok", f: "put", key: "x", value: null, time: 1 };
   assertThrows(() => historyOf([event]), HistoryError);
 });

@@ -9,12 +9,12 @@ function draw(history: History, title?: string): string {
   return drawHistory(history, checkLinearizability(history), title === undefined ? {} : { title });
 }
 
-/** How often a pattern occurs. */
+/** Counts the matches of a pattern. */
 function count(text: string, pattern: RegExp): number {
   return [...text.matchAll(pattern)].length;
 }
 
-/** Fails unless every tag that opens is closed, in order; void and self-closing ones aside. */
+/** Asserts that all tags are properly nested and closed, except void and self-closing ones. */
 function assertBalanced(page: string): void {
   const open: string[] = [];
   for (const [tag, slash, name = ""] of page.matchAll(/<(\/?)([a-zA-Z][a-zA-Z0-9]*)[^<>]*>/g)) {
@@ -25,7 +25,7 @@ function assertBalanced(page: string): void {
   assertEquals(open, []);
 }
 
-Deno.test("a right history: a lane per process, a bar per call, a number per call that took effect", () => {
+Deno.test("a correct history has a lane per process, a bar per call, and a number per call that took effect", () => {
   const page = draw(
     sketch(["|-----|", put("a")], ["  |-----|", get("a")], ["   |-!", put("b")], ["    |-?", append("c")]),
   );
@@ -40,7 +40,7 @@ Deno.test("a right history: a lane per process, a bar per call, a number per cal
   assertBalanced(page);
 });
 
-Deno.test("a wrong history: the call that breaks it is marked, and its key comes first", () => {
+Deno.test("in an incorrect history, the offending call is marked and its key comes first", () => {
   const page = draw(sketch(
     ["|-|", { ...put("1"), key: "fine" }],
     ["|-|", put("a")],
@@ -55,7 +55,7 @@ Deno.test("a wrong history: the call that breaks it is marked, and its key comes
   assertBalanced(page);
 });
 
-Deno.test("texts of the history are escaped wherever they appear", () => {
+Deno.test("strings from the history are escaped wherever they appear", () => {
   const evil = `</title><script>alert("&'")</script>\u0000\ud800`;
   const page = draw(
     sketch(["|---------|", { ...put(evil), key: evil }], ["            |-|", { ...get("z"), key: evil }]),
@@ -68,7 +68,7 @@ Deno.test("texts of the history are escaped wherever they appear", () => {
   assertBalanced(page);
 });
 
-Deno.test("the page needs nothing from elsewhere, and runs nothing", () => {
+Deno.test("the page loads no resources and runs no scripts", () => {
   const page = draw(sketch(["|-|", put("a")]));
   assertEquals(count(page, /(src|href)=|url\(|@import|https?:/g), 0);
   assertStringIncludes(page, `content="default-src 'none'; style-src 'unsafe-inline'"`);

@@ -29,73 +29,73 @@ function release(token: number, result: boolean | null = null): SketchedCall {
 }
 
 const histories: readonly (readonly [name: string, kind: Verdict["kind"], sketch: Sketch])[] = [
-  ["versions count up", "linearizable", [
+  ["versions increment", "linearizable", [
     ["|-|", read("", 0)],
     ["    |-|", putIf("a", 0, "ok", 1)],
     ["        |-|", putIf("b", 1, "ok")],
     ["            |-|", read("b", 2)],
   ]],
-  ["of two puts at one version, one is made", "linearizable", [
+  ["of two puts at one version, one succeeds", "linearizable", [
     ["|-|", putIf("a", 0, "ok")],
     ["    |------|", putIf("b", 1, "versionMismatch", 2)],
     ["    |------|", putIf("c", 1, "ok", 2)],
     ["            |-|", read("c", 2)],
   ]],
-  ["of two puts at one version, not both are made", "notLinearizable", [
+  ["of two puts at one version, both succeed", "notLinearizable", [
     ["|-|", putIf("a", 0, "ok")],
     ["    |------|", putIf("b", 1, "ok")],
     ["    |------|", putIf("c", 1, "ok")],
   ]],
-  ["a mismatch where the versions agreed", "notLinearizable", [
+  ["a mismatch although the versions matched", "notLinearizable", [
     ["|-|", putIf("a", 0, "ok")],
     ["    |-|", putIf("b", 1, "versionMismatch")],
   ]],
-  ["a mismatch that tells another version than there was", "notLinearizable", [
+  ["a mismatch that reports the wrong version", "notLinearizable", [
     ["|-|", putIf("a", 0, "ok")],
     ["    |-|", putIf("b", 7, "versionMismatch", 2)],
   ]],
   ["a mismatch where there is no key", "notLinearizable", [["|-|", putIf("a", 3, "versionMismatch")]]],
-  ["no key where there is none", "linearizable", [["|-|", putIf("a", 3, "noKey")]]],
-  ["no key where there is one", "notLinearizable", [
+  ["noKey for a missing key", "linearizable", [["|-|", putIf("a", 3, "noKey")]]],
+  ["noKey for an existing key", "notLinearizable", [
     ["|-|", putIf("a", 0, "ok")],
     ["    |-|", putIf("b", 3, "noKey")],
   ]],
-  ["no key where the put asked for none", "notLinearizable", [["|-|", putIf("a", 0, "noKey")]]],
-  ["maybe: it was made", "linearizable", [["|-|", putIf("a", 0, "maybe")], ["    |-|", read("a", 1)]]],
-  ["maybe: it was not made", "linearizable", [
+  ["noKey for a put that expected version 0", "notLinearizable", [["|-|", putIf("a", 0, "noKey")]]],
+  ["maybe: the put took effect", "linearizable", [["|-|", putIf("a", 0, "maybe")], ["    |-|", read("a", 1)]]],
+  ["maybe: the put did not take effect", "linearizable", [
     ["|-|", putIf("b", 0, "ok")],
     ["    |-|", putIf("a", 0, "maybe")],
     ["        |-|", read("b", 1)],
   ]],
-  ["maybe: it cannot have failed, for the versions agreed", "notLinearizable", [
+  ["maybe: the put had no effect although the versions matched", "notLinearizable", [
     ["|-|", putIf("a", 0, "maybe")],
     ["    |-|", read("", 0)],
   ]],
-  ["an unknown put is made late", "linearizable", [
+  ["an unknown put takes effect late", "linearizable", [
     ["|-?", putIf("a", 0, "ok")],
     ["    |-|", read("", 0)],
     ["        |-|", read("a", 1)],
   ]],
-  ["an unknown put is made twice", "notLinearizable", [
+  ["an unknown put takes effect twice", "notLinearizable", [
     ["|-?", putIf("a", 0, "ok")],
     ["    |-|", read("a", 1)],
     ["        |-|", { f: "delete" }],
     ["            |-|", read("a", 1)],
   ]],
-  ["a version goes back", "notLinearizable", [
+  ["a version decreases", "notLinearizable", [
     ["|-|", putIf("a", 0, "ok")],
     ["    |-|", putIf("a", 1, "ok")],
     ["        |-|", read("a", 1)],
   ]],
-  ["plain calls count versions up", "linearizable", [
+  ["put and append increment the version", "linearizable", [
     ["|-|", put("a")],
     ["    |-|", append("b")],
     ["        |-|", read("ab", 2)],
     ["            |-|", get("ab")],
     ["                |-|", putIf("c", 2, "ok", 3)],
   ]],
-  ["plain calls see values too", "notLinearizable", [["|-|", putIf("a", 0, "ok")], ["    |-|", get("b")]]],
-  ["a lock passes from hand to hand", "linearizable", [
+  ["a plain get sees the wrong value", "notLinearizable", [["|-|", putIf("a", 0, "ok")], ["    |-|", get("b")]]],
+  ["a lock passes from one holder to the next", "linearizable", [
     ["|-|", acquire("a", 1)],
     ["    |-|", acquire("b", null)],
     ["        |-|", release(1)],
@@ -103,19 +103,19 @@ const histories: readonly (readonly [name: string, kind: Verdict["kind"], sketch
     ["                |-|", release(1, false)],
     ["                    |-|", release(5, true)],
   ]],
-  ["two hold a lock", "notLinearizable", [["|-|", acquire("a", 1)], ["    |-|", acquire("b", 2)]]],
-  ["a lock is refused though free", "notLinearizable", [["|-|", acquire("a", null)]]],
-  ["a token comes twice", "notLinearizable", [
+  ["a lock has two holders", "notLinearizable", [["|-|", acquire("a", 1)], ["    |-|", acquire("b", 2)]]],
+  ["a free lock is refused", "notLinearizable", [["|-|", acquire("a", null)]]],
+  ["a token is issued twice", "notLinearizable", [
     ["|-|", acquire("a", 1)],
     ["    |-|", release(1)],
     ["        |-|", acquire("b", 1)],
   ]],
-  ["a lock is released by another", "notLinearizable", [["|-|", acquire("a", 4)], ["    |-|", release(3)]]],
-  ["a lock is not released by its holder", "notLinearizable", [
+  ["a lock is released with the wrong token", "notLinearizable", [["|-|", acquire("a", 4)], ["    |-|", release(3)]]],
+  ["the holder's release is refused", "notLinearizable", [
     ["|-|", acquire("a", 4)],
     ["    |-|", release(4, false)],
   ]],
-  ["a lock is renewed by its holder, and by no other", "linearizable", [
+  ["only the holder can renew a lock", "linearizable", [
     ["|-|", acquire("a", 4)],
     ["    |-|", renew(4, true)],
     ["        |-|", renew(3, false)],
@@ -123,9 +123,12 @@ const histories: readonly (readonly [name: string, kind: Verdict["kind"], sketch
     ["                |-|", release(4)],
     ["                    |-|", renew(4, false)],
   ]],
-  ["a lock is renewed by another", "notLinearizable", [["|-|", acquire("a", 4)], ["    |-|", renew(3, true)]]],
-  ["a lock is not renewed by its holder", "notLinearizable", [["|-|", acquire("a", 4)], ["    |-|", renew(4, false)]]],
-  ["a renewal tells the token of an unknown acquire", "notLinearizable", [
+  ["a lock is renewed with the wrong token", "notLinearizable", [["|-|", acquire("a", 4)], [
+    "    |-|",
+    renew(3, true),
+  ]]],
+  ["the holder's renewal is refused", "notLinearizable", [["|-|", acquire("a", 4)], ["    |-|", renew(4, false)]]],
+  ["a release contradicts the token that a renewal revealed for an unknown acquire", "notLinearizable", [
     ["|-?", acquire("a", 1)],
     ["    |-|", renew(7, true)],
     ["        |-|", release(6)],
@@ -137,27 +140,27 @@ const histories: readonly (readonly [name: string, kind: Verdict["kind"], sketch
     ["            |-|", release(3, false)],
     ["                |-|", release(2, true)],
   ]],
-  ["the token of an unknown acquire is refused before it is taken", "notLinearizable", [
+  ["the token of an unknown acquire is refused and later accepted", "notLinearizable", [
     ["|-?", acquire("a", 1)],
     ["    |-|", acquire("b", null)],
     ["        |-|", renew(3, false)],
     ["            |-|", renew(1, false)],
     ["                |-|", release(3, true)],
   ]],
-  ["a token is refused before the unknown acquire that gives it", "linearizable", [
+  ["a token is refused before the unknown acquire that issues it", "linearizable", [
     ["|-----?", acquire("a", 1)],
     [" |-|", renew(3, false)],
     ["      |-|", release(3, true)],
   ]],
   ["an unknown acquire holds the lock", "linearizable", [["|-?", acquire("a", 1)], ["    |-|", acquire("b", null)]]],
-  ["an unknown acquire never came", "linearizable", [["|-?", acquire("a", 1)], ["    |-|", acquire("b", 1)]]],
-  ["an unknown acquire came, unseen by its holder, and was released under its token", "linearizable", [
+  ["an unknown acquire never takes effect", "linearizable", [["|-?", acquire("a", 1)], ["    |-|", acquire("b", 1)]]],
+  ["an unknown acquire takes effect, and is released with its token", "linearizable", [
     ["|-?", acquire("a", 1)],
     ["    |-|", acquire("b", null)],
     ["        |-|", release(3)],
     ["            |-|", acquire("b", 4)],
   ]],
-  ["an unknown release lets the lock go late", "linearizable", [
+  ["an unknown release takes effect late", "linearizable", [
     ["|-|", acquire("a", 1)],
     ["    |-?", release(1)],
     ["        |-|", acquire("b", null)],
@@ -173,7 +176,7 @@ for (const [name, kind, calls] of histories) {
   });
 }
 
-Deno.test("where leases expire, a held lock may pass on, but only under a greater token", () => {
+Deno.test("with expiring leases, a held lock may pass to another holder, but only with a greater token", () => {
   const specification = lockSpecification({ leasesExpire: true });
   const check = (...calls: Sketch): string => checkLinearizability(sketch(...calls), { specification }).kind;
   assertEquals(

@@ -1,6 +1,6 @@
 /**
- * Objects besides the register of `generate.ts`, written from the tables of their models and from nothing else: what is right
- * must not come from what is tested.
+ * Sequential objects other than the register of `generate.ts`. They are written only from the tables of their models,
+ * so that the expected results do not come from the code under test.
  *
  * @module
  */
@@ -8,7 +8,7 @@ import type { JsonValue } from "../../../../raft/testing/linearizability/mod.ts"
 import { below, pick } from "./random.ts";
 import type { Call, SequentialObject } from "./simulate_clients.ts";
 
-/** What a generator of calls is told. */
+/** Options of a call generator. */
 export interface ObjectOptions {
   readonly random: () => number;
   readonly keys: number;
@@ -21,29 +21,38 @@ interface Versioned {
 }
 
 interface VersionedCall extends Call {
-  /** The version that a `putIfVersion` asks for. */
-  readonly asked: number;
+  /** The version that a `putIfVersion` expects. */
+  readonly expectedVersion: number;
 }
 
 const versionedFunctions = [
-  ...["getWithVersion", "getWithVersion", "getWithVersion", "putIfVersion", "putIfVersion", "putIfVersion"] as const,
-  ...["putIfVersion", "get", "put", "append", "delete"] as const,
-];
+  "getWithVersion",
+  "getWithVersion",
+  "getWithVersion",
+  "putIfVersion",
+  "putIfVersion",
+  "putIfVersion",
+  "putIfVersion",
+  "get",
+  "put",
+  "append",
+  "delete",
+] as const;
 
-/** Registers with versions. Answers of `putIfVersion` tell the version or leave it out; some are "maybe". */
+/** Versioned registers. A result of `putIfVersion` may include or omit the version, and some are "maybe". */
 export function versionedRegisters({ random, keys }: ObjectOptions): SequentialObject<Versioned, VersionedCall> {
   return {
     initial: { value: "", version: 0 },
     newCall(index, stateOf) {
       const key = `key${below(random, keys)}`;
       const { version } = stateOf(key);
-      const asked = random() < 0.7 ? version : below(random, version + 2);
+      const expectedVersion = random() < 0.7 ? version : below(random, version + 2);
       const f = pick(random, versionedFunctions);
       const text = random() < 0.5 ? `<${index}>` : pick(random, ["a", "b"]);
-      if (f === "putIfVersion") return { f, key, asked, value: { value: text, version: asked } };
-      return { f, key, asked, value: f === "put" || f === "append" ? text : null };
+      if (f === "putIfVersion") return { f, key, expectedVersion, value: { value: text, version: expectedVersion } };
+      return { f, key, expectedVersion, value: f === "put" || f === "append" ? text : null };
     },
-    step(before, { f, value, asked }) {
+    step(before, { f, value, expectedVersion }) {
       const { version } = before;
       switch (f) {
         case "getWithVersion":
@@ -57,7 +66,7 @@ export function versionedRegisters({ random, keys }: ObjectOptions): SequentialO
         case "delete":
           return [{ value: "", version: 0 }, null];
         default:
-          return putIfVersion(before, value, asked, random);
+          return putIfVersion(before, value, expectedVersion, random);
       }
     },
   };
@@ -66,10 +75,10 @@ export function versionedRegisters({ random, keys }: ObjectOptions): SequentialO
 function putIfVersion(
   before: Versioned,
   argument: JsonValue,
-  asked: number,
+  expectedVersion: number,
   random: () => number,
 ): readonly [Versioned, JsonValue] {
-  if (asked !== before.version) {
+  if (expectedVersion !== before.version) {
     if (random() < 0.05) return [before, { outcome: "maybe" }];
     if (before.version === 0) return [before, { outcome: "noKey" }];
     return [
@@ -81,18 +90,18 @@ function putIfVersion(
     ];
   }
   const text = Object.entries(argument ?? {}).find(([name]) => name === "value")?.[1];
-  const after = { value: String(text), version: asked + 1 };
+  const after = { value: String(text), version: expectedVersion + 1 };
   if (random() < 0.05) return [after, { outcome: "maybe" }];
   return [after, random() < 0.5 ? { outcome: "ok" } : { outcome: "ok", version: after.version }];
 }
 
 interface Lock {
   readonly isHeld: boolean;
-  /** The last token that was given. */
+  /** The last token that was issued. */
   readonly token: number;
 }
 
-/** Locks. Tokens have gaps; now and then a call names one that its caller was never given. */
+/** Locks. Tokens have gaps, and some calls name a token that their caller was never issued. */
 export function locks({ random, keys }: ObjectOptions): SequentialObject<Lock, Call> {
   return {
     initial: { isHeld: false, token: 0 },

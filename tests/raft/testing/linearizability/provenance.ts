@@ -1,6 +1,6 @@
 /**
- * Histories of which it is known how they were made: from a number alone, of three objects, right ones and wrong ones. They are
- * for comparing the checker with others.
+ * Correct and faulty histories of three objects, generated from a seed and labelled with how they were made. They are
+ * used to compare the checker with other checkers.
  *
  * @module
  */
@@ -9,9 +9,9 @@ import { registers } from "./generate.ts";
 import { locks, versionedRegisters } from "./objects.ts";
 import { below, pick } from "./random.ts";
 import { type Call, type FaultKind, type SequentialObject, simulateClients } from "./simulate_clients.ts";
-import { spoils } from "./corrupt.ts";
+import { corruptions } from "./corrupt.ts";
 
-/** The objects that histories are of. */
+/** The kinds of object. */
 export const objectNames = ["register", "versioned", "lock"] as const;
 
 /** The name of an object. */
@@ -19,20 +19,23 @@ export type ObjectName = typeof objectNames[number];
 
 const faults: readonly FaultKind[] = ["lost", "twice", "stale"];
 
-/** A third of the histories is linearizable, by construction. In the others something went wrong, which need not show. */
-export const waysToBeWrong: readonly string[] = [...faults.map((kind) => `fault-${kind}`), ...Object.keys(spoils)];
+/**
+ * The faults and corruptions. A third of the histories are linearizable by construction; the rest have one of these,
+ * which may not be observable.
+ */
+export const waysToBeWrong: readonly string[] = [...faults.map((kind) => `fault-${kind}`), ...Object.keys(corruptions)];
 
 /** A history, and what is known about it. */
 export interface ProvenHistory {
-  /** The object; all keys of a history are of the same. */
+  /** The kind of object, the same for all keys of a history. */
   readonly object: ObjectName;
-  /** How it was made: "correct", or what went wrong. */
+  /** How it was generated: "correct", or the name of the fault or corruption. */
   readonly made: string;
   /** The events. */
   readonly events: readonly HistoryEvent[];
 }
 
-/** The texts that writes choose from: undefined where each has its own. */
+/** The values that writes choose from; undefined means that every write has a unique value. */
 const textSets = [undefined, undefined, ["a", "b"], ["a", "aa", "b", "ab"], ["a", "", "ba"]];
 
 const registerFunctions = [
@@ -42,7 +45,7 @@ const registerFunctions = [
   ["put", "appendOld", "append", "delete", "get"],
 ] as const;
 
-/** The history of that number. */
+/** Generates the history for a seed. */
 export function provenHistory(number: number): ProvenHistory {
   const random = mulberry32(number);
   const object = pick(random, objectNames);
@@ -69,15 +72,15 @@ export function provenHistory(number: number): ProvenHistory {
     : object === "versioned"
     ? simulate(versionedRegisters({ random, keys }))
     : simulate(registers({ random, keys, functions: pick(random, registerFunctions), ...textsOf(random) }));
-  return { object, made, events: spoiled(events, made, random) };
+  return { object, made, events: corrupted(events, made, random) };
 }
 
-/** In one place, or in several, so that what shows seldom shows. */
-function spoiled(events: HistoryEvent[], made: string, random: () => number): readonly HistoryEvent[] {
-  const spoil = spoils[made];
-  if (spoil === undefined) return events;
+/** Corrupts a history in one or several places; several make a rarely observable corruption more likely to show. */
+function corrupted(events: HistoryEvent[], made: string, random: () => number): readonly HistoryEvent[] {
+  const corrupt = corruptions[made];
+  if (corrupt === undefined) return events;
   const places = pick(random, [1, 2, 8]);
-  return Array.from({ length: places }).reduce<HistoryEvent[]>((spoilt) => spoil(spoilt, random), events);
+  return Array.from({ length: places }).reduce<HistoryEvent[]>((history) => corrupt(history, random), events);
 }
 
 function textsOf(random: () => number): { readonly texts?: readonly string[] } {

@@ -4,12 +4,12 @@
  * @module
  */
 
-/** A whole number from 0 up to but not including `count`; `random` gives numbers in [0, 1). */
+/** Returns a random integer in [0, count). `random` returns numbers in [0, 1). */
 export function below(random: () => number, count: number): number {
   return Math.floor(random() * count);
 }
 
-/** One of `values`. */
+/** Returns a random element of `values`. */
 export function pick<Value>(random: () => number, values: readonly Value[]): Value {
   const place = below(random, values.length);
   for (const value of values.slice(place)) return value;

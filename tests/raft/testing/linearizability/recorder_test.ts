@@ -1,7 +1,7 @@
 import { assertEquals, assertThrows } from "@std/assert";
 import { formatHistory, HistoryRecorder, parseHistory } from "../../../../raft/testing/linearizability/mod.ts";
 
-Deno.test("calls in flight together have processes of their own, the lowest that is free", () => {
+Deno.test("concurrent calls each get the lowest free process number", () => {
   const recorder = new HistoryRecorder(() => 0);
   const first = recorder.begin({ f: "put", key: "x", value: "a" });
   const second = recorder.begin({ f: "get", key: "x" });
@@ -14,13 +14,13 @@ Deno.test("calls in flight together have processes of their own, the lowest that
   assertEquals(again, [0, 1, 2, 3]);
 });
 
-Deno.test("a process whose call is unknown never calls again", () => {
+Deno.test("the process number of an unknown call is never reused", () => {
   const recorder = new HistoryRecorder(() => 0);
   recorder.begin({ f: "put", key: "x", value: "a" }).info();
   assertEquals(recorder.begin({ f: "get", key: "x" }).process, 1);
 });
 
-Deno.test("a call ends once", () => {
+Deno.test("a call can complete only once", () => {
   const recorder = new HistoryRecorder(() => 0);
   const call = recorder.begin({ f: "put", key: "x", value: "a" });
   call.info();
@@ -28,7 +28,7 @@ Deno.test("a call ends once", () => {
   assertEquals(recorder.events().length, 2);
 });
 
-Deno.test("time is whole nanoseconds and is held when the clock steps back", () => {
+Deno.test("timestamps are integer nanoseconds, and do not decrease when the clock steps back", () => {
   const times = [10.7, 5, 12.2];
   const recorder = new HistoryRecorder(() => times.shift() ?? 0);
   recorder.begin({ f: "put", key: "x", value: "a" }).ok();

@@ -1,13 +1,14 @@
 /**
- * Clients of an atomic object, simulated: each call takes effect at one instant between its invocation and its return, and only
- * the clients' view is written down. So the history is linearizable, unless the object is given a {@linkcode Fault}.
+ * Simulates the clients of an atomic object. Each call takes effect at one instant between its invocation and its
+ * return, and only the clients' view is recorded. The history is therefore linearizable, unless the object has a
+ * {@linkcode Fault}.
  *
  * @module
  */
 import type { HistoryEvent, JsonValue } from "../../../../raft/testing/linearizability/mod.ts";
 import { below, pick } from "./random.ts";
 
-/** What a client calls. */
+/** A client's call. */
 export interface Call {
   readonly f: string;
   readonly key: string;
@@ -15,62 +16,64 @@ export interface Call {
 }
 
 /** A sequential object, one for each key. */
-export interface SequentialObject<State, ItsCall extends Call> {
-  /** The state of a key that was never called on. */
+export interface SequentialObject<State, ObjectCall extends Call> {
+  /** The initial state of every key. */
   readonly initial: State;
-  /** The next call, the `index`-th of all. */
-  newCall(index: number, stateOf: (key: string) => State): ItsCall;
-  /** What the call does to its key, and how it is answered. */
-  step(state: State, call: ItsCall): readonly [after: State, answer: JsonValue];
+  /** Generates call number `index`. */
+  newCall(index: number, stateOf: (key: string) => State): ObjectCall;
+  /** Returns the key's new state and the call's result. */
+  step(state: State, call: ObjectCall): readonly [after: State, answer: JsonValue];
 }
 
 /**
- * What an object does wrong: it answers a call that it forgets, lets one take effect twice, or answers one from the state before
- * the last change.
+ * A bug in the object: it acknowledges a call without applying it, applies a call twice, or answers from the state
+ * before the last change.
  */
 export type FaultKind = "lost" | "twice" | "stale";
 
-/** A mistake that an object makes now and then. */
+/** An intermittent bug in the object. */
 export interface Fault {
   readonly kind: FaultKind;
-  /** The part of calls that it is made with. */
+  /** Fraction of calls that it affects. */
   readonly share: number;
 }
 
-/** What is simulated. */
-export interface ClientsOptions<State, ItsCall extends Call> {
+/** Options of {@linkcode simulateClients}. */
+export interface ClientsOptions<State, ObjectCall extends Call> {
   readonly random: () => number;
-  readonly object: SequentialObject<State, ItsCall>;
+  readonly object: SequentialObject<State, ObjectCall>;
   /** Calls to invoke. */
   readonly operations: number;
-  /** Calls open at a time, nearly always. */
+  /** Number of concurrent clients. */
   readonly clients: number;
-  /** The part of calls that end unknown; half of them take effect. Default: 0. */
+  /** Fraction of calls with an unknown outcome; half of them take effect. Default: 0. */
   readonly infoShare?: number;
-  /** The part of calls that fail without effect. Default: 0. */
+  /** Fraction of calls that fail without effect. Default: 0. */
   readonly failShare?: number;
   /** Default: none, and the history is linearizable. */
   readonly fault?: Fault;
 }
 
-interface Client<ItsCall> {
+interface Client<ObjectCall> {
   process: number;
-  call?: ItsCall;
+  call?: ObjectCall;
   /** The answer, once the call has taken effect. */
   answer?: JsonValue;
 }
 
-/** What the clients saw. */
-export function simulateClients<State, ItsCall extends Call>(options: ClientsOptions<State, ItsCall>): HistoryEvent[] {
+/** Returns the events that the clients observed. */
+export function simulateClients<State, ObjectCall extends Call>(
+  options: ClientsOptions<State, ObjectCall>,
+): HistoryEvent[] {
   const { random, object, infoShare = 0, failShare = 0 } = options;
   const events: HistoryEvent[] = [];
   const store = new Store(options);
-  const clients: Client<ItsCall>[] = Array.from({ length: options.clients }, (_, process) => ({ process }));
+  const clients: Client<ObjectCall>[] = Array.from({ length: options.clients }, (_, process) => ({ process }));
   let processes = options.clients;
   let invoked = 0;
   /** Unknown calls that have not yet taken effect, and may later. */
-  const zombies: ItsCall[] = [];
-  const record = ({ process, call }: Client<ItsCall>, type: HistoryEvent["type"], value: JsonValue): void => {
+  const zombies: ObjectCall[] = [];
+  const record = ({ process, call }: Client<ObjectCall>, type: HistoryEvent["type"], value: JsonValue): void => {
     if (call === undefined) return;
     events.push({ process, type, f: call.f, key: call.key, value, time: events.length * 10 });
   };
@@ -104,13 +107,13 @@ export function simulateClients<State, ItsCall extends Call>(options: ClientsOpt
 }
 
 /** The states of all keys; calls take effect one at a time. */
-class Store<State, ItsCall extends Call> {
-  readonly #options: Pick<ClientsOptions<State, ItsCall>, "random" | "object" | "fault">;
+class Store<State, ObjectCall extends Call> {
+  readonly #options: Pick<ClientsOptions<State, ObjectCall>, "random" | "object" | "fault">;
   readonly #states = new Map<string, State>();
   /** The state of each key before its last change. */
   readonly #formerStates = new Map<string, State>();
 
-  constructor(options: Pick<ClientsOptions<State, ItsCall>, "random" | "object" | "fault">) {
+  constructor(options: Pick<ClientsOptions<State, ObjectCall>, "random" | "object" | "fault">) {
     this.#options = options;
   }
 
@@ -118,7 +121,7 @@ class Store<State, ItsCall extends Call> {
     return this.#states.get(key) ?? this.#options.object.initial;
   }
 
-  apply(call: ItsCall): JsonValue {
+  apply(call: ObjectCall): JsonValue {
     const { random, object, fault } = this.#options;
     const kind = fault !== undefined && random() < fault.share ? fault.kind : undefined;
     const before = this.stateOf(call.key);

@@ -6,7 +6,8 @@
  *      |---| get -> a
  * ```
  *
- * The columns are instants. `|` begins and ends a call, `?` in place of the end leaves its fate unknown, `!` lets it fail.
+ * Columns are instants. `|` starts and ends a call. A final `?` makes its outcome unknown, and a final `!` makes it
+ * fail.
  *
  * @module
  */
@@ -17,7 +18,7 @@ import {
   type JsonValue,
 } from "../../../../raft/testing/linearizability/mod.ts";
 
-/** What a sketched call calls, and how it is answered. */
+/** The function, argument and result of a sketched call. */
 export interface SketchedCall {
   readonly f: string;
   readonly value?: JsonValue;
@@ -28,7 +29,7 @@ export interface SketchedCall {
 /** Pairs of a bar and a call. */
 export type Sketch = (readonly [bar: string, call: SketchedCall])[];
 
-/** Reads a sketch; calls are of key "x" unless they say otherwise; calls at the same column: as listed. */
+/** Converts a sketch into a history. The key defaults to "x". Events in the same column keep the order of the list. */
 export function sketch(...calls: Sketch): History {
   const events: { column: number; event: HistoryEvent }[] = [];
   calls.forEach(([bar, { f, key = "x", value = null, result = null }], process) => {

@@ -1,4 +1,4 @@
-/** The model of a store of many keys: what it explains, and what it does not. */
+/** Histories that the multi-key store model accepts and rejects. */
 import { assertEquals, assertThrows } from "@std/assert";
 import {
   checkLinearizability,
@@ -34,7 +34,7 @@ const move = {
 };
 
 const histories: readonly (readonly [name: string, kind: Verdict["kind"], sketch: Sketch])[] = [
-  ["a range sees all that was written before, in order", "linearizable", [
+  ["a range sees all earlier writes, in key order", "linearizable", [
     ["|-|", put("b", "2")],
     ["    |-|", put("a", "1")],
     ["        |-|", range(all, [["a", "1", 1], ["b", "2", 1]])],
@@ -43,13 +43,13 @@ const histories: readonly (readonly [name: string, kind: Verdict["kind"], sketch
     ["        |-|", { f: "count", value: { from: "b" }, result: 1 }],
     ["        |-|", { f: "get", value: "c", result: ["", 0] }],
   ]],
-  ["two ranges see two writes in one order", "notLinearizable", [
+  ["two ranges must see two writes in the same order", "notLinearizable", [
     ["|--------|", put("a", "1")],
     ["|--------|", put("b", "2")],
     [" |-|", range(all, [["a", "1", 1]])],
     ["      |-|", range(all, [["b", "2", 1]])],
   ]],
-  ["a range is of one moment", "notLinearizable", [
+  ["a range is an atomic snapshot", "notLinearizable", [
     ["|-|", put("a", "1")],
     [
       "    |------|",
@@ -57,18 +57,18 @@ const histories: readonly (readonly [name: string, kind: Verdict["kind"], sketch
     ],
     ["    |------|", range(all, [["a", "1", 1], ["b", "2", 1]])],
   ]],
-  ["a transaction does one list or the other", "linearizable", [
+  ["a transaction runs exactly one of its branches", "linearizable", [
     ["|-|", put("a", "1")],
     ["    |-|", transaction(move, true)],
     ["        |-|", range(all, [["a", "0", 2], ["b", "1", 1]])],
     ["            |-|", transaction(move, false)],
     ["                |-|", range(all, [["b", "1", 1]])],
   ]],
-  ["a transaction whose comparisons did not hold has not done the first list", "notLinearizable", [
+  ["a transaction cannot succeed if its comparisons do not hold", "notLinearizable", [
     ["|-|", put("a", "7")],
     ["    |-|", transaction(move, true)],
   ]],
-  ["a transaction that was refused has done nothing", "notLinearizable", [
+  ["a refused transaction has no effect", "notLinearizable", [
     ["|-|", put("b", "text")],
     [
       "    |-!",
@@ -76,16 +76,16 @@ const histories: readonly (readonly [name: string, kind: Verdict["kind"], sketch
     ],
     ["        |-|", range(all, [["a", "1", 1], ["b", "text", 1]])],
   ]],
-  ["what must be refused is not answered", "notLinearizable", [
+  ["a call that must be refused cannot succeed", "notLinearizable", [
     ["|-|", put("b", "text")],
     ["    |-|", write({ kind: "increment", key: "b", by: 1 }, 1)],
   ]],
-  ["of unknown fate, it may have been refused", "linearizable", [
+  ["a call with an unknown outcome may have been refused", "linearizable", [
     ["|-|", put("b", "text")],
     ["    |-?", write({ kind: "increment", key: "b", by: 1 })],
     ["        |-|", range(all, [["b", "text", 1]])],
   ]],
-  ["deletions tell how many keys there were", "linearizable", [
+  ["deletes return the number of deleted keys", "linearizable", [
     ["|-|", put("a", "1")],
     ["    |-|", put("ab", "1")],
     ["        |-|", write({ kind: "delete", key: "x" }, 0)],
@@ -93,7 +93,7 @@ const histories: readonly (readonly [name: string, kind: Verdict["kind"], sketch
     ["                |-|", write({ kind: "append", key: "a", value: "2" })],
     ["                    |-|", range(all, [["a", "2", 1]])],
   ]],
-  ["a new key may have any version, and then counts up", "linearizable", [
+  ["a new key may have any version, which then increments", "linearizable", [
     ["|-|", put("a", "1")],
     ["    |-|", range(all, [["a", "1", 7]])],
     [
@@ -102,17 +102,17 @@ const histories: readonly (readonly [name: string, kind: Verdict["kind"], sketch
     ],
     ["            |-|", { f: "get", value: "a", result: ["2", 8] }],
   ]],
-  ["a version that an answer has told stays", "notLinearizable", [
+  ["an observed version cannot change without a write", "notLinearizable", [
     ["|-|", put("a", "1")],
     ["    |-|", range(all, [["a", "1", 7]])],
     ["        |-|", { f: "get", value: "a", result: ["1", 8] }],
   ]],
-  ["a comparison tells a version, too", "notLinearizable", [
+  ["a successful comparison also fixes a version", "notLinearizable", [
     ["|-|", put("a", "1")],
     ["    |-|", transaction({ compare: [{ key: "a", version: 7 }] }, true)],
     ["        |-|", transaction({ compare: [{ key: "a", version: 8 }] }, true)],
   ]],
-  ["a deletion that tells too few", "notLinearizable", [
+  ["a delete cannot report too few keys", "notLinearizable", [
     ["|-|", put("a", "1")],
     ["    |-|", write({ kind: "deletePrefix", prefix: "a" }, 0)],
   ]],
@@ -125,7 +125,7 @@ for (const [name, kind, calls] of histories) {
   });
 }
 
-Deno.test("store: calls that it does not have are refused with a reason", () => {
+Deno.test("store: unsupported calls are rejected with a reason", () => {
   const check = (call: SketchedCall) => () =>
     checkLinearizability(sketch(["|-|", call]), { specification: storeSpecification });
   assertThrows(

@@ -22,13 +22,13 @@ function overlapping(): OpenOperations {
   });
 }
 
-/** The set as if all sets had the same hash: only the words tell them apart. */
+/** Returns the set with a constant hash, so that only its words distinguish it from others. */
 function colliding(open: OpenOperations): TakenSet {
   const { frontier, words, optionalWord } = open;
   return { hash: 0, frontier, words, optionalWord, lastRequiredWord: () => open.lastRequiredWord() };
 }
 
-Deno.test("configurations differ by every operation and by the state, even with equal hashes", () => {
+Deno.test("configurations with equal hashes are distinguished by their operations and state", () => {
   const open = overlapping();
   const visited = new VisitedConfigurations();
   assertEquals(visited.add(colliding(open), 0), true);
@@ -42,13 +42,13 @@ Deno.test("configurations differ by every operation and by the state, even with 
   assertEquals(visited.add(colliding(open), 0), false);
 });
 
-Deno.test("random sets are remembered as a set of sets remembers them", () => {
+Deno.test("the visited set agrees with a Set on random configurations", () => {
   const random = seededRandom(1);
   const expected = new Set<string>();
   const visited = new VisitedConfigurations();
   for (let round = 0; round < 3000; round++) {
     const open = overlapping();
-    // Few operations, so that many sets come twice; the first ones too, so that the frontier moves.
+    // Use few operations so that many sets repeat, and include the first ones so that the frontier moves.
     const taken = new Set(
       Array.from({ length: below(random, 5) }, () => [0, 1, 2, 40, 99, 100, 169][below(random, 7)] ?? 0),
     );
@@ -60,7 +60,7 @@ Deno.test("random sets are remembered as a set of sets remembers them", () => {
   }
 });
 
-Deno.test("taking is undone: the frontier, the order of call and the hash come back", () => {
+Deno.test("untake restores the frontier, the invocation order and the hash", () => {
   const open = overlapping();
   const list = (): number[] => {
     const operations: number[] = [];
@@ -83,7 +83,7 @@ Deno.test("taking is undone: the frontier, the order of call and the hash come b
   assertEquals([...open.words].every((word) => word === 0), true);
 });
 
-Deno.test("what is called after the frontier has returned must wait", () => {
+Deno.test("an operation invoked after the frontier returned cannot come next", () => {
   // 0: 1 to 4, 1: 2 to 6, 2: 5 to 8, 3: from 7 on, unknown.
   const open = new OpenOperations({ callPositions: [1, 2, 5, 7], returnPositions: [4, 6, 8, Infinity] });
   assertEquals([open.firstRequired(), open.after(0), open.after(1), open.firstOptional()], [0, 1, -1, -1]);
