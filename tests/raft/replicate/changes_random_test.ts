@@ -1,6 +1,6 @@
 /**
- * Random commands on three states: the leader's, which records the changes, another replica's, which repeats them, and
- * ordinary objects. All three stay equal, also when a command throws.
+ * Runs random commands on three states: the leader's, which records the changes; a follower's, which replays them; and
+ * ordinary objects as a model. All three must stay equal, even when a command throws.
  */
 import { assert, assertEquals } from "@std/assert";
 import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
@@ -35,7 +35,7 @@ function changeLarge(state: Record<string, ReplicatedMap<number, unknown>>, rand
   else map.set(random.integer(50), randomPlain(random, 2));
 }
 
-/** Replaces an object by a changed copy, as programs do that never change one in place. */
+/** Replaces an object with a modified copy, as programs in an immutable style do. */
 function replaceWhole(state: Properties, random: SeededRandom): void {
   const holder = random.chance(0.3) && Array.isArray(state.a) ? state.a as unknown as Properties : state;
   const keys = Object.keys(holder);
@@ -43,11 +43,11 @@ function replaceWhole(state: Properties, random: SeededRandom): void {
   const key = random.pick(keys);
   const old = holder[key];
   const at = random.integer(9);
-  const isOther = (_: unknown, place: number): boolean => place !== at;
+  const isOther = (_: unknown, index: number): boolean => index !== at;
   if (Array.isArray(old)) {
     holder[key] = random.pick([
       () => old.filter(isOther),
-      () => old.map((item, place) => place === at ? random.integer(9) : item),
+      () => old.map((item, index) => index === at ? random.integer(9) : item),
       () => [...old.slice(0, at), randomPlain(random, 1), ...old.slice(at)],
     ])();
   } else if (old instanceof Map) holder[key] = new Map([...old, [random.integer(9), at] as const].filter(isOther));
@@ -55,7 +55,7 @@ function replaceWhole(state: Properties, random: SeededRandom): void {
   else if (typeof old === "object" && old !== null && Object.getPrototypeOf(copyPlain(old, "old")) === null) {
     const name = random.chance(0.5) ? Object.keys(old).at(-1) ?? "a" : random.pick(["k1", "k3", "x"]);
     const value = random.chance(0.5) ? (old as Properties)[name] : random.integer(9);
-    // Before or after: the replaced object is not as the other replicas have it.
+    // Mutate the old object before or after replacing it, so that it differs from the other replicas' version.
     if (random.chance(0.2)) delete (old as Properties)[name];
     holder[key] = { ...old, [name]: value };
     if (random.chance(0.2)) (old as Properties)[name] = value;
@@ -71,7 +71,7 @@ function changeMoved(list: unknown, random: SeededRandom): void {
   for (const item of found) item.count += random.integer(9);
 }
 
-/** Calls built-in methods on the array, as lodash does, instead of its own. */
+/** Calls `Array.prototype` methods on the array, as lodash does, bypassing the proxy's own methods. */
 function callBuiltIns(list: unknown, random: SeededRandom): void {
   if (!Array.isArray(list)) return;
   const { prototype } = Array;
@@ -89,7 +89,7 @@ function callBuiltIns(list: unknown, random: SeededRandom): void {
   ])();
 }
 
-Deno.test("changes: random commands have the same effect on the leader, on other replicas and on ordinary objects", () => {
+Deno.test("changes: random commands have the same effect on the leader, on a follower and on ordinary objects", () => {
   const counts = { done: 0, thrown: 0, refused: 0 };
   for (let seed = 0; seed < 150; seed++) {
     const random = new SeededRandom(`changes ${seed}`);
@@ -109,7 +109,7 @@ Deno.test("changes: random commands have the same effect on the leader, on other
           if (command % 4 === 0) changeMoved((state as Properties).a, drawn);
           changeLarge(state as Record<string, ReplicatedMap<number, unknown>>, drawn);
         }
-        if (throws) throw new Error("enough");
+        if (throws) throw new Error("roll back");
       };
       const { length } = recorder.to;
       try {
@@ -126,7 +126,10 @@ Deno.test("changes: random commands have the same effect on the leader, on other
       const expected = new PlainState(model);
       const isEntry = random.chance(0.5);
       if (isEntry) {
-        assert(follower.repeat(recorder.to.finish()), `seed ${seed}, command ${command}: the changes do not fit`);
+        assert(
+          follower.repeat(recorder.to.finish()),
+          `seed ${seed}, command ${command}: the changes do not match the state`,
+        );
         recorder = { ...recorder, to: new CborWriter(), last: null };
       }
       for (const [who, state] of Object.entries(isEntry ? { leader, follower } : { leader })) {

@@ -10,13 +10,13 @@ Deno.test("plain codec: random values are equal after encoding and decoding", ()
   for (let round = 0; round < 3_000; round++) {
     const value = randomPlain(random, 4);
     const encoded = encodePlain(value, "value");
-    const decoded = decodePlain(decodeCbor(encodeCbor([encoded])) instanceof Array ? encoded : null);
+    const decoded = decodePlain(decodeCbor(encodeCbor(encoded)));
     assertEquals(decoded, value);
     assertEquals(encodePlain(decoded, "value"), encoded);
   }
 });
 
-Deno.test("plain codec: damaged bytes decode to a plain value or throw a CborError", () => {
+Deno.test("plain codec: corrupted bytes decode to a plain value or throw a CborError", () => {
   const random = new SeededRandom("damage");
   let refused = 0;
   for (let round = 0; round < 20_000; round++) {
@@ -43,7 +43,7 @@ Deno.test("plain copy: scalars are copied unchanged", () => {
   }
 });
 
-Deno.test("plain copy: an invalid argument is refused with its path", () => {
+Deno.test("plain copy: an invalid argument is rejected with its path", () => {
   assertThrows(
     () => copyPlain({ a: [() => 1] }, "transfer's argument"),
     StateError,

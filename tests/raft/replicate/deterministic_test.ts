@@ -4,7 +4,7 @@ import { PlainState } from "../../../raft/replicate/state.ts";
 import { StateError } from "../../../raft/replicate/copy.ts";
 import { lowerGuard, raiseGuard, RealWorldError } from "../../../raft/testing/simulation.ts";
 
-const clocksAndDice: readonly (readonly [() => unknown, string])[] = [
+const nondeterministicCalls: readonly (readonly [() => unknown, string])[] = [
   [() => Math.random(), "context.random()"],
   [() => Date.now(), "context.clusterTimeMs"],
   [() => new Date(), "context.clusterTimeMs"],
@@ -45,7 +45,7 @@ function assertSame(found: ReadonlyMap<string, unknown>, expected: ReadonlyMap<s
 
 Deno.test("deterministic: clocks and randomness throw, and are restored afterwards", () => {
   const before = globals();
-  for (const [use, instead] of clocksAndDice) {
+  for (const [use, instead] of nondeterministicCalls) {
     const error = assertThrows(() => deterministic(use), StateError);
     assert(error.message.includes(instead), error.message);
     use();
@@ -76,7 +76,7 @@ Deno.test("deterministic: a command can put dates into the state and change them
   assertEquals(state.read(({ dates }) => dates), [new Date(3), new Date(2)]);
 });
 
-Deno.test("deterministic: nested calls leave the outer one active", () => {
+Deno.test("deterministic: the outer call stays in effect after a nested one", () => {
   const before = globals();
   deterministic(() => {
     assertThrows(
@@ -87,7 +87,7 @@ Deno.test("deterministic: nested calls leave the outer one active", () => {
       Error,
       "inner",
     );
-    for (const [use] of clocksAndDice) assertThrows(use, StateError);
+    for (const [use] of nondeterministicCalls) assertThrows(use, StateError);
   });
   assertSame(globals(), before);
 });
@@ -97,7 +97,7 @@ Deno.test("deterministic: the guard of a simulation is restored afterwards", () 
   raiseGuard();
   try {
     const guarded = globals();
-    for (const [use] of clocksAndDice) assertThrows(() => deterministic(use), StateError);
+    for (const [use] of nondeterministicCalls) assertThrows(() => deterministic(use), StateError);
     assertSame(globals(), guarded);
     assertThrows(() => Date.now(), RealWorldError);
     assertThrows(() => crypto.randomUUID(), RealWorldError);

@@ -24,7 +24,7 @@ function chunkOf(answer: FeedAnswer): StateChunk {
   return chunk;
 }
 
-/** Returns all chunks of the transfer that `first` begins. */
+/** Returns all chunks of the transfer that starts with `first`. */
 function finish(feed: Feed, first: StateChunk): StateChunk[] {
   const chunks = [first];
   for (let last = first; !last.isLast; chunks.push(last)) {
@@ -37,7 +37,7 @@ function start(feed: Feed): StateChunk {
   return chunkOf(feed.answer({ kind: "since", id: 0 }));
 }
 
-/** Returns the oldest id since which the feed knows all changes, of those up to `last`. */
+/** Returns the oldest id, up to `last`, from which the feed still has all changes. */
 function oldestKept(feed: Feed, last: number): number {
   let [missing, kept] = [0, last];
   while (kept - missing > 1) {
@@ -72,7 +72,7 @@ function shop(): PlainState<{ text: string; maps: ReplicatedMap<number, string>[
 
 const small = { "transfers.chunkBytes": 300, "stateSlices.bytes": 100, "transfers.maxTransfers": 2 };
 
-Deno.test("feed: the chunks are bounded, and add up to the state as it was at the start", () => {
+Deno.test("feed: the chunks are bounded, and add up to the state as of the start of the transfer", () => {
   using _thresholds = setThresholds(small);
   const state = shop();
   const expected = state.encode();
@@ -88,7 +88,7 @@ Deno.test("feed: the chunks are bounded, and add up to the state as it was at th
   assertEquals(chunkOf(feed.answer({ kind: "chunk", transfer: 7, at: 3 })), chunks[3]);
 });
 
-Deno.test("feed: a transfer of one node is not continued with another state by another", () => {
+Deno.test("feed: a node with a different state does not continue another node's transfer", () => {
   using _thresholds = setThresholds(small);
   for (const ids of [[1, 2], [0, 0]]) {
     const [one, other] = ids.map((id) => {
@@ -101,7 +101,7 @@ Deno.test("feed: a transfer of one node is not continued with another state by a
   }
 });
 
-Deno.test("feed: clients share a transfer; a new one displaces only a finished or idle one", async () => {
+Deno.test("feed: clients share a transfer; a new transfer evicts only a finished or idle one", async () => {
   using _thresholds = setThresholds(small);
   using simulation = new Simulation({ seed: 1 });
   let frozen = 0;
@@ -125,7 +125,7 @@ Deno.test("feed: clients share a transfer; a new one displaces only a finished o
   assertEquals(feed.answer({ kind: "chunk", transfer: 5, at: 1 }).kind, "none");
 });
 
-Deno.test("feed: an unknown id is answered after the node has caught up; abandoned queries make way", async () => {
+Deno.test("feed: an unknown id is answered after the node has caught up; abandoned queries are evicted", async () => {
   using _thresholds = setThresholds({ "feed.maxWaiting": 2 });
   using simulation = new Simulation({ seed: 1 });
   const feed = new Feed(simulation.clock, simulation.random, () => null);

@@ -1,18 +1,22 @@
-/** Commands are ordinary functions. What cannot work is refused with its path and the way out. */
+/** Commands are ordinary functions. Unsupported values are rejected with their path and a suggested fix. */
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { inspect } from "node:util";
 import vm from "node:vm";
 import { MemoryPlatform } from "../../../raft/embed/platform.ts";
 import { assignedVariable } from "../../../raft/replicate/assigned_variable.ts";
-import { CommandError, replicate, ReplicatedMap, StateError } from "../../../raft/replicate/replicate.ts";
+import { CallError, CommandError, replicate, ReplicatedMap, StateError } from "../../../raft/replicate/replicate.ts";
 
 const address = "127.0.0.1:7001";
 
 const node = () => ({
-  ...{ id: "n1", listen: address, peers: { n1: address }, dataDir: "data", platform: new MemoryPlatform() },
+  id: "n1",
+  listen: address,
+  peers: { n1: address },
+  dataDir: "data",
+  platform: new MemoryPlatform(),
 });
 
-Deno.test("replicate: a command uses the clock, chance, its program's variables, and other commands", async () => {
+Deno.test("replicate: a command can use the clock, randomness, its program's variables, and other commands", async () => {
   let calls = 0;
   await using app = await replicate({
     ...node(),
@@ -37,7 +41,7 @@ Deno.test("replicate: a command uses the clock, chance, its program's variables,
   assertEquals(await app.read(({ ids, atMs }) => [ids.length, atMs >= beforeMs]), [3, true]);
 });
 
-Deno.test("replicate: what a command changes after it has put it elsewhere stays", async () => {
+Deno.test("replicate: changes to an object are kept after a command has also stored it elsewhere", async () => {
   await using app = await replicate({
     ...node(),
     state: () => ({
@@ -59,9 +63,9 @@ Deno.test("replicate: what a command changes after it has put it elsewhere stays
   });
   await app.call.move();
   assertEquals(
-    await app.read(({ due, last, bytes, copy, orders, archive }) => [
-      ...[due.getTime(), last.getTime(), bytes[0], copy[0], [...orders.values()], [...archive.values()]],
-    ]),
+    await app.read((
+      { due, last, bytes, copy, orders, archive },
+    ) => [due.getTime(), last.getTime(), bytes[0], copy[0], [...orders.values()], [...archive.values()]]),
     [5000, 5000, 7, 7, ["tea"], ["tea"]],
   );
 });
@@ -71,7 +75,7 @@ Deno.test("replicate: structuredClone and console.log see what the command sees"
     ...node(),
     state: () => ({ list: [{ n: 1 }], gone: { a: 1, b: 2 } as Record<string, number> }),
     commands: {
-      look(state) {
+      show(state) {
         state.list.push({ n: 2 });
         delete state.gone.a;
         const clone = structuredClone(state.list);
@@ -80,12 +84,12 @@ Deno.test("replicate: structuredClone and console.log see what the command sees"
       },
     },
   });
-  assertEquals(await app.call.look(), ["{ list: [ { n: 1 }, { n: 2 } ], gone: { b: 2 } }", 2, 3]);
+  assertEquals(await app.call.show(), ["{ list: [ { n: 1 }, { n: 2 } ], gone: { b: 2 } }", 2, 3]);
   assertEquals(await app.read(({ list }) => structuredClone(list)), [{ n: 1 }, { n: 2 }]);
   assertEquals(await app.read((state) => inspect(state.gone)), "{ b: 2 }");
 });
 
-Deno.test("replicate: plain objects of another context are plain objects", async () => {
+Deno.test("replicate: plain objects from another realm are accepted", async () => {
   await using app = await replicate({
     ...node(),
     state: () => ({ things: [] as unknown[] }),
@@ -102,7 +106,7 @@ Deno.test("replicate: plain objects of another context are plain objects", async
   ]);
 });
 
-Deno.test("replicate: getters, classes, frozen and too large things are refused with the way out", async () => {
+Deno.test("replicate: getters, class instances, freezing and oversized changes are rejected with a suggested fix", async () => {
   const getter = await assertRejects(() =>
     replicate({
       ...node(),
@@ -146,7 +150,7 @@ Deno.test("replicate: getters, classes, frozen and too large things are refused 
   assertEquals(await app.read(({ user, text }) => [user, text]), [null, ""]);
 });
 
-Deno.test("replicate: an error keeps its code; a call has its own time and signal", async () => {
+Deno.test("replicate: an error keeps its code; a call takes its own timeout and signal", async () => {
   await using app = await replicate({
     ...node(),
     state: () => ({}),
@@ -158,16 +162,12 @@ Deno.test("replicate: an error keeps its code; a call has its own time and signa
   });
   const error = await assertRejects(() => app.call.pay(), CommandError, "not enough money");
   assertEquals(error.code, "NO_MONEY");
-  const { reason } = await assertRejects(() => app.call.pay(undefined, { signal: AbortSignal.abort() }), Error) as
-    & Error
-    & {
-      reason: string;
-    };
+  const { reason } = await assertRejects(() => app.call.pay(undefined, { signal: AbortSignal.abort() }), CallError);
   assertEquals(reason, "aborted");
   await assertRejects(() => app.call.pay(undefined, { timeoutMs: -1 }), Error, "timeoutMs is -1");
 });
 
-Deno.test("replicate: a second start in one process names the first, and the way out", async () => {
+Deno.test("replicate: a second start in one process fails with the first node's name and a suggested fix", async () => {
   const dataDir = await Deno.makeTempDir();
   const listen = "127.0.0.1:0";
   const options = { id: "n1", listen, peers: { n1: listen }, dataDir, state: () => ({}), commands: {} };
@@ -181,7 +181,7 @@ Deno.test("replicate: a second start in one process names the first, and the way
   await Deno.remove(dataDir, { recursive: true });
 });
 
-Deno.test("replicate: a command that assigns its own variable instead of the state is told at the start", () => {
+Deno.test("replicate: a command that assigns to a destructured variable instead of the state is detected", () => {
   interface State {
     readonly visits: number;
     readonly name: string;
@@ -195,8 +195,8 @@ Deno.test("replicate: a command that assigns its own variable instead of the sta
       return list.concat(name.length);
     },
     $a: ({ $a }: State) => ++$a,
-    list({ list }: State, least: number) {
-      list = list.filter((one) => one >= least);
+    list({ list }: State, minimum: number) {
+      list = list.filter((one) => one >= minimum);
       return list.length;
     },
   };

@@ -1,4 +1,4 @@
-/** Random programs have the same effect on a PlainState as on ordinary objects, or none at all. */
+/** Random programs have the same effect on a PlainState as on ordinary objects, and no effect if they throw. */
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { copyPlain, encodePlain, PlainState } from "../../../raft/replicate/state.ts";
 import { StateError } from "../../../raft/replicate/copy.ts";
@@ -6,7 +6,7 @@ import { SeededRandom } from "../../../raft/testing/seeded_random.ts";
 import { randomPlain, runProgram } from "./random_program.ts";
 
 function randomState(random: SeededRandom): object {
-  // Under the keys that the programs use.
+  // These are keys that the random programs use.
   return {
     a: [5, randomPlain(random, 2), 3, randomPlain(random, 2), { date: new Date(5), bytes: new Uint8Array(3) }],
     b: new Map([["a", randomPlain(random, 2)], ["b", randomPlain(random, 2)], ["cd", 1]]),
@@ -28,7 +28,7 @@ Deno.test("plain state: random commands have the same effect as on ordinary obje
       const steps = random.integer(30);
       const program = (part: object) => runProgram(part, random.stream(`command ${command}`), steps);
       if (random.chance(0.4)) {
-        const error = new Error("enough");
+        const error = new Error("roll back");
         const thrown = assertThrows(() =>
           state.run((part) => {
             program(part);
@@ -36,7 +36,7 @@ Deno.test("plain state: random commands have the same effect as on ordinary obje
           })
         );
         assert(thrown === error || thrown instanceof StateError, `seed ${seed}, command ${command}: ${thrown}`);
-        assertEquals(state.encode(), before, `seed ${seed}, command ${command}: something is left`);
+        assertEquals(state.encode(), before, `seed ${seed}, command ${command}: the rollback is incomplete`);
         assertEquals(state.entries, entries);
         undone++;
         continue;
@@ -51,7 +51,7 @@ Deno.test("plain state: random commands have the same effect as on ordinary obje
       } catch (error) {
         assert(error instanceof StateError, `seed ${seed}, command ${command}: ${error}`);
         assertThrows(() => state.run(program), StateError);
-        assertEquals(state.encode(), before, `seed ${seed}, command ${command}: something is left`);
+        assertEquals(state.encode(), before, `seed ${seed}, command ${command}: the rollback is incomplete`);
         refused++;
         continue;
       }

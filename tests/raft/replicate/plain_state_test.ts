@@ -58,7 +58,7 @@ Deno.test("plain state: Dates and Uint8Arrays are ordinary ones, and their chang
   assertEquals(bank.read(({ key }) => [...key]), [1, 0x41, 0x42]);
 });
 
-Deno.test("plain state: an object that a command puts in stays the same object until the end", () => {
+Deno.test("plain state: an object that a command stores keeps its identity until the command finishes", () => {
   const state = new PlainState({
     lists: {} as Record<string, number[]>,
     queue: [{ tries: 0 }],
@@ -77,7 +77,7 @@ Deno.test("plain state: an object that a command puts in stays the same object u
   assertEquals(state.read(({ running }) => JSON.stringify(running)), '[{"tries":1}]');
 });
 
-Deno.test("plain state: after the command the state shares nothing, and an object put in twice becomes two", () => {
+Deno.test("plain state: after the command the state shares nothing, and an object stored twice becomes two", () => {
   const row = { n: 1 };
   const state = new PlainState({ rows: [] as { n: number }[] });
   state.run(({ rows }) => {
@@ -90,7 +90,7 @@ Deno.test("plain state: after the command the state shares nothing, and an objec
   assertEquals(state.read(({ rows }) => rows.map(({ n }) => n)), [2, 1, 1]);
 });
 
-Deno.test("plain state: a constant that a command puts in and changes is restored", () => {
+Deno.test("plain state: a constant that a command stores and modifies is reset afterwards", () => {
   const defaults = { theme: "light", tags: ["a"], seen: new Map([["x", new Date(1)]]), bytes: Uint8Array.of(1) };
   const before = structuredClone(defaults);
   const state = new PlainState<{ settings?: typeof defaults }>({});
@@ -102,7 +102,7 @@ Deno.test("plain state: a constant that a command puts in and changes is restore
       settings.seen.get("x")!.setTime(2);
       settings.seen.delete("y");
       settings.bytes[0] = 7;
-      if (isThrowing) throw new Error("enough");
+      if (isThrowing) throw new Error("roll back");
     });
   };
   for (let round = 0; round < 2; round++) {
@@ -113,7 +113,7 @@ Deno.test("plain state: a constant that a command puts in and changes is restore
       "a,b",
       7,
     ]);
-    assertThrows(() => command(true), Error, "enough");
+    assertThrows(() => command(true), Error, "roll back");
     assertEquals(defaults, before);
   }
 });
@@ -129,7 +129,7 @@ Deno.test("plain state: keys of Object.prototype are ordinary keys", () => {
   assertEquals(copy.read(({ accounts }) => Object.keys(accounts)), names);
 });
 
-Deno.test("plain state: the same part is the same object during a command", () => {
+Deno.test("plain state: objects keep their identity during a command", () => {
   newBank().run(({ log, open }) => {
     const [first] = log;
     log.push({ text: "next", when: new Date(3) });
@@ -139,10 +139,10 @@ Deno.test("plain state: the same part is the same object during a command", () =
   });
 });
 
-Deno.test("plain state: invalid parts are refused with their path, and the command is undone", () => {
+Deno.test("plain state: invalid values are rejected with their path, and the command is undone", () => {
   class Money {}
-  const circle: unknown[] = [];
-  circle.push({ circle });
+  const cycle: unknown[] = [];
+  cycle.push({ cycle });
   const refused: [unknown, string][] = [
     [() => 1, "state.x is a function"],
     [{ a: [1, { "b c": Symbol("s") }] }, 'state.x.a[1]["b c"] is a symbol'],
@@ -154,7 +154,7 @@ Deno.test("plain state: invalid parts are refused with their path, and the comma
     [{ [Symbol("s")]: 1 }, "state.x is an object with a symbol as a key"],
     [new Float64Array(1), "state.x is an instance of Float64Array"],
     [new class extends Map {}(), "state.x is an instance of "],
-    [circle, "state.x contains itself"],
+    [cycle, "state.x contains itself"],
   ];
   const state = new PlainState<{ when: Date; x?: unknown }>({ when: new Date(1) });
   const before = state.encode();
@@ -167,7 +167,7 @@ Deno.test("plain state: invalid parts are refused with their path, and the comma
   assertEquals(state.encode(), before);
 });
 
-Deno.test("plain state: changes that a snapshot would lose are refused", () => {
+Deno.test("plain state: changes that a snapshot would lose are rejected", () => {
   const refused: [(state: ReturnType<typeof parts>) => unknown, string][] = [
     [({ list }) => list[3] = 1, "Cannot set [3] of state.list"],
     [({ list }) => list.length = 9, "it would leave holes"],
@@ -189,7 +189,7 @@ Deno.test("plain state: changes that a snapshot would lose are refused", () => {
   }
 });
 
-Deno.test("plain state: an async command is refused, and the rest of it changes nothing", async () => {
+Deno.test("plain state: an async command is rejected, and its continuation changes nothing", async () => {
   const bank = newBank();
   const before = bank.encode();
   let late: unknown = null;
@@ -209,7 +209,7 @@ Deno.test("plain state: an async command is refused, and the rest of it changes 
   assertEquals(bank.encode(), before);
 });
 
-Deno.test("plain state: parts that a command has kept throw after its end, also in the next command", () => {
+Deno.test("plain state: proxies that escape a command throw after it finishes, even in the next command", () => {
   const bank = newBank();
   const { accounts, log, open, keys } = keep(bank);
   const uses = [
@@ -243,7 +243,7 @@ function keep(bank: ReturnType<typeof newBank>) {
   return all;
 }
 
-Deno.test("plain state: a read cannot write, neither to a Date nor to bytes", () => {
+Deno.test("plain state: a read cannot write, not even to a Date or a Uint8Array", () => {
   const bank = newBank();
   const before = bank.encode();
   const writes: ((state: Parameters<Parameters<typeof bank.read>[0]>[0]) => unknown)[] = [
@@ -264,7 +264,7 @@ Deno.test("plain state: a read cannot write, neither to a Date nor to bytes", ()
   }
 });
 
-Deno.test("plain state: a stack overflow breaks the state, also when the command wraps the error", () => {
+Deno.test("plain state: a stack overflow throws a StateBrokenError, even when the command wraps the error", () => {
   const bank = newBank();
   const before = bank.encode();
   const descend = (accounts: Record<string, number>): number => 1 + (accounts.ann! += 1) + descend(accounts);
@@ -281,7 +281,7 @@ Deno.test("plain state: a stack overflow breaks the state, also when the command
   assertEquals(bank.encode(), before);
 });
 
-Deno.test("plain state: too many entries are refused and undone, and removed ones make room", () => {
+Deno.test("plain state: a command that exceeds the entry limit is rolled back, and removals free capacity", () => {
   const state = new PlainState({ list: Array.from({ length: maxEntries - 1 }, (_, at) => at) });
   assertEquals(state.entries, maxEntries);
   assertThrows(() => state.run(({ list }) => list.push(0)), StateError, "in a ReplicatedMap");
@@ -294,7 +294,7 @@ Deno.test("plain state: too many entries are refused and undone, and removed one
   assertThrows(() => new PlainState(Array(maxEntries + 1).fill(0)), StateError, "in a ReplicatedMap");
 });
 
-Deno.test("plain state: entries of a removed part do not count, whatever the command does to it", () => {
+Deno.test("plain state: entries of a removed object do not count, whatever the command does to it", () => {
   const state = new PlainState<{ queue: { tries: number[] }[]; running: Record<string, unknown> }>({
     queue: [{ tries: [1] }],
     running: {},
@@ -309,7 +309,7 @@ Deno.test("plain state: entries of a removed part do not count, whatever the com
   assertEquals(state.entries, 2 + 1 + 1 + 5);
 });
 
-Deno.test("plain state: nesting is limited, step by step too, and the deepest state can be decoded", () => {
+Deno.test("plain state: nesting is limited, even when built up gradually, and the deepest state can be decoded", () => {
   type Node = { next?: Node; date?: Date };
   const state = new PlainState<Node>({});
   const deepen = () =>
@@ -373,7 +373,7 @@ Deno.test("plain state: a getter of an object in the state runs after the comman
   assertThrows(write, StateError, "Cannot change the state in a getter");
 });
 
-Deno.test("plain state: a command inside a command is refused", () => {
+Deno.test("plain state: a command inside a command is rejected", () => {
   const bank = newBank();
   assertThrows(() => bank.run(() => bank.run(() => 1)), StateError, "inside another");
   assertThrows(() => bank.run(() => bank.read(() => 1)), StateError, "inside another");

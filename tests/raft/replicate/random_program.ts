@@ -1,6 +1,6 @@
 /**
- * Random programs that change a state in place, either ordinary objects or the proxies of a PlainState. With the same
- * numbers they have the same effect on both.
+ * Random programs that mutate a state: either ordinary objects or the proxies of a PlainState. With the same seed, they
+ * have the same effect on both.
  *
  * @module
  */
@@ -46,7 +46,7 @@ export function randomPlain(random: SeededRandom, depth: number): unknown {
   }
 }
 
-/** Executes `steps` random operations on the state. Returns what it has read. */
+/** Executes `steps` random operations on the state. Returns the values that it read. */
 export function runProgram(state: object, random: SeededRandom, steps: number): unknown[] {
   const seen: unknown[] = [];
   // Parts that the program has read, including removed ones.
@@ -107,7 +107,7 @@ function changeMap(part: Map<unknown, unknown>, random: SeededRandom, value: () 
     case 2:
       return part.has(key);
     case 3: {
-      // Keys that come back while the Map is iterated are visited again.
+      // Keys that are re-added during the iteration are visited again.
       let visits = 0;
       for (const name of part.keys()) {
         if (visits++ < 12 && random.chance(0.6) && part.delete(name) && random.chance(0.5)) part.set(name, visits);

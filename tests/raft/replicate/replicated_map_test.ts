@@ -48,7 +48,7 @@ function sorted(model: ReadonlyMap<Key, unknown>, { from, to, reverse }: Replica
   return reverse ? entries.reverse() : entries;
 }
 
-/** Executes the same operations on any map. Returns what it has read. */
+/** Executes the same operations on any map. Returns the values that it read. */
 function change(map: EitherMap, random: SeededRandom, steps: number, isLarge: boolean): unknown[] {
   const seen: unknown[] = [];
   for (let step = 0; step < steps; step++) {
@@ -79,12 +79,12 @@ Deno.test("replicated map: random commands have the same effect as on a Map, and
           () =>
             state.run(({ map }) => {
               program(map);
-              throw new Error("enough");
+              throw new Error("roll back");
             }),
           Error,
-          "enough",
+          "roll back",
         );
-        assertEquals(state.encode(), before, `${message}: something is left`);
+        assertEquals(state.encode(), before, `${message}: the rollback is incomplete`);
         continue;
       }
       const old = sorted(model);
@@ -104,7 +104,7 @@ Deno.test("replicated map: random commands have the same effect as on a Map, and
   }
 });
 
-Deno.test("replicated map: texts of keys have the keys' order, and can be converted back", () => {
+Deno.test("replicated map: the key encoding preserves order and round-trips", () => {
   const random = new SeededRandom("keys");
   const bits = new DataView(new ArrayBuffer(8));
   const numbers = Array.from({ length: 2000 }, () => {
@@ -119,7 +119,7 @@ Deno.test("replicated map: texts of keys have the keys' order, and can be conver
   }
 });
 
-Deno.test("replicated map: a value is a copy; a change that would be lost throws", () => {
+Deno.test("replicated map: a value is a copy; mutating it throws", () => {
   const state = new PlainState({ orders: new ReplicatedMap([[1, { items: ["tea"] }]]) });
   state.run(({ orders }) => {
     const order = orders.get(1) as { items: string[] };
@@ -132,7 +132,7 @@ Deno.test("replicated map: a value is a copy; a change that would be lost throws
   assertEquals(state.read(({ orders }) => orders.get(1)?.items), ["salt"]);
 });
 
-Deno.test("replicated map: a command can create, move and remove one; the program keeps its own", () => {
+Deno.test("replicated map: a command can create, move and remove one; the program's own map is unchanged", () => {
   interface State {
     maps: Record<string, ReplicatedMap<string, number>>;
   }
@@ -154,7 +154,7 @@ Deno.test("replicated map: a command can create, move and remove one; the progra
   assertEquals(state.entries, 3);
 });
 
-Deno.test("replicated map: its entries do not count, and it is refused outside the state", () => {
+Deno.test("replicated map: its entries do not count towards the limit, and it is rejected outside the state", () => {
   const state = new PlainState({ map: new ReplicatedMap<number, unknown>() });
   state.run(({ map }) => {
     for (let key = 0; key < 20_000; key++) map.set(key, { key });
@@ -173,7 +173,7 @@ Deno.test("replicated map: its entries do not count, and it is refused outside t
   assertEquals(state.read(({ map }) => map.size), 20_000);
 });
 
-Deno.test("replicated map: a snapshot has the state of its moment, however it is split; invalid bytes are refused", () => {
+Deno.test("replicated map: a snapshot is a point-in-time copy in bounded slices; invalid bytes are rejected", () => {
   const state = new PlainState({ map: new ReplicatedMap<number, unknown>(), name: "a" });
   const fill = (value: string) =>
     state.run(({ map }) => {
@@ -186,7 +186,7 @@ Deno.test("replicated map: a snapshot has the state of its moment, however it is
   const taken = new Uint8Array(expected.length);
   let length = 0;
   for (const slice of slices) {
-    assert(slice.length < 100_000, "a slice takes long to make");
+    assert(slice.length < 100_000, "a slice is too large");
     taken.set(slice, length);
     length += slice.length;
   }

@@ -1,4 +1,4 @@
-/** The copy of a `connect()` client against nodes whose answers the test controls. */
+/** Tests the state copy of a `connect()` client against a node whose answers the test controls. */
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
 import { sleep } from "../../../raft/ports/clock.ts";
@@ -21,7 +21,7 @@ class World {
   readonly copy: StateCopy;
   readonly queries: FeedQuery[] = [];
   alter = (answer: FeedAnswer): FeedAnswer => answer;
-  /** Answers a query that may wait; by default never. */
+  /** Answers a long-poll query; by default it never does. */
   wait = (): Promise<FeedAnswer> => new Promise(() => {});
   #id = 0;
 
@@ -74,14 +74,14 @@ const faults: Record<string, (answer: Extract<FeedAnswer, { kind: "chunk" }>) =>
   }),
 };
 for (const [name, fault] of Object.entries(faults)) {
-  test(`a load starts again after a chunk with ${name}`, async (world) => {
+  test(`a load restarts after a chunk with ${name}`, async (world) => {
     world.alter = (answer) => answer.kind === "chunk" && world.loads === 1 ? fault(answer) : answer;
     await world.copy.update();
     assertEquals([world.letters, world.loads], ["a", 2]);
   });
 }
 
-test("a caller's abort or timeout ends only that caller, and the load continues where it was", async (world) => {
+test("a caller's abort or timeout fails only that caller, and the load resumes where it stopped", async (world) => {
   const [driver, waiter] = [new AbortController(), new AbortController()];
   const failures = Promise.allSettled([
     world.copy.update({ signal: driver.signal }),
@@ -89,13 +89,13 @@ test("a caller's abort or timeout ends only that caller, and the load continues 
     world.copy.update({ timeoutMs: 15 }),
     world.copy.update({ timeoutMs: -1 }),
   ]);
-  const patient = world.copy.update();
+  const remaining = world.copy.update();
   await world.simulation.sleep(25);
   waiter.abort();
   driver.abort(new CallError("notDone", "aborted", "its signal was aborted"));
   const reasons = (await failures).map((result) => result.status === "rejected" && result.reason.reason);
   assertEquals(reasons, ["aborted", "aborted", "timeout", "invalid"]);
-  await patient;
+  await remaining;
   assertEquals([world.letters, world.loads], ["a", 1]);
 });
 
@@ -107,10 +107,10 @@ test("an update does not rely on an earlier load, or on an incomplete answer", a
   assertEquals([world.letters, world.loads], ["d", 1]);
 });
 
-test("changes that do not fit cause a reload", async (world) => {
+test("changes that do not match the state cause a reload", async (world) => {
   await world.copy.update();
   world.fill("b");
-  // A check of the digest, and an unknown kind of change.
+  // A failing digest check, and an unknown kind of change.
   for (const changes of [Uint8Array.of(9, 0), Uint8Array.of(23)]) {
     world.alter = (answer) => answer.kind === "changes" ? { ...answer, changes: [{ id: 50, changes }] } : answer;
     await world.copy.update();
@@ -118,7 +118,7 @@ test("changes that do not fit cause a reload", async (world) => {
   assertEquals([world.letters, world.loads], ["b", 3]);
 });
 
-test("followers do not reload when a node lacks their id, and outlive a silent node", async (world) => {
+test("follow() does not reload when a node lacks its id, and survives a silent node", async (world) => {
   const { copy, simulation } = world;
   await copy.update();
   world.wait = () => simulation.sleep(10).then(() => ({ kind: "none" }));
@@ -135,7 +135,7 @@ test("followers do not reload when a node lacks their id, and outlive a silent n
   assert(world.queries.length < 60, `${world.queries.length} queries`);
 });
 
-test("followers get the error of a refused wait", async (world) => {
+test("follow() gets the error of a refused long poll", async (world) => {
   await world.copy.update();
   world.wait = () => Promise.reject(new CallError("notDone", "forbidden", "no token"));
   await assertRejects(() => world.copy.nextChange(world.copy.closed), CallError, "no token");

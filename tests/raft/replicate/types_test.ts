@@ -1,4 +1,4 @@
-/** What TypeScript refuses in a program with `replicate()`, and what it must accept. */
+/** Programs with `replicate()` that TypeScript must reject, and programs that it must accept. */
 import { assertEquals } from "@std/assert";
 import { replicate, type Replicated, type ReplicatedCommand, type ReplicateOptions } from "../../../raft/mod.ts";
 
@@ -46,12 +46,12 @@ const programs = {
       state: () => ({ todos: [], empty: [] as [] }),
       commands: {
         add(state, todo: Todo) {
-          // @ts-expect-error: TypeScript cannot know what an empty list is to hold.
+          // @ts-expect-error: TypeScript cannot infer the item type of an empty array.
           state.todos.push(todo);
-          // Only what the error says is let in.
+          // Only the error message itself is accepted.
           state.todos.push("Give the empty list its type, as in `todos: [] as Todo[]`");
         },
-        // Commands that declare the state, or replace the list, say what it holds.
+        // A command can declare the item type, or replace the array.
         declared: ({ todos }: { todos: Todo[] }, todo: Todo) => todos.push(todo),
         clear(state) {
           state.todos = [];
@@ -64,7 +64,7 @@ const programs = {
   async read(app: Replicated<Todos, Record<never, never>>): Promise<unknown> {
     // @ts-expect-error: a read cannot write.
     await app.read((state) => state.count++);
-    // @ts-expect-error: nor deeper.
+    // @ts-expect-error: nor can it write to nested objects.
     await app.read((state) => state.todos[0]!.done = true);
     // An answer is a copy.
     const todo = await app.read(({ todos }) => todos[0]);
@@ -117,7 +117,7 @@ const programs = {
   },
 };
 
-Deno.test("replicate: types refuse async commands, classes in the state and writes in reads, and nothing else", () => {
+Deno.test("replicate: the types reject async commands, classes in the state and writes in reads, and nothing else", () => {
   // The compiler has checked them.
   assertEquals(Object.keys(programs).length, 4);
 });

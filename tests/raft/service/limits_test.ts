@@ -10,7 +10,7 @@ Deno.test("service limits: the limits are consistent with each other", () => {
   assert(callsPerBatch <= maxBatch);
   const largestBatch = bytesPerBatch + maxCallBytes + 1024;
   assert(largestBatch < wireLimits.maxClientFrameBytes, "the largest batch fits a client's frame, and the log");
-  assert(maxOutstanding >= maxInFlightCalls + 2 * callsPerBatch, "what a session may keep does not hold a client up");
+  assert(maxOutstanding >= maxInFlightCalls + 2 * callsPerBatch, "the session limit does not throttle a client");
   assert(maxInFlightCalls <= wireLimits.maxInflightRequests, "a server does not stop reading from a client");
   assert(maxInFlightBytes + largestBatch < wireLimits.maxInflightBytes);
   assert(8 * replyThresholds.bytes <= wireLimits.maxReplyFrameBytes);

@@ -1,4 +1,4 @@
-/** The protocol between clients and nodes; commands and answers are texts here. */
+/** The protocol between clients and nodes; commands and answers are strings here. */
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { CborError, type CborValue, encodeCbor } from "../../../raft/encoding/cbor.ts";
 import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
@@ -54,14 +54,14 @@ const items = (...texts: (string | null)[]): Uint8Array => {
   for (const text of texts) writer.value(text);
   return writer.finish();
 };
-const place = { session: 7, firstSerial: 9, lowestSerial: 8 };
+const position = { session: 7, firstSerial: 9, lowestSerial: 8 };
 
 const commands: readonly (readonly [Command, CborValue, BodyWriter])[] = [
   [{ kind: "open" }, [1], openRequest],
   [
-    { kind: "batch", ...place, commands: ["a", null] },
+    { kind: "batch", ...position, commands: ["a", null] },
     [2, 7, 9, 8, ["a", null]],
-    executeRequest(place, 2, items("a", null)),
+    executeRequest(position, 2, items("a", null)),
   ],
   [{ kind: "plain", commands: ["a", "b"] }, [3, ["a", "b"]], executeRequest("plain", 2, items("a", "b"))],
   [
@@ -71,7 +71,7 @@ const commands: readonly (readonly [Command, CborValue, BodyWriter])[] = [
   ],
 ];
 
-const questions: readonly (readonly [Request, CborValue, BodyWriter | CborValue])[] = [
+const readRequests: readonly (readonly [Request, CborValue, BodyWriter | CborValue])[] = [
   [
     { kind: "read", consistency: "linearizable", queries: ["q"] },
     [2, 0, ["q"]],
@@ -92,9 +92,9 @@ Deno.test("service protocol: requests are decoded as they were sent, and have th
     assertEquals(written(request).toHex(), encodeCbor([1, entry]).toHex());
     assertEquals(received(written(request)), { kind: "execute", command, entry: encodeCbor(entry) });
   }
-  for (const [question, body, request] of questions) {
+  for (const [expected, body, request] of readRequests) {
     assertEquals(written(request).toHex(), encodeCbor(body).toHex());
-    assertEquals(received(written(request)), question);
+    assertEquals(received(written(request)), expected);
   }
 });
 
@@ -111,31 +111,53 @@ Deno.test("service protocol: the log gets a command's bytes unchanged, and does 
   assertThrows(() => codec.decode(Uint8Array.of(0x81, 1, 0)), CborError, "1 bytes after the item");
 });
 
-Deno.test("service protocol: an invalid request is answered as such, and invalid CBOR ends the connection", () => {
+Deno.test("service protocol: an invalid request is decoded as badRequest, and invalid CBOR closes the connection", () => {
   const many = Array.from({ length: maxBatch + 1 }, () => "a");
   const last = maxCounter - maxBatch;
-  const wrongs: readonly CborValue[] = [
-    ...[null, 1, "x", {}, [], [0], ["1"], [1], [5], [3, 3], [{}], [[1]]],
-    // Commands.
-    ...[[1, 1], [1, []], [1, [0]], [1, [1, 1]], [1, [4]], [1, [1], 1]],
-    ...[[2, 0, 9, 8, ["a"]], [2, 7, 0, 0, ["a"]], [2, 7, 9, 0, ["a"]], [2, 7, 9, 10, ["a"]]].map((entry) => [1, entry]),
-    ...[[2, maxCounter + 1, 9, 8, ["a"]], [2, 7, last + 1, 8, ["a"]], [2, 7, 1.5, 1, ["a"]]].map((entry) => [1, entry]),
-    ...[[2, 7, 9, 8, many], [2, 7, 9, 8, [7]], [2, 7, 9, 8, ["bad"]], [2, 7, 9, 8, "a"], [2, 7, 9, 8]].map((
-      entry,
-    ) => [1, entry]),
-    ...[[3, [null]], [3, many], [3, ["a"], 1], [3, ["a", "bad"]]].map((entry) => [1, entry]),
-    // Queries.
-    ...[[2, 3, ["q"]], [2, -1, ["q"]], [2, "0", ["q"]], [2, 0, "q"], [2, 0, [1]], [2, 0, many], [2, 0], [
-      2,
-      0,
-      ["q"],
-      1,
-    ]],
-    ...[[4, 30_001, "q"], [4, -1, "q"], [4, 0.5, "q"], [4, 0, 1], [4, 0], [4, 0, "q", 1]],
+  const invalidShapes: CborValue[] = [null, 1, "x", {}, [], [0], ["1"], [1], [5], [3, 3], [{}], [[1]], [1, [1], 1]];
+  const invalidEntries: CborValue[] = [
+    1,
+    [],
+    [0],
+    [1, 1],
+    [4],
+    [2, 0, 9, 8, ["a"]],
+    [2, 7, 0, 0, ["a"]],
+    [2, 7, 9, 0, ["a"]],
+    [2, 7, 9, 10, ["a"]],
+    [2, maxCounter + 1, 9, 8, ["a"]],
+    [2, 7, last + 1, 8, ["a"]],
+    [2, 7, 1.5, 1, ["a"]],
+    [2, 7, 9, 8, many],
+    [2, 7, 9, 8, [7]],
+    [2, 7, 9, 8, ["bad"]],
+    [2, 7, 9, 8, "a"],
+    [2, 7, 9, 8],
+    [3, [null]],
+    [3, many],
+    [3, ["a"], 1],
+    [3, ["a", "bad"]],
   ];
-  for (const wrong of wrongs) {
-    const request = received(encodeCbor(wrong));
-    assertEquals(request.kind, "badRequest", JSON.stringify(wrong).slice(0, 80));
+  const invalidReads: CborValue[] = [
+    [2, 3, ["q"]],
+    [2, -1, ["q"]],
+    [2, "0", ["q"]],
+    [2, 0, "q"],
+    [2, 0, [1]],
+    [2, 0, many],
+    [2, 0],
+    [2, 0, ["q"], 1],
+  ];
+  const invalidWaits: CborValue[] = [[4, 30_001, "q"], [4, -1, "q"], [4, 0.5, "q"], [4, 0, 1], [4, 0], [4, 0, "q", 1]];
+  const invalidValues = [
+    ...invalidShapes,
+    ...invalidEntries.map((entry) => [1, entry]),
+    ...invalidReads,
+    ...invalidWaits,
+  ];
+  for (const invalid of invalidValues) {
+    const request = received(encodeCbor(invalid));
+    assertEquals(request.kind, "badRequest", JSON.stringify(invalid).slice(0, 80));
     assert(request.kind === "badRequest" && request.problem !== "");
   }
   assertEquals(received(encodeCbor([1, [2, 7, last, last, ["a"]]])).kind, "execute");
@@ -143,24 +165,29 @@ Deno.test("service protocol: an invalid request is answered as such, and invalid
   assertThrows(() => codec.readRequest(cut, 0, false), CborError);
 });
 
-Deno.test("service protocol: damaged requests are refused or have the meaning of their bytes", () => {
+Deno.test("service protocol: a corrupted request is either rejected or round-trips to the same bytes", () => {
   const random = new SeededRandom("requests");
-  let taken = 0;
+  let accepted = 0;
   for (let round = 0; round < 30_000; round++) {
     const [, entry] = random.pick(commands);
     const bytes = random.chance(0.7)
       ? mutate(random, encodeCbor(entry))
       : encodeCbor([random.integer(5), randomValue(random)]);
+    let command: Command | null = null;
     try {
-      assertEquals(codec.encode(codec.decode(bytes)).toHex(), bytes.toHex());
-      taken++;
+      command = codec.decode(bytes);
     } catch (error) {
       assert(error instanceof ShapeError || error instanceof CborError, String(error));
+    }
+    // The test protocol reads an empty word, but refuses to write one.
+    if (command !== null && (command.kind === "open" || !command.commands.some((one) => one === ""))) {
+      assertEquals(codec.encode(command).toHex(), bytes.toHex());
+      accepted++;
     }
     const item = Uint8Array.of(...encodeCbor([random.integer(6), randomValue(random)]), 0);
     assertEquals(codec.readRequest(item, 0, true).end, item.length - 1);
   }
-  assert(taken > 1_000 && taken < 29_000, `${taken} were taken`);
+  assert(accepted > 1_000 && accepted < 29_000, `${accepted} were accepted`);
 });
 
 const refusals: readonly (readonly [Refusal, CborValue])[] = [
@@ -192,12 +219,14 @@ Deno.test("service protocol: replies are decoded as they were sent, and have the
   assertEquals(readItems(list, 0, false).body, { kind: "done", done: ["a", null, "b"] });
 });
 
-Deno.test("service protocol: an invalid reply ends the connection", () => {
-  const wrongs: readonly CborValue[] = [
-    ...[null, 0, [], [0], [0, "7"], [0, 7, 7], ["0", 7], [-1], [11], [12], [12, "m"]],
-    ...[[1], [1, 2, null], [1, null, 2], [1, null], [2], [2, 3], [5, "m"], [6, "m", "m"], [9], [9, -1]],
-  ];
-  for (const wrong of wrongs) assertThrows(() => readNumber(encodeCbor(wrong), 0, false), CborError);
+Deno.test("service protocol: an invalid reply closes the connection", () => {
+  const invalidDone = [null, 0, [], [0], [0, "7"], [0, 7, 7], ["0", 7], [-1], [11], [12], [12, "m"]];
+  const invalidRefusals = [[1], [1, 2, null], [1, null, 2], [1, null], [2], [2, 3], [5, "m"], [6, "m", "m"], [9], [
+    9,
+    -1,
+  ]];
+  const invalidValues: readonly CborValue[] = [...invalidDone, ...invalidRefusals];
+  for (const invalid of invalidValues) assertThrows(() => readNumber(encodeCbor(invalid), 0, false), CborError);
   assertThrows(
     () => readNumber(encodeCbor([12]), 0, false),
     CborError,
@@ -205,7 +234,7 @@ Deno.test("service protocol: an invalid reply ends the connection", () => {
   );
 });
 
-Deno.test("service protocol: an item that this client does not know becomes an error, and affects no other", () => {
+Deno.test("service protocol: an item of an unexpected shape becomes an error, and does not affect the other items", () => {
   const read = (...items: CborValue[]): unknown[] => {
     const bytes = encodeCbor([0, items]);
     const { body, end } = readItems(bytes, 0, false);
@@ -222,7 +251,7 @@ Deno.test("service protocol: an item that this client does not know becomes an e
   assertThrows(() => readItems(damaged, 0, false), CborError);
 });
 
-Deno.test("service protocol: a reply ends when it is large enough, and has at least one item", () => {
+Deno.test("service protocol: a reply is cut off at the size threshold, and has at least one item", () => {
   const shape: Shape<string> = { ...protocol.result, bytesOf: (text) => text.length };
   const countOf = (items: (string | null)[], of = shape): number => {
     const reply = readItems(written(listReply(items, of)), 0, false).body as Extract<
@@ -236,5 +265,5 @@ Deno.test("service protocol: a reply ends when it is large enough, and has at le
   assertEquals(countOf([whole, whole]), 1);
   assertEquals(countOf([null, half, "a", null, half, "b"]), 5);
   assertEquals(countOf([half, "a", null, "b"]), 4);
-  assertEquals(countOf([whole, whole, "a"], protocol.result), 3, "one whose items are small is not measured");
+  assertEquals(countOf([whole, whole, "a"], protocol.result), 3, "a shape without bytesOf is not limited");
 });

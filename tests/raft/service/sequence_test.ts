@@ -1,4 +1,4 @@
-/** The sequence numbers with which new and restored clusters begin. */
+/** The sequence numbers with which new and restored clusters start. */
 import { assert, assertEquals } from "@std/assert";
 import { maxCounter } from "../../../raft/encoding/fields.ts";
 import { firstSequence, sequenceAfterLoss, skippedNumbers } from "../../../raft/service/sequence.ts";
@@ -11,7 +11,7 @@ Deno.test("sequence: the formulas are replicated, so they never change", () => {
   assertEquals(sequenceAfterLoss(7, nowMs - dayMs, nowMs), 115_120_742_400_000 + 2 ** 39);
 });
 
-Deno.test("sequence: the later restore wins, whichever backup it uses, also over a cluster that started empty", () => {
+Deno.test("sequence: the later restore wins, whichever backup it uses, even against a cluster that started empty", () => {
   const first = firstSequence(nowMs - 90 * dayMs);
   for (const sequence of [0, first, sequenceAfterLoss(first, nowMs - 9 * dayMs, nowMs - 8 * dayMs)]) {
     const yesterdays = sequenceAfterLoss(sequence + 100, nowMs - dayMs, nowMs);
@@ -21,7 +21,7 @@ Deno.test("sequence: the later restore wins, whichever backup it uses, also over
   }
 });
 
-Deno.test("sequence: lost numbers are skipped, and numbers are left, whatever the clock says", () => {
+Deno.test("sequence: lost numbers are skipped, and enough numbers remain, regardless of the clock", () => {
   const sequence = firstSequence(nowMs);
   for (const clockMs of [0, nowMs - 1, nowMs, Date.UTC(2100, 0), 8e15]) {
     const next = sequenceAfterLoss(sequence, nowMs, clockMs);

@@ -3,14 +3,14 @@ import { ShapeError } from "../../../raft/encoding/fields.ts";
 import { maxOutstanding, type SessionOptions, SessionTable } from "../../../raft/service/session_table.ts";
 import { SeededRandom } from "../../../raft/testing/seeded_random.ts";
 
-/** Results are texts; their size is their length. */
+/** Results are strings; their size is their length. */
 type Table = SessionTable<string>;
 
 function newTable(options?: SessionOptions): Table {
   return new SessionTable<string>((result) => result.length, options);
 }
 
-/** Makes a table with one session, 1. */
+/** Creates a table with one session, 1. */
 function tableWithSession(options?: SessionOptions): Table {
   const table = newTable(options);
   table.open(1, 0);
@@ -31,7 +31,7 @@ function execute(table: Table, id: number, serial: number, lowest: number, resul
 
 type Row = readonly [id: number, lastActiveMs: number, lowestSerial: number, results: Record<number, string>];
 
-/** Returns the whole content of a table, the session that was idle longest first. */
+/** Returns the contents of a table, least recently used session first. */
 function rowsOf(table: Table): Row[] {
   const { numbers, results } = table.freeze();
   const rows: Row[] = [];
@@ -55,20 +55,20 @@ function reload(table: Table, options?: SessionOptions): Table {
   return copy;
 }
 
-Deno.test("SessionTable: a repeated command gets the kept result, whatever the order", () => {
+Deno.test("SessionTable: a retried command gets the stored result, in any order", () => {
   const table = tableWithSession();
   for (const serial of [3, 1, 4, 2]) assertEquals(execute(table, 1, serial, 1, `r${serial}`), `r${serial}`);
   for (const serial of [1, 2, 3, 4]) assertEquals(execute(table, 1, serial, 1, "again"), `r${serial}`);
   assertEquals(execute(table, 2, 1, 1, "x"), null, "an unknown session executes nothing");
 });
 
-Deno.test("SessionTable: results below the lowest outstanding serial number are dropped, and it never goes back", () => {
+Deno.test("SessionTable: results below the lowest outstanding serial number are dropped, and that number never decreases", () => {
   const table = tableWithSession();
   for (let serial = 1; serial <= 10; serial++) execute(table, 1, serial, 1, `r${serial}`);
   assertEquals(execute(table, 1, 8, 7, "again"), "r8");
   assertEquals(rowsOf(table), [[1, 0, 7, { 7: "r7", 8: "r8", 9: "r9", 10: "r10" }]]);
-  assertEquals(table.find(1, 1, 0)?.lowestSerial, 7, "a delayed command with an older one brings nothing back");
-  // A jump far ahead costs no more than the kept results.
+  assertEquals(table.find(1, 1, 0)?.lowestSerial, 7, "a delayed command does not lower it");
+  // A large jump costs no more than the number of stored results.
   assertEquals(table.find(1, 2 ** 47, 0)?.lowestSerial, 2 ** 47);
   assertEquals(rowsOf(table), [[1, 0, 2 ** 47, {}]]);
 });
@@ -78,7 +78,7 @@ Deno.test("SessionTable: sessions that are idle for too long expire, active ones
   for (const [id, nowMs] of [[1, 0], [2, 10], [3, 20]] as const) table.open(id, nowMs);
   execute(table, 1, 1, 1, "r", 50);
   table.expire(110);
-  assertEquals(table.size, 3, "exactly the limit is not longer than the limit");
+  assertEquals(table.size, 3, "a session that is idle for exactly the limit stays");
   table.expire(111);
   assertEquals([table.find(2, 1, 111), table.size], [null, 2]);
   table.expire(130);
@@ -86,7 +86,7 @@ Deno.test("SessionTable: sessions that are idle for too long expire, active ones
   assertEquals(execute(table, 1, 1, 1, "again", 130), "r");
 });
 
-Deno.test("SessionTable: when the table is full, the session that was idle longest expires", () => {
+Deno.test("SessionTable: when the table is full, the least recently used session expires", () => {
   const table = newTable({ maxSessions: 2 });
   table.open(1, 0);
   table.open(2, 0);
@@ -95,7 +95,7 @@ Deno.test("SessionTable: when the table is full, the session that was idle longe
   assertEquals(rowsOf(table).map(([id]) => id), [1, 3]);
 });
 
-Deno.test("SessionTable: beyond the limit of bytes sessions expire, idle longest first, but never the newest", () => {
+Deno.test("SessionTable: above the byte limit, sessions expire in LRU order, but never the newest", () => {
   const options = { maxResultBytes: 100 };
   let table = newTable(options);
   for (const id of [1, 2, 3]) table.open(id, id);
@@ -103,27 +103,27 @@ Deno.test("SessionTable: beyond the limit of bytes sessions expire, idle longest
   execute(table, 2, 1, 1, "x".repeat(40), 11);
   execute(table, 3, 1, 1, "x".repeat(20), 12);
   table.expire(13);
-  assertEquals(table.size, 3, "exactly the budget is within it");
+  assertEquals(table.size, 3, "exactly the limit is allowed");
   execute(table, 3, 2, 1, "x", 14);
   table = reload(table, options);
   table.expire(15);
   assertEquals(rowsOf(table).map(([id]) => id), [2, 3]);
   execute(table, 2, 2, 2, "x".repeat(60), 16);
   table.expire(17);
-  assertEquals(table.size, 2, "what a client has received does not count");
+  assertEquals(table.size, 2, "results that the client has received do not count");
   execute(table, 2, 3, 2, "x".repeat(500), 18);
   table.expire(19);
-  assertEquals(rowsOf(table).map(([id]) => id), [2], "it may be about to ask for what it has not received yet");
+  assertEquals(rowsOf(table).map(([id]) => id), [2], "the newest client may be about to request its results");
   table.open(4, 20);
   table.expire(21);
   assertEquals(rowsOf(table), [[4, 20, 1, {}]]);
   execute(table, 4, 1, 1, "x".repeat(100), 22);
   table.open(5, 23);
   table.expire(24);
-  assertEquals(table.size, 2, "with a session go the bytes of its results");
+  assertEquals(table.size, 2, "an expired session releases the bytes of its results");
 });
 
-Deno.test("SessionTable: random commands give equal tables, also when one is saved and loaded in between", () => {
+Deno.test("SessionTable: random commands give equal tables, even when one is saved and loaded in between", () => {
   for (let seed = 1; seed <= 40; seed++) {
     const options = { maxSessions: 20, idleMs: 300, maxResultBytes: 60 };
     const random = new SeededRandom(seed);
@@ -150,7 +150,7 @@ Deno.test("SessionTable: random commands give equal tables, also when one is sav
   }
 });
 
-Deno.test("SessionTable: a session's results equal those of a simple table, however far its serial numbers run ahead", () => {
+Deno.test("SessionTable: a session's results equal those of a Map, however widely its serial numbers are spread", () => {
   const random = new SeededRandom(4);
   let table = tableWithSession();
   const kept = new Map<number, string>();
@@ -166,7 +166,7 @@ Deno.test("SessionTable: a session's results equal those of a simple table, howe
   assertEquals(rowsOf(table), [[1, 0, lowest, Object.fromEntries(kept)]]);
 });
 
-Deno.test("SessionTable: damaged sessions are refused on loading", () => {
+Deno.test("SessionTable: invalid sessions are rejected on load", () => {
   const table = newTable();
   const load = (id: number, lastActiveMs: number, lowestSerial: number, ...serials: number[]): void =>
     table.load({ id, lastActiveMs, lowestSerial }, serials.map((serial) => [serial, "r"]));

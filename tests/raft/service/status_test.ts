@@ -4,34 +4,33 @@ import { ShapeError } from "../../../raft/encoding/fields.ts";
 import { type ServiceStatus, statusFromCbor, statusToCbor } from "../../../raft/service/status.ts";
 
 const status: ServiceStatus = {
-  ...{ id: "n1", memberId: "n1#k3x9", clusterId: "q7w2", clusterName: "balsa", state: "running", waiting: "" },
-  ...{
-    version: 4,
-    clusterVersion: 3,
-    role: "leader",
-    term: 3,
-    leader: "n1",
-    commitIndex: 10,
-    lastApplied: 9,
-    agreedIndex: 8,
-    logBytes: 512,
-  },
-  ...{
-    snapshotIndex: 4,
-    snapshotBytes: 100,
-    sessions: 1,
-    connections: 2,
-    maxConnections: 9,
-    syncMs: 0.25,
-    syncP50Ms: 0.2,
-  },
-  ...{
-    syncP99Ms: 0.5,
-    syncMaxMs: 3,
-    isDiskFull: true,
-    concerns: ["a", "b"],
-    figures: { keys: 2, hash: "00112233aabbccdd" },
-  },
+  id: "n1",
+  memberId: "n1#k3x9",
+  clusterId: "q7w2",
+  clusterName: "balsa",
+  state: "running",
+  waiting: "",
+  version: 4,
+  clusterVersion: 3,
+  role: "leader",
+  term: 3,
+  leader: "n1",
+  commitIndex: 10,
+  lastApplied: 9,
+  agreedIndex: 8,
+  logBytes: 512,
+  snapshotIndex: 4,
+  snapshotBytes: 100,
+  sessions: 1,
+  connections: 2,
+  maxConnections: 9,
+  syncMs: 0.25,
+  syncP50Ms: 0.2,
+  syncP99Ms: 0.5,
+  syncMaxMs: 3,
+  isDiskFull: true,
+  concerns: ["a", "b"],
+  figures: { keys: 2, hash: "00112233aabbccdd" },
   peers: [
     { id: "n2", address: "10.0.0.2:7000", connected: true },
     { id: "n3", address: "10.0.0.3:7000", connected: false },
@@ -41,18 +40,18 @@ const status: ServiceStatus = {
 type Members = { readonly [name: string]: CborValue };
 const members = decodeCbor(encodeCbor(statusToCbor(status))) as Members;
 
-Deno.test("status: is decoded as it was sent, also without a leader, and with properties of a later version", () => {
+Deno.test("status: round-trips, even without a leader or with properties from a later version", () => {
   assertEquals({ ...statusFromCbor(members), figures: { ...statusFromCbor(members).figures } }, status);
   assertEquals(statusFromCbor({ ...members, leader: null }).leader, null);
   assertEquals(statusFromCbor({ ...members, mood: ["fine"] }), statusFromCbor(members));
 });
 
-Deno.test("status: a node of an earlier version may leave out all but its id", () => {
+Deno.test("status: a node of an earlier version may omit everything except its id", () => {
   const { id, leader, peers, syncMs, figures } = statusFromCbor({ id: "n1" });
   assertEquals([id, leader, peers, syncMs, figures], ["n1", null, [], 0, {}]);
 });
 
-Deno.test("status: anything else is refused", () => {
+Deno.test("status: a value of the wrong shape is rejected", () => {
   for (const wrong of [null, [], "n1", {}, { id: 1 }, new Uint8Array()]) {
     assertThrows(() => statusFromCbor(wrong), ShapeError, "a status must be a map with an id");
   }

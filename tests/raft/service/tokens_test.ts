@@ -1,4 +1,4 @@
-/** Tokens in the state: which are valid, how they are found, and that snapshots contain them. */
+/** Access tokens in the state: validation, lookup and snapshots. */
 import { assertEquals, assertNotEquals, assertStringIncludes, assertThrows } from "@std/assert";
 import { ShapeError } from "../../../raft/encoding/fields.ts";
 import { Sessions } from "../../../raft/service/server/sessions.ts";
@@ -36,7 +36,7 @@ Deno.test("tokens: an invalid command is refused with advice, and changes nothin
   }
 });
 
-Deno.test("tokens: a repeated add has no effect; another secret under the same name is refused", () => {
+Deno.test("tokens: add is idempotent; a different secret under the same name is refused", () => {
   const table = new TokenTable();
   assertEquals(table.apply(adding(ops)), { problem: null, tokens: [ops] });
   assertEquals(table.apply(adding(ops)), { problem: null, tokens: [ops] });
@@ -44,7 +44,7 @@ Deno.test("tokens: a repeated add has no effect; another secret under the same n
   assertEquals(table.find(shownToken("ops.other")), null);
 });
 
-Deno.test("tokens: the last token with the right admin stays as long as there are others", () => {
+Deno.test("tokens: the last admin token cannot be removed while other tokens exist", () => {
   const table = new TokenTable();
   table.apply(adding(ops));
   table.apply(adding(reader));
@@ -56,13 +56,13 @@ Deno.test("tokens: the last token with the right admin stays as long as there ar
   assertEquals(table.apply({ kind: "remove", name: "ops" }), { problem: null, tokens: [] });
 });
 
-Deno.test("tokens: their number is limited", () => {
+Deno.test("tokens: the number of tokens is limited", () => {
   const table = new TokenTable();
   for (let count = 0; count < maxTokens; count++) table.apply(adding({ ...ops, name: `t${count}` }));
   assertStringIncludes(table.apply(adding(ops)).problem ?? "", "there are 256 tokens already");
 });
 
-Deno.test("tokens: only name and secret together find a token, and the secret is not stored", () => {
+Deno.test("tokens: a lookup needs both name and secret, and the secret is not stored", () => {
   const table = new TokenTable();
   table.apply(adding(ops));
   assertEquals(table.find(shownToken("ops.secret"))?.name, "ops");
@@ -72,7 +72,7 @@ Deno.test("tokens: only name and secret together find a token, and the secret is
   assertEquals(JSON.stringify(table.toCbor()).includes("secret"), false);
 });
 
-Deno.test("tokens: a snapshot contains them; without any it has the format from before there were tokens", async () => {
+Deno.test("tokens: a snapshot contains the tokens; without any, it keeps the format that predates them", async () => {
   const machine = new Sessions(new Line());
   const before = [...machine.slices()][0];
   const context = { clusterTimeMs: 1, index: 1, term: 1 };

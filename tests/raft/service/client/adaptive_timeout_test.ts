@@ -1,7 +1,7 @@
 import { assertEquals } from "@std/assert";
 import { AdaptiveTimeout } from "../../../../raft/service/client/server_choice.ts";
 
-Deno.test("timeout: fast answers leave the shortest waits, slow ones double them, and are forgotten", () => {
+Deno.test("timeout: fast answers keep the minimum; a slow answer raises it to twice its latency, which then decays", () => {
   const timeout = new AdaptiveTimeout(2_000);
   const waits = (nowMs: number) => [timeout.suspicionMs(nowMs), timeout.disconnectMs(nowMs)];
   timeout.answered(99, 0);
@@ -13,13 +13,13 @@ Deno.test("timeout: fast answers leave the shortest waits, slow ones double them
   assertEquals(waits(21_000), [200, 2_000]);
 });
 
-Deno.test("timeout: a silent leader is asked for less often, but is left as soon as before", () => {
+Deno.test("timeout: a false alarm delays the next leader check, but not the disconnect", () => {
   const timeout = new AdaptiveTimeout(2_000);
   timeout.recordFalseAlarm(250, 0);
   assertEquals([timeout.suspicionMs(0), timeout.disconnectMs(0)], [500, 2_000]);
 });
 
-Deno.test("timeout: each connection without an answer may be silent for longer, up to four times as long as the first", () => {
+Deno.test("timeout: doubles with each connection that got no answer, up to four times the initial value", () => {
   const timeout = new AdaptiveTimeout(2_000);
   const waits = Array.from({ length: 4 }, () => {
     timeout.recordDisconnect();

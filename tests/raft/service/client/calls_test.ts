@@ -2,7 +2,7 @@ import { assertEquals } from "@std/assert";
 import { Batch, Call } from "../../../../raft/service/client/calls.ts";
 import { ClientSession } from "../../../../raft/service/client/client_session.ts";
 
-/** Makes a batch of commands with these bytes. */
+/** Creates a batch of commands with these bytes. */
 function batchOf(...bytes: number[]): Batch {
   const batch = new Batch("commands");
   for (const byte of bytes) {
@@ -15,7 +15,7 @@ function batchOf(...bytes: number[]): Batch {
   return batch;
 }
 
-Deno.test("ClientSession: results are kept from the first unfinished serial number on, also when a batch is split", () => {
+Deno.test("ClientSession: results are kept from the first unfinished serial number on, even when a batch is split", () => {
   const session = new ClientSession(7);
   const [first, second, third] = [batchOf(1, 2, 3, 4), batchOf(5), batchOf(6, 7)];
   for (const batch of [first, second, third]) session.assignSerials(batch);
@@ -26,14 +26,14 @@ Deno.test("ClientSession: results are kept from the first unfinished serial numb
   assertEquals([session.lowestSerial, middle.session, middle.firstSerial, last.firstSerial], [2, 7, 2, 4]);
   session.complete(second);
   session.complete(last);
-  assertEquals(session.lowestSerial, 2, "what has ended behind it changes nothing");
+  assertEquals(session.lowestSerial, 2, "completing later batches changes nothing");
   session.complete(middle);
   assertEquals(session.lowestSerial, 6);
   session.complete(third);
   assertEquals([session.lowestSerial, session.hasCapacityFor(3, 3), session.hasCapacityFor(4, 3)], [8, true, false]);
 });
 
-Deno.test("ClientSession: drops batches that have ended, however many there were", () => {
+Deno.test("ClientSession: tracks the lowest serial number across many completed batches", () => {
   const session = new ClientSession(7);
   const slow = batchOf(1);
   for (let round = 0; round < 500; round++) {
@@ -47,7 +47,7 @@ Deno.test("ClientSession: drops batches that have ended, however many there were
   assertEquals(session.lowestSerial, 1002);
 });
 
-Deno.test("Batch: a call that is left out becomes null, in each part of the batch", () => {
+Deno.test("Batch: an abandoned call becomes null, in each part of the batch", () => {
   const batch = batchOf(1, 2, 3, 4);
   assertEquals(batch.items().toHex(), "01020304");
   const [, second, , last] = batch.calls;

@@ -2,7 +2,7 @@
 import { assertEquals } from "@std/assert";
 import { ServerList } from "../../../../raft/service/client/server_choice.ts";
 
-/** Returns the next `count` servers, none of which leads. */
+/** Returns the next `count` servers to try, assuming that none is the leader. */
 function take(servers: ServerList, count: number): string {
   return Array.from({ length: count }, () => servers.next()).join(" ");
 }
@@ -38,7 +38,7 @@ Deno.test("ServerList: a server that is no longer a member is skipped, except in
   assertEquals([take(servers, 7), take(servers, 3), take(servers, 2)], ["b b b b b b b", "a b d", "b b"]);
 });
 
-Deno.test("ServerList: a former member that names former members does not make it forget the current ones", () => {
+Deno.test("ServerList: an outdated member list from a former member does not replace the current one", () => {
   const servers = new ServerList(["a"], 0);
   servers.setMembers("id", ["c", "d"]);
   servers.addMembers("id", ["a", "b"]);
@@ -47,18 +47,22 @@ Deno.test("ServerList: a former member that names former members does not make i
   assertEquals(take(servers, 4), "c d b c");
 });
 
-Deno.test("ServerList: a client stays with the cluster that has answered, and follows only one that continues it", () => {
+Deno.test("ServerList: a client sticks to the cluster that has answered, and moves only to its successor", () => {
   const servers = new ServerList(["a", "b", "c"], 0);
   const isUsed = (address: string, cluster: string, ...former: string[]) =>
     servers.isInCluster(address, cluster, former);
-  assertEquals([isUsed("a", "old"), isUsed("c", "new", "old")], [true, true], "none has answered yet");
+  assertEquals([isUsed("a", "old"), isUsed("c", "new", "old")], [true, true], "no cluster has answered yet");
   servers.settle("old");
   assertEquals([isUsed("a", "old"), isUsed("b", "other"), isUsed("d", "new", "old")], [true, false, true]);
   servers.settle("new");
-  assertEquals([isUsed("a", "old"), isUsed("c", "new", "old"), isUsed("b", "old")], [false, true, false], "never back");
+  assertEquals(
+    [isUsed("a", "old"), isUsed("c", "new", "old"), isUsed("b", "old")],
+    [false, true, false],
+    "never back to a predecessor",
+  );
 });
 
-Deno.test("ServerList: a client goes to a cluster that has nothing to do with its own only if all given servers are in it", () => {
+Deno.test("ServerList: a client moves to an unrelated cluster only if all given servers are in it", () => {
   const servers = new ServerList(["a", "b"], 0);
   servers.settle("one");
   assertEquals([servers.isInCluster("a", "two"), servers.isInCluster("a", "two")], [false, false]);

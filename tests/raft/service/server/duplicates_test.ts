@@ -1,4 +1,6 @@
-/** A command that a leader has put into one entry twice: rejected since cluster version 7, and survived before. */
+/**
+ * A command that a leader has put into one entry twice: rejected since cluster version 7, and tolerated before that.
+ */
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { ShapeError } from "../../../../raft/encoding/fields.ts";
 import { endFrame } from "../../../../raft/encoding/snapshot_frames.ts";
@@ -41,7 +43,7 @@ function applied(rejectsDuplicates: boolean, ...batches: ExecutedBatch<string>[]
   return { sessions, events, result: results.at(-1), since: commandCodec.sinceOf(entry) };
 }
 
-Deno.test("duplicates: only a serial number with two results in one session is one", () => {
+Deno.test("duplicates: a duplicate is a serial number with two results in the same session", () => {
   assertEquals(findDuplicate([ran(1, 1, "a", "b"), ran(2, 1, "c"), ran(1, 3, "d"), ran(1, 2, "e")]), {
     session: 1,
     serial: 2,
@@ -57,7 +59,7 @@ Deno.test("duplicates: since version 7 the entry is void", () => {
   assertEquals([sessions.sequence, sessions.known.peek(1)?.results()], [1, []]);
 });
 
-Deno.test("duplicates: an older entry counts and is reported, and the session keeps one result", () => {
+Deno.test("duplicates: an older entry takes effect and is reported, and the session keeps one result", () => {
   for (const [serial, kept] of [[1, ["a", "b"]], [2, ["a", "c"]]] as const) {
     const { sessions, events, result, since } = applied(false, ran(1, 1, "a", "b"), ran(1, serial, "c"));
     assertEquals([result, since], [{ kind: "changes", results: [["a", "b"], ["c"]] }, 4]);
@@ -77,7 +79,7 @@ function snapshotOf(count: number, numbers: number[], results: string[], lastId 
   ];
 }
 
-Deno.test("duplicates: a snapshot that lists a serial number twice opens, if a leader ran its commands", () => {
+Deno.test("duplicates: a snapshot that lists a serial number twice is repaired, but only after speculative entries", () => {
   const [numbers, results] = [[5, nowMs, 1, 3, 1, 1, 2], ["second", "first", "next"]];
   const { sessions, events } = restored(snapshotOf(1, numbers, results));
   assertEquals(sessions.known.peek(5)?.results(), [[1, "first"], [2, "next"]]);
@@ -86,7 +88,7 @@ Deno.test("duplicates: a snapshot that lists a serial number twice opens, if a l
   assertThrows(() => restored(snapshotOf(1, [5, nowMs, 1, 2, 2, 1], ["b", "a"])), ShapeError, "out of order");
 });
 
-Deno.test("duplicates: a snapshot whose writer lost its place has every executed command, and no wrong result", () => {
+Deno.test("duplicates: a snapshot whose writer got out of step keeps every executed command, and no wrong result", () => {
   let opened = 0;
   for (let seed = 1; seed <= 300; seed++) {
     const random = new SeededRandom(seed);
@@ -99,7 +101,7 @@ Deno.test("duplicates: a snapshot whose writer lost its place has every executed
       { id, lowest, serials },
     ) => [id, nowMs - 100 + id, lowest, serials.length + Number(id === damaged), ...serials]);
     numbers.push(0);
-    // The writer does not end if it takes a time for a count, so no such snapshot exists.
+    // The writer never finishes if it misreads a time as a count, so no such snapshot exists.
     let at = 0;
     while (at < numbers.length) at += 4 + (numbers[at + 3] ?? 0);
     if (at > 1000) continue;

@@ -1,4 +1,4 @@
-/** A node's answer to each request and outcome. */
+/** A node's reply to each kind of request and outcome. */
 import { assertEquals, assertThrows } from "@std/assert";
 import { type CborValue, decodeCbor } from "../../../../raft/encoding/cbor.ts";
 import { CborWriter } from "../../../../raft/encoding/cbor_writer.ts";
@@ -30,31 +30,31 @@ function replyOf(
     read: (_queries, _consistency, callback) => read !== undefined && callback(read),
     refusal: (reason, leader) => ({ kind: "unavailable", message: `${reason} ${leader}` }),
     status: () => {
-      throw new Error("not asked for");
+      throw new Error("unexpected status request");
     },
   };
-  let said: CborValue = null;
+  let replied: CborValue = null;
   answerRequest(served, request, (reply) => {
     const writer = new CborWriter();
     if (typeof reply === "function") reply(writer);
     else writer.value(reply);
-    said = decodeCbor(writer.finish());
+    replied = decodeCbor(writer.finish());
   }, { isOpen: true });
-  return said;
+  return replied;
 }
 
 const notDone = { kind: "notDone", reason: "notLeader", leader: "n2" } as const;
 
-Deno.test("requests: the reply tells a command's outcome", () => {
+Deno.test("requests: the reply reports a command's outcome", () => {
   const execute = { kind: "execute", command: { kind: "open" }, entry: new Uint8Array() } as const;
-  const says = (submitted: SubmitOutcome<SessionResult<string> | Refusal>): CborValue =>
+  const replyTo = (submitted: SubmitOutcome<SessionResult<string> | Refusal>): CborValue =>
     replyOf(execute, { submitted });
-  assertEquals(says({ kind: "done", result: { kind: "opened", session: 7 } }), [0, 7]);
-  assertEquals(says({ kind: "done", result: { kind: "results", results: ["a", null] } }), [0, ["a", null]]);
-  assertEquals(says({ kind: "done", result: { kind: "expired" } }), [5]);
-  assertEquals(says({ kind: "done", result: { kind: "elsewhere", number: 3 } }), [9, 3]);
-  assertEquals(says(notDone), [3, "notLeader n2"]);
-  assertEquals(says({ kind: "unknown", reason: "stopped" }), [2, "this server does not know the outcome: stopped"]);
+  assertEquals(replyTo({ kind: "done", result: { kind: "opened", session: 7 } }), [0, 7]);
+  assertEquals(replyTo({ kind: "done", result: { kind: "results", results: ["a", null] } }), [0, ["a", null]]);
+  assertEquals(replyTo({ kind: "done", result: { kind: "expired" } }), [5]);
+  assertEquals(replyTo({ kind: "done", result: { kind: "elsewhere", number: 3 } }), [9, 3]);
+  assertEquals(replyTo(notDone), [3, "notLeader n2"]);
+  assertEquals(replyTo({ kind: "unknown", reason: "stopped" }), [2, "this server does not know the outcome: stopped"]);
 });
 
 Deno.test("requests: a request that is invalid here may be valid for a leader of a later version", () => {
@@ -64,23 +64,23 @@ Deno.test("requests: a request that is invalid here may be valid for a leader of
   assertEquals(replyOf(request, { isOutdated: true }), [3, "notLeader null"]);
 });
 
-Deno.test("requests: the reply tells a read's outcome", () => {
+Deno.test("requests: the reply reports a read's outcome", () => {
   const request = { kind: "read", consistency: "stale", queries: ["q"] } as const;
-  const says = (read: ReadOutcome<readonly string[] | Refusal>): CborValue => replyOf(request, { read });
-  assertEquals(says({ kind: "done", answer: ["a"] }), [0, ["a"]]);
-  assertEquals(says({ kind: "done", answer: { kind: "elsewhere", number: 3 } }), [9, 3]);
+  const replyTo = (read: ReadOutcome<readonly string[] | Refusal>): CborValue => replyOf(request, { read });
+  assertEquals(replyTo({ kind: "done", answer: ["a"] }), [0, ["a"]]);
+  assertEquals(replyTo({ kind: "done", answer: { kind: "elsewhere", number: 3 } }), [9, 3]);
   // The RPC layer turns this into a reply; see failed_request_test.ts.
-  assertThrows(() => says({ kind: "failed", error: new Error("no such word") }), Error, "no such word");
-  assertEquals(says({ ...notDone, reason: "notCaughtUp" }), [3, "notCaughtUp n2"]);
+  assertThrows(() => replyTo({ kind: "failed", error: new Error("no such word") }), Error, "no such word");
+  assertEquals(replyTo({ ...notDone, reason: "notCaughtUp" }), [3, "notCaughtUp n2"]);
 });
 
-Deno.test("requests: a query waits only if it has no answer yet, and only after a leader has confirmed the node", () => {
+Deno.test("requests: a long poll waits only if it has no answer yet, and only after a leader has confirmed the node", () => {
   const waiters: Waiter<string>[] = [];
-  let news: string | null = null;
-  let hasRoom = true;
+  let available: string | null = null;
+  let hasCapacity = true;
   const waiting: Waiting<string, string> = {
-    look: () => news,
-    wait: (_query, waiter) => hasRoom && waiters.push(waiter) > 0,
+    look: () => available,
+    wait: (_query, waiter) => hasCapacity && waiters.push(waiter) > 0,
     close: () => {},
   };
   const wait = { kind: "wait", waitMs: 9, query: "q" } as const;
@@ -89,11 +89,11 @@ Deno.test("requests: a query waits only if it has no answer yet, and only after 
   assertEquals(replyOf({ ...wait, waitMs: 0 }, { read, waiting }), [0, "now"]);
   assertEquals([replyOf(wait, { read: notDone, waiting }), waiters.length], [[3, "notLeader n2"], 0]);
   assertEquals([replyOf(wait, { read, waiting }), waiters.length, waiters[0]?.waitMs], [null, 1, 9]);
-  hasRoom = false;
+  hasCapacity = false;
   assertEquals(replyOf(wait, { read, waiting }), [8, "too many queries are waiting at this server"]);
-  news = "news";
-  assertEquals(replyOf(wait, { waiting }), [0, "news"], "what has happened needs no leader");
-  news = null;
+  available = "available";
+  assertEquals(replyOf(wait, { waiting }), [0, "available"], "an available answer needs no leader");
+  available = null;
   const immediate = (answer: string | null): Waiting<string, string> => ({
     ...waiting,
     wait: (_query, waiter) => {

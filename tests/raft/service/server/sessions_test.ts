@@ -1,4 +1,4 @@
-/** Exactly-once execution: what runs, what is remembered, and how both are stored in a snapshot. */
+/** Exactly-once execution: which commands run, which results are kept, and how sessions are stored in a snapshot. */
 import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { CborError, type CborValue, encodeCbor } from "../../../../raft/encoding/cbor.ts";
 import { CborWriter } from "../../../../raft/encoding/cbor_writer.ts";
@@ -53,10 +53,10 @@ function restored(bytes: Uint8Array, cut = () => 1000, options?: SessionOptions)
   const machine = newMachine(options);
   const restoring = machine.restoring();
   for (let from = 0; from < bytes.length;) {
-    const piece = bytes.slice(from, from + cut());
-    from += piece.length;
-    restoring.push(piece);
-    piece.fill(0xff);
+    const chunk = bytes.slice(from, from + cut());
+    from += chunk.length;
+    restoring.push(chunk);
+    chunk.fill(0xff);
   }
   restoring.end();
   return machine;
@@ -68,23 +68,23 @@ Deno.test("Sessions: a command runs once, whatever batch it is in", () => {
   assertEquals(machine.apply(batch(1, 1, 1, "a", "b", "c"), at(0)), results("1", "2", "3"));
   assertEquals(machine.apply(batch(1, 2, 1, "b", "c", "d"), at(0)), results("2", "3", "4"));
   assertEquals(machine.apply(batch(1, 2, 2, "b"), at(0)), results("2"));
-  assertEquals(machine.apply(batch(1, 1, 1, "a", "b"), at(0)), results(null, "2"), "the first is forgotten");
+  assertEquals(machine.apply(batch(1, 1, 1, "a", "b"), at(0)), results(null, "2"), "the first result was dropped");
   assertEquals(wordsOf(machine), "a b c d");
   assertEquals(machine.apply(batch(7, 1, 1, "x"), at(0)), expired, "it was never opened");
   assertEquals([wordsOf(machine), machine.size, machine.sequence], ["a b c d", 1, 5]);
 });
 
-Deno.test("Sessions: after a recovery, no number is given out again that a lost command may have had", () => {
-  const [whole, left] = [newMachine(), newMachine()];
-  for (const machine of [whole, left]) machine.apply(open, at(0));
-  assertEquals(whole.apply(open, at(0)), { kind: "opened", session: 2 });
-  left.recovered();
-  assertEquals(left.apply(batch(2, 1, 1, "x"), at(0)), expired, "the session of a lost command");
-  assertEquals(left.apply(open, at(0)), { kind: "opened", session: 1 + skippedNumbers + 1 });
-  assertEquals(left.apply(batch(1, 1, 1, "a"), at(0)), results("1"), "a session from before goes on");
+Deno.test("Sessions: after a recovery, sequence numbers that lost commands may have had are not reused", () => {
+  const [original, survivor] = [newMachine(), newMachine()];
+  for (const machine of [original, survivor]) machine.apply(open, at(0));
+  assertEquals(original.apply(open, at(0)), { kind: "opened", session: 2 });
+  survivor.recovered();
+  assertEquals(survivor.apply(batch(2, 1, 1, "x"), at(0)), expired, "the session of a lost command");
+  assertEquals(survivor.apply(open, at(0)), { kind: "opened", session: 1 + skippedNumbers + 1 });
+  assertEquals(survivor.apply(batch(1, 1, 1, "a"), at(0)), results("1"), "an earlier session still works");
 });
 
-Deno.test("Sessions: a command that the client gave up is skipped, also when it is repeated", () => {
+Deno.test("Sessions: an abandoned command is skipped, even on a retry", () => {
   const machine = newMachine();
   machine.apply(open, at(0));
   for (const _ of [1, 2]) {
@@ -101,7 +101,7 @@ Deno.test("Sessions: without a session a command runs each time it arrives", () 
   assertEquals([machine.size, machine.sequence], [0, 2]);
 });
 
-Deno.test("Sessions: a batch that runs too far ahead is refused as a whole, which limits the kept results", () => {
+Deno.test("Sessions: a batch whose serial numbers are too high is rejected as a original, which limits the kept results", () => {
   const machine = newMachine();
   machine.apply(open, at(0));
   assertEquals(machine.apply(batch(1, maxOutstanding, 1, "a", "b"), at(0)), expired);
@@ -110,7 +110,7 @@ Deno.test("Sessions: a batch that runs too far ahead is refused as a whole, whic
   assertEquals(wordsOf(machine), "a b");
 });
 
-Deno.test("Sessions: they expire by cluster time only, before the command that finds them idle, and that time never goes back", () => {
+Deno.test("Sessions: idle sessions expire before the next command, by cluster time, which never decreases", () => {
   const times: number[] = [];
   const line = new Line();
   const inner = Object.assign(line, {
@@ -122,13 +122,13 @@ Deno.test("Sessions: they expire by cluster time only, before the command that f
   const machine = new Sessions(inner, { idleMs: 1000 });
   machine.apply(open, at(5000));
   assertEquals(machine.apply(batch(1, 1, 1, "a"), at(6000)), results("1"));
-  assertEquals(machine.apply(batch(1, 2, 1, "b"), at(3000)), results("2"), "a group that is behind takes over");
+  assertEquals(machine.apply(batch(1, 2, 1, "b"), at(3000)), results("2"), "a group whose clock is behind takes over");
   assertEquals(machine.apply(batch(1, 2, 1, "b"), at(7000)), results("2"));
   assertEquals(machine.apply(batch(1, 2, 1, "b"), at(8001)), expired);
   assertEquals([times, machine.size], [[6000, 6000], 0]);
 });
 
-Deno.test("Sessions: large answers end the reply, and further queries are not executed", () => {
+Deno.test("Sessions: large answers cut the reply short, and further queries are not executed", () => {
   const asked: string[] = [];
   const answer: Shape<string> = { ...protocol.answer, bytesOf: (text) => text.length };
   const inner = Object.assign(new Line(), {
@@ -152,7 +152,7 @@ Deno.test("Sessions: the digest is that of the inner machine, if it has one", ()
   assertEquals(new Set(digests).size, digests.length);
 });
 
-/** A random command of a few clients, some of which are repeated. */
+/** A random command from one of a few clients; some are retries. */
 function randomCommand(random: SeededRandom, index: number): Command {
   if (index <= 3 || random.chance(0.02)) return open;
   if (random.chance(0.05)) return { kind: "plain", commands: [`p${index}`] };
@@ -161,7 +161,7 @@ function randomCommand(random: SeededRandom, index: number): Command {
   return batch(1 + random.integer(3), lowest + random.integer(40), lowest, ...commands);
 }
 
-Deno.test("Sessions: a restored machine has the same bytes and continues alike, however the bytes were split", () => {
+Deno.test("Sessions: a restored machine has the same bytes and behaves the same, however the bytes were split", () => {
   for (let seed = 1; seed <= 12; seed++) {
     const random = new SeededRandom(seed);
     const original = newMachine();
@@ -189,7 +189,7 @@ Deno.test("Sessions: a snapshot does not contain later commands", () => {
   assertEquals(joined([...slices]).toHex(), expected.toHex());
 });
 
-Deno.test("Sessions: a snapshot can have the maximum of sessions and results", () => {
+Deno.test("Sessions: a snapshot can hold many sessions, and results up to the highest allowed serial number", () => {
   const machine = newMachine();
   for (let id = 1; id <= 20_000; id++) machine.apply(open, at(0));
   for (const first of [1, 1025, 4097, maxOutstanding - 1023]) {
@@ -199,14 +199,14 @@ Deno.test("Sessions: a snapshot can have the maximum of sessions and results", (
   assertEquals(bytesOf(restored(bytes, () => 100_000)).toHex(), bytes.toHex());
 });
 
-/** A machine with large texts as results. */
+/** A machine with large strings as results. */
 function largeMachine(length: number): Machine {
   const result: Shape<string> = { ...protocol.result, bytesOf: (text) => text.length };
   const large: Protocol<string, string, string, string> = { ...protocol, result };
   return new Sessions(Object.assign(new Line(), { protocol: large, apply: () => "x".repeat(length) }));
 }
 
-Deno.test("Sessions: a snapshot can have large results, in slices that are not much larger", () => {
+Deno.test("Sessions: a snapshot can have large results, in slices of bounded size", () => {
   for (const [sessions, each] of [[30, 1], [2, 40]] as const) {
     const machine = largeMachine(1024 * 1024);
     for (let id = 1; id <= sessions; id++) machine.apply(open, at(0));
@@ -237,9 +237,9 @@ Deno.test("Sessions: an incomplete or invalid snapshot changes nothing", async (
     for (const slice of slices) restoring.push(slice);
     restoring.end();
   };
-  const wrongs = [[], [head], [head, sessions], [head, end, inner], [head, sessions, sessions, end, inner]];
-  for (const wrong of [...wrongs, [sessions, end, inner], [encodeCbor("a")]]) {
-    assertThrows(() => load(...wrong), ShapeError);
+  const invalidValues = [[], [head], [head, sessions], [head, end, inner], [head, sessions, sessions, end, inner]];
+  for (const invalid of [...invalidValues, [sessions, end, inner], [encodeCbor("a")]]) {
+    assertThrows(() => load(...invalid), ShapeError);
   }
   const other = Uint8Array.fromHex(head.toHex().replace("7365737369", "7365737300"));
   assertThrows(
@@ -252,7 +252,7 @@ Deno.test("Sessions: an incomplete or invalid snapshot changes nothing", async (
   assertEquals(bytesOf(machine).toHex(), before.toHex());
 });
 
-Deno.test("Sessions: values that are never written are refused", () => {
+Deno.test("Sessions: a snapshot with values that the writer never produces is rejected", () => {
   const writer = new CborWriter();
   const result = encodeCbor("1");
   const load = (count: number, ...fields: CborValue[]): void => {
@@ -262,29 +262,39 @@ Deno.test("Sessions: values that are never written are refused", () => {
     restored(joined([head ?? endFrame, sessions ?? endFrame, endFrame, encodeCbor([])]));
   };
   load(2, 3, 40, 1, 2, 1, result, 7, result, 5, 50, 2, 0);
-  const wrongs: readonly CborValue[][] = [
-    ...[[3, 40, 1, 0, 5, 50], [3, 40, 1, 0, 5, 50, 1, 1], [3, 40, 1, 0, 5, 50, 1, 1, 1], [3, 40, 1, 1, 1, 7]],
-    ...[[0, 40, 1, 0], [3, -1, 1, 0], [3, 40, 0, 0], [3, 40, 1, -1], [3, 40, 1, 1, 0, result], ["3", 40, 1, 0]],
+  const invalidValues: readonly CborValue[][] = [
+    [3, 40, 1, 0, 5, 50],
+    [3, 40, 1, 0, 5, 50, 1, 1],
+    [3, 40, 1, 0, 5, 50, 1, 1, 1],
+    [3, 40, 1, 1, 1, 7],
+    [0, 40, 1, 0],
+    [3, -1, 1, 0],
+    [3, 40, 0, 0],
+    [3, 40, 1, -1],
+    [3, 40, 1, 1, 0, result],
+    ["3", 40, 1, 0],
   ];
-  for (const wrong of wrongs) assertThrows(() => load(1, ...wrong), ShapeError, "", JSON.stringify(wrong));
+  for (const invalid of invalidValues) assertThrows(() => load(1, ...invalid), ShapeError, "", JSON.stringify(invalid));
   assertThrows(() => load(1, 3, 40, 1, 1, 1, Uint8Array.of(...result, 0)), CborError, "1 bytes after the item");
 });
 
-Deno.test("Sessions: a damaged snapshot is refused, or restores a possible state", () => {
+Deno.test("Sessions: a corrupted snapshot is either rejected or restores a valid state", () => {
   const random = new SeededRandom("damage");
   const machine = newMachine();
   for (let index = 1; index <= 60; index++) machine.apply(randomCommand(random, index), at(index));
   const bytes = bytesOf(machine);
-  let taken = 0;
+  let accepted = 0;
   for (let round = 0; round < 3_000; round++) {
     const damaged = mutate(random, bytes);
+    let copy: Machine;
     try {
-      const copy = restored(damaged);
-      taken++;
-      assertEquals(restored(bytesOf(copy)).sequence, copy.sequence);
+      copy = restored(damaged);
     } catch (error) {
       assert(error instanceof Error && /^(?:Shape|Cbor)Error$/.test(error.name), String(error));
+      continue;
     }
+    accepted++;
+    assertEquals(restored(bytesOf(copy)).sequence, copy.sequence);
   }
-  assert(taken > 100 && taken < 2_900, `${taken} were taken`);
+  assert(accepted > 100 && accepted < 2_900, `${accepted} were accepted`);
 });
