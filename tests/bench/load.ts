@@ -4,7 +4,7 @@
  * @module
  */
 import type { Clerk, TlsOptions } from "../../mod.ts";
-import { NodeProcesses } from "../support/process_cluster.ts";
+import { ProcessCluster } from "../support/process_cluster.ts";
 import { measure, type Measurement, type Operation } from "./measure.ts";
 
 /** The value of most puts. */
@@ -12,18 +12,18 @@ export const value = "v".repeat(100);
 
 /** A cluster that has a leader, its processes, and a Clerk of it. */
 export class LoadedCluster implements AsyncDisposable {
-  readonly nodes: NodeProcesses;
+  readonly nodes: ProcessCluster;
   readonly clerk: Clerk;
 
-  private constructor(nodes: NodeProcesses, clerk: Clerk) {
+  private constructor(nodes: ProcessCluster, clerk: Clerk) {
     this.nodes = nodes;
     this.clerk = clerk;
   }
 
   /** Starts `count` nodes, which speak TLS if they are told with which files. */
   static async start(count = 3, tls?: TlsOptions): Promise<LoadedCluster> {
-    const nodes = await NodeProcesses.start({ count, ...(tls === undefined ? {} : { tls }) });
-    const clerk = nodes.clerk();
+    const nodes = ProcessCluster.start({ count, tls });
+    const clerk = nodes.client();
     await clerk.put("warm", value);
     return new LoadedCluster(nodes, clerk);
   }
@@ -69,7 +69,7 @@ export class Clerks implements AsyncDisposable {
   async puts(count: number, keys: number): Promise<Operation> {
     const clerks = this.#clerks;
     while (clerks.length < count) {
-      const more = Array.from({ length: Math.min(50, count - clerks.length) }, () => this.#cluster.nodes.clerk());
+      const more = Array.from({ length: Math.min(50, count - clerks.length) }, () => this.#cluster.nodes.client());
       await Promise.all(more.map((clerk) => clerk.put("warm", value)));
       clerks.push(...more);
     }

@@ -6,6 +6,7 @@
  * @module
  */
 import { connect } from "../../raft/mod.ts";
+import { ProcessCluster } from "../support/process_cluster.ts";
 
 interface Calls {
   readonly call: {
@@ -17,8 +18,8 @@ interface Calls {
 /** The program of each node. It runs with every version, so it is a text. */
 const program = (checkout: string): string => `
 import { replicate } from "file://${checkout}/mod.ts";
-const [id, port, folder] = Deno.args;
-const peers = Object.fromEntries([0, 1, 2].map((at) => ["n" + (at + 1), "127.0.0.1:" + (Number(port) + at)]));
+const [id, peersJson, folder] = Deno.args;
+const peers = JSON.parse(peersJson);
 const accounts = Object.fromEntries(Array.from({ length: 1000 }, (_, at) => ["account " + at, 1000]));
 const node = await replicate({
   ...{ id, listen: peers[id], peers, dataDir: folder + "/" + id },
@@ -41,8 +42,7 @@ await node.read(() => null, { timeoutMs: 60_000 });
 `;
 
 const [seconds = "2", rounds = "5", ...versions] = Deno.args;
-const folder = await Deno.makeTempDir({ prefix: "balsa-bench" });
-const children: Deno.ChildProcess[] = [];
+const started = new AsyncDisposableStack();
 
 interface Cluster {
   readonly name: string;
@@ -58,18 +58,18 @@ function cpuMs({ pids }: Cluster): number[] {
   });
 }
 
-async function start(version: string, at: number): Promise<Cluster> {
+async function start(version: string): Promise<Cluster> {
   const [name = "", checkout = ""] = version.split("=");
-  const port = 24_600 + 10 * at;
-  const path = `${folder}/${at}.ts`;
+  const nodes = started.use(new ProcessCluster());
+  const path = `${nodes.directory}/node.ts`;
   await Deno.writeTextFile(path, program(await Deno.realPath(checkout)));
-  for (const id of ["n1", "n2", "n3"]) {
-    const args = ["run", "-qA", "--no-check", "--no-config", path, id, String(port), `${folder}/${at}`];
-    children.push(new Deno.Command(Deno.execPath(), { args, stdout: "null" }).spawn());
+  for (const id of nodes.ids) {
+    const args = ["run", "-qA", "--no-check", "--no-config", path, id, JSON.stringify(nodes.peers), nodes.directory];
+    nodes.spawn(id, { args, stderr: "inherit" });
   }
-  const client = connect<Calls>([0, 1, 2].map((node) => `127.0.0.1:${port + node}`), { timeoutMs: 60_000 });
+  const client = connect<Calls>(nodes.addresses, { timeoutMs: 60_000 });
   await client.call.transfer({ from: 1, to: 2 });
-  return { name, client, pids: children.slice(-3).map(({ pid }) => pid) };
+  return { name, client, pids: nodes.ids.map((id) => nodes.pid(id)) };
 }
 
 interface Measured {
@@ -99,7 +99,7 @@ const median = (numbers: readonly number[]): number =>
 
 try {
   const clusters: Cluster[] = [];
-  for (const [at, version] of versions.entries()) clusters.push(await start(version, at));
+  for (const version of versions) clusters.push(await start(version));
   for (const cluster of clusters) await measure(cluster, 100, false);
   for (const [callers, isLong] of [[1, false], [64, false], [1000, false], [64, true]] as const) {
     const results = clusters.map(() => [] as Measured[]);
@@ -119,8 +119,6 @@ try {
     }
   }
 } finally {
-  for (const child of children) child.kill("SIGKILL");
-  for (const child of children) await child.status;
-  await Deno.remove(folder, { recursive: true });
+  await started.disposeAsync();
 }
 Deno.exit();

@@ -7,7 +7,7 @@
 import { SeededRandom } from "../../raft/testing/mod.ts";
 import { type NodeSettings, toArguments } from "../../shell/process/node_settings.ts";
 import { Load, type LoadReport } from "./load.ts";
-import { NodeProcesses, type NodeProcessesOptions } from "../support/process_cluster.ts";
+import { ProcessCluster, type ProcessClusterOptions } from "../support/process_cluster.ts";
 import { until } from "../support/until.ts";
 
 /** What a campaign is to do. */
@@ -19,7 +19,7 @@ export interface CrashCampaign {
   /** Draws moments and victims. */
   readonly seed: number;
   /** How the nodes are started; as `campaign_node.ts` unless given. */
-  readonly nodes?: NodeProcessesOptions;
+  readonly nodes?: ProcessClusterOptions;
   /** Told how far it is. */
   readonly onProgress?: (done: number, acknowledged: number) => void;
 }
@@ -54,7 +54,7 @@ export async function runCrashCampaign(campaign: CrashCampaign): Promise<CrashRe
   const { kills, powerLosses, seed, onProgress } = campaign;
   const random = new SeededRandom(`crashes ${seed}`);
   const kind = powerLosses > 0 ? "unsynced" : "real";
-  await using nodes = await NodeProcesses.start(
+  await using nodes = ProcessCluster.start(
     campaign.nodes ?? { commandLine: (settings) => commandLine(kind, settings) },
   );
   await nodes.leader();
@@ -70,9 +70,9 @@ export async function runCrashCampaign(campaign: CrashCampaign): Promise<CrashRe
     const leader = done % 2 === 0 ? await nodes.leader(5_000).catch(() => "") : "";
     const victim = leader === "" ? random.pick(nodes.ids) : leader;
     if (leader !== "") leaderKills++;
-    await nodes.signal(victim, "SIGKILL");
+    await nodes.kill(victim);
     await pause(random.between(0, maxAwayMs));
-    nodes.startNode(victim);
+    nodes.start(victim);
     onProgress?.(done + 1, load.acknowledged);
   }
   for (let done = 0; done < powerLosses; done++) {
@@ -80,8 +80,8 @@ export async function runCrashCampaign(campaign: CrashCampaign): Promise<CrashRe
     await until("writes", () => load.acknowledged > before + writesBefore);
     before = load.acknowledged;
     await pause(random.between(0, 2 * maxPauseMs));
-    await Promise.all(nodes.ids.map((id) => nodes.signal(id, "SIGKILL")));
-    for (const id of nodes.ids) nodes.startNode(id);
+    await nodes.kill(...nodes.ids);
+    for (const id of nodes.ids) nodes.start(id);
     onProgress?.(done + 1, load.acknowledged);
   }
   const report = await load.finish();

@@ -11,6 +11,7 @@
 import { connect } from "../../raft/mod.ts";
 import { freePorts } from "../support/free_ports.ts";
 import { until } from "../support/until.ts";
+import { ProcessCluster } from "../support/process_cluster.ts";
 
 interface Calls {
   readonly call: { add(argument: { readonly caller: string; readonly number: number }): Promise<number> };
@@ -46,13 +47,10 @@ Deno.serve({ hostname: "127.0.0.1", port: Number(web), onListen() {} }, async (r
 `;
 
 const [old = "", seconds = "60"] = Deno.args;
-const folder = await Deno.makeTempDir({ prefix: "balsa-edited-" });
-const ids = ["n1", "n2", "n3"];
-const ports = freePorts(6);
-const peers = Object.fromEntries(ids.map((id, at) => [id, `127.0.0.1:${ports[at]}`]));
-const web = new Map(ids.map((id, at) => [id, ports[at + 3]]));
-const running = new Map<string, Deno.ChildProcess>();
-const ended = new Set<Deno.ChildProcess>();
+const nodes = new ProcessCluster();
+const { directory: folder, ids, peers } = nodes;
+const webPorts = freePorts(3);
+const web = new Map(ids.map((id, at) => [id, webPorts[at]]));
 const problems: string[] = [];
 for (const [name, checkout] of [["old", old], ["now", new URL("../..", import.meta.url).pathname]] as const) {
   await Deno.writeTextFile(`${folder}/${name}.ts`, program(await Deno.realPath(checkout)));
@@ -60,20 +58,7 @@ for (const [name, checkout] of [["old", old], ["now", new URL("../..", import.me
 
 function start(id: string, release: "old" | "now", version: number): void {
   const args = [`${folder}/${release}.ts`, id, String(version), JSON.stringify(peers), String(web.get(id)), folder];
-  const child = new Deno.Command(Deno.execPath(), {
-    args: ["run", "-qA", "--no-check", "--no-config", ...args],
-    stdout: "null",
-  }).spawn();
-  running.set(id, child);
-  child.status.then(({ code }) => ended.has(child) || problems.push(`${id} ended by itself with code ${code}`));
-}
-
-async function stop(id: string, signal: "SIGTERM" | "SIGKILL"): Promise<void> {
-  const child = running.get(id);
-  if (child === undefined) return;
-  ended.add(child);
-  child.kill(signal);
-  await child.status;
+  nodes.spawn(id, { args: ["run", "-qA", "--no-check", "--no-config", ...args], stderr: "inherit" });
 }
 
 async function ask(id: string, path: string): Promise<string> {
@@ -110,7 +95,7 @@ try {
   await until("the first calls are answered", () => latencies.length > 1000);
   // The third step goes back to the old release.
   for (const [id, release] of [["n1", "now"], ["n2", "now"], ["n1", "old"], ["n1", "now"], ["n3", "now"]] as const) {
-    await stop(id, "SIGTERM");
+    await nodes.stop(id);
     start(id, release, 0);
     const before = latencies.length;
     await until(`${id} runs ${release}`, async () => (await statusOf(id)).role !== undefined);
@@ -124,7 +109,7 @@ try {
     const roles = await Promise.all(ids.map(async (id) => [id, (await statusOf(id)).role] as const));
     const [leader] = roles.find(([, role]) => role === "leader") ?? [];
     if (leader === undefined) continue;
-    await stop(leader, "SIGKILL");
+    await nodes.kill(leader);
     start(leader, "now", ++kills);
   }
   isOver = true;
@@ -151,8 +136,8 @@ try {
 } catch (error) {
   problems.push(String(error));
 } finally {
-  for (const id of ids) await stop(id, "SIGKILL");
-  await Deno.remove(folder, { recursive: true });
+  // Rejects if a node has exited on its own.
+  await nodes[Symbol.asyncDispose]().catch((error) => problems.push(String(error)));
 }
 console.log(
   problems.length === 0 ? "none lost or doubled, no node stopped, equal states" : problems.slice(0, 5).join("\n"),

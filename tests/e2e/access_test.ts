@@ -4,13 +4,13 @@ import { Clerk, ClerkError, realPlatform, TokensClient } from "../../mod.ts";
 import { runProgram } from "../../shell/program.ts";
 import { TestCertificates } from "../support/certificates.ts";
 import { RecordedOutput } from "../shell/fakes.ts";
-import { NodeProcesses } from "../support/process_cluster.ts";
+import { ProcessCluster } from "../support/process_cluster.ts";
 
 const certificates = await TestCertificates.make();
 const tls = certificates.of("client");
 
 Deno.test("access: over TLS a client whose token lacks a right is refused in words of their own, also after a restart", async () => {
-  await using nodes = await NodeProcesses.start({ tls: certificates.of("node") });
+  await using nodes = ProcessCluster.start({ tls: certificates.of("node") });
   const balsa = async (token: string, ...words: string[]): Promise<{ code: number; result: string; note: string }> => {
     const output = new RecordedOutput();
     const flags = { servers: nodes.addresses.join(","), "tls-cert": tls.cert, "tls-key": tls.key, "tls-ca": tls.ca };
@@ -26,7 +26,7 @@ Deno.test("access: over TLS a client whose token lacks a right is refused in wor
   const { result: ops } = await balsa("", "token", "add", "ops", "--admin");
   const { result: reader } = await balsa(ops, "token", "add", "reader", "--read", "--prefix", "public/");
 
-  await using trusted = nodes.clerk();
+  await using trusted = nodes.client();
   await trusted.put("public/color", "blue");
   await using clerk = new Clerk(nodes.addresses, { tls, token: reader });
   const refused = async (): Promise<void> => {
@@ -36,8 +36,8 @@ Deno.test("access: over TLS a client whose token lacks a right is refused in wor
     assertEquals(await clerk.get("public/color"), "blue");
   };
   await refused();
-  for (const id of nodes.ids) await nodes.signal(id, "SIGKILL");
-  for (const id of nodes.ids) nodes.startNode(id);
+  for (const id of nodes.ids) await nodes.kill(id);
+  for (const id of nodes.ids) nodes.start(id);
   await nodes.leader();
   await refused();
 

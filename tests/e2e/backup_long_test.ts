@@ -10,13 +10,13 @@ import { freePorts } from "../support/free_ports.ts";
 import { Machines } from "../support/machines.ts";
 
 Deno.test("backups: a moment of a working cluster becomes a new cluster of three", async () => {
-  await using machines = await Machines.make("n1", "n2", "n3");
+  await using machines = new Machines("n1", "n2", "n3");
   for (const name of ["n1", "n2", "n3"]) machines.start(name);
   const file = `${machines.directory}/backup`;
   let writes = 0;
   let lease = 0;
   {
-    await using clerk = machines.clerk("n1", "n2", "n3");
+    await using clerk = machines.client("n1", "n2", "n3");
     await clerk.put("kept", "old");
     await clerk.put("kept", "new");
     await clerk.put("bytes", new Uint8Array([1, 2]));
@@ -36,9 +36,9 @@ Deno.test("backups: a moment of a working cluster becomes a new cluster of three
     const writing = write();
     await clerk.get("a499");
     while (writes < 1000) await clerk.get("a0");
-    const saved = await machines.done("snapshot", "save", file, ...machines.servers("n1"));
+    const saved = await machines.balsaOk("snapshot", "save", file, ...machines.serversFlag("n1"));
     assertMatch(saved, /^Saved cluster balsa as of entry \d+, \S+Z \(.*\) from n\d in .*backup$/);
-    const exported = await machines.done("export", ...machines.servers("n2"));
+    const exported = await machines.balsaOk("export", ...machines.serversFlag("n2"));
     isOver = true;
     await writing;
     const lines = new Map(exported.split("\n").map((line) => JSON.parse(line)).map(({ key, value }) => [key, value]));
@@ -46,21 +46,24 @@ Deno.test("backups: a moment of a working cluster becomes a new cluster of three
     for (let at = 0; at < 500; at++) assertEquals(lines.get(`a${at}`), lines.get(`z${at}`), "a torn transaction");
     await clerk.put("later", "lost");
   }
-  assertMatch(await machines.done("snapshot", "verify", file), /is whole: .* with 1004 keys, 1 leases, 1 locks$/);
+  assertMatch(await machines.balsaOk("snapshot", "verify", file), /is whole: .* with 1004 keys, 1 leases, 1 locks$/);
   await machines.lose("n1", "n2", "n3");
 
-  const restore = ["snapshot", "restore", file, ...machines.peers(["n1", "n2", "n3"])];
-  const second = await machines.balsa(...restore, "--id", "n2", "--data", machines.data("n2"));
+  const restore = ["snapshot", "restore", file, ...machines.peersFlag(["n1", "n2", "n3"])];
+  const second = await machines.balsa(...restore, "--id", "n2", "--data", machines.dataDir("n2"));
   assertEquals([second.code, second.out], [1, ""]);
   assertMatch(second.err, /only n1, the first node of the new cluster, is restored. Start n2 with an empty directory/);
-  assertMatch(await machines.done(...restore, "--id", "n1", "--data", machines.data("n1")), /Next: start n1 on it/);
+  assertMatch(
+    await machines.balsaOk(...restore, "--id", "n1", "--data", machines.dataDir("n1")),
+    /Next: start n1 on it/,
+  );
   for (const name of ["n3", "n2", "n1"]) machines.start(name);
-  await machines.voters("n1", "n2", "n3");
-  const inUse = await machines.balsa(...restore, "--id", "n1", "--data", machines.data("n1"));
+  await machines.untilVoters("n1", "n2", "n3");
+  const inUse = await machines.balsa(...restore, "--id", "n1", "--data", machines.dataDir("n1"));
   assertEquals(inUse.code, 1);
   assertMatch(inUse.err, /^balsa: Cannot restore into .*n1: it is not empty. Give a new directory, or .*$/);
-  await machines.end("SIGKILL", "n1");
-  await using clerk = machines.clerk("n2", "n3");
+  await machines.kill("n1");
+  await using clerk = machines.client("n2", "n3");
   assertEquals(await clerk.getValue("kept"), { value: "new", version: 2 });
   assertEquals((await clerk.getValue("bytes")).value, new Uint8Array([1, 2]));
   assertEquals(await clerk.get("later"), "");
@@ -70,20 +73,20 @@ Deno.test("backups: a moment of a working cluster becomes a new cluster of three
 });
 
 Deno.test("backups: keys that were deleted by mistake come back into the running cluster", async () => {
-  await using machines = await Machines.make("n1");
+  await using machines = new Machines("n1");
   machines.start("n1");
-  await using clerk = machines.clerk("n1");
+  await using clerk = machines.client("n1");
   const users = Array.from({ length: 300 }, (_, at) => `users/${at}`);
   await Promise.all(users.map((key) => clerk.put(key, `old "${key}"\n`)));
   await clerk.put("users/bytes", new Uint8Array([0, 255]));
   await clerk.put("other", "old");
   const file = `${machines.directory}/backup`;
-  await machines.done("snapshot", "save", file, ...machines.servers("n1"));
-  await machines.done("del", "--prefix", "users/", ...machines.servers("n1"));
+  await machines.balsaOk("snapshot", "save", file, ...machines.serversFlag("n1"));
+  await machines.balsaOk("del", "--prefix", "users/", ...machines.serversFlag("n1"));
   await clerk.put("other", "new");
   const lines = `${machines.directory}/users.jsonl`;
-  await Deno.writeTextFile(lines, await machines.done("snapshot", "export", file, "--prefix", "users/"));
-  await machines.done("import", lines, ...machines.servers("n1"));
+  await Deno.writeTextFile(lines, await machines.balsaOk("snapshot", "export", file, "--prefix", "users/"));
+  await machines.balsaOk("import", lines, ...machines.serversFlag("n1"));
   assertEquals(await clerk.count({ prefix: "users/" }), 301);
   assertEquals([await clerk.get("users/7"), await clerk.get("other")], ['old "users/7"\n', "new"]);
   assertEquals(await clerk.getBytes("users/bytes"), new Uint8Array([0, 255]));
@@ -93,11 +96,11 @@ Deno.test("backups: keys that were deleted by mistake come back into the running
 });
 
 Deno.test("backups: what is no backup, or a damaged one, changes nothing and says what to do", async () => {
-  await using machines = await Machines.make("n1");
+  await using machines = new Machines("n1");
   machines.start("n1");
   await machines.put("key", "value".repeat(1000), "n1");
   const file = `${machines.directory}/backup`;
-  await machines.done("snapshot", "save", file, ...machines.servers("n1"));
+  await machines.balsaOk("snapshot", "save", file, ...machines.serversFlag("n1"));
   const bytes = await Deno.readFile(file);
   const changed = bytes.slice();
   changed[bytes.length >> 1] = (changed[bytes.length >> 1] ?? 0) ^ 1;
@@ -108,7 +111,7 @@ Deno.test("backups: what is no backup, or a damaged one, changes nothing and say
     ["empty", new Uint8Array(), /: it is not a Balsa backup; create one with: balsa snapshot save FILE$/],
     ["text", new TextEncoder().encode("Dear diary, today was long."), /: it is not a Balsa backup/],
   ];
-  const target = machines.data("new");
+  const target = machines.dataDir("new");
   for (const [name, content, says] of cases) {
     const path = `${machines.directory}/${name}`;
     await Deno.writeFile(path, content);
@@ -118,7 +121,7 @@ Deno.test("backups: what is no backup, or a damaged one, changes nothing and say
         path,
         "--id",
         "n1",
-        ...machines.peers(["n1"]),
+        ...machines.peersFlag(["n1"]),
         "--data",
         target,
       ]]
@@ -131,10 +134,10 @@ Deno.test("backups: what is no backup, or a damaged one, changes nothing and say
   assertEquals(await Deno.stat(target).catch(() => null), null);
   const missing = await machines.balsa("snapshot", "verify", `${machines.directory}/missing`);
   assertEquals([missing.code, missing.err.split("\n").length], [1, 1], missing.err);
-  const noFile = await machines.balsa("snapshot", "save", "/dev/null", ...machines.servers("n1"));
+  const noFile = await machines.balsa("snapshot", "save", "/dev/null", ...machines.serversFlag("n1"));
   assertMatch(noFile.err, /Cannot save \/dev\/null: it is not a file/);
-  await machines.end("SIGKILL", "n1");
-  const silent = await machines.balsa("snapshot", "save", file, ...machines.servers("n1"));
+  await machines.kill("n1");
+  const silent = await machines.balsa("snapshot", "save", file, ...machines.serversFlag("n1"));
   assertEquals(silent.code, 1);
   assertMatch(silent.err, /^balsa: Cannot save .*: no node provides a snapshot \(127.*\)$/);
   assertEquals(await Deno.readFile(file), bytes, "a backup that cannot be replaced stays");

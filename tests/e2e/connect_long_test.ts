@@ -62,13 +62,13 @@ Deno.test("sixteen programs add through Deno.openKv while leaders are killed: no
 });
 
 Deno.test("balsa connect says what to change", async () => {
-  await using machines = await Machines.make("n1");
+  await using machines = new Machines("n1");
   const refusal = async (...flags: string[]): Promise<string> => {
     const { code, out, err } = await machines.balsa("connect", ...flags);
     assertEquals(out, "");
     return `${code} ${err.split("\n")[0]}`;
   };
-  const servers = machines.servers("n1");
+  const servers = machines.serversFlag("n1");
   assertMatch(await refusal(), /^2 .*Missing required option "--servers"/);
   assertMatch(await refusal(...servers, "--listen", "4512"), /^2 .*"4512" has no port/);
   assertMatch(
@@ -80,12 +80,12 @@ Deno.test("balsa connect says what to change", async () => {
 });
 
 Deno.test("balsa connect runs a program that opens the database, and ends with its exit code", async () => {
-  await using machines = await Machines.make("n1");
-  machines.start("n1", { flags: machines.peers(["n1"]) });
+  await using machines = new Machines("n1");
+  machines.start("n1", { flags: machines.peersFlag(["n1"]) });
   const code =
     `const kv = await Deno.openKv(); await kv.set(["a"], 1); console.log((await kv.get(["a"])).value); Deno.exit(7)`;
   const program = [Deno.execPath(), "eval", "--no-config", "--unstable-kv", code];
-  const flags = [...machines.servers("n1"), "--listen", `127.0.0.1:${freePorts(1)[0]}`];
+  const flags = [...machines.serversFlag("n1"), "--listen", `127.0.0.1:${freePorts(1)[0]}`];
   const { code: exitCode, out } = await machines.balsa("connect", ...flags, "--", ...program);
   assertEquals([exitCode, out], [7, "1"]);
   const missing = await machines.balsa("connect", ...flags, "--", "no-such-program");

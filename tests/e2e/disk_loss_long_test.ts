@@ -5,7 +5,7 @@
  */
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import type { KvStatus } from "../../mod.ts";
-import { NodeProcesses } from "../support/process_cluster.ts";
+import { ProcessCluster } from "../support/process_cluster.ts";
 import { until } from "../support/until.ts";
 
 async function names(directory: string): Promise<string[]> {
@@ -16,18 +16,18 @@ async function names(directory: string): Promise<string[]> {
 
 /** A cluster with a client that appends all the time. */
 class LoadedCluster implements AsyncDisposable {
-  readonly nodes: NodeProcesses;
+  readonly nodes: ProcessCluster;
   acknowledged = "";
   #isOver = false;
   readonly #client: Promise<void>;
 
-  private constructor(nodes: NodeProcesses) {
+  private constructor(nodes: ProcessCluster) {
     this.nodes = nodes;
     this.#client = this.#append();
   }
 
   static async start(): Promise<LoadedCluster> {
-    const cluster = new LoadedCluster(await NodeProcesses.start());
+    const cluster = new LoadedCluster(ProcessCluster.start());
     await cluster.moreAppends();
     return cluster;
   }
@@ -37,14 +37,9 @@ class LoadedCluster implements AsyncDisposable {
     await until("more appends", () => this.acknowledged.length > length + 500);
   }
 
-  async status(id: string): Promise<KvStatus | null> {
-    await using clerk = this.nodes.clerk();
-    return await clerk.status(this.nodes.peers[id] ?? "", { timeoutMs: 1000 }).catch(() => null);
-  }
-
   async untilFollowing(id: string): Promise<string> {
     let status: KvStatus | null = null;
-    await until(`${id} to follow a leader`, async () => (status = await this.status(id))?.leader != null);
+    await until(`${id} to follow a leader`, async () => (status = await this.nodes.status(id))?.leader != null);
     return (status as KvStatus | null)?.memberId ?? "";
   }
 
@@ -52,13 +47,13 @@ class LoadedCluster implements AsyncDisposable {
   async check(): Promise<void> {
     this.#isOver = true;
     await this.#client;
-    await using clerk = this.nodes.clerk();
+    await using clerk = this.nodes.client();
     for (const id of this.nodes.ids) await this.untilFollowing(id);
     assertEquals(await clerk.get("log"), this.acknowledged);
   }
 
   async #append(): Promise<void> {
-    await using clerk = this.nodes.clerk();
+    await using clerk = this.nodes.client();
     for (let serial = 0; !this.#isOver; serial++) {
       await clerk.append("log", `${serial} `);
       this.acknowledged += `${serial} `;
@@ -78,14 +73,14 @@ Deno.test("a node whose directory is deleted while clients write is a voter agai
   const leader = await nodes.leader();
   const [victim = "", other = ""] = nodes.ids.filter((id) => id !== leader);
   const before = await cluster.untilFollowing(victim);
-  await nodes.signal(victim, "SIGKILL");
+  await nodes.kill(victim);
   await Deno.remove(`${nodes.directory}/${victim}`, { recursive: true });
-  nodes.startNode(victim);
+  nodes.start(victim);
   let after = "";
   await until(`${victim} to be back`, async () => (after = await cluster.untilFollowing(victim)) !== before);
   assertMatch(after, new RegExp(`^${victim}#`));
   await until(`${victim} to catch up`, async () => {
-    const [own, all] = [await cluster.status(victim), await cluster.status(leader)];
+    const [own, all] = [await nodes.status(victim), await nodes.status(leader)];
     return own !== null && all !== null && own.lastApplied > 0 && all.lastApplied - own.lastApplied < 1000;
   });
   // With the other follower gone, the node's acknowledgements are what keeps the cluster going, once it votes.
@@ -93,9 +88,9 @@ Deno.test("a node whose directory is deleted while clients write is a voter agai
     const members = await cluster.nodes.members();
     return members.length === 3 && members.every(({ role }) => role === "voter");
   });
-  await nodes.signal(other, "SIGKILL");
+  await nodes.kill(other);
   await cluster.moreAppends();
-  nodes.startNode(other);
+  nodes.start(other);
   await cluster.check();
 });
 
@@ -104,14 +99,14 @@ Deno.test("a node whose log is damaged by a flipped bit is repaired from the oth
   const { nodes } = cluster;
   const victim = nodes.ids.find((id) => id !== "n1") ?? "";
   const before = await cluster.untilFollowing(victim);
-  await nodes.signal(victim, "SIGKILL");
+  await nodes.kill(victim);
   const directory = `${nodes.directory}/${victim}`;
   const log = `${directory}/${(await names(directory)).find((name) => name.startsWith("wal-"))}`;
   const bytes = await Deno.readFile(log);
   const middle = bytes.length >> 1;
   bytes[middle] = (bytes[middle] ?? 0) ^ 4;
   await Deno.writeFile(log, bytes);
-  nodes.startNode(victim);
+  nodes.start(victim);
   assertEquals(await cluster.untilFollowing(victim), before);
   await cluster.check();
 });
@@ -123,26 +118,26 @@ Deno.test("a node whose disk forgets what it called durable stops, and is taken 
   const victim = nodes.ids.find((id) => id !== leader) ?? "";
   const directory = `${nodes.directory}/${victim}`;
   await cluster.untilFollowing(victim);
-  await nodes.signal(victim, "SIGSTOP");
+  nodes.pause(victim);
   const files = new Map<string, Uint8Array>();
   for (const name of await names(directory)) files.set(name, await Deno.readFile(`${directory}/${name}`));
-  await nodes.signal(victim, "SIGCONT");
+  nodes.resume(victim);
   await cluster.moreAppends();
-  const reached = (await cluster.status(leader))?.commitIndex ?? Infinity;
-  await until(`${victim} to have it`, async () => ((await cluster.status(victim))?.lastApplied ?? 0) >= reached);
-  await nodes.signal(victim, "SIGKILL");
+  const reached = (await nodes.status(leader))?.commitIndex ?? Infinity;
+  await until(`${victim} to have it`, async () => ((await nodes.status(victim))?.lastApplied ?? 0) >= reached);
+  await nodes.kill(victim);
   // The very same files with older contents: nothing in them tells, and only the leader knows better.
   for (const name of await names(directory)) {
     const bytes = files.get(name);
     if (bytes === undefined) await Deno.remove(`${directory}/${name}`);
     else await Deno.writeFile(`${directory}/${name}`, bytes);
   }
-  nodes.startNode(victim);
-  const { code, output } = await nodes.ended(victim);
+  nodes.start(victim);
+  const { code, log: output } = await nodes.exited(victim);
   assert(code !== 0);
   assertMatch(output, /its data directory lacks data that it has acknowledged.*start n\d with an empty one/);
   await Deno.remove(directory, { recursive: true });
-  nodes.startNode(victim);
+  nodes.start(victim);
   await cluster.untilFollowing(victim);
   await cluster.check();
 });

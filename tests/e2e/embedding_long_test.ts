@@ -8,6 +8,7 @@ import { MembersClient, realPlatform } from "../../mod.ts";
 import { freePorts } from "../support/free_ports.ts";
 import { serveSources } from "./serve_sources.ts";
 import { until } from "../support/until.ts";
+import { ProcessCluster } from "../support/process_cluster.ts";
 
 const guide = await Deno.readTextFile(new URL("../../docs/embedding.md", import.meta.url));
 const program = guide.split("```ts\n")[1]?.split("```")[0] ?? "";
@@ -17,13 +18,13 @@ const names = ["n1", "n2", "n3"];
 Deno.test("a bank behind three web servers, while its leader is killed: no money appears, no transfer runs twice", async () => {
   assert(program.trimEnd().split("\n").length <= 30, "it has at most 30 lines");
   await using sources = serveSources();
-  const directory = await Deno.makeTempDir({ prefix: "balsa-bank-" });
-  const ports = freePorts(6);
-  const web = new Map(names.map((name, at) => [name, ports[at + 3] ?? 0]));
-  const running = new Map<string, Deno.ChildProcess>();
+  await using nodes = new ProcessCluster({ ids: names });
+  const { directory } = nodes;
+  const webPorts = freePorts(3);
+  const web = new Map(names.map((name, at) => [name, webPorts[at] ?? 0]));
   const start = (name: string): void => {
     const args = ["run", "--no-config", "--no-lock", "--quiet", "-A", "bank.ts", name, String(web.get(name))];
-    running.set(name, new Deno.Command(Deno.execPath(), { args, cwd: directory, stdout: "null" }).spawn());
+    nodes.spawn(name, { args, cwd: directory, stderr: "inherit" });
   };
   const ask = async (name: string, body?: unknown): Promise<{ status: number; text: string }> => {
     const post = body === undefined ? {} : { method: "POST", body: JSON.stringify(body) };
@@ -38,55 +39,46 @@ Deno.test("a bank behind three web servers, while its leader is killed: no money
     until("all nodes to answer", async () => {
       return (await Promise.all(names.map((name) => ask(name)))).every(({ status }) => status === 200);
     });
-  try {
-    const text = program
-      .replace("@balsa/balsa", `http://127.0.0.1:${sources.addr.port}/mod.ts`)
-      .replace(/700([123])/g, (_, number) => String(ports[Number(number) - 1]));
-    await Deno.writeTextFile(`${directory}/bank.ts`, text);
-    names.forEach(start);
-    await allAnswer();
+  const text = program
+    .replace("@balsa/balsa", `http://127.0.0.1:${sources.addr.port}/mod.ts`)
+    .replace(/700([123])/g, (_, number) => nodes.peers[`n${number}`]?.split(":")[1] ?? "");
+  await Deno.writeTextFile(`${directory}/bank.ts`, text);
+  names.forEach(start);
+  await allAnswer();
 
-    const outcomes = new Map<string, number>();
-    let isOver = false;
-    const callers = names.flatMap((name) => [1, 2, 3, 4].map((caller) => `${name}-${caller}`));
-    const calling = callers.map(async (caller) => {
-      for (let call = 0; !isOver; call++) {
-        // Every account gets money once. An amount that ann never has is refused.
-        const [to, amount] = call % 5 === 0 ? [`refused-${caller}-${call}`, 5000] : [`${caller}-${call}`, 1];
-        const from = call % 2 === 0 ? "ann" : [...outcomes].findLast(([, status]) => status === 200)?.[0] ?? "ann";
-        const { status } = await ask(caller.slice(0, 2), { from, to, amount });
-        outcomes.set(to, status);
-        await new Promise((resolve) => setTimeout(resolve, 60));
-      }
-    });
-    const members = new MembersClient(ports.slice(0, 3).map((port) => `127.0.0.1:${port}`), realPlatform);
-    for (let kills = 0; kills < 5; kills++) {
-      await new Promise((resolve) => setTimeout(resolve, 2_000));
-      const leader = (await members.list()).members.find(({ isLeader }) => isLeader)?.name ?? "";
-      running.get(leader)?.kill("SIGKILL");
-      await running.get(leader)?.status;
-      start(leader);
+  const outcomes = new Map<string, number>();
+  let isOver = false;
+  const callers = names.flatMap((name) => [1, 2, 3, 4].map((caller) => `${name}-${caller}`));
+  const calling = callers.map(async (caller) => {
+    for (let call = 0; !isOver; call++) {
+      // Every account gets money once. An amount that ann never has is refused.
+      const [to, amount] = call % 5 === 0 ? [`refused-${caller}-${call}`, 5000] : [`${caller}-${call}`, 1];
+      const from = call % 2 === 0 ? "ann" : [...outcomes].findLast(([, status]) => status === 200)?.[0] ?? "ann";
+      const { status } = await ask(caller.slice(0, 2), { from, to, amount });
+      outcomes.set(to, status);
+      await new Promise((resolve) => setTimeout(resolve, 60));
     }
-    isOver = true;
-    await Promise.all(calling);
+  });
+  const members = new MembersClient(nodes.addresses, realPlatform);
+  for (let kills = 0; kills < 5; kills++) {
+    await new Promise((resolve) => setTimeout(resolve, 2_000));
+    const leader = (await members.list()).members.find(({ isLeader }) => isLeader)?.name ?? "";
+    await nodes.kill(leader);
+    start(leader);
+  }
+  isOver = true;
+  await Promise.all(calling);
 
-    // The one that was killed last may still be starting.
-    await allAnswer();
-    const [first, ...others] = await Promise.all(names.map(async (name) => (await ask(name)).text));
-    for (const other of others) assertEquals(other, first);
-    const accounts: Record<string, number> = JSON.parse(first ?? "");
-    assertEquals(Object.values(accounts).reduce((sum, money) => sum + money, 0), 1000);
-    const all = [...outcomes.values()];
-    assert(all.filter((status) => status === 200).length > 100, `${all.length} transfers`);
-    for (const [to, status] of outcomes) {
-      if (to.startsWith("refused")) assert(status !== 200 && accounts[to] === undefined, `${to}: ${status}`);
-      if (status === 200) assert(accounts[to] === 1 || accounts[to] === 0, `${to} has ${accounts[to]}`);
-    }
-  } finally {
-    for (const process of running.values()) {
-      process.kill("SIGKILL");
-      await process.status;
-    }
-    await Deno.remove(directory, { recursive: true });
+  // The one that was killed last may still be starting.
+  await allAnswer();
+  const [first, ...others] = await Promise.all(names.map(async (name) => (await ask(name)).text));
+  for (const other of others) assertEquals(other, first);
+  const accounts: Record<string, number> = JSON.parse(first ?? "");
+  assertEquals(Object.values(accounts).reduce((sum, money) => sum + money, 0), 1000);
+  const all = [...outcomes.values()];
+  assert(all.filter((status) => status === 200).length > 100, `${all.length} transfers`);
+  for (const [to, status] of outcomes) {
+    if (to.startsWith("refused")) assert(status !== 200 && accounts[to] === undefined, `${to}: ${status}`);
+    if (status === 200) assert(accounts[to] === 1 || accounts[to] === 0, `${to} has ${accounts[to]}`);
   }
 });

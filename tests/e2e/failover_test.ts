@@ -1,6 +1,6 @@
 import { assert, assertEquals } from "@std/assert";
 import { Clerk } from "../../mod.ts";
-import { NodeProcesses } from "../support/process_cluster.ts";
+import { ProcessCluster } from "../support/process_cluster.ts";
 import { until } from "../support/until.ts";
 
 const clerkCount = 8;
@@ -22,12 +22,12 @@ function assertExactlyOnce(value: string, acknowledged: readonly number[]): void
 }
 
 Deno.test("a leader killed during 2,000 appends from 8 Clerks: back within 2 s, each append exactly once and in order", async () => {
-  await using nodes = await NodeProcesses.start();
+  await using nodes = ProcessCluster.start();
   const leader = await nodes.leader();
   const acknowledged = new Array<number>(clerkCount).fill(0);
   const acknowledgedAtMs: number[] = [];
   const appendAll = async (clerkNumber: number): Promise<void> => {
-    await using clerk = nodes.clerk();
+    await using clerk = nodes.client();
     for (let serial = 0; serial < appendsPerClerk; serial++) {
       await clerk.append("log", mark(clerkNumber, serial));
       acknowledged[clerkNumber] = serial + 1;
@@ -37,22 +37,22 @@ Deno.test("a leader killed during 2,000 appends from 8 Clerks: back within 2 s, 
   const clerks = Array.from({ length: clerkCount }, (_, clerkNumber) => appendAll(clerkNumber));
   await until("a quarter of the appends", () => acknowledgedAtMs.length >= clerkCount * appendsPerClerk / 4);
   const killedMs = performance.now();
-  await nodes.signal(leader, "SIGKILL");
+  await nodes.kill(leader);
   await Promise.all(clerks);
   const backMs = acknowledgedAtMs.find((timeMs) => timeMs > killedMs + 50) ?? Infinity;
   assert(backMs - killedMs < 2000, `service came back after ${Math.round(backMs - killedMs)} ms`);
-  await using clerk = nodes.clerk();
+  await using clerk = nodes.client();
   assertExactlyOnce(await clerk.get("log"), acknowledged);
 });
 
 Deno.test("all three nodes killed at once and started again: nothing acknowledged is lost", async () => {
-  await using nodes = await NodeProcesses.start();
+  await using nodes = ProcessCluster.start();
   await nodes.leader();
   const acknowledged = new Array<number>(clerkCount).fill(0);
   let total = 0;
   const stop = new AbortController();
   const appendUntilStopped = async (clerkNumber: number): Promise<void> => {
-    await using clerk = nodes.clerk();
+    await using clerk = nodes.client();
     for (let serial = 0; !stop.signal.aborted; serial++) {
       try {
         await clerk.append("log", mark(clerkNumber, serial), { signal: stop.signal });
@@ -65,11 +65,11 @@ Deno.test("all three nodes killed at once and started again: nothing acknowledge
   };
   const clerks = Array.from({ length: clerkCount }, (_, clerkNumber) => appendUntilStopped(clerkNumber));
   await until("500 appends", () => total >= 500);
-  await Promise.all(nodes.ids.map((id) => nodes.signal(id, "SIGKILL")));
+  await nodes.kill(...nodes.ids);
   stop.abort();
   await Promise.all(clerks);
-  for (const id of nodes.ids) nodes.startNode(id);
-  await using clerk = nodes.clerk();
+  for (const id of nodes.ids) nodes.start(id);
+  await using clerk = nodes.client();
   const marks = (await clerk.get("log")).match(/\[\d+\.\d+\]/g) ?? [];
   for (const [clerkNumber, count] of acknowledged.entries()) {
     const own = marks.filter((text) => text.startsWith(`[${clerkNumber}.`));
@@ -82,11 +82,11 @@ Deno.test("all three nodes killed at once and started again: nothing acknowledge
 });
 
 Deno.test("a follower that was away past a snapshot catches up by InstallSnapshot", async () => {
-  await using nodes = await NodeProcesses.start();
+  await using nodes = ProcessCluster.start();
   const leader = await nodes.leader();
   const away = nodes.ids.find((id) => id !== leader) ?? "";
-  await nodes.signal(away, "SIGKILL");
-  await using clerk = nodes.clerk();
+  await nodes.kill(away);
+  await using clerk = nodes.client();
   // More than maxRaftState, 32 MiB, so that the others snapshot and forget what the absent one would need.
   const value = "x".repeat(1_000_000);
   for (let serial = 0; serial < 50; serial++) await clerk.put(`big${serial}`, value);
@@ -95,7 +95,7 @@ Deno.test("a follower that was away past a snapshot catches up by InstallSnapsho
     "a snapshot on the leader",
     async () => (await clerk.status(nodes.peers[leader] ?? "")).snapshotIndex > 0,
   );
-  nodes.startNode(away);
+  nodes.start(away);
   await until("the follower to hold the snapshot and what follows", async () => {
     const status = await clerk.status(nodes.peers[away] ?? "", { timeoutMs: 1000 }).catch(() => null);
     const ahead = await clerk.status(nodes.peers[leader] ?? "");
@@ -105,33 +105,33 @@ Deno.test("a follower that was away past a snapshot catches up by InstallSnapsho
 });
 
 Deno.test("a leader that was stopped while another one wrote does not answer by its lease when it goes on", async () => {
-  await using nodes = await NodeProcesses.start();
-  await using clerk = nodes.clerk();
+  await using nodes = ProcessCluster.start();
+  await using clerk = nodes.client();
   await clerk.put("color", "blue");
   const leader = await nodes.leader();
   await using former = new Clerk([nodes.peers[leader] ?? ""]);
   assertEquals(await former.get("color", { consistency: "lease" }), "blue");
-  await nodes.signal(leader, "SIGSTOP");
+  nodes.pause(leader);
   await clerk.put("color", "green");
   // These wait in its socket: they are the first thing that it sees.
   const reads = Array.from({ length: 20 }, () => former.get("color", { consistency: "lease" }));
-  await nodes.signal(leader, "SIGCONT");
+  nodes.resume(leader);
   assertEquals(new Set(await Promise.all(reads)), new Set(["green"]));
 });
 
 Deno.test("a minority serves neither reads nor writes, and goes on when the others are back", async () => {
-  await using nodes = await NodeProcesses.start();
+  await using nodes = ProcessCluster.start();
   const leader = await nodes.leader();
-  await using clerk = nodes.clerk();
+  await using clerk = nodes.client();
   await clerk.put("color", "blue");
   const others = nodes.ids.filter((id) => id !== leader);
-  for (const id of others) await nodes.signal(id, "SIGSTOP");
+  for (const id of others) nodes.pause(id);
   const outcomes = await Promise.allSettled([
     clerk.get("color", { timeoutMs: 2000 }),
     clerk.put("color", "green", { timeoutMs: 2000 }),
   ]);
   assertEquals(outcomes.map((outcome) => outcome.status), ["rejected", "rejected"]);
-  for (const id of others) await nodes.signal(id, "SIGCONT");
+  for (const id of others) nodes.resume(id);
   await clerk.put("color", "red");
   assertEquals(await clerk.get("color"), "red");
 });

@@ -2,17 +2,17 @@
 import { assert, assertEquals } from "@std/assert";
 import { ClerkError } from "../../mod.ts";
 import { nodeCommandLine } from "../../shell/process/node_settings.ts";
-import { NodeProcesses } from "../support/process_cluster.ts";
+import { ProcessCluster } from "../support/process_cluster.ts";
 import { until } from "../support/until.ts";
 
 Deno.test("a heap of 64 MB and endless puts: writes are refused, deletes make room, no node falls", async () => {
-  await using nodes = await NodeProcesses.start({
+  await using nodes = ProcessCluster.start({
     commandLine: (settings) =>
       nodeCommandLine(settings).map((one) =>
         one.startsWith("--v8-flags=") ? "--v8-flags=--max-old-space-size=64" : one
       ),
   });
-  await using clerk = nodes.clerk();
+  await using clerk = nodes.client();
   const leader = nodes.peers[await nodes.leader()] ?? "";
   await until("a quota", async () => (await clerk.status(leader)).quotaBytes < 2 ** 26);
   const put = (serial: number): Promise<string> =>

@@ -25,14 +25,14 @@ class Job implements AsyncDisposable {
   }
 
   static async make(): Promise<Job> {
-    const machines = await Machines.make("n1");
+    const machines = new Machines("n1");
     machines.start("n1");
     await machines.put("color", "blue", "n1");
     return new Job(machines);
   }
 
   get #words(): string[] {
-    return [...balsa, "lock", "job", "--lease", `${leaseMs}`, ...this.machines.servers("n1"), "--"];
+    return [...balsa, "lock", "job", "--lease", `${leaseMs}`, ...this.machines.serversFlag("n1"), "--"];
   }
 
   /** Runs a line of `sh` under the lock. Resolves when the line has written process ids to `$0`, with those. */
@@ -78,7 +78,7 @@ class Job implements AsyncDisposable {
 
   /** Takes the lock, and asserts that none of these runs then. */
   async next(work: readonly number[]): Promise<void> {
-    await using clerk = this.machines.clerk("n1");
+    await using clerk = this.machines.client("n1");
     await using _held = await new Lock(clerk, "job").acquire();
     assertEquals(work.filter(isRunning), []);
   }
@@ -148,7 +148,7 @@ Deno.test("lock: a program that ignores signals keeps the lock, and loses it wit
   process.kill("SIGTERM");
   await new Promise((resolve) => setTimeout(resolve, 2 * leaseMs));
   assertEquals(work.filter(isRunning), [...work]);
-  await job.machines.end("SIGKILL", "n1");
+  await job.machines.kill("n1");
   const { code, stderr } = await process.output();
   assertEquals([code, work.filter(isRunning)], [1, []]);
   assertMatch(new TextDecoder().decode(stderr), /could not be renewed in time|is lost/);

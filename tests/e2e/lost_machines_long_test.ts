@@ -9,17 +9,17 @@ import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { Machines } from "../support/machines.ts";
 
 Deno.test("O2, O9: two of three machines are lost, and empty ones start beside the last copy of the data", async () => {
-  await using machines = await Machines.make("n1", "n2", "n3", "n4", "n5");
-  const old = machines.peers(["n1", "n2", "n3"]);
+  await using machines = new Machines("n1", "n2", "n3", "n4", "n5");
+  const old = machines.peersFlag(["n1", "n2", "n3"]);
   for (const name of ["n1", "n2", "n3"]) machines.start(name, { flags: old });
   await machines.put("color", "blue", "n1", "n2", "n3");
-  await machines.voters("n1", "n2", "n3");
-  await machines.end("SIGKILL", "n3");
+  await machines.untilVoters("n1", "n2", "n3");
+  await machines.kill("n3");
   await machines.lose("n1", "n2");
 
-  const flags = machines.peers(["n3", "n4", "n5"]);
+  const flags = machines.peersFlag(["n3", "n4", "n5"]);
   for (const name of ["n3", "n4", "n5"]) machines.start(name, { flags });
-  await machines.says(
+  await machines.untilLogged(
     "n4",
     /n4 waits: cluster balsa \(n1, n2, n3\) has no leader.*balsa disk recover DIR --accept-loss/,
   );
@@ -30,85 +30,85 @@ Deno.test("O2, O9: two of three machines are lost, and empty ones start beside t
     "stale",
     "--timeout",
     "1500",
-    ...machines.servers("n3", "n4"),
+    ...machines.serversFlag("n3", "n4"),
   );
   assertEquals([stale.code, stale.out], [1, ""], "an empty value must not pass for an answer");
 
-  await machines.end("SIGTERM", "n3");
-  const without = await machines.balsa("disk", "recover", machines.data("n3"));
+  await machines.stop("n3");
+  const without = await machines.balsa("disk", "recover", machines.dataDir("n3"));
   assertEquals(without.code, 2);
   assertStringIncludes(without.err, "--accept-loss");
-  const recovered = await machines.balsa("disk", "recover", machines.data("n3"), "--accept-loss");
+  const recovered = await machines.balsa("disk", "recover", machines.dataDir("n3"), "--accept-loss");
   assertEquals(recovered.code, 0, recovered.err);
   machines.start("n3", { flags });
   assertEquals(await machines.get("color", "n3"), "blue");
   for (const name of ["n4", "n5"]) {
-    await machines.done("member", "add", name, machines.addresses[name] ?? "", ...machines.servers("n3"));
+    await machines.balsaOk("member", "add", name, machines.peers[name] ?? "", ...machines.serversFlag("n3"));
   }
-  await machines.voters("n3", "n4", "n5");
-  await machines.end("SIGKILL", "n3");
+  await machines.untilVoters("n3", "n4", "n5");
+  await machines.kill("n3");
   assertEquals(await machines.get("color", "n4", "n5"), "blue");
 });
 
 Deno.test("O3, O4: a node that ran alone is started again with three peers, beside two empty nodes", async () => {
-  await using machines = await Machines.make("n1", "n2", "n3");
+  await using machines = new Machines("n1", "n2", "n3");
   // The others were right from the beginning.
   machines.start("n2");
   machines.start("n3");
-  machines.start("n1", { flags: machines.peers(["n1"]) });
+  machines.start("n1", { flags: machines.peersFlag(["n1"]) });
   await machines.put("color", "blue", "n1");
-  await machines.end("SIGTERM", "n1");
+  await machines.stop("n1");
   machines.start("n1");
   assertEquals(await machines.get("color", "n1", "n2", "n3"), "blue");
   await machines.put("color", "green", "n1");
   for (const name of ["n2", "n3"]) {
-    const command = `balsa member add ${name} ${machines.addresses[name]}`;
-    await machines.says(
+    const command = `balsa member add ${name} ${machines.peers[name]}`;
+    await machines.untilLogged(
       name,
       new RegExp(`${name} waits: cluster balsa \\(n1.*\\) does not know ${name}; run: ${command}`),
     );
-    await machines.done(...command.split(" ").slice(1), ...machines.servers("n1"));
+    await machines.balsaOk(...command.split(" ").slice(1), ...machines.serversFlag("n1"));
   }
-  await machines.voters("n1", "n2", "n3");
-  await machines.end("SIGKILL", "n1");
+  await machines.untilVoters("n1", "n2", "n3");
+  await machines.kill("n1");
   assertEquals(await machines.get("color", "n2", "n3"), "green");
 });
 
 Deno.test("O8: a node without a persistent volume is restarted again and again", async () => {
-  await using machines = await Machines.make("n1", "n2", "n3");
+  await using machines = new Machines("n1", "n2", "n3");
   for (const name of ["n1", "n2", "n3"]) machines.start(name);
   await machines.put("color", "blue", "n1", "n2", "n3");
-  const metaBytes = async (): Promise<number> => (await Deno.stat(`${machines.data("n1")}/meta`)).size;
+  const metaBytes = async (): Promise<number> => (await Deno.stat(`${machines.dataDir("n1")}/meta`)).size;
   const before = await metaBytes();
   for (let restarts = 0; restarts < 5; restarts++) {
     await machines.lose("n3");
     machines.start("n3");
     // At times it does not even live to become a member.
-    if (restarts % 2 === 0) await machines.says("n3", /listens on/);
-    else await machines.voters("n1", "n2", "n3");
+    if (restarts % 2 === 0) await machines.untilLogged("n3", /listens on/);
+    else await machines.untilVoters("n1", "n2", "n3");
   }
-  await machines.voters("n1", "n2", "n3");
+  await machines.untilVoters("n1", "n2", "n3");
   assertEquals(await metaBytes(), before, "nothing in it grows with the restarts of others");
-  await machines.end("SIGKILL", "n1");
+  await machines.kill("n1");
   assertEquals(await machines.get("color", "n2", "n3"), "blue");
 });
 
 Deno.test("O13: a node that was removed is started again", async () => {
-  await using machines = await Machines.make("n1", "n2", "n3");
+  await using machines = new Machines("n1", "n2", "n3");
   for (const name of ["n1", "n2", "n3"]) machines.start(name);
   await machines.put("color", "blue", "n1", "n2", "n3");
-  await machines.voters("n1", "n2", "n3");
-  await machines.done("member", "remove", "n3", ...machines.servers("n1"));
-  await machines.end("SIGTERM", "n3");
+  await machines.untilVoters("n1", "n2", "n3");
+  await machines.balsaOk("member", "remove", "n3", ...machines.serversFlag("n1"));
+  await machines.stop("n3");
   await machines.put("color", "green", "n1", "n2");
   machines.start("n3");
-  await machines.says("n3", /n3 waits: .*does not know n3; run: balsa member add n3 /);
+  await machines.untilLogged("n3", /n3 waits: .*does not know n3; run: balsa member add n3 /);
   // It refuses, and names the members.
   const stale = ["--consistency", "stale", "--timeout", "15000"];
-  assertEquals(await machines.done("get", "color", ...stale, ...machines.servers("n3")), "green");
-  const last = await machines.balsa("member", "remove", "n2", ...machines.servers("n1"));
+  assertEquals(await machines.balsaOk("get", "color", ...stale, ...machines.serversFlag("n3")), "green");
+  const last = await machines.balsa("member", "remove", "n2", ...machines.serversFlag("n1"));
   assertEquals(last.code, 0, last.err);
-  const refused = await machines.balsa("member", "remove", "n1", ...machines.servers("n1"));
+  const refused = await machines.balsa("member", "remove", "n1", ...machines.serversFlag("n1"));
   assertEquals(refused.code, 1);
   assertMatch(refused.err, /n1 is the last voter/);
 });

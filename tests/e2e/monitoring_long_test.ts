@@ -17,7 +17,7 @@ const names = ["n1", "n2", "n3"];
 function startWatched(machines: Machines, flags: readonly string[] = []): string[] {
   return freePorts(names.length).map((port, at) => {
     const http = `127.0.0.1:${port}`;
-    machines.start(names[at] ?? "", { flags: [...machines.peers(names), "--http", http, ...flags] });
+    machines.start(names[at] ?? "", { flags: [...machines.peersFlag(names), "--http", http, ...flags] });
     return http;
   });
 }
@@ -40,19 +40,19 @@ async function untilReady(https: readonly string[]): Promise<void> {
 }
 
 Deno.test("watched: ready is a node with a leader; the check fails when a member is down", async () => {
-  await using machines = await Machines.make(...names);
+  await using machines = new Machines(...names);
   const https = startWatched(machines);
   await untilReady(https);
   const [first = "", second = ""] = https;
-  const check = ["status", "--check", ...machines.servers("n1")];
+  const check = ["status", "--check", ...machines.serversFlag("n1")];
   assertEquals((await machines.balsa(...check)).code, 0);
 
-  await machines.end("SIGKILL", "n3");
+  await machines.kill("n3");
   const one = await machines.balsa(...check);
   assertEquals(one.code, 1);
   assertStringIncludes(one.err, "n3 at ");
 
-  await machines.end("SIGKILL", "n2");
+  await machines.kill("n2");
   await until("n1 to miss its leader", async () => (await ask(first, "/readyz")).status === 503, { timeoutMs: 10_000 });
   assertStringIncludes((await ask(first, "/readyz")).text, "knows no leader");
   assertEquals([(await ask(first, "/livez")).status, (await ask(second, "/livez")).status], [200, 0]);
@@ -67,7 +67,7 @@ async function isInstalled(command: string): Promise<boolean> {
 
 Deno.test("watched: each node tells how all members are, with certificates too", async () => {
   const { cert, key, ca } = (await TestCertificates.make()).of("node");
-  await using machines = await Machines.make(...names);
+  await using machines = new Machines(...names);
   const https = startWatched(machines, ["--tls-cert", cert, "--tls-key", key, "--tls-ca", ca]);
   await untilReady(https);
   const found = async (http = ""): Promise<[ClusterStatus, string]> => {
@@ -78,7 +78,7 @@ Deno.test("watched: each node tells how all members are, with certificates too",
     const [{ self, voters }, members] = await found(http);
     assertEquals([self, voters, members], [names[at], names, "n1 up,n2 up,n3 up"]);
   }
-  await machines.end("SIGKILL", "n3");
+  await machines.kill("n3");
   await until("n1 to miss n3", async () => (await found(https[0]))[1] === "n1 up,n2 up,n3 down");
 });
 
@@ -86,14 +86,14 @@ Deno.test({
   name: "watched: the page says in a browser who leads, and who does not answer",
   ignore: await skipsChromium(),
   async fn() {
-    await using machines = await Machines.make(...names);
+    await using machines = new Machines(...names);
     const https = startWatched(machines);
     await untilReady(https);
     await using page = await BrowserPage.start();
     await page.open(`http://${https[0]}/`);
     await page.untilText("#state", /^All 3 members answer; n\d leads term \d+\.$/);
     assertEquals([(await page.texts("#nodes article")).length, (await page.texts("#stage .node")).length], [3, 3]);
-    await machines.end("SIGKILL", "n2", "n3");
+    await machines.kill("n2", "n3");
     await page.untilText("#state", /^No majority: n2 and n3 do not answer n1\./);
     assertEquals(page.errors, []);
   },
@@ -108,7 +108,7 @@ Deno.test({
   name: "watched: Prometheus reads three nodes, promtool finds nothing wrong, and an alert fires when a node dies",
   ignore: !await isInstalled("prometheus") || !await isInstalled("promtool"),
   async fn() {
-    await using machines = await Machines.make(...names);
+    await using machines = new Machines(...names);
     const https = startWatched(machines);
     await untilReady(https);
     await machines.put("a", "b", ...names);
@@ -147,7 +147,7 @@ Deno.test({
         return found?.result[0]?.value[1] === "3";
       }, { timeoutMs: 30_000 });
       assertEquals((await answer("alerts")).alerts, []);
-      await machines.end("SIGKILL", "n2");
+      await machines.kill("n2");
       let firing: string[] = [];
       await until("an alert to fire", async () => {
         const alerts: Alert[] = (await answer("alerts")).alerts;
@@ -163,14 +163,14 @@ Deno.test({
 });
 
 Deno.test("watched: what clients have leaked shuts out neither clients nor operators nor members", async () => {
-  await using machines = await Machines.make(...names);
+  await using machines = new Machines(...names);
   const start = (name: string): void =>
-    machines.start(name, { flags: [...machines.peers(names), "--max-connections", "20"] });
+    machines.start(name, { flags: [...machines.peersFlag(names), "--max-connections", "20"] });
   names.forEach(start);
   await machines.put("a", "b", ...names);
   const leaked: Deno.TcpConn[] = [];
   try {
-    for (const address of Object.values(machines.addresses)) {
+    for (const address of Object.values(machines.peers)) {
       for (let count = 0; count < 100; count++) {
         const connection = await Deno.connect({ hostname: "127.0.0.1", port: Number(address.split(":")[1]) });
         leaked.push(connection);
@@ -178,12 +178,12 @@ Deno.test("watched: what clients have leaked shuts out neither clients nor opera
         if (count % 2 === 0) await connection.write(encodeHello(anonymousHello));
       }
     }
-    await machines.says("n1", /connectionsFull/);
+    await machines.untilLogged("n1", /connectionsFull/);
     assertEquals(await machines.get("a", "n1"), "b");
-    assertMatch(await machines.done("status", ...machines.servers(...names)), /n1 .*\n.*n2 .*\n.*n3 /);
-    await machines.end("SIGTERM", "n2");
+    assertMatch(await machines.balsaOk("status", ...machines.serversFlag(...names)), /n1 .*\n.*n2 .*\n.*n3 /);
+    await machines.stop("n2");
     start("n2");
-    await machines.voters(...names);
+    await machines.untilVoters(...names);
   } finally {
     for (const connection of leaked) connection.close();
   }
@@ -206,14 +206,14 @@ Deno.test("watched: OpenTelemetry gets the metrics, and the log with its levels"
     }
     return Response.json({});
   });
-  await using machines = await Machines.make("n1");
+  await using machines = new Machines("n1");
   const env = {
     ...{ OTEL_DENO: "true", OTEL_EXPORTER_OTLP_PROTOCOL: "http/json", OTEL_METRIC_EXPORT_INTERVAL: "500" },
     ...{ OTEL_EXPORTER_OTLP_ENDPOINT: `http://127.0.0.1:${collector.addr.port}`, OTEL_BLRP_SCHEDULE_DELAY: "500" },
   };
   machines.start("n1", { env });
   await machines.put("a", "b", "n1");
-  using stranger = await Deno.connect({ hostname: "127.0.0.1", port: Number(machines.addresses.n1?.split(":")[1]) });
+  using stranger = await Deno.connect({ hostname: "127.0.0.1", port: Number(machines.peers.n1?.split(":")[1]) });
   await stranger.write(new TextEncoder().encode("GET / HTTP/1.1\r\n\r\n"));
   await until("metrics and log lines", () => {
     const isWarned = lines.some((line) => /^WARN .* connectionRefused: /.test(line));

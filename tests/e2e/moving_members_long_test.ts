@@ -10,25 +10,25 @@ import { Machines } from "../support/machines.ts";
 import { until } from "../support/until.ts";
 
 Deno.test("O12: all addresses change at once, and then one machine is replaced under its name at another address", async () => {
-  await using machines = await Machines.make("n1", "n2", "n3");
+  await using machines = new Machines("n1", "n2", "n3");
   const names = ["n1", "n2", "n3"];
   for (const name of names) machines.start(name);
   await machines.put("color", "blue", ...names);
-  await machines.end("SIGTERM", ...names);
+  await machines.stop(...names);
   const [first = 0, second = 0, third = 0, fourth = 0] = freePorts(4);
-  Object.assign(machines.addresses, { n1: `127.0.0.1:${first}`, n2: `127.0.0.1:${second}`, n3: `127.0.0.1:${third}` });
+  Object.assign(machines.peers, { n1: `127.0.0.1:${first}`, n2: `127.0.0.1:${second}`, n3: `127.0.0.1:${third}` });
   for (const name of names) machines.start(name);
-  await machines.voters(...names);
+  await machines.untilVoters(...names);
   assertEquals(await machines.get("color", ...names), "blue");
 
   await machines.lose("n2");
-  const address = machines.addresses.n2 = `127.0.0.1:${fourth}`;
-  machines.start("n2", { flags: ["--join", `${machines.addresses.n1},${machines.addresses.n3}`] });
-  await machines.says("n2", new RegExp(`run: balsa member move n2 ${address}`));
-  await machines.done("member", "move", "n2", address, ...machines.servers("n1", "n3"));
+  const address = machines.peers.n2 = `127.0.0.1:${fourth}`;
+  machines.start("n2", { flags: ["--join", `${machines.peers.n1},${machines.peers.n3}`] });
+  await machines.untilLogged("n2", new RegExp(`run: balsa member move n2 ${address}`));
+  await machines.balsaOk("member", "move", "n2", address, ...machines.serversFlag("n1", "n3"));
   // The others were not restarted, and have old flags.
-  await machines.voters(...names);
-  await machines.end("SIGKILL", "n1");
+  await machines.untilVoters(...names);
+  await machines.kill("n1");
   assertEquals(await machines.get("color", "n2", "n3"), "blue");
 });
 
@@ -36,13 +36,13 @@ Deno.test("O17: kill -9 while a cluster is founded, and while members are added,
   const random = new SeededRandom(17);
   const pause = (maxMs: number): Promise<void> =>
     new Promise((resolve) => setTimeout(resolve, random.between(0, maxMs)));
-  await using machines = await Machines.make("n1", "n2", "n3", "n4");
+  await using machines = new Machines("n1", "n2", "n3", "n4");
   const names = ["n1", "n2", "n3"];
-  const flags = machines.peers(names);
+  const flags = machines.peersFlag(names);
   const start = (name: string): void =>
-    machines.start(name, { flags: name === "n4" ? ["--join", machines.addresses.n1 ?? ""] : flags });
+    machines.start(name, { flags: name === "n4" ? ["--join", machines.peers.n1 ?? ""] : flags });
   const restart = async (name: string): Promise<void> => {
-    await machines.end("SIGKILL", name);
+    await machines.kill(name);
     start(name);
   };
   for (const name of names) start(name);
@@ -51,30 +51,30 @@ Deno.test("O17: kill -9 while a cluster is founded, and while members are added,
     await restart(random.pick(names));
   }
   await machines.put("color", "blue", ...names);
-  await machines.voters(...names);
+  await machines.untilVoters(...names);
   start("n4");
   /** As an operator does whose command was refused because a node was down just then. */
   const again = async (change: readonly string[], isDone: RegExp): Promise<void> => {
     await until(`member ${change.join(" ")}`, async () => {
-      const { code, err } = await machines.balsa("member", ...change, ...machines.servers(...names));
+      const { code, err } = await machines.balsa("member", ...change, ...machines.serversFlag(...names));
       return code === 0 || isDone.test(err);
     }, { timeoutMs: 30_000 });
   };
-  const add = again(["add", "n4", machines.addresses.n4 ?? ""], /n4 is already a member/);
+  const add = again(["add", "n4", machines.peers.n4 ?? ""], /n4 is already a member/);
   await pause(600);
   await restart(random.pick([...names, "n4"]));
   await add;
-  await machines.voters(...names, "n4");
+  await machines.untilVoters(...names, "n4");
   const victim = random.pick(names);
   await machines.lose(victim);
   start(victim);
   await pause(900);
   await restart(victim);
-  await machines.voters(...names, "n4");
+  await machines.untilVoters(...names, "n4");
   const remove = again(["remove", "n4"], /has no member n4/);
   await pause(500);
   await restart(random.pick(names));
   await remove;
-  await machines.voters(...names);
+  await machines.untilVoters(...names);
   assertEquals(await machines.get("color", ...names), "blue");
 });

@@ -16,37 +16,37 @@ class Store implements AsyncDisposable {
   }
 
   /** Starts the controller `c`, and groups with these servers, by number. */
-  static async start(groups: Readonly<Record<number, readonly string[]>>): Promise<Store> {
-    const store = new Store(await Machines.make("c", ...Object.values(groups).flat()));
+  static start(groups: Readonly<Record<number, readonly string[]>>): Store {
+    const store = new Store(new Machines("c", ...Object.values(groups).flat()));
     store.startController();
     for (const [group, names] of Object.entries(groups)) {
-      for (const name of names) store.startServer(Number(group), name, store.machines.peers(names));
+      for (const name of names) store.startServer(Number(group), name, store.machines.peersFlag(names));
     }
     return store;
   }
 
   startController(): void {
-    this.machines.start("c", { flags: [...this.machines.peers(["c"]), "--cluster", "shard-controller"] });
+    this.machines.start("c", { flags: [...this.machines.peersFlag(["c"]), "--cluster", "shard-controller"] });
   }
 
   startServer(group: number, name: string, flags: readonly string[]): void {
-    const controllers = this.machines.addresses.c ?? "";
+    const controllers = this.machines.peers.c ?? "";
     const command = ["shards", "node", "--group", String(group), "--controllers", controllers];
     this.machines.start(name, { command, flags });
   }
 
   /** Runs `balsa shards …`. */
   async run(...words: readonly string[]): Promise<CommandOutcome> {
-    return await this.machines.balsa("shards", ...words, ...this.machines.servers("c"));
+    return await this.machines.balsa("shards", ...words, ...this.machines.serversFlag("c"));
   }
 
   /** The same; it must succeed. */
   async done(...words: readonly string[]): Promise<string> {
-    return await this.machines.done("shards", ...words, ...this.machines.servers("c"));
+    return await this.machines.balsaOk("shards", ...words, ...this.machines.serversFlag("c"));
   }
 
   async join(group: number, ...names: readonly string[]): Promise<void> {
-    await this.done("join", String(group), names.map((name) => this.machines.addresses[name]).join());
+    await this.done("join", String(group), names.map((name) => this.machines.peers[name]).join());
   }
 
   async configuration(): Promise<ShardConfiguration> {
@@ -54,7 +54,7 @@ class Store implements AsyncDisposable {
   }
 
   clerk(): ShardClerk {
-    return new ShardClerk([this.machines.addresses.c ?? ""], { timeoutMs: 30_000 });
+    return new ShardClerk([this.machines.peers.c ?? ""], { timeoutMs: 30_000 });
   }
 
   async write(): Promise<void> {
@@ -74,7 +74,7 @@ class Store implements AsyncDisposable {
 }
 
 Deno.test("shards leave: the last group stays; another one can be stopped and wiped when the command is done", async () => {
-  await using store = await Store.start({ 1: ["a"], 2: ["b"] });
+  await using store = Store.start({ 1: ["a"], 2: ["b"] });
   await store.join(1, "a");
   await store.write();
   const refused = await store.run("leave", "1");
@@ -89,27 +89,27 @@ Deno.test("shards leave: the last group stays; another one can be stopped and wi
 });
 
 Deno.test("shards: a controller that was restored from an older backup comes forward, and takes changes then", async () => {
-  await using store = await Store.start({ 1: ["a"], 2: ["b"], 3: ["d"] });
+  await using store = Store.start({ 1: ["a"], 2: ["b"], 3: ["d"] });
   const { machines } = store;
   await store.join(1, "a");
   await store.write();
   await using old = store.clerk();
   await old.get("key 1");
   const backup = `${machines.directory}/backup`;
-  await machines.done("snapshot", "save", backup, ...machines.servers("c"));
+  await machines.balsaOk("snapshot", "save", backup, ...machines.serversFlag("c"));
   await store.join(2, "b");
-  await machines.end("SIGKILL", "b");
+  await machines.kill("b");
   await machines.lose("c");
-  const peers = machines.peers(["c"]);
-  const restore = ["--id", "c", ...peers, "--data", machines.data("c"), "--cluster", "shard-controller"];
-  await machines.done("snapshot", "restore", backup, ...restore);
+  const peers = machines.peersFlag(["c"]);
+  const restore = ["--id", "c", ...peers, "--data", machines.dataDir("c"), "--cluster", "shard-controller"];
+  await machines.balsaOk("snapshot", "restore", backup, ...restore);
   store.startController();
   // Group 2 may know more than the others, so no change is possible without it.
-  const early = await store.run("join", "3", machines.addresses.d ?? "", "--timeout", "4000");
+  const early = await store.run("join", "3", machines.peers.d ?? "", "--timeout", "4000");
   assertEquals(early.code === 0, false);
   assertMatch(early.err, /continues an older one.*waiting for group 2/s);
   assertEquals((await store.run("status")).code, 1);
-  store.startServer(2, "b", machines.peers(["b"]));
+  store.startServer(2, "b", machines.peersFlag(["b"]));
   await store.join(3, "d");
   await store.check();
   assertEquals(await Promise.all(keys.map((key) => old.get(key))), keys);
@@ -119,7 +119,7 @@ Deno.test("shards: a controller that was restored from an older backup comes for
 });
 
 Deno.test("shards recover: a controller without disks and without a backup gets all from its groups", async () => {
-  await using store = await Store.start({ 1: ["a"], 2: ["b"] });
+  await using store = Store.start({ 1: ["a"], 2: ["b"] });
   await store.join(1, "a");
   await store.write();
   await store.join(2, "b");
@@ -134,29 +134,29 @@ Deno.test("shards recover: a controller without disks and without a backup gets 
 });
 
 Deno.test("shards: servers of a group are added, replaced, moved and made leader as in any cluster, and everyone finds them", async () => {
-  await using store = await Store.start({ 1: ["a", "b", "d"], 2: ["e"] });
+  await using store = Store.start({ 1: ["a", "b", "d"], 2: ["e"] });
   const { machines } = store;
   await store.join(1, "a", "b", "d");
   await store.write();
   await using old = store.clerk();
   await old.get("key 1");
   const [first = 0, second = 0, third = 0] = freePorts(3);
-  await machines.done("leader", "transfer", ...machines.servers("a", "b", "d"));
+  await machines.balsaOk("leader", "transfer", ...machines.serversFlag("a", "b", "d"));
 
-  machines.addresses.f = `127.0.0.1:${first}`;
-  store.startServer(1, "f", ["--join", machines.addresses.a ?? ""]);
-  await machines.says("f", /listens on/);
-  await machines.done("member", "add", "f", machines.addresses.f, ...machines.servers("a", "b", "d"));
-  await machines.done("member", "remove", "a", ...machines.servers("b", "d", "f"));
+  machines.peers.f = `127.0.0.1:${first}`;
+  store.startServer(1, "f", ["--join", machines.peers.a ?? ""]);
+  await machines.untilLogged("f", /listens on/);
+  await machines.balsaOk("member", "add", "f", machines.peers.f, ...machines.serversFlag("a", "b", "d"));
+  await machines.balsaOk("member", "remove", "a", ...machines.serversFlag("b", "d", "f"));
   await machines.lose("a");
   // Two come back at other addresses, one after the other.
   for (const [name, port] of [["b", second], ["d", third]] as const) {
-    await machines.end("SIGTERM", name);
-    machines.addresses[name] = `127.0.0.1:${port}`;
-    store.startServer(1, name, machines.peers(["b", "d", "f"]));
-    await machines.voters("b", "d", "f");
+    await machines.stop(name);
+    machines.peers[name] = `127.0.0.1:${port}`;
+    store.startServer(1, name, machines.peersFlag(["b", "d", "f"]));
+    await machines.untilVoters("b", "d", "f");
   }
-  const expected = ["b", "d", "f"].map((name) => machines.addresses[name]).sort();
+  const expected = ["b", "d", "f"].map((name) => machines.peers[name]).sort();
   await until("the configuration has the new addresses", async () => {
     const { groups } = await store.configuration();
     return groups[1]?.toSorted().join() === expected.join();

@@ -6,7 +6,7 @@
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { nodeCommandLine } from "../../shell/process/node_settings.ts";
 import { freePorts } from "../support/free_ports.ts";
-import { NodeProcesses } from "../support/process_cluster.ts";
+import { ProcessCluster } from "../support/process_cluster.ts";
 
 const root = new URL("../../", import.meta.url);
 
@@ -43,7 +43,7 @@ Deno.test("deno task start: commands on standard input, and the data is there th
 });
 
 Deno.test("a node runs with this machine's network and its directory for permissions, and the guide says so", async () => {
-  await using nodes = await NodeProcesses.start();
+  await using nodes = ProcessCluster.start();
   const id = await nodes.leader();
   const directory = `${nodes.directory}/${id}`;
   const permissions = nodeCommandLine(nodes.settings(id)).filter((word) => /^(?:--allow|-A)/.test(word));
@@ -53,7 +53,7 @@ Deno.test("a node runs with this machine's network and its directory for permiss
     `--allow-write=${directory}`,
     "--allow-sys=statfs",
   ]);
-  await using clerk = nodes.clerk();
+  await using clerk = nodes.client();
   await clerk.put("color", "blue");
   assertEquals(await clerk.get("color"), "blue");
   const guide = await Deno.readTextFile(new URL("docs/shell.md", root));

@@ -4,16 +4,16 @@ import { Clerk } from "../../mod.ts";
 import { TestCertificates } from "../support/certificates.ts";
 import { freePorts } from "../support/free_ports.ts";
 import { longTimeoutCommandLine } from "./long_timeout_node.ts";
-import { NodeProcesses } from "../support/process_cluster.ts";
+import { ProcessCluster } from "../support/process_cluster.ts";
 
 const certificates = await TestCertificates.make();
 
 Deno.test("tls: a port scan, plain text and 5,000 idle connections change nothing for honest clients", async () => {
-  await using nodes = await NodeProcesses.start({ tls: certificates.of("node"), commandLine: longTimeoutCommandLine });
+  await using nodes = ProcessCluster.start({ tls: certificates.of("node"), commandLine: longTimeoutCommandLine });
   const leader = await nodes.leader();
   const address = nodes.peers[leader] ?? "";
   const port = Number(address.split(":")[1]);
-  await using clerk = nodes.clerk();
+  await using clerk = nodes.client();
   await clerk.put("color", "blue");
   const { term } = await clerk.status(address);
   const idle: Deno.TcpConn[] = [];

@@ -13,57 +13,60 @@ async function readByMany(machines: Machines): Promise<string[]> {
 }
 
 Deno.test("two clusters: after a recovery, the old nodes wait, also while the new one is down", async () => {
-  await using machines = await Machines.make(...names);
+  await using machines = new Machines(...names);
   for (const name of names) machines.start(name);
   await machines.put("color", "blue", ...names);
-  await machines.voters(...names);
-  await machines.end("SIGTERM", ...names);
-  await machines.done("disk", "recover", machines.data("n3"), "--accept-loss");
+  await machines.untilVoters(...names);
+  await machines.stop(...names);
+  await machines.balsaOk("disk", "recover", machines.dataDir("n3"), "--accept-loss");
   machines.start("n3");
-  await using clerk = machines.clerk(...names);
+  await using clerk = machines.client(...names);
   await clerk.put("color", "green");
 
   for (const name of ["n1", "n2"]) machines.start(name);
   for (const name of ["n1", "n2"]) {
-    await machines.says(name, /error \S+ twoClusters: .*n3 at \S+ is in \w+, which continues/);
+    await machines.untilLogged(name, /error \S+ twoClusters: .*n3 at \S+ is in \w+, which continues/);
   }
   assertEquals([await readByMany(machines), await clerk.get("color")], [["green"], "green"]);
-  const check = await machines.balsa("status", "--check", ...machines.servers(...names));
+  const check = await machines.balsa("status", "--check", ...machines.serversFlag(...names));
   assertEquals(check.code, 1);
   assertStringIncludes(check.out, "These nodes are in 2 clusters: ");
 
-  await machines.end("SIGKILL", ...names);
+  await machines.kill(...names);
   for (const name of ["n1", "n2"]) machines.start(name);
-  await machines.says("n1", /waiting: n1 waits: cluster \w+ continues its cluster, \w+, and none of its nodes answers/);
-  const failed = await machines.balsa("get", "color", "--timeout", "2000", ...machines.servers(...names));
+  await machines.untilLogged(
+    "n1",
+    /waiting: n1 waits: cluster \w+ continues its cluster, \w+, and none of its nodes answers/,
+  );
+  const failed = await machines.balsa("get", "color", "--timeout", "2000", ...machines.serversFlag(...names));
   assertEquals([failed.code, failed.out], [1, ""]);
   machines.start("n3");
   assertEquals(await clerk.get("color"), "green");
 
   // The operator wants the old ones back.
-  await machines.end("SIGTERM", ...names);
+  await machines.stop(...names);
   for (const name of ["n1", "n2"]) {
-    await machines.done("disk", "adopt", machines.data(name));
+    await machines.balsaOk("disk", "adopt", machines.dataDir(name));
     machines.start(name);
   }
   assertEquals(await machines.get("color", "n1", "n2"), "blue");
 });
 
 Deno.test("two clusters: a node recovered by mistake waits while the others live, and so does a second one", async () => {
-  await using machines = await Machines.make(...names);
+  await using machines = new Machines(...names);
   for (const name of names) machines.start(name);
   await machines.put("color", "blue", ...names);
-  await machines.voters(...names);
-  await machines.end("SIGTERM", "n3");
-  await machines.done("disk", "recover", machines.data("n3"), "--accept-loss");
+  await machines.untilVoters(...names);
+  await machines.stop("n3");
+  await machines.balsaOk("disk", "recover", machines.dataDir("n3"), "--accept-loss");
   machines.start("n3");
-  await machines.says("n3", /n3 waits: cluster \w+, from which this directory comes, is alive/);
+  await machines.untilLogged("n3", /n3 waits: cluster \w+, from which this directory comes, is alive/);
   await machines.put("color", "green", "n1", "n2");
   assertEquals(await readByMany(machines), ["green"]);
 
-  await machines.end("SIGTERM", ...names);
+  await machines.stop(...names);
   for (const name of ["n1", "n2"]) {
-    await machines.done("disk", "recover", machines.data(name), "--accept-loss");
+    await machines.balsaOk("disk", "recover", machines.dataDir(name), "--accept-loss");
     machines.start(name);
   }
   await until(
@@ -72,44 +75,44 @@ Deno.test("two clusters: a node recovered by mistake waits while the others live
     { timeoutMs: 20_000 },
   );
   const waiting = machines.log("n1").includes("leads term") ? "n2" : "n1";
-  await machines.says(waiting, /waits: cluster \w+, which has the same origin and takes precedence/);
+  await machines.untilLogged(waiting, /waits: cluster \w+, which has the same origin and takes precedence/);
   assert(!machines.log(waiting).includes("leads term"));
 });
 
 Deno.test("two clusters: a restored backup serves beside the living original, at other addresses", async () => {
-  await using machines = await Machines.make("n1", "t1");
-  const flags = (name: string): string[] => ["--peers", `n1=${machines.addresses[name]}`];
+  await using machines = new Machines("n1", "t1");
+  const flags = (name: string): string[] => ["--peers", `n1=${machines.peers[name]}`];
   machines.start("n1", { flags: flags("n1") });
   await machines.put("color", "blue", "n1");
   const file = `${machines.directory}/backup`;
-  await machines.done("snapshot", "save", file, ...machines.servers("n1"));
-  await machines.done("snapshot", "restore", file, ...flags("t1"), "--id", "n1", "--data", machines.data("test"));
-  machines.start("n1", { flags: flags("t1"), listen: machines.addresses["t1"] ?? "", data: "test" }, "t1");
+  await machines.balsaOk("snapshot", "save", file, ...machines.serversFlag("n1"));
+  await machines.balsaOk("snapshot", "restore", file, ...flags("t1"), "--id", "n1", "--data", machines.dataDir("test"));
+  machines.start("n1", { flags: flags("t1"), listen: machines.peers["t1"] ?? "", data: "test" }, "t1");
   await machines.put("color", "red", "t1");
   assertEquals([await machines.get("color", "n1"), await machines.get("color", "t1")], ["blue", "red"]);
 });
 
 Deno.test("two clusters: a node that was alone once and has lost its disk founds no empty cluster beside the others", async () => {
-  await using machines = await Machines.make(...names);
-  const alone = { flags: machines.peers(["n1"]) };
+  await using machines = new Machines(...names);
+  const alone = { flags: machines.peersFlag(["n1"]) };
   machines.start("n1", alone);
-  await machines.says("n1", /warn n1 founded: n1 is a new, empty cluster/);
+  await machines.untilLogged("n1", /warn n1 founded: n1 is a new, empty cluster/);
   await machines.put("color", "blue", "n1");
   for (const name of ["n2", "n3"]) {
-    machines.start(name, { flags: ["--join", machines.addresses["n1"] ?? ""] });
-    await machines.says(name, /listening/);
-    await machines.done("member", "add", name, machines.addresses[name] ?? "", ...machines.servers("n1"));
+    machines.start(name, { flags: ["--join", machines.peers["n1"] ?? ""] });
+    await machines.untilLogged(name, /listening/);
+    await machines.balsaOk("member", "add", name, machines.peers[name] ?? "", ...machines.serversFlag("n1"));
   }
   await machines.lose("n1");
   await until("another leader", () => ["n2", "n3"].some((name) => machines.log(name).includes("leads term")), {
     timeoutMs: 20_000,
   });
   machines.start("n1", alone);
-  await machines.says("n1", /start it with: --join \S+/);
+  await machines.untilLogged("n1", /start it with: --join \S+/);
   const contact = /--join (\S+)/.exec(machines.log("n1"))?.[1] ?? "";
   assertMatch(contact, /^127\.0\.0\.1:\d+$/);
-  await machines.end("SIGTERM", "n1");
+  await machines.stop("n1");
   machines.start("n1", { flags: ["--join", contact] });
-  await machines.voters(...names);
+  await machines.untilVoters(...names);
   assertEquals(await machines.get("color", "n1"), "blue");
 });

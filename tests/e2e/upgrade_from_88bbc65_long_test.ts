@@ -5,10 +5,10 @@
  * @module
  */
 import { assert, assertEquals } from "@std/assert";
-import { Clerk, type KvStatus } from "../../mod.ts";
+import { Clerk } from "../../mod.ts";
 import { firstVersion } from "../../raft/core/version.ts";
-import { freePorts } from "../support/free_ports.ts";
 import { until } from "../support/until.ts";
+import { ProcessCluster } from "../support/process_cluster.ts";
 
 /** Clerks in each client process. */
 const clerks = 4;
@@ -83,13 +83,7 @@ interface Progress {
   readonly counted?: Readonly<Record<string, number>>;
 }
 
-function run(program: string, args: readonly string[], stdin: "piped" | "null"): Deno.ChildProcess {
-  return new Deno.Command(Deno.execPath(), {
-    args: ["run", "-qA", "--no-check", "--no-config", program, ...args],
-    stdin,
-    stdout: "piped",
-  }).spawn();
-}
+const denoRun = ["run", "-qA", "--no-check", "--no-config"];
 
 /** A process with Clerks. */
 class ClientProcess {
@@ -98,7 +92,8 @@ class ClientProcess {
   readonly #read: Promise<void>;
 
   constructor(program: string, name: string, servers: readonly string[]) {
-    this.#child = run(program, [name, servers.join(",")], "piped");
+    const args = [...denoRun, program, name, servers.join(",")];
+    this.#child = new Deno.Command(Deno.execPath(), { args, stdin: "piped", stdout: "piped" }).spawn();
     this.#read = this.#follow();
   }
 
@@ -130,43 +125,6 @@ class ClientProcess {
   }
 }
 
-type Release = "first" | "now";
-
-/** Nodes that run either release. */
-class Nodes implements AsyncDisposable {
-  readonly peers: Readonly<Record<string, string>>;
-  readonly #directory: string;
-  readonly #running = new Map<string, Deno.ChildProcess>();
-
-  constructor(directory: string) {
-    this.#directory = directory;
-    this.peers = Object.fromEntries(freePorts(3).map((port, at) => [`n${at + 1}`, `127.0.0.1:${port}`]));
-  }
-
-  start(id: string, release: Release): void {
-    const args = [id, JSON.stringify(this.peers), `${this.#directory}/${id}`];
-    const child = run(`${this.#directory}/${release}_node.ts`, args, "null");
-    void child.stdout.cancel();
-    this.#running.set(id, child);
-  }
-
-  async stop(id: string, signal: "SIGTERM" | "SIGKILL"): Promise<void> {
-    const child = this.#running.get(id);
-    this.#running.delete(id);
-    child?.kill(signal);
-    await child?.status;
-  }
-
-  async status(id: string): Promise<KvStatus | null> {
-    await using clerk = new Clerk([this.peers[id] ?? ""]);
-    return await clerk.status(this.peers[id] ?? "", { timeoutMs: 1_000 }).catch(() => null);
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    for (const id of [...this.#running.keys()]) await this.stop(id, "SIGKILL");
-  }
-}
-
 /** Writes the first release's module, and the programs of both. */
 async function writePrograms(directory: string): Promise<void> {
   const packed = await Deno.open(new URL("../releases/88bbc65.js.gz", import.meta.url));
@@ -178,54 +136,52 @@ async function writePrograms(directory: string): Promise<void> {
 }
 
 Deno.test("a store of the first release is upgraded under load, with one step back: no call fails, and each counts once", async () => {
-  const directory = await Deno.makeTempDir({ prefix: "balsa-first-release-" });
-  try {
-    await writePrograms(directory);
-    await using nodes = new Nodes(directory);
-    const ids = Object.keys(nodes.peers);
-    const servers = Object.values(nodes.peers);
-    for (const id of ids) nodes.start(id, "first");
-    await until("a leader", async () => (await nodes.status("n1"))?.leader != null, { timeoutMs: 30_000 });
+  await using nodes = new ProcessCluster();
+  const { directory, ids, addresses: servers } = nodes;
+  await writePrograms(directory);
+  const start = (id: string, release: "first" | "now"): void => {
+    const args = [...denoRun, `${directory}/${release}_node.ts`, id, JSON.stringify(nodes.peers), nodes.dataDir(id)];
+    nodes.spawn(id, { args, stderr: "inherit" });
+  };
+  for (const id of ids) start(id, "first");
+  await until("a leader", async () => (await nodes.status("n1"))?.leader != null, { timeoutMs: 30_000 });
 
-    await using first = new ClientProcess(`${directory}/first_clients.ts`, "first", servers);
-    await using later = new ClientProcess(`${directory}/now_clients.ts`, "now", servers);
-    const goOn = async (): Promise<void> => {
-      const before = [first, later].map(({ progress }) => progress.calls);
-      await until("calls to go on", () => {
-        for (const { progress: { problem } } of [first, later]) assertEquals(problem, undefined);
-        return [first, later].every(({ progress }, at) => progress.calls > (before[at] ?? 0) + 200);
-      }, { timeoutMs: 30_000 });
-    };
+  await using first = new ClientProcess(`${directory}/first_clients.ts`, "first", servers);
+  await using later = new ClientProcess(`${directory}/now_clients.ts`, "now", servers);
+  const goOn = async (): Promise<void> => {
+    const before = [first, later].map(({ progress }) => progress.calls);
+    await until("calls to go on", () => {
+      for (const { progress: { problem } } of [first, later]) assertEquals(problem, undefined);
+      return [first, later].every(({ progress }, at) => progress.calls > (before[at] ?? 0) + 200);
+    }, { timeoutMs: 30_000 });
+  };
+  await goOn();
+  const steps = [["n1", "now"], ["n2", "now"], ["n1", "first"], ["n3", "now"], ["n1", "now"]] as const;
+  for (const [id, release] of steps) {
+    await nodes.stop(id);
+    start(id, release);
+    await until(`${id} to have caught up`, async () => {
+      const status = await nodes.status(id);
+      return status !== null && status.leader !== null && status.lastApplied > 0 && status.waiting === "";
+    }, { timeoutMs: 30_000 });
     await goOn();
-    const steps = [["n1", "now"], ["n2", "now"], ["n1", "first"], ["n3", "now"], ["n1", "now"]] as const;
-    for (const [id, release] of steps) {
-      await nodes.stop(id, "SIGTERM");
-      nodes.start(id, release);
-      await until(`${id} to have caught up`, async () => {
-        const status = await nodes.status(id);
-        return status !== null && status.leader !== null && status.lastApplied > 0 && status.waiting === "";
-      }, { timeoutMs: 30_000 });
-      await goOn();
-    }
-
-    const outcomes = await Promise.all([first.finish(), later.finish()]);
-    for (const { problem } of outcomes) assertEquals(problem, undefined);
-    const statuses = await Promise.all(ids.map((id) => nodes.status(id)));
-    assertEquals(
-      statuses.map((status) => status?.clusterVersion),
-      ids.map(() => firstVersion),
-      "nothing new is in use",
-    );
-    await using clerk = new Clerk(servers);
-    const shared = (await clerk.get("shared")).split(";").slice(0, -1);
-    const found: Record<string, number> = {};
-    for (const key of shared) found[key] = (found[key] ?? 0) + 1;
-    assertEquals(found, Object.assign({}, ...outcomes.map(({ counted }) => counted)));
-    const calls = outcomes.reduce((sum, outcome) => sum + outcome.calls, 0);
-    const longestMs = Math.max(...outcomes.map((outcome) => outcome.longestMs));
-    assert(calls > 2_000, `${calls} calls`);
-    console.log(`${calls} calls, none failed; the longest took ${Math.round(longestMs)} ms`);
-  } finally {
-    await Deno.remove(directory, { recursive: true });
   }
+
+  const outcomes = await Promise.all([first.finish(), later.finish()]);
+  for (const { problem } of outcomes) assertEquals(problem, undefined);
+  const statuses = await Promise.all(ids.map((id) => nodes.status(id)));
+  assertEquals(
+    statuses.map((status) => status?.clusterVersion),
+    ids.map(() => firstVersion),
+    "nothing new is in use",
+  );
+  await using clerk = new Clerk(servers);
+  const shared = (await clerk.get("shared")).split(";").slice(0, -1);
+  const found: Record<string, number> = {};
+  for (const key of shared) found[key] = (found[key] ?? 0) + 1;
+  assertEquals(found, Object.assign({}, ...outcomes.map(({ counted }) => counted)));
+  const calls = outcomes.reduce((sum, outcome) => sum + outcome.calls, 0);
+  const longestMs = Math.max(...outcomes.map((outcome) => outcome.longestMs));
+  assert(calls > 2_000, `${calls} calls`);
+  console.log(`${calls} calls, none failed; the longest took ${Math.round(longestMs)} ms`);
 });

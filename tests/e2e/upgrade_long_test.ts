@@ -5,7 +5,7 @@ import { keepVersionsSince } from "../../kv/limits.ts";
 import { currentVersion } from "../../raft/core/version.ts";
 import { nodeCommandLine } from "../../shell/process/node_settings.ts";
 import { NextRelease, OtherRelease } from "./next_release.ts";
-import { NodeProcesses } from "../support/process_cluster.ts";
+import { ProcessCluster } from "../support/process_cluster.ts";
 import { until } from "../support/until.ts";
 
 const clients = 4;
@@ -14,13 +14,13 @@ const longestCallMs = 5_000;
 
 /** Appends and reads without a pause; a call that fails, or takes too long, ends it. */
 class Load {
-  readonly #nodes: NodeProcesses;
+  readonly #nodes: ProcessCluster;
   readonly #done: Promise<unknown>;
   #isStopped = false;
   calls = 0;
   longestMs = 0;
 
-  constructor(nodes: NodeProcesses) {
+  constructor(nodes: ProcessCluster) {
     this.#nodes = nodes;
     this.#done = Promise.all(Array.from({ length: clients }, (_, client) => this.#run(`load${client}`)));
     // Awaited in the end.
@@ -28,7 +28,7 @@ class Load {
   }
 
   async #run(key: string): Promise<void> {
-    await using clerk = this.#nodes.clerk();
+    await using clerk = this.#nodes.client();
     let expected = "";
     for (let serial = 0; !this.#isStopped; serial++) {
       const startedMs = performance.now();
@@ -46,15 +46,15 @@ class Load {
   }
 }
 
-async function statusOf(nodes: NodeProcesses, id: string): Promise<KvStatus> {
-  await using clerk = nodes.clerk();
+async function statusOf(nodes: ProcessCluster, id: string): Promise<KvStatus> {
+  await using clerk = nodes.client();
   return await clerk.status(nodes.peers[id] ?? "", { timeoutMs: 1_000 });
 }
 
 /** Stops a node and starts it anew, as an operator does, and waits for it. */
-async function restart(nodes: NodeProcesses, id: string): Promise<void> {
-  await nodes.signal(id, "SIGTERM");
-  nodes.startNode(id);
+async function restart(nodes: ProcessCluster, id: string): Promise<void> {
+  await nodes.stop(id);
+  nodes.start(id);
   await until(`${id} to be ready`, async () => {
     const status = await statusOf(nodes, id).catch(() => null);
     return status !== null && status.leader !== null && (status.waiting !== "" || status.lastApplied > 0);
@@ -62,7 +62,7 @@ async function restart(nodes: NodeProcesses, id: string): Promise<void> {
 }
 
 /** What each node understands, and what the cluster uses. */
-async function versionsOf(nodes: NodeProcesses): Promise<number[][]> {
+async function versionsOf(nodes: ProcessCluster): Promise<number[][]> {
   return await Promise.all(nodes.ids.map(async (id) => {
     const { version, clusterVersion } = await statusOf(nodes, id);
     return [version, clusterVersion];
@@ -72,7 +72,7 @@ async function versionsOf(nodes: NodeProcesses): Promise<number[][]> {
 Deno.test("three nodes are upgraded under load, and one goes back: no call fails; what is new waits for the last of them", async () => {
   await using next = await NextRelease.make();
   const upgraded = new Set<string>();
-  await using nodes = await NodeProcesses.start({
+  await using nodes = ProcessCluster.start({
     commandLine: (settings) => {
       const args = nodeCommandLine(settings);
       return upgraded.has(settings.id) ? next.commandLine(args) : args;
@@ -112,7 +112,7 @@ Deno.test("three nodes are upgraded under load, and one goes back: no call fails
   );
   await replace("n3");
   await load.stop();
-  await using clerk = nodes.clerk();
+  await using clerk = nodes.client();
   assertEquals(await clerk.get("greeted"), "hello");
   assert(load.calls > 100, `${load.calls} calls`);
   console.log(`${load.calls} calls, none failed; the longest pair took ${Math.round(load.longestMs)} ms`);
@@ -121,13 +121,13 @@ Deno.test("three nodes are upgraded under load, and one goes back: no call fails
 Deno.test("an upgraded store begins to keep versions once all nodes have run the new release for a while, and one can go back before", async () => {
   await using previous = await OtherRelease.previous();
   const old = new Set(["n1", "n2", "n3"]);
-  await using nodes = await NodeProcesses.start({
+  await using nodes = ProcessCluster.start({
     commandLine: (settings) =>
       old.has(settings.id)
         ? previous.commandLine(nodeCommandLine(settings))
         : nodeCommandLine({ ...settings, upgradeAfterMs: 4_000 }),
   });
-  await using clerk = nodes.clerk();
+  await using clerk = nodes.client();
   /** Returns the version of a key that was deleted and made anew, and how a client fares that has read the old one. */
   const recreated = async (): Promise<readonly [version: number, outcome: string]> => {
     for (let i = 0; i < 3; i++) await clerk.put("key", "old");

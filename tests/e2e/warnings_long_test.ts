@@ -5,17 +5,20 @@ import { freePorts } from "../support/free_ports.ts";
 import { balsa, Machines } from "../support/machines.ts";
 
 Deno.test("announced: a certificate that expires soon, in the log, in status and as a metric", async () => {
-  await using machines = await Machines.make("n1");
+  await using machines = new Machines("n1");
   const tls = `${machines.directory}/tls`;
-  await machines.done("tls", "init", ...machines.peers(["n1"]), "--out", tls, "--days", "1");
+  await machines.balsaOk("tls", "init", ...machines.peersFlag(["n1"]), "--out", tls, "--days", "1");
   const files = (name: string): string[] => [
     ...["--tls-cert", `${tls}/${name}.crt`, "--tls-key", `${tls}/${name}.key`, "--tls-ca", `${tls}/ca.crt`],
   ];
   const http = `127.0.0.1:${freePorts(1)[0]}`;
-  machines.start("n1", { flags: [...machines.peers(["n1"]), ...files("n1"), "--http", http] });
-  await machines.says("n1", /warn n1 certificateExpires: The certificate expires on \d{4}-\d\d-\d\d \d\d:\d\d UTC/);
-  await machines.says("n1", /leads term/);
-  const status = await machines.done("status", "--check", ...machines.servers("n1"), ...files("client"));
+  machines.start("n1", { flags: [...machines.peersFlag(["n1"]), ...files("n1"), "--http", http] });
+  await machines.untilLogged(
+    "n1",
+    /warn n1 certificateExpires: The certificate expires on \d{4}-\d\d-\d\d \d\d:\d\d UTC/,
+  );
+  await machines.untilLogged("n1", /leads term/);
+  const status = await machines.balsaOk("status", "--check", ...machines.serversFlag("n1"), ...files("client"));
   assertMatch(status, /n1: The certificate expires on /);
   const metrics = await (await fetch(`http://${http}/metrics`)).text();
   const endMs = 1000 * Number(/^balsa_certificate_expiry_timestamp_seconds (\S+)$/m.exec(metrics)?.[1]);
@@ -23,34 +26,43 @@ Deno.test("announced: a certificate that expires soon, in the log, in status and
 });
 
 Deno.test("announced: an interrupted restore; the next one begins anew in the same directory", async () => {
-  await using machines = await Machines.make("n1");
+  await using machines = new Machines("n1");
   machines.start("n1");
   await machines.put("color", "blue", "n1");
   const file = `${machines.directory}/backup`;
-  await machines.done("snapshot", "save", file, ...machines.servers("n1"));
+  await machines.balsaOk("snapshot", "save", file, ...machines.serversFlag("n1"));
   await machines.lose("n1");
-  const restore = ["snapshot", "restore", file, ...machines.peers(["n1"]), "--id", "n1", "--data", machines.data("n1")];
-  await machines.done(...restore);
+  const restore = [
+    "snapshot",
+    "restore",
+    file,
+    ...machines.peersFlag(["n1"]),
+    "--id",
+    "n1",
+    "--data",
+    machines.dataDir("n1"),
+  ];
+  await machines.balsaOk(...restore);
   // What is there until the last step is done.
-  await Deno.writeFile(`${machines.data("n1")}/restoring`, new Uint8Array());
+  await Deno.writeFile(`${machines.dataDir("n1")}/restoring`, new Uint8Array());
   machines.start("n1");
-  const { code, log } = await machines.refused("n1");
+  const { code, log } = await machines.exited("n1");
   assertEquals(code, 1);
   assertMatch(
     log,
     /the restore of a backup was interrupted.*Run balsa snapshot restore again, with the same directory/,
   );
-  assertEquals((await machines.balsa("disk", "verify", machines.data("n1"))).code, 1);
-  await machines.done(...restore);
+  assertEquals((await machines.balsa("disk", "verify", machines.dataDir("n1"))).code, 1);
+  await machines.balsaOk(...restore);
   machines.start("n1");
   assertEquals(await machines.get("color", "n1"), "blue");
 });
 
 Deno.test("telling: a node serves although its log cannot be written, and so does one whose parent cannot write it", async () => {
-  await using machines = await Machines.make("n1");
-  const node = ["node", "--id", "n1", "--listen", machines.addresses["n1"] ?? "", "--data", machines.data("n1")];
+  await using machines = new Machines("n1");
+  const node = ["node", "--id", "n1", "--listen", machines.peers["n1"] ?? "", "--data", machines.dataDir("n1")];
   const process = new Deno.Command("sh", {
-    args: ["-c", 'exec "$0" "$@" >/dev/full 2>&1', Deno.execPath(), ...balsa, ...node, ...machines.peers(["n1"])],
+    args: ["-c", 'exec "$0" "$@" >/dev/full 2>&1', Deno.execPath(), ...balsa, ...node, ...machines.peersFlag(["n1"])],
     ...{ stdin: "null", stdout: "null", stderr: "null" } as const,
   }).spawn();
   try {

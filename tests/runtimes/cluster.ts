@@ -29,7 +29,7 @@ if (tls === undefined) {
     network: new TlsNetwork(realPlatform.network, tls),
     listenAddress: "127.0.0.1:0",
     deadAddress: "127.0.0.1:1",
-    until: until,
+    until,
     [Symbol.asyncDispose]: () => Promise.resolve(),
   }));
 }

@@ -4,60 +4,38 @@
  * @module
  */
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { Clerk, ClerkError, KvServer } from "../../kv/mod.ts";
+import { type Clerk, ClerkError, type KvServer } from "../../kv/mod.ts";
 import { defaultTiming, electionTimeoutMs } from "../../raft/node/timing.ts";
 import { defaultDiskProfile, type SimulatedDisk, Simulation } from "../../raft/testing/mod.ts";
+import { KvCluster } from "../support/simulated_cluster.ts";
 
 const timeoutMs = electionTimeoutMs(defaultTiming);
 
-/** Three servers in simulated processes, or as many as are named. */
-class World implements Disposable {
-  readonly simulation = new Simulation({ seed: 5 });
-  readonly servers = new Map<string, KvServer>();
+/** Simulated servers whose disks can be filled. */
+class World extends KvCluster implements Disposable {
+  /** Why servers stopped. */
   readonly stopped: string[] = [];
-  readonly peers: Readonly<Record<string, string>>;
 
-  constructor(count: number) {
-    this.peers = Object.fromEntries(
-      Array.from({ length: count }, (_, at) => [`n${at + 1}`, `127.0.0.1:${7001 + at}`]),
-    );
+  constructor(size: number) {
+    super(new Simulation({ seed: 5 }), { size, dataDir: "data", timeoutMs: 2_000 });
   }
 
-  async start(): Promise<void> {
-    for (const [id, listen] of Object.entries(this.peers)) {
-      const server = await KvServer.start({
-        ...{ id, listen, peers: this.peers, dataDir: "data", platform: this.simulation.process(id).start() },
-        timeoutMs: 2_000,
-        onStopped: (reason) => this.stopped.push(`${id}: ${reason}`),
-      });
-      this.servers.set(id, server);
-    }
+  override start(id: string): Promise<KvServer> {
+    return super.start(id, { onStopped: (reason) => this.stopped.push(`${id}: ${reason}`) });
   }
 
-  clerk(defaultTimeoutMs = 5_000): Clerk {
-    const process = this.simulation.process("client");
-    const { network, clock, random } = process.isAlive ? this.#platform : this.#platform = process.start();
-    return new Clerk(Object.values(this.peers), { network, clock, random, timeoutMs: defaultTimeoutMs });
+  clerk(): Clerk {
+    return this.client("client", { timeoutMs: 5_000 });
   }
-
-  #platform!: ReturnType<ReturnType<Simulation["process"]>["start"]>;
 
   disk(id: string): SimulatedDisk {
     return this.simulation.process(id).disk;
   }
 
-  server(id: string): KvServer {
-    const server = this.servers.get(id);
-    assert(server !== undefined);
-    return server;
-  }
-
-  async leader(): Promise<string> {
-    for (;;) {
-      const leader = [...this.servers].find(([, server]) => server.status().role === "leader");
-      if (leader !== undefined && leader[1].status().commitIndex > 0) return leader[0];
-      await this.simulation.sleep(20);
-    }
+  /** Waits for a leader that has committed an entry. */
+  async establishedLeader(): Promise<string> {
+    await this.until("a leader", () => (this.servers.get(this.leader() ?? "")?.status().commitIndex ?? 0) > 0);
+    return this.leader() ?? "";
   }
 
   /** From now on nothing more fits. */
@@ -69,14 +47,6 @@ class World implements Disposable {
   free(id: string): void {
     const disk = this.disk(id);
     disk.profile = { ...disk.profile, capacityBytes: Infinity };
-  }
-
-  async until(what: string, condition: () => boolean, limitMs = 10_000): Promise<void> {
-    const deadlineMs = this.simulation.nowMs + limitMs;
-    while (!condition()) {
-      assert(this.simulation.nowMs < deadlineMs, `not within ${limitMs} ms: ${what}`);
-      await this.simulation.sleep(10);
-    }
   }
 
   [Symbol.dispose](): void {
@@ -97,7 +67,7 @@ async function codeOf(call: Promise<unknown>): Promise<string> {
 Deno.test("alone on a full disk: reads go on, writes are refused as such, and all is well when there is room", async () => {
   using world = new World(1);
   await world.simulation.run(async () => {
-    await world.start();
+    await world.startAll();
     const clerk = world.clerk();
     await clerk.put("k", "before");
     world.fill("n1");
@@ -118,10 +88,10 @@ Deno.test("alone on a full disk: reads go on, writes are refused as such, and al
 Deno.test("a leader on a full disk hands over to a follower that has room, and comes back", async () => {
   using world = new World(3);
   await world.simulation.run(async () => {
-    await world.start();
+    await world.startAll();
     const clerk = world.clerk();
     await clerk.put("k", "before");
-    const full = await world.leader();
+    const full = await world.establishedLeader();
     world.fill(full);
     await clerk.put("k", "first");
     await world.until(
@@ -143,10 +113,10 @@ for (const [full, nodesWithRoom] of [["all disks", 0], ["all disks but one", 1]]
   Deno.test(`${full} full: the leader stays, reads go on, and the cluster goes on when there is room`, async () => {
     using world = new World(3);
     await world.simulation.run(async () => {
-      await world.start();
+      await world.startAll();
       const clerk = world.clerk();
       await clerk.put("k", "before");
-      const leader = await world.leader();
+      const leader = await world.establishedLeader();
       const followers = [...world.servers.keys()].filter((id) => id !== leader);
       for (const id of [leader, ...followers.slice(nodesWithRoom)]) world.fill(id);
       assertEquals(await codeOf(clerk.put("k", "first")), "unknown");
@@ -167,7 +137,7 @@ Deno.test("what a full disk has cut short is no damage: the node restarts, kille
   ) {
     using world = new World(1);
     await world.simulation.run(async () => {
-      await world.start();
+      await world.startAll();
       const clerk = world.clerk();
       for (let serial = 0; serial < 20; serial++) await clerk.append("k", `${serial} `);
       const disk = world.disk("n1");
@@ -179,7 +149,7 @@ Deno.test("what a full disk has cut short is no damage: the node restarts, kille
       // A shorter batch goes where the longer one was.
       await clerk.append("k", "end");
       world.simulation.process("n1").kill(kill);
-      await world.start();
+      await world.startAll();
       assertMatch(await clerk.get("k"), /^0 1 2 .* 19 end$/);
       assertEquals(world.stopped, []);
     });
@@ -189,7 +159,7 @@ Deno.test("what a full disk has cut short is no damage: the node restarts, kille
 Deno.test("an fsync that fails for want of room is not repeated: the node stops", async () => {
   using world = new World(1);
   await world.simulation.run(async () => {
-    await world.start();
+    await world.startAll();
     const clerk = world.clerk();
     await clerk.put("k", "before");
     world.disk("n1").inject({ operation: "sync", effect: "error", code: "ENOSPC", name: /^wal-/ });
@@ -205,10 +175,10 @@ Deno.test("an fsync that fails for want of room is not repeated: the node stops"
 Deno.test("heartbeats do not wait behind a follower's fsync of ten election timeouts", async () => {
   using world = new World(3);
   await world.simulation.run(async () => {
-    await world.start();
+    await world.startAll();
     const clerk = world.clerk();
     await clerk.put("k", "before");
-    const leader = await world.leader();
+    const leader = await world.establishedLeader();
     const victim = [...world.servers.keys()].find((id) => id !== leader) ?? "";
     const before = world.server(leader).status();
     stallOnce(world.disk(victim));
@@ -232,10 +202,10 @@ Deno.test("heartbeats do not wait behind a follower's fsync of ten election time
 Deno.test("a leader's fsync of ten election timeouts: heartbeats go on, leadership is handed over, writes within four", async () => {
   using world = new World(3);
   await world.simulation.run(async () => {
-    await world.start();
+    await world.startAll();
     const clerk = world.clerk();
     await clerk.put("k", "before");
-    const leader = await world.leader();
+    const leader = await world.establishedLeader();
     const { term } = world.server(leader).status();
     stallOnce(world.disk(leader));
     const startedMs = world.simulation.nowMs;
@@ -247,7 +217,7 @@ Deno.test("a leader's fsync of ten election timeouts: heartbeats go on, leadersh
     await world.clerk().put("other", "meanwhile");
     assert(world.simulation.nowMs - startedMs < 4 * timeoutMs, `${world.simulation.nowMs - startedMs} ms`);
     await written;
-    const successor = await world.leader();
+    const successor = await world.establishedLeader();
     assertEquals(world.server(successor).status().term, term + 1);
     await world.simulation.sleep(12 * timeoutMs);
     assertEquals([world.server(successor).status().role, await clerk.get("k")], ["leader", "during"]);

@@ -1,223 +1,121 @@
 /**
- * Machines on which an operator runs the public commands: each node is a process with a data directory of its own.
+ * A {@link ProcessCluster} as an operator runs it: through the public `balsa` commands.
  *
  * @module
  */
 import { assertEquals } from "@std/assert";
-import { Clerk } from "../../mod.ts";
-import { freePorts } from "./free_ports.ts";
+import { ProcessCluster } from "./process_cluster.ts";
 import { until } from "./until.ts";
 
 const root = new URL("../../", import.meta.url);
 const main = new URL("shell/main.ts", root).pathname;
 
-/** How commands are run where JSR cannot be reached; see `without_jsr/`. */
+/** The flag that selects the stand-in packages if JSR is unreachable (see `without_jsr/`); otherwise empty. */
 const config = new TextDecoder().decode(
   (await new Deno.Command(Deno.execPath(), { args: ["run", "-qA", "without_jsr/config.ts", "shell"], cwd: root })
     .output())
     .stdout,
 ).trim();
-/** The command line of `balsa`, to be run in the repository's directory. */
+/** The arguments with which Deno runs `balsa`. The working directory must be the repository's root. */
 export const balsa: readonly string[] = ["run", "--quiet", "--no-lock", ...(config === "" ? [] : [config]), "-A", main];
 
-/** What a command has printed. */
+/** The exit code and output of a command. */
 export interface CommandOutcome {
   readonly code: number;
   readonly out: string;
   readonly err: string;
 }
 
-/** How a node is started, where it differs from the usual. */
+/** Options of {@link Machines.start}. */
 export interface StartOptions {
-  /** The command and its own flags; `node` by default. */
+  /** The subcommand and its flags; `node` by default. */
   readonly command?: readonly string[];
-  /** What follows `--peers` or `--join`; by default `--peers` with all names that the machines were made with. */
+  /** `--peers` or `--join`, and any further flags. By default `--peers` with all machines. */
   readonly flags?: readonly string[];
-  /** Where it listens; its own address by default. */
+  /** The address to listen on; the machine's address by default. */
   readonly listen?: string;
-  /** Its data directory, `NAME` by default, below that of all machines. */
+  /** The data directory, relative to {@link Machines.directory}; the node's name by default. */
   readonly data?: string;
-  /** More variables of its environment. */
+  /** Additional environment variables. */
   readonly env?: Readonly<Record<string, string>>;
 }
 
-interface Running {
-  readonly process: Deno.ChildProcess;
-  readonly log: { text: string };
-  readonly ended: Promise<void>;
-}
-
-/** Some machines. Dispose of them to end what runs and to delete all files. */
-export class Machines implements AsyncDisposable {
-  /** Holds the data directories. */
-  readonly directory: string;
-  /** Addresses by name. */
-  readonly addresses: Record<string, string>;
-  readonly #running = new Map<string, Running>();
-
-  private constructor(directory: string, addresses: Record<string, string>) {
-    this.directory = directory;
-    this.addresses = addresses;
+/** One machine per name, each with an address and a data directory. */
+export class Machines extends ProcessCluster {
+  /** Starts no node. */
+  constructor(...names: string[]) {
+    super({ ids: names, clientTimeoutMs: 30_000, mayExit: true });
   }
 
-  /** Machines for nodes of these names; nothing runs yet. */
-  static async make(...names: string[]): Promise<Machines> {
-    const ports = freePorts(names.length);
-    const addresses = Object.fromEntries(names.map((name, at) => [name, `127.0.0.1:${ports[at]}`]));
-    return new Machines(await Deno.makeTempDir({ prefix: "balsa-operator-" }), addresses);
+  /** Returns `--peers` for these nodes. `overrides` replaces some of their addresses. */
+  peersFlag(names: readonly string[], overrides: Readonly<Record<string, string>> = {}): string[] {
+    return ["--peers", names.map((name) => `${name}=${overrides[name] ?? this.peers[name]}`).join(",")];
   }
 
-  /** `--peers` with these names, at their addresses unless another one is given for a name. */
-  peers(names: readonly string[], wrong: Readonly<Record<string, string>> = {}): string[] {
-    return ["--peers", names.map((name) => `${name}=${wrong[name] ?? this.addresses[name]}`).join(",")];
+  /** Returns `--servers` for these nodes. */
+  serversFlag(...names: string[]): string[] {
+    return ["--servers", names.map((name) => this.peers[name]).join(",")];
   }
 
-  /** Where a node keeps its data. */
-  data(name: string): string {
-    return `${this.directory}/${name}`;
+  /** Starts a node. `alias` identifies the process in later calls, so that two processes can use the same node name. */
+  override start(name: string, options: StartOptions = {}, alias = name): void {
+    const { command = ["node"], flags = this.peersFlag(this.ids), listen = this.peers[name] ?? "" } = options;
+    const { data = name, env = {} } = options;
+    const args = [...balsa, ...command, "--id", name, "--listen", listen, "--data", this.dataDir(data), ...flags];
+    this.spawn(alias, { args, env, stdout: "piped" });
   }
 
-  /** Starts a node; `as` tells processes of one name apart. */
-  start(name: string, options: StartOptions = {}, as = name): void {
-    const {
-      command = ["node"],
-      flags = this.peers(Object.keys(this.addresses)),
-      listen = this.addresses[name] ?? "",
-      data = name,
-      env = {},
-    } = options;
-    const process = new Deno.Command(Deno.execPath(), {
-      args: [...balsa, ...command, "--id", name, "--listen", listen, "--data", this.data(data), ...flags],
-      env,
-      stdin: "null",
-      stdout: "piped",
-      stderr: "piped",
-    }).spawn();
-    const log = { text: "" };
-    const keep = (stream: ReadableStream<Uint8Array>): Promise<void> =>
-      stream.pipeThrough(new TextDecoderStream())
-        .pipeTo(new WritableStream({ write: (text) => void (log.text += text) }));
-    const ended = Promise.all([keep(process.stdout), keep(process.stderr)]).then(() => {});
-    this.#running.set(as, { process, log, ended });
-  }
-
-  /** What a node has said so far. */
-  log(as: string): string {
-    return this.#running.get(as)?.log.text ?? "";
-  }
-
-  /** Waits until a node says something. */
-  async says(as: string, pattern: RegExp): Promise<void> {
-    await until(`${as} to say ${pattern}`, () => pattern.test(this.log(as)), { timeoutMs: 30_000 })
-      .catch((error) => {
-        throw new Error(`${error.message}; it said: ${this.log(as)}`);
-      });
-  }
-
-  /** Waits for a node to end by itself; returns what it said and its exit code. */
-  async refused(as: string): Promise<{ readonly code: number; readonly log: string }> {
-    const running = this.#running.get(as);
-    if (running === undefined) throw new Error(`${as} was not started`);
-    const { code } = await running.process.status;
-    await running.ended;
-    this.#running.delete(as);
-    return { code, log: running.log.text };
-  }
-
-  /** Ends nodes. */
-  async end(signal: "SIGTERM" | "SIGKILL", ...names: string[]): Promise<void> {
-    await Promise.all(names.map(async (as) => {
-      const running = this.#running.get(as);
-      if (running === undefined) return;
-      this.#running.delete(as);
-      try {
-        running.process.kill(signal);
-      } catch (error) {
-        if (!(error instanceof TypeError)) throw error; // It has ended already.
-      }
-      await running.process.status;
-      await running.ended;
-    }));
-  }
-
-  /** A machine burns: its process ends, and its disk is gone. */
+  /** Destroys machines: kills their nodes and deletes their data. */
   async lose(...names: string[]): Promise<void> {
-    await this.end("SIGKILL", ...names);
-    for (const name of names) await Deno.remove(this.data(name), { recursive: true });
+    await this.kill(...names);
+    for (const name of names) await Deno.remove(this.dataDir(name), { recursive: true });
   }
 
-  /** Copies a data directory, as `cp -r` does. */
+  /** Copies a data directory, like `cp -r`. */
   async copy(from: string, to: string): Promise<void> {
-    await Deno.mkdir(this.data(to));
-    for await (const { name } of Deno.readDir(this.data(from))) {
-      await Deno.copyFile(`${this.data(from)}/${name}`, `${this.data(to)}/${name}`);
+    await Deno.mkdir(this.dataDir(to));
+    for await (const { name } of Deno.readDir(this.dataDir(from))) {
+      await Deno.copyFile(`${this.dataDir(from)}/${name}`, `${this.dataDir(to)}/${name}`);
     }
   }
 
-  /** Runs `balsa`. */
+  /** Runs `balsa` to completion. */
   async balsa(...args: string[]): Promise<CommandOutcome> {
-    const { code, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
-      args: [...balsa, ...args],
-      stdin: "null",
-    })
-      .output();
+    const command = new Deno.Command(Deno.execPath(), { args: [...balsa, ...args], stdin: "null" });
+    const { code, stdout, stderr } = await command.output();
     const decoder = new TextDecoder();
     return { code, out: decoder.decode(stdout).trimEnd(), err: decoder.decode(stderr).trimEnd() };
   }
 
-  /** Runs `balsa`, which must exit with 0; returns what it printed. */
-  async done(...args: string[]): Promise<string> {
+  /** Runs `balsa`, asserts that it succeeds, and returns its standard output. */
+  async balsaOk(...args: string[]): Promise<string> {
     const { code, out, err } = await this.balsa(...args);
     assertEquals(code, 0, `balsa ${args.join(" ")}: ${err}`);
     return out;
   }
 
-  /** `--servers` with these nodes. */
-  servers(...names: string[]): string[] {
-    return ["--servers", names.map((name) => this.addresses[name]).join(",")];
-  }
-
-  /** A Clerk of these nodes. */
-  clerk(...names: string[]): Clerk {
-    return new Clerk(names.map((name) => this.addresses[name] ?? ""), { timeoutMs: 30_000 });
-  }
-
-  /** Writes a value through these nodes, once they serve. */
+  /** Writes a value through these nodes, waiting for them to become available. */
   async put(key: string, value: string, ...names: string[]): Promise<void> {
-    await using clerk = this.clerk(...names);
+    await using clerk = this.client(...names);
     await clerk.put(key, value);
   }
 
-  /** Reads a value through these nodes, once they serve. */
+  /** Reads a value through these nodes, waiting for them to become available. */
   async get(key: string, ...names: string[]): Promise<string> {
-    await using clerk = this.clerk(...names);
+    await using clerk = this.client(...names);
     return String(await clerk.get(key));
   }
 
-  /** Waits until the cluster has exactly these voters, by name. */
-  async voters(...names: string[]): Promise<void> {
+  /** Waits until these nodes are the only members, and all of them are reachable voters. */
+  async untilVoters(...names: string[]): Promise<void> {
     let found: string[] = [];
-    const isReached = async (): Promise<boolean> => {
-      const { code, out } = await this.balsa(
-        "member",
-        "list",
-        "--json",
-        "--timeout",
-        "2000",
-        ...this.servers(...names),
-      );
+    await until(`the voters to be ${names.join(", ")}`, async () => {
+      const flags = ["--json", "--timeout", "2000", ...this.serversFlag(...names)];
+      const { code, out } = await this.balsa("member", "list", ...flags);
       if (code !== 0) return false;
       const { members } = JSON.parse(out) as { members: { name: string; role: string; isHeard: boolean }[] };
       found = members.filter(({ role, isHeard }) => role === "voter" && isHeard).map(({ name }) => name).sort();
       return members.length === names.length && found.join() === names.toSorted().join();
-    };
-    await until(`the voters ${names.join(", ")}`, isReached, { timeoutMs: 30_000 }).catch((error) => {
-      throw new Error(`${error.message}; they are ${found.join(", ")}`);
-    });
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.end("SIGKILL", ...this.#running.keys());
-    await Deno.remove(this.directory, { recursive: true });
+    }, { timeoutMs: 30_000, details: () => `they are ${found.join(", ")}` });
   }
 }

@@ -1,160 +1,214 @@
 /**
- * A cluster of real processes: real sockets, real files, real signals.
+ * A cluster of real processes, with real sockets, files and signals.
  *
  * @module
  */
-import { Clerk, type Member, MembersClient, realPlatform, type TlsOptions } from "../../mod.ts";
+import { Clerk, type KvStatus, type Member, MembersClient, realPlatform, type TlsOptions } from "../../mod.ts";
 import { defaultClusterName, nodeCommandLine, type NodeSettings } from "../../shell/process/node_settings.ts";
 import { freePorts } from "./free_ports.ts";
 import { until } from "./until.ts";
 
 interface RunningNode {
   readonly process: Deno.ChildProcess;
-  readonly input: WritableStreamDefaultWriter<Uint8Array>;
-  readonly output: Promise<string>;
+  /** The output so far. */
+  readonly log: { text: string };
+  /** Resolves to the exit code once the process has exited and all of its output has been read. */
+  readonly exited: Promise<number>;
 }
 
-/** Options of {@link NodeProcesses.start}. */
-export interface NodeProcessesOptions {
-  /** How many nodes; 3 by default. */
+/** Options of a {@link ProcessCluster}. */
+export interface ProcessClusterOptions {
+  /** The number of nodes, which are named n1, n2 and so on; 3 by default. */
   readonly count?: number;
-  /** The files with which nodes and Clerks speak TLS, if they are to. */
-  readonly tls?: TlsOptions;
-  /** The arguments of a node's process; those of `balsa start` by default. */
+  /** The names of the nodes. Takes precedence over `count`. */
+  readonly ids?: readonly string[];
+  /** The certificate files for nodes and clients. Without them, connections are unencrypted. */
+  readonly tls?: TlsOptions | undefined;
+  /** Returns the arguments of a node's process. By default they are those that `balsa start` uses. */
   readonly commandLine?: (settings: NodeSettings) => string[];
-  /** The program that gets them, asked at each start; this Deno by default. */
+  /** Returns the executable; called at each start. The running Deno by default. */
   readonly program?: () => string;
+  /** The timeout of a client's calls; unlimited by default. */
+  readonly clientTimeoutMs?: number;
+  /** Whether nodes may exit on their own. By default, stopping a node that has already exited is an error. */
+  readonly mayExit?: boolean;
 }
 
-/** Some nodes of one cluster, each a process of its own with the permissions `balsa start` gives it. */
-export class NodeProcesses implements AsyncDisposable {
-  /** Where the nodes keep their data, each in a directory of its name. */
+/** One process per node. Disposing of the cluster kills the processes and deletes their files. */
+export class ProcessCluster implements AsyncDisposable {
+  /** A temporary directory that contains the data directories. */
   readonly directory: string;
-  /** Addresses by node. */
-  readonly peers: Readonly<Record<string, string>>;
-  readonly #running: Map<string, RunningNode> = new Map();
+  /** Addresses by node name. A test may change an address before it starts the node. */
+  readonly peers: Record<string, string>;
+  readonly #running = new Map<string, RunningNode>();
+  readonly #options: ProcessClusterOptions;
 
-  readonly #options: NodeProcessesOptions;
-
-  private constructor(directory: string, peers: Readonly<Record<string, string>>, options: NodeProcessesOptions) {
-    this.directory = directory;
-    this.peers = peers;
+  /** Picks ports and creates the directory, but starts no node. */
+  constructor(options: ProcessClusterOptions = {}) {
+    const { count = 3, ids = Array.from({ length: count }, (_, at) => `n${at + 1}`) } = options;
+    const ports = freePorts(ids.length);
+    this.peers = Object.fromEntries(ids.map((id, at) => [id, `127.0.0.1:${ports[at]}`]));
+    this.directory = Deno.makeTempDirSync({ prefix: "balsa-e2e-" });
     this.#options = options;
   }
 
-  /** Starts all nodes. */
-  static async start(options: NodeProcessesOptions = {}): Promise<NodeProcesses> {
-    const ports = freePorts(options.count ?? 3);
-    const peers = Object.fromEntries(ports.map((port, index) => [`n${index + 1}`, `127.0.0.1:${port}`]));
-    const directory = await Deno.makeTempDir({ prefix: "balsa-e2e-" });
-    const nodes = new NodeProcesses(directory, peers, options);
-    for (const id of nodes.ids) nodes.startNode(id);
-    return nodes;
+  /** Creates a cluster and starts all nodes, without waiting for them to listen. */
+  static start(options: ProcessClusterOptions = {}): ProcessCluster {
+    const cluster = new ProcessCluster(options);
+    for (const id of cluster.ids) cluster.start(id);
+    return cluster;
   }
 
-  /** Names of all nodes. */
   get ids(): string[] {
     return Object.keys(this.peers);
   }
 
-  /** Addresses of all nodes. */
   get addresses(): string[] {
     return Object.values(this.peers);
   }
 
-  /** What node `id` is started with. */
+  dataDir(id: string): string {
+    return `${this.directory}/${id}`;
+  }
+
+  /** Returns the settings that {@link start} passes to `commandLine`. */
   settings(id: string): NodeSettings {
-    const listen = this.peers[id] ?? "";
-    const dataDir = `${this.directory}/${id}`;
     const { tls } = this.#options;
     return {
-      ...{ id, listen, peers: this.peers, dataDir, clusterName: defaultClusterName, isInsecure: false },
+      id,
+      listen: this.peers[id] ?? "",
+      peers: this.peers,
+      dataDir: this.dataDir(id),
+      clusterName: defaultClusterName,
+      isInsecure: false,
       ...(tls === undefined ? {} : { tls }),
     };
   }
 
-  /** Starts a node that does not run. */
-  startNode(id: string): void {
-    const { program = Deno.execPath, commandLine = nodeCommandLine } = this.#options;
-    const process = new Deno.Command(program(), {
-      args: commandLine(this.settings(id)),
-      stdin: "piped",
-      stdout: "null",
-      stderr: "piped",
-    }).spawn();
-    this.#running.set(id, {
-      process,
-      input: process.stdin.getWriter(),
-      output: new Response(process.stderr).text(),
-    });
+  /** Starts a node that is not running. */
+  start(id: string): void {
+    const { commandLine = nodeCommandLine } = this.#options;
+    this.spawn(id, { args: commandLine(this.settings(id)) });
   }
 
-  /** Whether a node was started and has not been ended since. */
+  /** Starts a node with a custom command. Piped output goes to {@link log}; by default that is standard error only. */
+  spawn(id: string, command: Deno.CommandOptions): void {
+    const { program = Deno.execPath } = this.#options;
+    const { stdout = "null", stderr = "piped" } = command;
+    // The nodes of `balsa start` exit when their standard input closes, so it has to stay open.
+    const process = new Deno.Command(program(), { ...command, stdin: "piped", stdout, stderr }).spawn();
+    const log = { text: "" };
+    const collect = async (stream: ReadableStream<Uint8Array<ArrayBuffer>>): Promise<void> => {
+      for await (const text of stream.pipeThrough(new TextDecoderStream())) log.text += text;
+    };
+    const reading = [stdout === "piped" && collect(process.stdout), stderr === "piped" && collect(process.stderr)];
+    const exited = process.status.then(async ({ code }) => {
+      await process.stdin.close().catch(() => {});
+      await Promise.all(reading);
+      return code;
+    });
+    this.#running.set(id, { process, log, exited });
+  }
+
+  /** Whether a node was started and the test has not stopped it since. */
   isStarted(id: string): boolean {
     return this.#running.has(id);
   }
 
-  /** The process id of a running node. */
   pid(id: string): number {
     return this.#get(id).process.pid;
   }
 
-  /** Sends a signal; after SIGKILL and SIGTERM waits for the end. */
-  async signal(id: string, signal: Deno.Signal): Promise<void> {
+  /** Sends SIGKILL to nodes and waits for them to exit. */
+  async kill(...ids: string[]): Promise<void> {
+    await Promise.all(ids.map((id) => this.#terminate(id, "SIGKILL")));
+  }
+
+  /** Sends SIGTERM to nodes and waits for them to exit. */
+  async stop(...ids: string[]): Promise<void> {
+    await Promise.all(ids.map((id) => this.#terminate(id, "SIGTERM")));
+  }
+
+  /** Sends SIGSTOP to a node. */
+  pause(id: string): void {
+    this.#get(id).process.kill("SIGSTOP");
+  }
+
+  /** Sends SIGCONT to a node. */
+  resume(id: string): void {
+    this.#get(id).process.kill("SIGCONT");
+  }
+
+  /** Waits for a node to exit on its own, and returns its exit code and output. */
+  async exited(id: string): Promise<{ readonly code: number; readonly log: string }> {
     const node = this.#get(id);
-    node.process.kill(signal);
-    if (signal !== "SIGKILL" && signal !== "SIGTERM") return;
-    this.#running.delete(id);
-    await node.process.status;
-    await node.input.close().catch(() => {});
-    await node.output;
+    const code = await node.exited;
+    if (this.#running.get(id) === node) this.#running.delete(id);
+    return { code, log: node.log.text };
   }
 
-  /** Waits for a node to end by itself; resolves to its exit code and what it said on standard error. */
-  async ended(id: string): Promise<{ readonly code: number; readonly output: string }> {
-    const node = this.#get(id);
-    const { code } = await node.process.status;
-    this.#running.delete(id);
-    await node.input.close().catch(() => {});
-    return { code, output: await node.output };
+  /** Returns the output of a running node so far. */
+  log(id: string): string {
+    return this.#running.get(id)?.log.text ?? "";
   }
 
-  #get(id: string): RunningNode {
-    const node = this.#running.get(id);
-    if (node === undefined) throw new Error(`node ${id} does not run`);
-    return node;
+  /** Waits until the output of a node matches `pattern`. */
+  untilLogged(id: string, pattern: RegExp): Promise<void> {
+    const details = (): string => `its output: ${this.log(id)}`;
+    return until(`${id} to log ${pattern}`, () => pattern.test(this.log(id)), { timeoutMs: 30_000, details });
   }
 
-  /** A Clerk of all nodes. */
-  clerk(): Clerk {
-    return new Clerk(this.addresses, { tls: this.#options.tls, timeoutMs: Infinity });
+  /** Returns a Clerk for the given nodes, or for all nodes if none is given. */
+  client(...ids: string[]): Clerk {
+    const { tls, clientTimeoutMs: timeoutMs = Infinity } = this.#options;
+    return new Clerk(ids.length === 0 ? this.addresses : ids.map((id) => this.peers[id] ?? ""), { tls, timeoutMs });
   }
 
-  /** The members, as the leader knows them. */
+  /** Returns the status of a node, or null if it does not respond within a second. */
+  async status(id: string): Promise<KvStatus | null> {
+    await using clerk = this.client(id);
+    return await clerk.status(this.peers[id] ?? "", { timeoutMs: 1000 }).catch(() => null);
+  }
+
+  /** Returns the members as the leader reports them. */
   async members(): Promise<readonly Member[]> {
     return (await new MembersClient(this.addresses, { ...realPlatform, tls: this.#options.tls }).list()).members;
   }
 
-  /** The name of the leader, waited for. */
+  /** Waits for a leader and returns its name. */
   async leader(timeoutMs = 20_000): Promise<string> {
-    let leader: string | null = null;
-    await using clerk = this.clerk();
+    let leader = "";
     await until("a leader", async () => {
-      for (const id of this.#running.keys()) {
-        const status = await clerk.status(this.peers[id] ?? "", { timeoutMs: 1000 }).catch(() => null);
-        if (status?.role === "leader") leader = id;
-      }
-      return leader !== null;
+      for (const id of this.#running.keys()) if ((await this.status(id))?.role === "leader") leader = id;
+      return leader !== "";
     }, { timeoutMs });
-    return leader ?? "";
+    return leader;
   }
 
-  /** Kills what runs and removes all files. */
   async [Symbol.asyncDispose](): Promise<void> {
-    for (const id of [...this.#running.keys()]) {
-      // A stopped process takes a SIGKILL all the same.
-      await this.signal(id, "SIGKILL");
-    }
+    // SIGKILL also terminates a paused process.
+    await this.kill(...this.#running.keys());
     await Deno.remove(this.directory, { recursive: true });
+  }
+
+  async #terminate(id: string, signal: "SIGKILL" | "SIGTERM"): Promise<void> {
+    const { mayExit = false } = this.#options;
+    if (mayExit && !this.isStarted(id)) return;
+    const { process, log, exited } = this.#get(id);
+    this.#running.delete(id);
+    try {
+      process.kill(signal);
+    } catch (error) {
+      // Deno throws a TypeError if the process has already exited.
+      if (!(error instanceof TypeError)) throw error;
+      if (!mayExit) throw new Error(`Node ${id} exited unexpectedly with code ${await exited}: ${log.text}`);
+    }
+    await exited;
+  }
+
+  #get(id: string): RunningNode {
+    const node = this.#running.get(id);
+    if (node === undefined) throw new Error(`Node ${id} is not running`);
+    return node;
   }
 }

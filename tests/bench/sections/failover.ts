@@ -10,7 +10,7 @@ import { nodeCommandLine } from "../../../shell/process/node_settings.ts";
 import { fail, value } from "../load.ts";
 import type { Findings } from "../report.ts";
 import type { Sizes } from "../sizes.ts";
-import { NodeProcesses } from "../../support/process_cluster.ts";
+import { ProcessCluster } from "../../support/process_cluster.ts";
 import { until } from "../../support/until.ts";
 import { RealLink, type RealNetwork } from "../../lab/harness/real_link.ts";
 
@@ -26,15 +26,15 @@ const afterMs = 1_000;
 
 /** Three nodes whose messages to each other go through proxies, so that they can be cut off from each other alone. */
 class BenchCluster implements AsyncDisposable {
-  readonly nodes: NodeProcesses;
+  readonly nodes: ProcessCluster;
   readonly #links: readonly (readonly [ids: string, link: RealLink])[];
 
-  private constructor(nodes: NodeProcesses, links: readonly (readonly [string, RealLink])[]) {
+  private constructor(nodes: ProcessCluster, links: readonly (readonly [string, RealLink])[]) {
     this.nodes = nodes;
     this.#links = links;
   }
 
-  static async start(hasProxies: boolean): Promise<BenchCluster> {
+  static start(hasProxies: boolean): BenchCluster {
     const network: RealNetwork = {
       ...{ network: new DenoNetwork(), random: new SeededRandom("failover"), faults: {}, rpcs: 0, bytes: 0 },
     };
@@ -48,7 +48,7 @@ class BenchCluster implements AsyncDisposable {
       });
       return nodeCommandLine({ ...settings, peers: Object.fromEntries(peers) });
     };
-    return new BenchCluster(await NodeProcesses.start({ commandLine }), links);
+    return new BenchCluster(ProcessCluster.start({ commandLine }), links);
   }
 
   setCut(id: string, isCut: boolean): void {
@@ -63,7 +63,7 @@ class BenchCluster implements AsyncDisposable {
 
 /** Returns the leader once all nodes have followed it for a while. */
 async function settledLeader({ nodes }: BenchCluster): Promise<string> {
-  await using clerk = nodes.clerk();
+  await using clerk = nodes.client();
   let leader = "";
   let sinceMs = 0;
   await until("all nodes follow one leader", async () => {
@@ -110,15 +110,15 @@ interface Kind {
   readonly undo: (cluster: BenchCluster, leader: string) => void;
 }
 
-const restart = ({ nodes }: BenchCluster, leader: string): void => nodes.startNode(leader);
+const restart = ({ nodes }: BenchCluster, leader: string): void => nodes.start(leader);
 
 const kinds: readonly Kind[] = [
   // What the machine's other work does to the others' figures, too.
   { name: "not lost", inflict: () => {}, undo: () => {} },
-  { name: "killed", inflict: ({ nodes }, leader) => void nodes.signal(leader, "SIGKILL"), undo: restart },
+  { name: "killed", inflict: ({ nodes }, leader) => void nodes.kill(leader), undo: restart },
   {
     name: "stopped with SIGTERM",
-    inflict: ({ nodes }, leader) => void nodes.signal(leader, "SIGTERM"),
+    inflict: ({ nodes }, leader) => void nodes.stop(leader),
     undo: restart,
   },
   {
@@ -129,15 +129,15 @@ const kinds: readonly Kind[] = [
   },
   {
     name: "paused with SIGSTOP",
-    inflict: ({ nodes }, leader) => void nodes.signal(leader, "SIGSTOP"),
-    undo: ({ nodes }, leader) => void nodes.signal(leader, "SIGCONT"),
+    inflict: ({ nodes }, leader) => nodes.pause(leader),
+    undo: ({ nodes }, leader) => nodes.resume(leader),
   },
 ];
 
 export async function failover({ trials }: Sizes): Promise<Findings> {
   const rows: (string | number)[][] = [];
   for (const { name, hasProxies = false, inflict, undo } of kinds) {
-    await using cluster = await BenchCluster.start(hasProxies);
+    await using cluster = BenchCluster.start(hasProxies);
     const gaps: number[] = [];
     for (let trial = 0; trial < trials; trial++) {
       const leader = await settledLeader(cluster);

@@ -54,10 +54,10 @@ export async function start({ entries }: Sizes): Promise<Findings> {
   const { nodes } = cluster;
   const id = await nodes.leader();
   const emptyBytes = residentBytes(nodes.pid(id));
-  await nodes.signal(id, "SIGTERM");
+  await nodes.stop(id);
   await fillLog(nodes.settings(id), entries);
   const sinceMs = performance.now();
-  nodes.startNode(id);
+  nodes.start(id);
   const tookMs = await untilApplied(cluster, id, entries, sinceMs);
   const { snapshotIndex, lastApplied, logBytes } = await cluster.clerk.status(nodes.peers[id] ?? "");
   return {
@@ -82,13 +82,13 @@ export async function catchUp({ missedMebibytes }: Sizes): Promise<Findings> {
   await using cluster = await LoadedCluster.start();
   const { nodes } = cluster;
   const id = await aFollower(cluster);
-  await nodes.signal(id, "SIGKILL");
+  await nodes.kill(id);
   const startMs = await (async () => {
     const sinceMs = performance.now();
-    nodes.startNode(id);
+    nodes.start(id);
     return await untilApplied(cluster, id, 1, sinceMs);
   })();
-  await nodes.signal(id, "SIGKILL");
+  await nodes.kill(id);
   const bytes = 16 * 1024;
   const count = Math.ceil(missedMebibytes * 1024 * 1024 / bytes);
   let serial = 0;
@@ -96,7 +96,7 @@ export async function catchUp({ missedMebibytes }: Sizes): Promise<Findings> {
   await runCount(64, count, (done) => void cluster.clerk.put(`key${serial++}`, text).then(done, fail));
   const index = await appliedAt(cluster, await nodes.leader());
   const sinceMs = performance.now();
-  nodes.startNode(id);
+  nodes.start(id);
   const tookMs = await untilApplied(cluster, id, index, sinceMs) - startMs;
   return {
     tables: [{

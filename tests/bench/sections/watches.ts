@@ -20,7 +20,7 @@ export async function watches({ seconds }: Sizes): Promise<Findings> {
     return 100 * (cluster.cpuMs() - beforeMs) / restMs;
   };
   const shareBefore = await restShare();
-  await using watcher = cluster.nodes.clerk();
+  await using watcher = cluster.nodes.client();
   let missing = 0;
   let received = Promise.withResolvers<void>();
   const all = Array.from({ length: watchCount }, () => watcher.watch({ key: "watched" }));

@@ -1,12 +1,12 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
-import { Clerk } from "../../../kv/client/clerk.ts";
 import { ClerkError } from "../../../kv/client/errors.ts";
 import { KvMachine } from "../../../kv/machine/machine.ts";
 import { LeaseExpirer } from "../../../kv/server/leader_tasks.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { ManualClock, settle } from "../../support/manual_clock.ts";
 import { FakeCluster } from "../fake_cluster.ts";
-import { SimulatedCluster } from "../../raft/testing/cluster_scenario.ts";
+import { crash } from "../../raft/testing/cluster_scenario.ts";
+import { KvCluster } from "../../support/simulated_cluster.ts";
 
 async function codeOf(promise: Promise<unknown>): Promise<string> {
   return (await assertRejects(() => promise, ClerkError)).code;
@@ -127,12 +127,11 @@ Deno.test("LeaseExpirer: the leader proposes when a lease expires; there is no t
 Deno.test("leases: keys of a dead holder are deleted in time, across new leaders, restarts and snapshots", async () => {
   for (let seed = 1; seed <= 4; seed++) {
     const simulation = new Simulation({ seed });
-    const cluster = new SimulatedCluster(simulation, 3);
+    const cluster = new KvCluster(simulation, { maxRaftState: 2_000 });
     await simulation.run(async () => {
-      await Promise.all(cluster.names.map((id) => cluster.start(id, 2_000)));
-      const addresses = Object.values(cluster.peers);
-      const clerk = new Clerk(addresses, simulation.process("client").start());
-      const holder = new Clerk(addresses, simulation.process("holder").start());
+      await cluster.startAll();
+      const clerk = cluster.client();
+      const holder = cluster.client("holder");
       const held = await holder.lease({ ttlMs: 10_000 });
       const orphan = await clerk.grantLease(30_000);
       await holder.put("m/held", "v", { lease: held.id });
@@ -150,10 +149,9 @@ Deno.test("leases: keys of a dead holder are deleted in time, across new leaders
         for (let n = 0; n < 30; n++) await clerk.put(`filler${n}`, "x".repeat(50));
         const victim = cluster.leader() ?? "n1";
         // Kill the process, not its machine: a client waits for seconds for a silent server, and the lease is too short for two of them.
-        simulation.process(victim).kill({ kind: "process" });
-        cluster.servers.delete(victim);
+        cluster.kill(victim);
         await simulation.sleep(4_000);
-        await cluster.start(victim, 2_000);
+        await cluster.start(victim);
       }
       assert(held.isHeld, "it was kept alive over all that");
       while (await clerk.count({ prefix: "m/" }) === 2) await simulation.sleep(500);
@@ -161,9 +159,9 @@ Deno.test("leases: keys of a dead holder are deleted in time, across new leaders
       assert(orphanTookMs >= 29_000 && orphanTookMs < 34_000, `the orphan took ${orphanTookMs} ms`);
       simulation.process("holder").kill({ kind: "process" });
       const diedAtMs = simulation.nowMs;
-      for (const id of cluster.names) cluster.kill(id);
+      for (const id of cluster.ids) crash(cluster, id);
       await simulation.sleep(1_000);
-      await Promise.all(cluster.names.map((id) => cluster.start(id, 2_000)));
+      await cluster.startAll();
       const endedAtMs = await watching;
       assert(endedAtMs - diedAtMs < 16_000, `it took ${endedAtMs - diedAtMs} ms`);
       assertEquals(events, ["m/orphan gone", "m/held gone"]);

@@ -1,41 +1,44 @@
 /** A Clerk keeps working when its servers are replaced by others at other addresses. */
 import { assert, assertEquals } from "@std/assert";
-import { Clerk } from "../../../kv/client/clerk.ts";
-import { KvServer } from "../../../kv/kv_server.ts";
-import { ChangingCluster } from "../changing_cluster.ts";
+import { RollingReplacement } from "../../support/rolling_replacement.ts";
+import { KvCluster } from "../../support/simulated_cluster.ts";
+import { Simulation } from "../../../raft/testing/mod.ts";
 
 Deno.test("a Clerk keeps working after all its servers were replaced, one after the other", async () => {
-  const cluster = new ChangingCluster(KvServer.start);
+  const cluster = new KvCluster(new Simulation({ seed: 1 }));
+  const members = new RollingReplacement(cluster);
   await cluster.simulation.run(async () => {
-    const given = await cluster.start();
-    const clerk = new Clerk(given, cluster.simulation.process("client").start());
+    await cluster.startAll();
+    const clerk = cluster.client();
     let expected = "";
     for (const id of ["n1", "n2", "n3"]) {
       await clerk.append("log", `${id} `, { timeoutMs: 10_000 });
       expected += `${id} `;
-      await cluster.replace(id);
+      await members.replace(id);
     }
-    assert(given.every((address) => ![...cluster.members.values()].includes(address)));
+    assert(cluster.addresses.every((address) => !members.addresses.includes(address)));
     await clerk.append("log", "end", { timeoutMs: 10_000 });
     assertEquals(await clerk.get("log"), `${expected}end`);
   }, { timeoutMs: 600_000 });
 });
 
 Deno.test("a Clerk learns the new servers on its old connection, and uses them when that server dies", async () => {
-  const cluster = new ChangingCluster(KvServer.start);
+  const cluster = new KvCluster(new Simulation({ seed: 1 }));
+  const members = new RollingReplacement(cluster);
   await cluster.simulation.run(async () => {
-    const clerk = new Clerk(await cluster.start(), cluster.simulation.process("client").start());
+    await cluster.startAll();
+    const clerk = cluster.client();
     await clerk.put("k", "v");
-    const { leader } = cluster;
+    const leader = cluster.leader() ?? "";
     for (const id of ["n1", "n2", "n3"]) {
-      if (id !== leader) await cluster.replace(id);
+      if (id !== leader) await members.replace(id);
     }
-    assertEquals(cluster.leader, leader);
+    assertEquals(cluster.leader(), leader);
     for (let second = 0; second < 11; second++) {
       await clerk.append("k", "+");
       await cluster.simulation.sleep(1_000);
     }
-    cluster.kill(leader, "process");
+    cluster.kill(leader);
     const killedMs = cluster.simulation.nowMs;
     await clerk.append("k", "!", { timeoutMs: 20_000 });
     const pauseMs = cluster.simulation.nowMs - killedMs;

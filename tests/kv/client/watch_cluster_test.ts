@@ -3,8 +3,9 @@ import { assert, assertEquals } from "@std/assert";
 import { Clerk, KvServer, type Value, type WatchEvent } from "../../../kv/mod.ts";
 import { type Clock, realClock, realPlatform, type Timer } from "../../../raft/mod.ts";
 import { courseUnreliable, Simulation } from "../../../raft/testing/mod.ts";
-import { SimulatedCluster } from "../../raft/testing/cluster_scenario.ts";
+import { crash } from "../../raft/testing/cluster_scenario.ts";
 import { freeAddress } from "../../support/free_ports.ts";
+import { KvCluster } from "../../support/simulated_cluster.ts";
 
 /** A copy of the watched keys that checks the order of the events. */
 class Follower {
@@ -60,17 +61,16 @@ const maxRaftState = 2_000;
 
 async function runWatched(seed: number): Promise<{ followers: Follower[]; state: string; hash: string }> {
   const simulation = new Simulation({ seed });
-  const cluster = new SimulatedCluster(simulation, 3);
+  const cluster = new KvCluster(simulation, { maxRaftState });
   const random = simulation.random.stream("scenario");
   const followers = Array.from({ length: 3 }, () => new Follower());
   const state = await simulation.run(async () => {
-    await Promise.all(cluster.names.map((id) => cluster.start(id, maxRaftState)));
-    const addresses = Object.values(cluster.peers);
-    const clerk = new Clerk(addresses, simulation.process("client").start());
+    await cluster.startAll();
+    const clerk = cluster.client();
     // A new cluster needs all its servers once.
     await clerk.put("other", "");
     const following = followers.map((follower, at) =>
-      follow(new Clerk(addresses, simulation.process(`watcher ${at}`).start()), follower, async () => {
+      follow(cluster.client(`watcher ${at}`), follower, async () => {
         // One of them sleeps while every server is restarted.
         if (at === 2 && follower.counts.changes === 20) await simulation.sleep(60_000);
       })
@@ -94,18 +94,18 @@ async function runWatched(seed: number): Promise<{ followers: Follower[]; state:
     })();
     for (let round = 0; round < 6; round++) {
       simulation.network.setFaults(round % 2 === 1 ? courseUnreliable : null);
-      const victim = round % 2 === 0 ? cluster.leader() ?? "n1" : random.shuffle(cluster.names)[0] ?? "n1";
-      cluster.kill(victim);
+      const victim = round % 2 === 0 ? cluster.leader() ?? "n1" : random.shuffle(cluster.ids)[0] ?? "n1";
+      crash(cluster, victim);
       await simulation.sleep(random.between(100, 2_000));
-      await cluster.start(victim, maxRaftState);
-      const [first = "", ...others] = random.shuffle(cluster.names);
+      await cluster.start(victim);
+      const [first = "", ...others] = random.shuffle(cluster.ids);
       simulation.network.partition([[first], others], "hold");
       await simulation.sleep(3_000);
       simulation.network.heal();
     }
     simulation.network.setFaults(null);
-    for (const id of cluster.names) cluster.kill(id);
-    await Promise.all(cluster.names.map((id) => cluster.start(id, maxRaftState)));
+    for (const id of cluster.ids) crash(cluster, id);
+    await cluster.startAll();
     await simulation.sleep(1_000);
     isOver = true;
     await writing;

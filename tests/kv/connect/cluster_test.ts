@@ -6,26 +6,10 @@ import {
   snapshotRead,
   snapshotReadOutput,
 } from "../../../kv/state/open_kv/messages.ts";
-import { KvServer } from "../../../kv/mod.ts";
 import { MembersClient } from "../../../raft/mod.ts";
 import { Simulation } from "../../../raft/testing/simulation.ts";
 import { bytesOf, mutation, u64, write } from "./store.ts";
-
-const peers: Record<string, string> = { n1: "10.0.0.1:7001", n2: "10.0.0.2:7001", n3: "10.0.0.3:7001" };
-
-async function start(simulation: Simulation, id: string): Promise<void> {
-  const platform = simulation.process(id).start();
-  const options = {
-    id,
-    listen: peers[id] ?? "",
-    peers,
-    dataDir: "data",
-    insecure: true,
-    maxRaftState: 20_000,
-    platform,
-  };
-  await KvServer.start(options);
-}
+import { KvCluster } from "../../support/simulated_cluster.ts";
 
 /** Returns a key's value as a number of 64 bits; -1 if it is missing. */
 async function read(client: ConnectClient, key: string): Promise<number> {
@@ -39,11 +23,12 @@ async function read(client: ConnectClient, key: string): Promise<number> {
 Deno.test("KV Connect on three nodes: while leaders lose power, each sum is added once, and no check fails because of a repeated write", async () => {
   using simulation = new Simulation({ seed: 5 });
   await simulation.run(async () => {
-    await Promise.all(Object.keys(peers).map((id) => start(simulation, id)));
+    const cluster = new KvCluster(simulation, { maxRaftState: 20_000 });
+    await cluster.startAll();
     const endMs = simulation.nowMs + 10_000;
     const counts = { sums: 0, steps: 0 };
     const programs = Array.from({ length: 4 }, async (_, program) => {
-      const client = new ConnectClient(Object.values(peers), simulation.process(`program${program}`).start());
+      const client = new ConnectClient(cluster.addresses, simulation.process(`program${program}`).start());
       const commit = async (...args: Parameters<typeof write>): Promise<number> => {
         const { status, body } = await answer(client, "atomic_write", atomicWrite.encode(write(...args)));
         assert(status === 200 && typeof body !== "string", `${status} ${body}`);
@@ -62,24 +47,25 @@ Deno.test("KV Connect on three nodes: while leaders lose power, each sum is adde
     let kills = 0;
     while (simulation.nowMs < endMs) {
       await simulation.sleep(1_500);
-      const { members } = await new MembersClient(Object.values(peers), operator).list();
+      const { members } = await new MembersClient(cluster.addresses, operator).list();
       const leader = members.find(({ isLeader }) => isLeader)?.name ?? "";
-      simulation.process(leader).kill({ kind: kills++ % 2 === 0 ? "power" : "process" });
+      cluster.kill(leader, kills++ % 2 === 0 ? "power" : "process");
       await simulation.sleep(300);
-      await start(simulation, leader);
+      await cluster.start(leader);
     }
     await Promise.all(programs);
     assert(kills >= 4 && counts.sums > 500, `${kills} kills, ${counts.sums} sums`);
-    assertEquals(await read(new ConnectClient(Object.values(peers), operator), "sum"), counts.sums);
+    assertEquals(await read(new ConnectClient(cluster.addresses, operator), "sum"), counts.sums);
   });
 });
 
 Deno.test("KV Connect on three nodes: a key expires in time although there are no other writes", async () => {
   using simulation = new Simulation({ seed: 6 });
   await simulation.run(async () => {
-    await Promise.all(Object.keys(peers).map((id) => start(simulation, id)));
+    const cluster = new KvCluster(simulation, { maxRaftState: 20_000 });
+    await cluster.startAll();
     const program = simulation.process("program").start();
-    const client = new ConnectClient(Object.values(peers), program);
+    const client = new ConnectClient(cluster.addresses, program);
     const expireAtMs = program.clock.wallMs() + 5_000;
     await client.write(write([mutation("set", "brief", u64(7n), { expireAtMs })]));
     await simulation.sleep(expireAtMs - program.clock.wallMs() - 100);

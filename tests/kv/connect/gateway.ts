@@ -7,7 +7,7 @@ import { assertEquals } from "@std/assert";
 import { nodeCommandLine } from "../../../shell/process/node_settings.ts";
 import { freePorts } from "../../support/free_ports.ts";
 import { balsa } from "../../support/machines.ts";
-import { NodeProcesses } from "../../support/process_cluster.ts";
+import { ProcessCluster } from "../../support/process_cluster.ts";
 import { until } from "../../support/until.ts";
 
 const root = new URL("../../../", import.meta.url);
@@ -18,12 +18,12 @@ export const environment = { DENO_KV_ACCESS_TOKEN: "any", NO_COLOR: "1" };
 
 export class Door implements AsyncDisposable {
   /** The nodes. */
-  readonly nodes: NodeProcesses;
+  readonly nodes: ProcessCluster;
   /** The URL for `Deno.openKv`. */
   readonly url: string;
   readonly #process: Deno.ChildProcess;
 
-  private constructor(nodes: NodeProcesses, port: number) {
+  private constructor(nodes: ProcessCluster, port: number) {
     this.nodes = nodes;
     this.url = `http://127.0.0.1:${port}`;
     this.#process = new Deno.Command(Deno.execPath(), {
@@ -39,7 +39,7 @@ export class Door implements AsyncDisposable {
   static async open(): Promise<Door> {
     const commandLine: typeof nodeCommandLine = (settings) =>
       nodeCommandLine(settings).map((word) => word.endsWith("/node_process.ts") ? nodeProcess : word);
-    const door = new Door(await NodeProcesses.start({ commandLine }), freePorts(1)[0] ?? 0);
+    const door = new Door(ProcessCluster.start({ commandLine }), freePorts(1)[0] ?? 0);
     await until(
       "the door to open",
       () => fetch(door.url).then((answer) => answer.text()).then(() => true, () => false),
@@ -71,8 +71,8 @@ export class Door implements AsyncDisposable {
   async killLeader(): Promise<void> {
     const { name } = (await this.nodes.members()).find(({ isLeader }) => isLeader) ?? {};
     if (name === undefined) throw new Error("no node leads");
-    await this.nodes.signal(name, "SIGKILL");
-    this.nodes.startNode(name);
+    await this.nodes.kill(name);
+    this.nodes.start(name);
     await until(`${name} to be back`, async () => (await this.nodes.members()).every(({ isHeard }) => isHeard));
   }
 

@@ -12,6 +12,7 @@ import {
   type Token,
   TokensClient,
 } from "../../../mod.ts";
+import { InProcessCluster } from "../../support/in_process_cluster.ts";
 
 const platform = new MemoryPlatform();
 const { network, clock } = platform;
@@ -21,26 +22,20 @@ const none = { read: false, write: false, admin: false, prefix: null };
 
 /** Three servers, a token for operators, and a client that adds more tokens. */
 class Guarded implements AsyncDisposable {
-  readonly servers = new Map<string, KvServer>();
+  readonly #cluster: InProcessCluster;
   readonly ops: string;
   readonly tokens: TokensClient;
 
-  private constructor(ops: string) {
+  private constructor(cluster: InProcessCluster, ops: string) {
+    this.#cluster = cluster;
     this.ops = ops;
     this.tokens = new TokensClient(addresses, { network, token: ops });
   }
 
   static async start(): Promise<Guarded> {
-    const data = crypto.randomUUID();
-    const servers = await Promise.all(
-      Object.entries(peers).map(([id, listen]) =>
-        KvServer.start({ id, listen, peers, dataDir: `${data}/${id}`, platform })
-      ),
-    );
+    const cluster = await InProcessCluster.start(3, { peers, platform });
     await using first = new TokensClient(addresses, { network });
-    const guarded = new Guarded(await first.add({ ...none, name: "ops", admin: true }));
-    for (const server of servers) guarded.servers.set(server.id, server);
-    return guarded;
+    return new Guarded(cluster, await first.add({ ...none, name: "ops", admin: true }));
   }
 
   async clerk(token: Partial<Token> & { readonly name: string }): Promise<Clerk> {
@@ -49,7 +44,7 @@ class Guarded implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.tokens[Symbol.asyncDispose]();
-    for (const server of this.servers.values()) await server[Symbol.asyncDispose]();
+    await this.#cluster[Symbol.asyncDispose]();
   }
 }
 

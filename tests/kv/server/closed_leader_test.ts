@@ -1,21 +1,19 @@
 /** A leader that is closed first transfers its leadership, so clients do not wait for an election timeout. */
 import { assert, assertEquals } from "@std/assert";
-import { Clerk } from "../../../kv/client/clerk.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
-import { SimulatedCluster } from "../../raft/testing/cluster_scenario.ts";
+import { KvCluster } from "../../support/simulated_cluster.ts";
 
 const clients = 4;
 
 /** Closes the leader while clients append; returns the longest duration of an append, in milliseconds. */
 async function closeLeader(seed: number): Promise<number> {
   const simulation = new Simulation({ seed });
-  const cluster = new SimulatedCluster(simulation, 3);
+  const cluster = new KvCluster(simulation, { maxRaftState: 20_000 });
   return await simulation.run(async () => {
-    await Promise.all(cluster.names.map((id) => cluster.start(id)));
-    const addresses = Object.values(cluster.peers);
+    await cluster.startAll();
     const clerks = Array.from(
       { length: clients },
-      (_, at) => new Clerk(addresses, simulation.process(`client ${at}`).start()),
+      (_, at) => cluster.client(`client ${at}`),
     );
     await Promise.all(clerks.map((clerk, at) => clerk.put(`k${at}`, "")));
     let isOver = false;
@@ -32,8 +30,7 @@ async function closeLeader(seed: number): Promise<number> {
     });
     await simulation.sleep(50);
     const leader = cluster.leader() ?? "";
-    await cluster.servers.get(leader)?.[Symbol.asyncDispose]();
-    simulation.process(leader).kill({ kind: "process" });
+    await cluster.stop(leader);
     await simulation.sleep(100);
     assert(![null, leader].includes(cluster.leader()), "another one leads");
     isOver = true;

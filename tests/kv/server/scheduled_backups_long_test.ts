@@ -110,10 +110,10 @@ Deno.test("scheduled backups: a damaged one does not count, and other files are 
 });
 
 Deno.test("scheduled backups: three nodes that share a directory have one series there, and a new cluster starts from it", async () => {
-  await using machines = await Machines.make("n1", "n2", "n3");
+  await using machines = new Machines("n1", "n2", "n3");
   const names = ["n1", "n2", "n3"];
   const directory = `${machines.directory}/backups`;
-  const flags = [...machines.peers(names), "--backups", directory, "--backup-every", "5s", "--backup-keep", "2"];
+  const flags = [...machines.peersFlag(names), "--backups", directory, "--backup-every", "5s", "--backup-keep", "2"];
   for (const name of names) machines.start(name, { flags });
   await machines.put("color", "blue", ...names);
   const saved = (): string[] => names.flatMap((name) => machines.log(name).match(/backupSaved: .*/g) ?? []);
@@ -123,24 +123,24 @@ Deno.test("scheduled backups: three nodes that share a directory have one series
   await until("all but two to be deleted", () => kept().length === 2);
   const [, newest = ""] = kept();
   await machines.lose(...names);
-  const restore = ["snapshot", "restore", `${directory}/${newest}`, ...machines.peers(names)];
-  await machines.done(...restore, "--id", "n1", "--data", machines.data("n1"));
+  const restore = ["snapshot", "restore", `${directory}/${newest}`, ...machines.peersFlag(names)];
+  await machines.balsaOk(...restore, "--id", "n1", "--data", machines.dataDir("n1"));
   for (const name of names) machines.start(name);
   assertEquals(await machines.get("color", ...names), "blue");
 });
 
 Deno.test("scheduled backups: a node with a certificate needs no token, also once clients do", async () => {
-  await using machines = await Machines.make("n1");
+  await using machines = new Machines("n1");
   const tls = `${machines.directory}/tls`;
-  await machines.done("tls", "init", ...machines.peers(["n1"]), "--out", tls);
+  await machines.balsaOk("tls", "init", ...machines.peersFlag(["n1"]), "--out", tls);
   const files = (name: string): string[] => [
     ...["--tls-cert", `${tls}/${name}.crt`, "--tls-key", `${tls}/${name}.key`, "--tls-ca", `${tls}/ca.crt`],
   ];
   const backups = ["--backups", `${machines.directory}/backups`, "--backup-every", "1s"];
-  machines.start("n1", { flags: [...machines.peers(["n1"]), ...files("n1"), ...backups] });
-  await machines.says("n1", /backupSaved/);
-  const servers = [...machines.servers("n1"), ...files("client")];
-  await machines.done("token", "add", "ops", "--admin", ...servers);
+  machines.start("n1", { flags: [...machines.peersFlag(["n1"]), ...files("n1"), ...backups] });
+  await machines.untilLogged("n1", /backupSaved/);
+  const servers = [...machines.serversFlag("n1"), ...files("client")];
+  await machines.balsaOk("token", "add", "ops", "--admin", ...servers);
   assertEquals((await machines.balsa("get", "color", ...servers)).code, 1);
   const count = (): number => machines.log("n1").match(/backupSaved/g)?.length ?? 0;
   const before = count();

@@ -2,84 +2,41 @@ import { assert, assertEquals, assertRejects } from "@std/assert";
 import { Clerk } from "../../../kv/client/clerk.ts";
 import { ClerkError } from "../../../kv/client/errors.ts";
 import { Lock } from "../../../kv/client/lock.ts";
-import { KvServer, type KvServerOptions } from "../../../kv/kv_server.ts";
 import { type CborValue, realClock, realPlatform } from "../../../raft/mod.ts";
 import { replyReader } from "../../../raft/service/replies.ts";
 import { RpcClient } from "../../../raft/wire/rpc_client.ts";
 import { freeAddress } from "../../support/free_ports.ts";
 import { until } from "../../support/until.ts";
+import { InProcessCluster } from "../../support/in_process_cluster.ts";
 
-/** Servers in this process, on TCP and in a temporary directory. */
-class LocalCluster implements AsyncDisposable {
-  readonly #dir = Deno.makeTempDirSync({ prefix: "balsa-kv-test-" });
-  readonly peers: Record<string, string>;
-  readonly running = new Map<string, KvServer>();
-
-  constructor(count: number) {
-    this.peers = Object.fromEntries(
-      Array.from({ length: count }, freeAddress).map((address, at) => [`n${at + 1}`, address]),
-    );
-  }
-
-  static async start(count: number, options: Partial<KvServerOptions> = {}): Promise<LocalCluster> {
-    const cluster = new LocalCluster(count);
-    for (const id of Object.keys(cluster.peers)) await cluster.startServer(id, options);
-    return cluster;
-  }
-
-  get addresses(): string[] {
-    return Object.values(this.peers);
-  }
-
-  get leader(): KvServer | undefined {
-    return [...this.running.values()].find((server) => server.status().role === "leader");
-  }
-
-  async startServer(id: string, options: Partial<KvServerOptions> = {}): Promise<void> {
-    const { peers } = this;
-    const dataDir = `${this.#dir}/${id}`;
-    this.running.set(id, await KvServer.start({ id, listen: peers[id] ?? "", peers, dataDir, ...options }));
-  }
-
-  async stopServer(id: string): Promise<void> {
-    const server = this.running.get(id);
-    this.running.delete(id);
-    await server?.[Symbol.asyncDispose]();
-  }
-
-  /** Waits until all servers have applied the same entries, and checks that their states are equal. */
-  async assertReplicasEqual(): Promise<void> {
-    const applied = (): number[] => [...this.running.values()].map((server) => server.status().lastApplied);
-    await until("all servers have applied the same", () => new Set(applied()).size === 1, { timeoutMs: 20_000 });
-    assertEquals(new Set([...this.running.values()].map((server) => server.status().hash)).size, 1);
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    for (const id of [...this.running.keys()]) await this.stopServer(id);
-    await Deno.remove(this.#dir, { recursive: true });
-  }
+/** Waits until all servers have applied the same entries, and checks that their states are equal. */
+async function assertReplicasEqual({ servers }: InProcessCluster): Promise<void> {
+  const statuses = () => [...servers.values()].map((server) => server.status());
+  const isLevel = (): boolean => new Set(statuses().map(({ lastApplied }) => lastApplied)).size === 1;
+  await until("all servers to apply the same entries", isLevel, { timeoutMs: 20_000 });
+  assertEquals(new Set(statuses().map(({ hash }) => hash)).size, 1);
 }
 
 Deno.test("KvServer: data and sessions of a single server survive a restart", async () => {
-  await using cluster = await LocalCluster.start(1);
-  await using clerk = new Clerk(cluster.addresses);
+  await using cluster = await InProcessCluster.start(1);
+  await using clerk = cluster.client();
   await clerk.put("color", "blue");
   await clerk.append("color", "-green");
   await clerk.put("bytes", new Uint8Array([0, 255]));
-  await cluster.stopServer("n1");
+  await cluster.stop("n1");
   const append = clerk.append("color", "-red");
-  await cluster.startServer("n1");
+  await cluster.start("n1");
   await append;
   assertEquals(await clerk.get("color"), "blue-green-red");
   assertEquals(await clerk.getBytes("bytes"), new Uint8Array([0, 255]));
-  assertEquals(cluster.running.get("n1")?.status().sessions, 1, "the Clerk went on in its session");
+  assertEquals(cluster.servers.get("n1")?.status().sessions, 1, "the Clerk went on in its session");
 });
 
 Deno.test("KvServer: three servers survive the loss of their leader under load, and every append is executed once", async () => {
-  await using cluster = await LocalCluster.start(3);
-  await using clerk = new Clerk(cluster.addresses);
+  await using cluster = await InProcessCluster.start(3);
+  await using clerk = cluster.client();
   await clerk.put("k", "");
-  const firstLeader = cluster.leader?.id ?? "";
+  const firstLeader = cluster.leader()?.id ?? "";
   assert(firstLeader !== "");
   let done = 0;
   const writers = Array.from({ length: 8 }, async (_, writer) => {
@@ -89,37 +46,37 @@ Deno.test("KvServer: three servers survive the loss of their leader under load, 
     }
   });
   await until("some appends", () => done >= 100, { timeoutMs: 20_000 });
-  await cluster.stopServer(firstLeader);
+  await cluster.stop(firstLeader);
   await Promise.all(writers);
   const expected = Array.from({ length: 50 }, (_, n) => `<${n}>`).join("");
   for (let writer = 0; writer < 8; writer++) assertEquals(await clerk.get(`k${writer}`), expected);
-  await cluster.startServer(firstLeader);
+  await cluster.start(firstLeader);
   await clerk.put("after", "restart");
-  await cluster.assertReplicasEqual();
+  await assertReplicasEqual(cluster);
 });
 
 Deno.test("KvServer: a server that missed a snapshot's worth of writes catches up", async () => {
   const options = { maxRaftState: 20_000 };
-  await using cluster = await LocalCluster.start(3, options);
-  await using clerk = new Clerk(cluster.addresses);
+  await using cluster = await InProcessCluster.start(3, options);
+  await using clerk = cluster.client();
   await clerk.put("first", "1");
-  const behind = [...cluster.running.keys()].find((id) => id !== cluster.leader?.id) ?? "";
-  await cluster.stopServer(behind);
+  const behind = [...cluster.servers.keys()].find((id) => id !== cluster.leader()?.id) ?? "";
+  await cluster.stop(behind);
   for (let round = 0; round < 4; round++) {
     await Promise.all(Array.from({ length: 250 }, (_, n) => clerk.put(`key ${n}`, `value ${round} ${"x".repeat(50)}`)));
   }
-  await until("the leader has a snapshot", () => (cluster.leader?.status().snapshotIndex ?? 0) > 0, {
+  await until("the leader has a snapshot", () => (cluster.leader()?.status().snapshotIndex ?? 0) > 0, {
     timeoutMs: 20_000,
   });
-  await cluster.startServer(behind, options);
-  await cluster.assertReplicasEqual();
-  assertEquals(cluster.running.get(behind)?.status().keys, 251);
+  await cluster.start(behind);
+  await assertReplicasEqual(cluster);
+  assertEquals(cluster.servers.get(behind)?.status().keys, 251);
 });
 
 Deno.test("KvServer: racing versioned puts, with and without sessions: the version counts those that succeeded", async () => {
-  await using cluster = await LocalCluster.start(3);
-  await using withSession = new Clerk(cluster.addresses);
-  await using without = new Clerk(cluster.addresses, { sessions: false });
+  await using cluster = await InProcessCluster.start(3);
+  await using withSession = cluster.client();
+  await using without = cluster.client({ sessions: false });
   let [successes, unknown] = [0, 0];
   const racers = [withSession, without, withSession, without].map(async (clerk, racer) => {
     for (let round = 0; round < 25; round++) {
@@ -136,14 +93,14 @@ Deno.test("KvServer: racing versioned puts, with and without sessions: the versi
   const { version } = await without.getWithVersion("k");
   assert(version >= successes && version <= successes + unknown, `version ${version} after ${successes} successes`);
   assertEquals(await without.putIfVersion("missing", "v", 1), { kind: "noKey" });
-  assertEquals(cluster.leader?.status().sessions, 1, "the Clerk without sessions left none behind");
-  await cluster.assertReplicasEqual();
+  assertEquals(cluster.leader()?.status().sessions, 1, "the Clerk without sessions left none behind");
+  await assertReplicasEqual(cluster);
 });
 
 Deno.test("KvServer: ranges, deletes and transactions on three servers, through a restart and a snapshot", async () => {
   const options = { maxRaftState: 20_000 };
-  await using cluster = await LocalCluster.start(3, options);
-  await using clerk = new Clerk(cluster.addresses);
+  await using cluster = await InProcessCluster.start(3, options);
+  await using clerk = cluster.client();
   await Promise.all(Array.from({ length: 500 }, (_, n) => clerk.put(`key ${n}`, "x".repeat(50))));
   const moves = Array.from({ length: 40 }, () =>
     clerk.transaction({
@@ -158,24 +115,24 @@ Deno.test("KvServer: ranges, deletes and transactions on three servers, through 
   assertEquals(await clerk.deletePrefix("key 1"), 111);
   const { entries, index } = await clerk.range({ prefix: "key", limit: 1000, consistency: "stale" });
   assert(entries.length >= 389 && index > 40);
-  await until("the leader has a snapshot", () => (cluster.leader?.status().snapshotIndex ?? 0) > 0, {
+  await until("the leader has a snapshot", () => (cluster.leader()?.status().snapshotIndex ?? 0) > 0, {
     timeoutMs: 20_000,
   });
-  await cluster.assertReplicasEqual();
-  for (const id of Object.keys(cluster.peers)) await cluster.stopServer(id);
-  for (const id of Object.keys(cluster.peers)) await cluster.startServer(id, options);
+  await assertReplicasEqual(cluster);
+  for (const id of Object.keys(cluster.peers)) await cluster.stop(id);
+  for (const id of Object.keys(cluster.peers)) await cluster.start(id);
   assertEquals([await clerk.count(), await clerk.count({ prefix: "key 1" })], [391, 0]);
   assertEquals([await clerk.get("left"), await clerk.get("right")], ["-40", "40"]);
-  await cluster.assertReplicasEqual();
+  await assertReplicasEqual(cluster);
 });
 
 Deno.test("KvServer: a lock survives the loss of the leader, and expires when its holder is silent", async () => {
-  await using cluster = await LocalCluster.start(3);
-  await using clerk = new Clerk(cluster.addresses);
-  const silent = new Clerk(cluster.addresses);
+  await using cluster = await InProcessCluster.start(3);
+  await using clerk = cluster.client();
+  const silent = cluster.client();
   const held = await new Lock(clerk, "kept", { leaseMs: 8000 }).acquire();
   const lost = await new Lock(silent, "lost", { leaseMs: 1000 }).acquire();
-  await cluster.stopServer(cluster.leader?.id ?? "");
+  await cluster.stop(cluster.leader()?.id ?? "");
   await silent.close();
   const next = await new Lock(clerk, "lost", { leaseMs: 8000 }).acquire({ timeoutMs: 20_000 });
   assert(next.token > lost.token && lost.token > held.token);
@@ -185,25 +142,25 @@ Deno.test("KvServer: a lock survives the loss of the leader, and expires when it
 });
 
 Deno.test("KvServer: without a majority linearizable calls wait, and stale reads are answered", async () => {
-  await using cluster = await LocalCluster.start(3);
-  await using clerk = new Clerk(cluster.addresses);
+  await using cluster = await InProcessCluster.start(3);
+  await using clerk = cluster.client();
   await clerk.put("k", "v");
-  const [survivor = "", ...others] = [...cluster.running.keys()];
-  await until("the survivor has applied", () => cluster.running.get(survivor)?.status().keys === 1, {
+  const [survivor = "", ...others] = [...cluster.servers.keys()];
+  await until("the survivor has applied", () => cluster.servers.get(survivor)?.status().keys === 1, {
     timeoutMs: 20_000,
   });
-  for (const id of others) await cluster.stopServer(id);
+  for (const id of others) await cluster.stop(id);
   const failure = await assertRejects(() => clerk.get("k", { timeoutMs: 700 }), ClerkError);
   assertEquals(failure.code, "timeout");
   assertEquals(await clerk.get("k", { consistency: "stale" }), "v");
   const read = clerk.get("k");
-  await cluster.startServer(others[0] ?? "");
+  await cluster.start(others[0] ?? "");
   assertEquals(await read, "v");
 });
 
 Deno.test('KvServer: reads with consistency "lease" see all earlier writes, on any server, also after the leader has died', async () => {
-  await using cluster = await LocalCluster.start(3);
-  await using clerk = new Clerk(cluster.addresses);
+  await using cluster = await InProcessCluster.start(3);
+  await using clerk = cluster.client();
   for (let count = 1; count <= 20; count++) {
     await clerk.put("k", String(count));
     assertEquals(await clerk.get("k", { consistency: "lease" }), String(count));
@@ -213,13 +170,13 @@ Deno.test('KvServer: reads with consistency "lease" see all earlier writes, on a
     assertEquals(await own.get("k", { consistency: "lease" }), "20");
     assertEquals(await own.count({ consistency: "lease" }), 1);
   }
-  await cluster.stopServer(cluster.leader?.id ?? "");
+  await cluster.stop(cluster.leader()?.id ?? "");
   assertEquals(await clerk.get("k", { consistency: "lease" }), "20");
 });
 
 Deno.test("KvServer: status", async () => {
-  await using cluster = await LocalCluster.start(3);
-  await using clerk = new Clerk(cluster.addresses);
+  await using cluster = await InProcessCluster.start(3);
+  await using clerk = cluster.client();
   await clerk.put("k", "value");
   const statuses = await Promise.all(cluster.addresses.map((address) => clerk.status(address)));
   assertEquals(statuses.map(({ id }) => id), ["n1", "n2", "n3"]);
@@ -235,11 +192,11 @@ Deno.test("KvServer: status", async () => {
 });
 
 Deno.test("KvServer: the leader rejects malformed requests, and a follower names the leader", async () => {
-  await using cluster = await LocalCluster.start(3);
-  await using clerk = new Clerk(cluster.addresses);
+  await using cluster = await InProcessCluster.start(3);
+  await using clerk = cluster.client();
   await clerk.put("k", "v");
-  const leader = cluster.leader;
-  const follower = [...cluster.running.values()].find((server) => server.status().role === "follower");
+  const leader = cluster.leader();
+  const follower = [...cluster.servers.values()].find((server) => server.status().role === "follower");
   assert(leader !== undefined && follower !== undefined);
   await until("the follower knows the leader", () => follower.status().leader === leader.id, { timeoutMs: 20_000 });
   const connect = (address: string): Promise<RpcClient> =>
@@ -267,8 +224,8 @@ Deno.test("KvServer: the leader rejects malformed requests, and a follower names
 });
 
 Deno.test("KvServer: a Clerk of another cluster is refused", async () => {
-  await using cluster = await LocalCluster.start(1);
-  await using clerk = new Clerk(cluster.addresses, { clusterName: "another" });
+  await using cluster = await InProcessCluster.start(1);
+  await using clerk = cluster.client({ clusterName: "another" });
   const error = await assertRejects(() => clerk.put("k", "v", { timeoutMs: 300 }), ClerkError);
   assertEquals(error.code, "timeout");
 });

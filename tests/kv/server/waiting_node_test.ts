@@ -1,16 +1,15 @@
 /** A node that is in no cluster yet answers every call with the reason. */
 import { assertRejects } from "@std/assert";
-import { Clerk, KvServer } from "../../../kv/mod.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
+import { KvCluster } from "../../support/simulated_cluster.ts";
 
 Deno.test("a node that waits to be let in says so to whoever writes or reads", async () => {
   using simulation = new Simulation({ seed: 1 });
   await simulation.run(async () => {
-    const [listen, peers] = ["127.0.0.1:7001", { n1: "127.0.0.1:7001", n2: "127.0.0.1:7002" }];
-    await KvServer.start({ id: "n1", listen, peers, dataDir: "data", platform: simulation.process("n1").start() });
+    const cluster = new KvCluster(simulation, { size: 2 });
+    await cluster.start("n1");
     await simulation.sleep(60_000);
-    const { network, clock, random } = simulation.process("client").start();
-    const clerk = new Clerk([listen], { network, clock, random, timeoutMs: 1_000 });
+    const clerk = cluster.client("client", { timeoutMs: 1_000 }, [cluster.address("n1")]);
     const calls = [
       () => clerk.put("k", "v"),
       () => clerk.get("k"),

@@ -6,7 +6,8 @@
  */
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import type { CrashPolicy } from "../../../raft/testing/mod.ts";
-import { at, dataDir, MembersWorld } from "./world.ts";
+import { at, MembersWorld } from "./world.ts";
+import { dataDir } from "../../support/simulated_cluster.ts";
 
 const policies: readonly CrashPolicy[] = ["none", "all", "prefix", "random"];
 

@@ -1,26 +1,21 @@
 /** A cluster that speaks TLS: what each kind of certificate opens. All in memory, but for the certificates. */
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
-import { Clerk, KvServer, MembersClient, MemoryPlatform, type NodeEvent, replicate } from "../../../mod.ts";
+import { Clerk, MembersClient, MemoryPlatform, type NodeEvent, replicate } from "../../../mod.ts";
 import { NodeClient } from "../../../raft/members/protocol.ts";
 import { TlsNetwork } from "../../../raft/ports/tls_network.ts";
 import { dial } from "../../../raft/wire/connection.ts";
 import { anonymousHello, type Hello } from "../../../raft/wire/hello.ts";
 import { wireLimits } from "../../../raft/wire/limits.ts";
 import { TestCertificates } from "../../support/certificates.ts";
+import { InProcessCluster } from "../../support/in_process_cluster.ts";
 
 const certificates = await TestCertificates.make();
 const platform = new MemoryPlatform();
 const { clock } = platform;
 const peers = { n1: "127.0.0.1:1", n2: "127.0.0.1:2", n3: "127.0.0.1:3" };
 
-async function startCluster(onEvent: (event: NodeEvent) => void = () => {}): Promise<AsyncDisposableStack> {
-  const stack = new AsyncDisposableStack();
-  const dataDir = crypto.randomUUID();
-  for (const [id, listen] of Object.entries(peers)) {
-    const tls = certificates.of("node");
-    stack.use(await KvServer.start({ id, listen, peers, dataDir: `${dataDir}/${id}`, platform, onEvent, tls }));
-  }
-  return stack;
+function startCluster(onEvent: (event: NodeEvent) => void = () => {}): Promise<InProcessCluster> {
+  return InProcessCluster.start(3, { peers, platform, onEvent, tls: certificates.of("node") });
 }
 
 Deno.test("certificates: nodes, Clerks, operators and replicated objects take the same files", async () => {

@@ -2,46 +2,35 @@
  * What an operator's client does when the leader that it has asked goes away.
  */
 import { assertEquals } from "@std/assert";
-import { KvServer, MembersClient, type NodeEvent } from "../../../mod.ts";
+import { MembersClient, type NodeEvent } from "../../../mod.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
+import { KvCluster } from "../../support/simulated_cluster.ts";
 
 Deno.test("members: a change that is lost with its leader is asked of the next one", async () => {
   using simulation = new Simulation({ seed: 3 });
-  const peers: Record<string, string> = { n1: "127.0.0.1:7001", n2: "127.0.0.1:7002", n3: "127.0.0.1:7003" };
-  const n4 = "127.0.0.1:7004";
-  const servers = new Map<string, KvServer>();
   let begun = 0;
-  const start = async (
-    id: string,
-    listen: string,
-    flags: Pick<Parameters<typeof KvServer.start>[0], "peers" | "join">,
-  ) => {
-    const platform = simulation.process(id).start();
-    const onEvent = ({ message }: NodeEvent): void =>
-      void (begun += message.includes("requested by an operator") ? 1 : 0);
-    servers.set(id, await KvServer.start({ id, listen, dataDir: "data", platform, onEvent, ...flags }));
-  };
-  const leader = (): string => [...servers].find(([, server]) => server.status().role === "leader")?.[0] ?? "";
+  const onEvent = ({ message }: NodeEvent): void =>
+    void (begun += message.includes("requested by an operator") ? 1 : 0);
+  const cluster = new KvCluster(simulation, { onEvent });
   await simulation.run(async () => {
-    for (const [id, address] of Object.entries(peers)) await start(id, address, { peers });
-    await start("n4", n4, { join: Object.values(peers) });
-    while (leader() === "") await simulation.sleep(10);
+    await cluster.startAll();
+    await cluster.start("n4", { join: cluster.addresses });
+    await cluster.until("a leader", () => cluster.leader() !== null);
     await simulation.sleep(500);
-    const old = leader();
-    const others = Object.keys(peers).filter((id) => id !== old);
+    const old = cluster.leader() ?? "";
+    const others = cluster.ids.filter((id) => id !== old);
     for (const other of others) {
       simulation.network.block(old, other);
       simulation.network.block(other, old);
     }
     const { clock, network } = simulation.process("operator").start();
     const told: string[] = [];
-    const members = new MembersClient([...Object.values(peers)], {
+    const members = new MembersClient(cluster.addresses, {
       ...{ clock, network, timeoutMs: 20_000, onProgress: (text: string) => told.push(text) },
     });
-    const added = members.add("n4", n4);
+    const added = members.add("n4", cluster.address("n4"));
     while (begun === 0) await simulation.sleep(1);
-    simulation.process(old).kill();
-    servers.delete(old);
+    cluster.kill(old);
     await added;
     assertEquals(begun, 2);
     assertEquals(told.at(-1), "n4 votes: 4 voters, of which 3 must agree");

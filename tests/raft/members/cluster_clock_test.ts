@@ -2,10 +2,11 @@
  * What time it is for a cluster when clocks are wrong: leases end when they should, neither at once nor a day later.
  */
 import { assert, assertAlmostEquals, assertEquals, assertMatch } from "@std/assert";
-import { Clerk, KvServer, type NodeEvent } from "../../../mod.ts";
+import { Clerk, type NodeEvent } from "../../../mod.ts";
 import { ClusterClock } from "../../../raft/members/clocks.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { ManualClock } from "../../support/manual_clock.ts";
+import { KvCluster } from "../../support/simulated_cluster.ts";
 
 const dayMs = 24 * 3_600_000;
 
@@ -62,22 +63,17 @@ interface World {
 /** Three servers and a client. */
 async function withCluster(run: (clerk: Clerk, world: World) => Promise<void>): Promise<void> {
   using simulation = new Simulation({ seed: 11 });
-  const peers: Record<string, string> = { n1: "127.0.0.1:7001", n2: "127.0.0.1:7002", n3: "127.0.0.1:7003" };
-  const servers = new Map<string, KvServer>();
   const told: string[] = [];
   const onEvent = ({ node, event }: NodeEvent): void => void (/^cl/.test(event) && told.push(`${node} ${event}`));
   await simulation.run(async () => {
-    for (const [id, listen] of Object.entries(peers)) {
-      const platform = simulation.process(id).start();
-      servers.set(id, await KvServer.start({ id, listen, peers, dataDir: "data", platform, onEvent }));
-    }
-    const { clock, network, random } = simulation.process("client").start();
-    const clerk = new Clerk(Object.values(peers), { clock, network, random });
+    const cluster = new KvCluster(simulation, { onEvent });
+    await cluster.startAll();
+    const clerk = cluster.client();
     await clerk.put("a", "b");
     await run(clerk, {
       ...{ simulation, told },
       setClocks(byMs, who) {
-        for (const [id, server] of servers) {
+        for (const [id, server] of cluster.servers) {
           if (who === undefined || server.status().role === who) simulation.process(id).time.jumpWall(byMs);
         }
       },

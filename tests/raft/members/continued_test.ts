@@ -4,7 +4,8 @@ import { currentVersion } from "../../../raft/core/version.ts";
 import { recoverDataDirectory } from "../../../raft/admin/disk.ts";
 import { type ForeignNode, originFrom, reasonNotToStart } from "../../../raft/members/continued.ts";
 import { readMeta, writeMeta } from "../../../raft/storage/meta.ts";
-import { dataDir, MembersWorld } from "./world.ts";
+import { MembersWorld } from "./world.ts";
+import { dataDir } from "../../support/simulated_cluster.ts";
 
 const own = { memberId: "n3#a", clusterId: "new", origin: originFrom(["old"]) };
 const former: ForeignNode = { nodeId: "n1#a", address: "a:1", clusterId: "old", hasLeader: true };

@@ -4,33 +4,25 @@
  * @module
  */
 import { assert, assertEquals } from "@std/assert";
-import { Clerk, KvServer, MembersClient } from "../../../mod.ts";
+import { MembersClient } from "../../../mod.ts";
 import { defaultTiming, electionTimeoutMs } from "../../../raft/node/timing.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
+import { KvCluster } from "../../support/simulated_cluster.ts";
 
 const clerkCount = 16;
 
 Deno.test("from three nodes to five, all replaced at other addresses, and back to three: callers notice nothing", async () => {
   using simulation = new Simulation({ seed: 5 });
-  const peers = { n1: "127.0.0.1:7001", n2: "127.0.0.1:7002", n3: "127.0.0.1:7003" };
-  const servers = new Map<string, KvServer>();
-  /** Starts a server on a machine of its own; `machine` tells those of one name apart. */
-  const start = async (id: string, machine: string, listen: string, first: boolean): Promise<void> => {
-    const flags = first ? { peers } : { join: [...servers.values()].map(({ address }) => address) };
-    const platform = simulation.process(machine).start();
-    servers.set(machine, await KvServer.start({ id, listen, dataDir: "data", platform, ...flags }));
-  };
-  const stop = async (machine: string): Promise<void> => {
-    await servers.get(machine)?.[Symbol.asyncDispose]();
-    servers.delete(machine);
-  };
+  const cluster = new KvCluster(simulation);
+  /** Starts a server that asks to join. `machine` distinguishes servers with the same name. */
+  const join = (id: string, machine: string, listen: string): Promise<unknown> =>
+    cluster.start(machine, { id, listen, join: [...cluster.servers.values()].map(({ address }) => address) });
 
   const acknowledgedAtMs: number[] = [];
   const counts = new Array<number>(clerkCount).fill(0);
   let isOver = false;
   const load = async (own: number): Promise<void> => {
-    const { clock, network, random } = simulation.process(`client ${own}`).start();
-    await using clerk = new Clerk(Object.values(peers), { clock, network, random, timeoutMs: 2_000 });
+    await using clerk = cluster.client(`client ${own}`, { timeoutMs: 2_000 });
     for (; !isOver; counts[own] = (counts[own] ?? 0) + 1) {
       await clerk.append(`log ${own}`, `${counts[own]} `);
       acknowledgedAtMs.push(simulation.nowMs);
@@ -39,28 +31,27 @@ Deno.test("from three nodes to five, all replaced at other addresses, and back t
   };
 
   await simulation.run(async () => {
-    for (const [id, address] of Object.entries(peers)) await start(id, id, address, true);
-    const { clock, network, random } = simulation.process("operator").start();
+    await cluster.startAll();
     {
-      await using first = new Clerk(Object.values(peers), { clock, network, random, timeoutMs: Infinity });
+      await using first = cluster.client("operator", { timeoutMs: Infinity });
       await first.put("ready", "yes");
     }
     const clerks = Array.from({ length: clerkCount }, (_, own) => load(own));
-    const members = new MembersClient(Object.values(peers), { clock, network });
+    const members = new MembersClient(cluster.addresses, cluster.platform("operator"));
 
     for (const [id, port] of [["n4", 7004], ["n5", 7005]] as const) {
-      await start(id, id, `127.0.0.1:${port}`, false);
+      await join(id, id, `127.0.0.1:${port}`);
       await members.add(id, `127.0.0.1:${port}`);
     }
     for (const [at, id] of ["n1", "n2", "n3", "n4", "n5"].entries()) {
       const address = `127.0.0.1:${8001 + at}`;
-      await start(id, `new ${id}`, address, false);
+      await join(id, `new ${id}`, address);
       await members.move(id, address);
-      await stop(id);
+      await cluster.stop(id);
     }
     for (const id of ["n1", "n4"]) {
       await members.remove(id);
-      await stop(`new ${id}`);
+      await cluster.stop(`new ${id}`);
     }
     await simulation.sleep(1_000);
     isOver = true;
@@ -72,9 +63,7 @@ Deno.test("from three nodes to five, all replaced at other addresses, and back t
       "n3 127.0.0.1:8003",
       "n5 127.0.0.1:8005",
     ]);
-    await using reader = new Clerk(found.map(({ address }) => address), {
-      ...{ clock, network, random, timeoutMs: Infinity },
-    });
+    await using reader = cluster.client("operator", { timeoutMs: Infinity }, found.map(({ address }) => address));
     for (const [own, count] of counts.entries()) {
       const expected = Array.from({ length: count }, (_, serial) => `${serial} `).join("");
       assertEquals(await reader.get(`log ${own}`), expected);

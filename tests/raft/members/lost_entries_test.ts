@@ -6,7 +6,8 @@
  */
 import { assert, assertEquals, assertMatch, assertNotEquals, assertStringIncludes } from "@std/assert";
 import { LostDataError } from "../../../raft/mod.ts";
-import { dataDir, MembersWorld } from "./world.ts";
+import { MembersWorld } from "./world.ts";
+import { dataDir } from "../../support/simulated_cluster.ts";
 
 /** A cluster of three with a leader, a follower whose disk will lie, and another one. */
 async function cast(world: MembersWorld): Promise<{ leader: string; victim: string; other: string }> {

@@ -7,7 +7,8 @@
 import type { LogIndex } from "../../../raft/core/types.ts";
 import type { DirectoryImage } from "../../../raft/testing/mod.ts";
 import { type EntryPlace, entryPlaces, withDamagedEntries } from "./entry_damage.ts";
-import { dataDir, MembersWorld } from "./world.ts";
+import { MembersWorld } from "./world.ts";
+import { dataDir } from "../../support/simulated_cluster.ts";
 
 /** Copies that can be damaged: one bit each. */
 export const patternCount = 2 ** 12;

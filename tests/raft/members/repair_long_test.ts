@@ -10,7 +10,8 @@ import { anonymousHello } from "../../../raft/wire/hello.ts";
 import { wireLimits } from "../../../raft/wire/limits.ts";
 import { entryPlaces, withDamagedEntries } from "./entry_damage.ts";
 import { addPatterns, runPatterns } from "./patterns.ts";
-import { dataDir, MembersWorld } from "./world.ts";
+import { MembersWorld } from "./world.ts";
+import { dataDir } from "../../support/simulated_cluster.ts";
 
 Deno.test("what has one intact copy among three nodes is recovered; where it has none, no majority starts", async () => {
   const plain = await runPatterns(1, false, 5, 41);

@@ -10,7 +10,8 @@ import { StorageError } from "../../../raft/mod.ts";
 import { flushDelayMs } from "../../../raft/storage/sync_marker.ts";
 import type { DirectoryImage } from "../../../raft/testing/mod.ts";
 import { entryPlaces, withDamagedEntries } from "./entry_damage.ts";
-import { at, dataDir, MembersWorld } from "./world.ts";
+import { at, MembersWorld } from "./world.ts";
+import { dataDir } from "../../support/simulated_cluster.ts";
 
 /** What happens to a stopped node's disk, and what its operator does then until the node runs. */
 type Disaster = (world: MembersWorld, id: string, backup: DirectoryImage) => Promise<void>;

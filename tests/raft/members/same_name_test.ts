@@ -6,7 +6,8 @@
  */
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { FileStorage } from "../../../raft/storage/file_storage.ts";
-import { at, dataDir, type Flags, MembersWorld } from "./world.ts";
+import { at, type Flags, MembersWorld } from "./world.ts";
+import { dataDir } from "../../support/simulated_cluster.ts";
 
 const elsewhere = at(7009);
 const spare = "n2 new";

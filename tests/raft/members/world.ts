@@ -4,16 +4,14 @@
  *
  * @module
  */
-import { Clerk } from "../../../kv/client/clerk.ts";
+import type { Clerk } from "../../../kv/client/clerk.ts";
 import type { KvStatus } from "../../../kv/protocol.ts";
-import { KvServer } from "../../../kv/kv_server.ts";
 import { type About, type MemberChange, type MemberReply, NodeClient } from "../../../raft/members/protocol.ts";
 import type { Configuration, NodeOptions, Timing } from "../../../raft/mod.ts";
 import { type CrashPolicy, type DirectoryImage, Simulation } from "../../../raft/testing/mod.ts";
 import { anonymousHello } from "../../../raft/wire/hello.ts";
-
-/** Where every node keeps its data, on a disk of its own. */
-export const dataDir = "/data";
+import { dataDir, KvCluster } from "../../support/simulated_cluster.ts";
+import { until } from "../../support/until.ts";
 
 /** What an operator starts a node with. */
 export type Flags = Pick<NodeOptions, "id" | "listen" | "peers" | "join" | "insecure">;
@@ -39,16 +37,13 @@ export class MembersWorld {
   /** The ids of all clusters that ever had a leader. */
   readonly ledClusters = new Set<string>();
   readonly #flags = new Map<string, Flags>();
-  readonly #servers = new Map<string, KvServer>();
-  readonly #timing: Partial<Timing>;
-  readonly #seed: number;
+  readonly #cluster: KvCluster;
   #clients = 0;
 
   constructor(seed: number, size = 3, timing: Partial<Timing> = {}) {
-    this.#seed = seed;
     this.simulation = new Simulation({ seed });
-    this.#timing = timing;
-    this.peers = Object.fromEntries(Array.from({ length: size }, (_, index) => [`n${index + 1}`, at(7001 + index)]));
+    this.#cluster = new KvCluster(this.simulation, { size, timing, maxRaftState: 20_000 });
+    this.peers = this.#cluster.peers;
     for (const id of this.names) this.#flags.set(id, this.flagsWith(id));
   }
 
@@ -69,11 +64,10 @@ export class MembersWorld {
     this.refusals.delete(machine);
     this.failures.delete(machine);
     const process = this.simulation.process(machine);
-    const platform = { ...process.start(), version: this.versions.get(machine) ?? 3 };
-    const { lives } = process;
     const stopped = Promise.withResolvers<void>();
-    const starting = KvServer.start({
-      ...{ ...flags, dataDir, platform, maxRaftState: 20_000, timing: this.#timing },
+    const starting = this.#cluster.start(machine, {
+      ...flags,
+      version: this.versions.get(machine) ?? 3,
       onEvent: ({ message }) => this.reports.push(`${machine}: ${message}`),
       onStatus: ({ role }) => {
         const clusterId = this.status(machine)?.clusterId ?? "";
@@ -86,11 +80,12 @@ export class MembersWorld {
         this.kill(machine, "process");
         stopped.resolve();
       },
-    }).then((server) => void this.#servers.set(machine, server), (error) => {
+    }).catch((error) => {
       if (!(error instanceof Error)) throw error;
       this.refusals.set(machine, error);
       this.kill(machine, "process");
     });
+    const { lives } = process;
     await Promise.race([starting, stopped.promise]);
   }
 
@@ -107,9 +102,7 @@ export class MembersWorld {
 
   /** Kills a node, by power failure unless told otherwise. */
   kill(machine: string, kind: "power" | "process" = "power", disk?: CrashPolicy): void {
-    const power = { kind: "power", ...(disk === undefined ? {} : { disk }) } as const;
-    this.simulation.process(machine).kill(kind === "power" ? power : { kind });
-    this.#servers.delete(machine);
+    this.#cluster.kill(machine, kind === "power" && disk !== undefined ? { kind, disk } : kind);
   }
 
   /** What a machine's disk holds. */
@@ -124,25 +117,23 @@ export class MembersWorld {
 
   /** How a node is; null when it does not run. */
   status(machine: string): KvStatus | null {
-    return this.simulation.process(machine).isAlive ? this.#servers.get(machine)?.status() ?? null : null;
+    return this.#cluster.servers.get(machine)?.status() ?? null;
   }
 
   /** The latest configuration in a node's log. Throws when it does not run. */
   configuration(machine: string): Configuration {
-    const server = this.#servers.get(machine);
-    if (server === undefined) throw new Error(`${machine} does not run`);
-    return server.service.node.status().configuration;
+    return this.#cluster.server(machine).service.node.status().configuration;
   }
 
   /** Whether a node runs, and knows that its latest configuration is committed and not joint. */
   isSettled(machine: string): boolean {
-    const status = this.#servers.get(machine)?.service.node.status();
+    const status = this.#cluster.servers.get(machine)?.service.node.status();
     return status?.configuration.outgoing.length === 0 && status.configurationIndex <= status.commitIndex;
   }
 
   /** The machine of the leader, or null. */
   leader(): string | null {
-    for (const machine of this.#servers.keys()) {
+    for (const machine of this.#cluster.servers.keys()) {
       const status = this.status(machine);
       if (status?.role === "leader" && status.state === "running") return machine;
     }
@@ -150,22 +141,17 @@ export class MembersWorld {
   }
 
   /** Waits, within the simulation, until something holds. */
-  async until(what: string, condition: () => boolean, timeoutMs = 60_000): Promise<void> {
-    const deadlineMs = this.simulation.nowMs + timeoutMs;
-    while (!condition()) {
-      if (this.simulation.nowMs > deadlineMs) {
-        const reports = this.reports.slice(-30).join("\n");
-        throw new Error(`Seed ${this.#seed}: waited ${timeoutMs} ms for ${what}:\n${reports}`);
-      }
-      await this.simulation.sleep(20);
-    }
+  until(what: string, condition: () => boolean, timeoutMs = 60_000): Promise<void> {
+    const { clock, seed } = this.simulation;
+    const details = (): string => `seed ${seed}, last events:\n${this.reports.slice(-30).join("\n")}`;
+    return until(what, condition, { clock, timeoutMs, intervalMs: 20, details });
   }
 
   /** Waits until a node is a voter in a committed configuration with that number of voters. */
   untilMember(machine: string, voterCount = this.names.length): Promise<void> {
     return this.until(`${machine} to be one of ${voterCount} voters`, () => {
       const status = this.status(machine);
-      const node = this.#servers.get(this.leader() ?? "")?.service.node.status();
+      const node = this.#cluster.servers.get(this.leader() ?? "")?.service.node.status();
       if (node === undefined || status?.state !== "running" || status.leader === null) return false;
       const { configuration: { voters, outgoing, learners }, configurationIndex, commitIndex } = node;
       const isSettled = outgoing.length === 0 && learners.length === 0 && configurationIndex <= commitIndex;
@@ -186,7 +172,9 @@ export class MembersWorld {
     while (this.simulation.nowMs < endMs) {
       await this.simulation.sleep(200);
       const leader = this.leader();
-      if (leader !== null) throw new Error(`seed ${this.#seed}: ${leader} leads without what was acknowledged`);
+      if (leader !== null) {
+        throw new Error(`seed ${this.simulation.seed}: ${leader} leads without what was acknowledged`);
+      }
     }
   }
 
@@ -203,10 +191,8 @@ export class MembersWorld {
 
   /** A Clerk on a machine of its own. */
   clerk(machines: readonly string[] = this.names): Clerk {
-    return new Clerk(machines.map((machine) => this.#flags.get(machine)?.listen ?? ""), {
-      ...this.#client(),
-      timeoutMs: Infinity,
-    });
+    const addresses = machines.map((machine) => this.#cluster.address(machine));
+    return this.#cluster.client(`client ${++this.#clients}`, { timeoutMs: Infinity }, addresses);
   }
 
   /** What each node has for a key once it has applied everything. */
@@ -219,7 +205,7 @@ export class MembersWorld {
 
   /** Reads a key from a node's own state, without asking a leader. Rejects when the node does not answer such reads. */
   async staleValue(machine: string, key: string): Promise<string> {
-    const read = await this.#servers.get(machine)?.service.read({ kind: "get", key }, { consistency: "stale" });
+    const read = await this.#cluster.servers.get(machine)?.service.read({ kind: "get", key }, { consistency: "stale" });
     return String(read !== undefined && "value" in read ? read.value : null);
   }
 
@@ -234,16 +220,12 @@ export class MembersWorld {
   }
 
   async #ask<Result>(machine: string, ask: (node: NodeClient) => Promise<Result>): Promise<Result> {
-    const { network, clock } = this.#client();
+    const { network, clock } = this.#cluster.platform(`client ${++this.#clients}`);
     const address = this.#flags.get(machine)?.listen ?? "";
     const hello = { ...anonymousHello, role: "member" } as const;
     const node = await NodeClient.dial(address, { network, clock, hello, timeoutMs: 1_000 });
     if (!(node instanceof NodeClient)) throw new Error(node.reason);
     using _node = node;
     return await ask(node);
-  }
-
-  #client(): ReturnType<ReturnType<Simulation["process"]>["start"]> {
-    return this.simulation.process(`client ${++this.#clients}`).start();
   }
 }

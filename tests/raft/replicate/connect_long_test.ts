@@ -1,10 +1,9 @@
 /** `connect()` with large states, many clients, and a cluster that is replaced. */
 import { assert, assertEquals, assertRejects } from "@std/assert";
-import { connect, type Connected } from "../../../raft/replicate/connect.ts";
-import { CallError, replicate, type Replicated } from "../../../raft/replicate/replicate.ts";
+import { CallError, type Replicated } from "../../../raft/replicate/replicate.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
+import { AppCluster } from "./app_cluster.ts";
 
-const address = "10.0.0.1:7001";
 const state = () => ({ count: 0, pages: [] as string[] });
 type Site = ReturnType<typeof state>;
 const commands = {
@@ -12,29 +11,20 @@ const commands = {
   count: (site: Site): number => ++site.count,
 };
 type App = Replicated<Site, typeof commands>;
+type Cluster = AppCluster<Site, typeof commands>;
 
-function startNode(simulation: Simulation, dataDir = "data"): Promise<App> {
-  const platform = simulation.process("n1").start();
-  const node = { id: "n1", listen: address, peers: { n1: address }, dataDir, insecure: true };
-  return replicate({ ...node, platform, state, commands });
-}
-
-function startClient(simulation: Simulation, name: string, timeoutMs = 10_000): Connected<App> {
-  const { network, clock, random } = simulation.process(name).start();
-  return connect<App>([address], { network, clock, random, timeoutMs });
-}
-
-function test(name: string, body: (simulation: Simulation, node: App) => Promise<void>): void {
+function test(name: string, body: (cluster: Cluster, node: App) => Promise<void>): void {
   Deno.test(`connect: ${name}`, async () => {
     using simulation = new Simulation({ seed: 1 });
-    await simulation.run(async () => body(simulation, await startNode(simulation)));
+    const cluster = new AppCluster(simulation, { size: 1, state, commands });
+    await simulation.run(async () => body(cluster, await cluster.start("n1")));
   });
 }
 
-test("loads a plain state of 30 MB, over several reads if each times out", async (simulation, node) => {
+test("loads a plain state of 30 MB, over several reads if each times out", async (cluster, node) => {
   for (let page = 0; page < 30; page++) await node.call.add(1_000_000);
-  const web = startClient(simulation, "web", 1000);
-  simulation.network.setLinkBandwidth("n1", "web", 10_000_000);
+  const web = cluster.client("web", { timeoutMs: 1000 });
+  cluster.simulation.network.setLinkBandwidth("n1", "web", 10_000_000);
   const found: unknown[] = [];
   while (found.length < 10 && found.at(-1) !== 30) {
     found.push(await web.read(({ pages }) => pages.length).catch((error) => error.reason));
@@ -42,40 +32,45 @@ test("loads a plain state of 30 MB, over several reads if each times out", async
   assertEquals([found[0], found.at(-1)], ["timeout", 30]);
 });
 
-test("50 clients that start while the state changes all load it, each once", async (simulation, node) => {
+test("50 clients that start while the state changes all load it, each once", async (cluster, node) => {
   for (let page = 0; page < 2; page++) await node.call.add(600_000);
-  const before = simulation.network.counters.bytes;
+  const before = cluster.simulation.network.counters.bytes;
   const reads: Promise<number>[] = [];
   for (let client = 0; client < 50; client++) {
-    simulation.network.setLinkLatency("n1", `web${client}`, { minMs: 40, maxMs: 40 });
-    reads.push(startClient(simulation, `web${client}`).read(({ pages }) => pages.length));
+    cluster.simulation.network.setLinkLatency("n1", `web${client}`, { minMs: 40, maxMs: 40 });
+    reads.push(cluster.client(`web${client}`, { timeoutMs: 10_000 }).read(({ pages }) => pages.length));
     await node.call.count();
   }
   assertEquals(new Set(await Promise.all(reads)), new Set([2]));
-  assert(simulation.network.counters.bytes - before < 51 * 1_200_000);
+  assert(cluster.simulation.network.counters.bytes - before < 51 * 1_200_000);
 });
 
-test("a follower reports a lost cluster within its timeout, and not a quiet one", async (simulation, node) => {
+test("a follower reports a lost cluster within its timeout, and not a quiet one", async (cluster, node) => {
   // Bootstrapping takes about as long as the client's timeout.
   await node.call.count();
-  const counts = startClient(simulation, "web", 1000).follow(({ count }) => count);
+  const counts = cluster.client("web", { timeoutMs: 1000 }).follow(({ count }) => count);
   await counts.next();
-  const failedMs = assertRejects(() => counts.next(), CallError, "no node answers").then(() => simulation.nowMs);
-  await simulation.sleep(30_000);
-  const cutMs = simulation.nowMs;
-  simulation.network.disconnect("web");
+  const failedMs = assertRejects(() => counts.next(), CallError, "no node answers").then(() =>
+    cluster.simulation.nowMs
+  );
+  await cluster.simulation.sleep(30_000);
+  const cutMs = cluster.simulation.nowMs;
+  cluster.simulation.network.disconnect("web");
   const afterMs = await failedMs - cutMs;
   assert(afterMs > 500 && afterMs <= 1250, `${afterMs} ms`);
 });
 
-test("reads and followers resynchronize with a cluster that replaces theirs", async (simulation, node) => {
+test("reads and followers resynchronize with a cluster that replaces theirs", async (cluster, node) => {
   for (let call = 0; call < 5; call++) await node.call.count();
-  const [reader, follower] = [startClient(simulation, "reader"), startClient(simulation, "follower")];
+  const [reader, follower] = [
+    cluster.client("reader", { timeoutMs: 10_000 }),
+    cluster.client("follower", { timeoutMs: 10_000 }),
+  ];
   const counts = follower.follow(({ count }) => count);
   assertEquals([await reader.call.count(), await reader.read(({ count }) => count)], [6, 6]);
   while ((await counts.next()).value !== 6);
-  simulation.process("n1").kill();
-  await (await startNode(simulation, "other")).call.count();
+  cluster.kill("n1");
+  await (await cluster.start("n1", { dataDir: "other" })).call.count();
   assertEquals(await reader.read(({ count }) => count), 1);
   while ((await counts.next()).value !== 1);
   assertEquals(await reader.call.count(), 2);

@@ -1,11 +1,8 @@
 /** Processes that are no members: the same calls, reads and follows, and a read needs no log entry. */
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
-import { connect, type Connected } from "../../../raft/replicate/connect.ts";
-import { CommandError, replicate, type Replicated, ReplicatedMap } from "../../../raft/replicate/replicate.ts";
+import { CommandError, ReplicatedMap } from "../../../raft/replicate/replicate.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
-
-const peers: Record<string, string> = { n1: "10.0.0.1:7001", n2: "10.0.0.2:7001", n3: "10.0.0.3:7001" };
-const ids = Object.keys(peers);
+import { AppCluster } from "./app_cluster.ts";
 
 const state = () => ({
   accounts: { ann: 10, bob: 0 } as Record<string, number>,
@@ -25,57 +22,38 @@ const commands = {
     return orders.size;
   },
 };
-type App = Replicated<Shop, typeof commands>;
+type ShopCluster = AppCluster<Shop, typeof commands>;
 
-async function withShop(seed: number, test: (shop: TestShop) => Promise<void>): Promise<void> {
+async function withShop(seed: number, test: (shop: ShopCluster) => Promise<void>): Promise<void> {
   using simulation = new Simulation({ seed });
   await simulation.run(async () => {
-    const shop = new TestShop(simulation);
-    await Promise.all(ids.map((id) => shop.start(id)));
+    const shop = new AppCluster(simulation, { state, commands, version: 4, upgradeAfterMs: 0 });
+    await shop.startAll();
     await test(shop);
-    for (const node of shop.nodes.values()) await node[Symbol.asyncDispose]();
+    await shop.stopAll();
   });
 }
 
-class TestShop {
-  readonly nodes = new Map<string, App>();
-
-  constructor(readonly simulation: Simulation) {}
-
-  async start(id: string, version = 4): Promise<void> {
-    const process = this.simulation.process(id);
-    process.kill();
-    const options = { id, listen: peers[id] ?? "", peers, dataDir: "data", insecure: true, upgradeAfterMs: 0 };
-    const platform = { ...process.start(), version };
-    this.nodes.set(id, await replicate({ ...options, platform, state, commands }));
-  }
-
-  connect(name: string): Connected<App> {
-    const { network, clock, random } = this.simulation.process(name).start();
-    return connect<App>(Object.values(peers), { network, clock, random });
-  }
-
-  get lastIndex(): number {
-    return Math.max(...[...this.nodes.values()].map((node) => node.status().lastApplied));
-  }
+function lastApplied(shop: ShopCluster): number {
+  return Math.max(...[...shop.servers.values()].map((node) => node.status().lastApplied));
 }
 
 Deno.test("connect: calls, reads and follows as on a node, and reads write nothing", async () => {
   await withShop(1, async (shop) => {
-    await using web = shop.connect("web");
-    await using other = shop.connect("other");
+    await using web = shop.client("web");
+    await using other = shop.client("other");
     assertEquals(await web.call.pay("ann"), 9);
     const error = await assertRejects(() => web.call.pay("bob"), CommandError, "not enough money");
     assertEquals(error.code, 402);
     assertEquals(await other.read(({ accounts }) => accounts), { ann: 9, bob: 0 });
     // The nodes' own first commands are through.
     await shop.simulation.sleep(1000);
-    const { lastIndex } = shop;
+    const lastIndex = lastApplied(shop);
     for (let call = 0; call < 50; call++) {
       const reads = [web, other].map((client) => client.read(({ accounts }) => accounts.ann));
       assertEquals(await Promise.all(reads), [9, 9]);
     }
-    assertEquals(shop.lastIndex, lastIndex);
+    assertEquals(lastApplied(shop), lastIndex);
 
     const money = other.follow(({ accounts }) => accounts.bob);
     assertEquals((await money.next()).value, 0);
@@ -90,7 +68,7 @@ Deno.test("connect: calls, reads and follows as on a node, and reads write nothi
 
 Deno.test("connect: a large state comes in pieces, and then only what has changed", async () => {
   await withShop(2, async (shop) => {
-    await using web = shop.connect("web");
+    await using web = shop.client("web");
     for (let call = 0; call < 10; call++) await web.call.order(2000);
     assertEquals(await web.read(({ orders }) => [orders.size, orders.get(19_999)?.slice(0, 11)]), [
       20_000,
@@ -105,7 +83,7 @@ Deno.test("connect: a large state comes in pieces, and then only what has change
 
 Deno.test("connect: concurrent reads each see every call that was answered before, also while leaders change", async () => {
   await withShop(3, async (shop) => {
-    const clients = ["w1", "w2", "w3"].map((name) => shop.connect(name));
+    const clients = ["w1", "w2", "w3"].map((name) => shop.client(name));
     let [answered, isOver] = [0, false];
     const writing = (async () => {
       while (!isOver) answered = await clients[0]!.call.earn("bob", { timeoutMs: 60_000 });
@@ -123,7 +101,9 @@ Deno.test("connect: concurrent reads each see every call that was answered befor
     );
     for (let restart = 0; restart < 6; restart++) {
       await shop.simulation.sleep(1000);
-      await shop.start(ids[restart % 3]!);
+      const id = `n${restart % 3 + 1}`;
+      shop.kill(id);
+      await shop.start(id);
     }
     isOver = true;
     await Promise.all([writing, ...readers]);
@@ -135,21 +115,24 @@ Deno.test("connect: concurrent reads each see every call that was answered befor
 Deno.test("connect: works while nodes cannot tell what has changed, and says when none answers", async () => {
   using simulation = new Simulation({ seed: 4 });
   await simulation.run(async () => {
-    const shop = new TestShop(simulation);
-    await Promise.all(ids.map((id) => shop.start(id, 3)));
-    await using web = shop.connect("web");
+    const shop = new AppCluster(simulation, { state, commands, upgradeAfterMs: 0 });
+    await shop.startAll({ version: 3 });
+    await using web = shop.client("web");
     assertEquals(await web.call.pay("ann"), 9);
     assertEquals(await web.read(({ accounts }) => accounts.ann), 9);
     const money = web.follow(({ accounts }) => accounts.ann);
     assertEquals((await money.next()).value, 9);
     const next = money.next();
-    await shop.nodes.get("n1")?.call.pay("ann");
+    await shop.server("n1").call.pay("ann");
     assertEquals((await next).value, 8);
-    for (const id of ids) await shop.start(id, 4);
+    for (const id of shop.ids) {
+      shop.kill(id);
+      await shop.start(id, { version: 4 });
+    }
     assertEquals(await web.call.pay("ann"), 7);
     assertEquals((await money.next()).value, 7);
     const last = money.next();
-    simulation.network.partition([["web"], ids]);
+    simulation.network.partition([["web"], shop.ids]);
     assertStringIncludes((await assertRejects(() => last, Error)).message, "no node answers");
   });
 });

@@ -3,6 +3,7 @@ import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { MemoryPlatform } from "../../../raft/embed/platform.ts";
 import { CallError, replicate } from "../../../raft/replicate/replicate.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
+import { AppCluster } from "./app_cluster.ts";
 
 const program = {
   state: () => ({ todos: [] as string[], visits: 0 }),
@@ -48,15 +49,7 @@ Deno.test("follow: yields the answer now, and after each change that alters it",
 Deno.test("follow: a node that is cut off says so, and one that is closed ends it", async () => {
   using simulation = new Simulation({ seed: 1 });
   await simulation.run(async () => {
-    const peers: Record<string, string> = { n1: "10.0.0.1:7001", n2: "10.0.0.2:7001", n3: "10.0.0.3:7001" };
-    const nodes = await Promise.all(
-      Object.entries(peers).map(([id, listen]) =>
-        replicate({
-          ...{ id, listen, peers, dataDir: "data", insecure: true, platform: simulation.process(id).start() },
-          ...{ timeoutMs: 3000, ...program },
-        })
-      ),
-    );
+    const nodes = await new AppCluster(simulation, { ...program, timeoutMs: 3000 }).startAll();
     const follows = nodes.map((node) => node.follow((state) => state.visits));
     for (const follow of follows) assertEquals((await follow.next()).value, 0);
     const waits = follows.map((follow) => follow.next());

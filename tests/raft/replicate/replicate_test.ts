@@ -1,13 +1,8 @@
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { MemoryPlatform } from "../../../raft/embed/platform.ts";
-import {
-  CommandError,
-  replicate,
-  type Replicated,
-  ReplicatedMap,
-  StateError,
-} from "../../../raft/replicate/replicate.ts";
+import { CommandError, replicate, ReplicatedMap, StateError } from "../../../raft/replicate/replicate.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
+import { AppCluster } from "./app_cluster.ts";
 
 interface Transfer {
   readonly from: string;
@@ -30,19 +25,11 @@ const bank = {
     },
   },
 };
-const peers: Record<string, string> = { n1: "10.0.0.1:7001", n2: "10.0.0.2:7001", n3: "10.0.0.3:7001" };
 
 Deno.test("replicate: calls on all nodes are executed, a refused one changes nothing, and reads see them", async () => {
   using simulation = new Simulation({ seed: 1 });
   await simulation.run(async () => {
-    const nodes = await Promise.all(
-      Object.entries(peers).map(([id, listen]) =>
-        replicate({
-          ...{ id, listen, peers, dataDir: "data", insecure: true, platform: simulation.process(id).start() },
-          ...bank,
-        })
-      ),
-    );
+    const nodes = await new AppCluster(simulation, bank).startAll();
     for (const [at, node] of nodes.entries()) {
       assertEquals(await node.call.transfer({ from: "ann", to: "bob", amount: 10 }), 90 - 10 * at);
       const error = await assertRejects(
@@ -120,20 +107,17 @@ Deno.test("replicate: nodes stay together although their engines have different 
   using simulation = new Simulation({ seed: 2 });
   await simulation.run(async () => {
     const stops: unknown[] = [];
-    const nodes = await Promise.all(
-      Object.entries(peers).map(([id, listen]) =>
-        replicate({
-          ...{ id, listen, peers, dataDir: "data", insecure: true, platform: simulation.process(id).start() },
-          onStopped: (error) => error !== null && stops.push(error),
-          state: () => ({}),
-          commands: {
-            fail() {
-              throw new TypeError(`as ${id} says it`);
-            },
-          },
-        })
-      ),
-    );
+    const commandsOf = (id: string) => ({
+      fail(): void {
+        throw new TypeError(`as ${id} says it`);
+      },
+    });
+    const cluster = new AppCluster(simulation, {
+      state: () => ({}),
+      commands: commandsOf(""),
+      onStopped: (error) => error !== null && stops.push(error),
+    });
+    const nodes = await Promise.all(cluster.ids.map((id) => cluster.start(id, { commands: commandsOf(id) })));
     // Past two checkpoints, at which the nodes compare their states.
     for (let call = 0; call < 600; call++) {
       await assertRejects(() => nodes[0]?.call.fail() ?? Promise.resolve(), CommandError);
@@ -149,30 +133,25 @@ Deno.test("replicate: a new command is refused while an old program leads, and n
   await simulation.run(async () => {
     const stops: unknown[] = [];
     const newer = { ...bank.commands, reset: ({ log }: Bank) => log.length = 0 };
-    type Node = Replicated<Bank, typeof newer>;
-    const start = async (id: string, commands: typeof bank.commands): Promise<Node> =>
-      await replicate({
-        ...{ id, listen: peers[id] ?? "", peers, dataDir: "data", insecure: true },
-        platform: simulation.process(id).start(),
-        onStopped: (error) => error !== null && stops.push(error),
-        ...{ state, commands },
-      }) as Node;
-    const nodes = new Map<string, Node>();
-    for (const id of Object.keys(peers)) nodes.set(id, await start(id, bank.commands));
+    const cluster = new AppCluster(simulation, {
+      state,
+      commands: bank.commands as typeof newer,
+      onStopped: (error) => error !== null && stops.push(error),
+    });
+    await cluster.startAll();
     const reset = async (id: string): Promise<string> => {
-      const node = nodes.get(id) as Node;
+      const node = cluster.server(id);
       await node.call.transfer({ from: "ann", to: "bob", amount: 1 });
       return await node.call.reset().then(() => "done", (error) => error.message);
     };
     assertStringIncludes(await reset("n1"), 'the program of the leader has no command "reset"; it has transfer');
-    for (const id of Object.keys(peers)) {
-      await nodes.get(id)?.[Symbol.asyncDispose]();
-      simulation.process(id).kill({ kind: "process" });
-      nodes.set(id, await start(id, newer));
+    for (const id of cluster.ids) {
+      await cluster.stop(id);
+      await cluster.start(id, { commands: newer });
     }
-    for (const id of Object.keys(peers)) assertEquals(await reset(id), "done");
+    for (const id of cluster.ids) assertEquals(await reset(id), "done");
     assertEquals(stops, []);
-    for (const node of nodes.values()) await node[Symbol.asyncDispose]();
+    await cluster.stopAll();
   });
 });
 

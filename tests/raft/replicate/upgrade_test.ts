@@ -3,11 +3,11 @@
  * What was acknowledged stays, also when the program is edited.
  */
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
-import { replicate, type Replicated, StateError } from "../../../raft/replicate/replicate.ts";
+import { StateError } from "../../../raft/replicate/replicate.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
+import { AppCluster } from "./app_cluster.ts";
 
-const peers: Record<string, string> = { n1: "10.0.0.1:7001", n2: "10.0.0.2:7001", n3: "10.0.0.3:7001" };
-const ids = Object.keys(peers);
+const ids = ["n1", "n2", "n3"];
 
 interface Shop {
   stock: number;
@@ -28,52 +28,28 @@ const edited = {
 };
 
 /** Three nodes. Each can be started with another version of Balsa and of the program. */
-class Shops {
-  readonly nodes = new Map<string, Replicated<Shop, typeof first>>();
+class Shops extends AppCluster<Shop, typeof first> {
   readonly stops = new Map<string, string>();
-  readonly #simulation: Simulation;
-
-  constructor(simulation: Simulation) {
-    this.#simulation = simulation;
-  }
-
   /** See `MachineOptions.maxRaftState`. */
   maxRaftState: number | undefined;
 
-  async start(id: string, version: number, commands: typeof first, upgradeAfterMs = 0): Promise<void> {
-    const process = this.#simulation.process(id);
-    if (process.isAlive) await this.nodes.get(id)?.[Symbol.asyncDispose]();
-    process.kill();
-    const node = await replicate({
-      ...{
-        id,
-        listen: peers[id] ?? "",
-        peers,
-        dataDir: "data",
-        insecure: true,
-        upgradeAfterMs,
-        maxRaftState: this.maxRaftState,
-      },
-      platform: { ...process.start(), version },
-      state: () => ({ stock: 1000, sales: 0 }),
-      commands,
-      onStopped: (error) => error !== null && this.stops.set(id, error.message),
-    });
-    this.nodes.set(id, node as Replicated<Shop, typeof first>);
+  constructor(simulation: Simulation) {
+    super(simulation, { state: () => ({ stock: 1000, sales: 0 }), commands: first });
   }
 
-  node(id: string): Replicated<Shop, typeof first> {
-    const node = this.nodes.get(id);
-    assert(node !== undefined);
-    return node;
+  /** Stops a node if it is running, and starts it with this version and program. */
+  async deploy(id: string, version: number, commands: typeof first, upgradeAfterMs = 0): Promise<void> {
+    await this.stop(id);
+    const onStopped = (error: Error | null) => error !== null && this.stops.set(id, error.message);
+    await this.start(id, { version, commands, upgradeAfterMs, maxRaftState: this.maxRaftState, onStopped });
   }
 
   async stocks(): Promise<number[]> {
-    return await Promise.all(ids.map((id) => this.node(id).read(({ stock }) => stock)));
+    return await Promise.all(ids.map((id) => this.server(id).read(({ stock }) => stock)));
   }
 
   version(id: string): number | undefined {
-    return this.node(id).status().clusterVersion;
+    return this.server(id).status().clusterVersion;
   }
 }
 
@@ -81,19 +57,19 @@ Deno.test("upgrade: what was sold before and after stays, also with an edited pr
   using simulation = new Simulation({ seed: 1 });
   await simulation.run(async () => {
     const shops = new Shops(simulation);
-    for (const id of ids) await shops.start(id, 3, first);
-    for (let sale = 0; sale < 5; sale++) await shops.node("n1").call.sell(50);
+    for (const id of ids) await shops.deploy(id, 3, first);
+    for (let sale = 0; sale < 5; sale++) await shops.server("n1").call.sell(50);
     for (const id of ids) {
-      await shops.start(id, 4, first);
-      await shops.node(id).call.sell(50);
+      await shops.deploy(id, 4, first);
+      await shops.server(id).call.sell(50);
     }
     assertEquals(await shops.stocks(), [600, 600, 600]);
     // A snapshot that covers the old entries follows the first changes.
     await simulation.sleep(1000);
-    for (const id of ids) await shops.start(id, 4, edited);
+    for (const id of ids) await shops.deploy(id, 4, edited);
     assertEquals(await shops.stocks(), [600, 600, 600]);
-    await assertRejects(() => shops.node("n2").call.sell(50), Error, "at most 40 each");
-    assertEquals(await shops.node("n2").call.sell(40), 9);
+    await assertRejects(() => shops.server("n2").call.sell(50), Error, "at most 40 each");
+    assertEquals(await shops.server("n2").call.sell(40), 9);
     assertEquals(Object.fromEntries(shops.stops), {});
   });
 });
@@ -102,19 +78,19 @@ Deno.test("upgrade: a leader that ran old entries with another program stops, an
   using simulation = new Simulation({ seed: 2 });
   await simulation.run(async () => {
     const shops = new Shops(simulation);
-    for (const id of ids) await shops.start(id, 3, first);
-    for (let sale = 0; sale < 5; sale++) await shops.node("n1").call.sell(50);
-    for (const id of ["n1", "n2"]) await shops.start(id, 4, first);
-    await shops.start("n3", 4, edited);
+    for (const id of ids) await shops.deploy(id, 3, first);
+    for (let sale = 0; sale < 5; sale++) await shops.server("n1").call.sell(50);
+    for (const id of ["n1", "n2"]) await shops.deploy(id, 4, first);
+    await shops.deploy("n3", 4, edited);
     // n3 leads, because the others start anew.
-    while (shops.node("n3").status().role !== "leader") {
-      for (const id of ["n1", "n2"]) await shops.start(id, 4, first);
+    while (shops.server("n3").status().role !== "leader") {
+      for (const id of ["n1", "n2"]) await shops.deploy(id, 4, first);
       await simulation.sleep(2000);
     }
-    assertEquals(await shops.node("n1").call.sell(50), 6);
+    assertEquals(await shops.server("n1").call.sell(50), 6);
     assertStringIncludes(shops.stops.get("n3") ?? "", "A majority has a different state, so this node stops serving");
     assertEquals(shops.stops.size, 1);
-    assertEquals(await shops.node("n2").read(({ stock }) => stock), 700);
+    assertEquals(await shops.server("n2").read(({ stock }) => stock), 700);
   });
 });
 
@@ -122,15 +98,15 @@ Deno.test("upgrade: a member can go back until all have run the new release for 
   using simulation = new Simulation({ seed: 3 });
   await simulation.run(async () => {
     const shops = new Shops(simulation);
-    for (const id of ids) await shops.start(id, 3, first);
-    await shops.node("n1").call.sell(1);
-    for (const id of ids) await shops.start(id, 4, first, 60_000);
-    for (let sale = 0; sale < 20; sale++, await simulation.sleep(1000)) await shops.node("n1").call.sell(1);
+    for (const id of ids) await shops.deploy(id, 3, first);
+    await shops.server("n1").call.sell(1);
+    for (const id of ids) await shops.deploy(id, 4, first, 60_000);
+    for (let sale = 0; sale < 20; sale++, await simulation.sleep(1000)) await shops.server("n1").call.sell(1);
     assertEquals(shops.version("n1"), 3);
-    await shops.start("n2", 3, first);
-    assertEquals(await shops.node("n2").call.sell(1), 22);
-    await shops.start("n2", 4, first, 60_000);
-    for (let sale = 0; sale < 100; sale++, await simulation.sleep(1000)) await shops.node("n1").call.sell(1);
+    await shops.deploy("n2", 3, first);
+    assertEquals(await shops.server("n2").call.sell(1), 22);
+    await shops.deploy("n2", 4, first, 60_000);
+    for (let sale = 0; sale < 100; sale++, await simulation.sleep(1000)) await shops.server("n1").call.sell(1);
     assertEquals(shops.version("n1"), 4);
     assertEquals(await shops.stocks(), [878, 878, 878]);
     assertEquals(Object.fromEntries(shops.stops), {});
@@ -141,12 +117,12 @@ Deno.test("upgrade: a command that an older member lacks is refused, and nothing
   using simulation = new Simulation({ seed: 4 });
   await simulation.run(async () => {
     const shops = new Shops(simulation);
-    for (const id of ids) await shops.start(id, 3, first);
-    await shops.node("n1").call.sell(1);
+    for (const id of ids) await shops.deploy(id, 3, first);
+    await shops.server("n1").call.sell(1);
     const refund = { ...first, refund: (shop: Shop, pieces: number) => shop.stock += pieces };
-    for (const id of ["n1", "n2"]) await shops.start(id, 4, refund);
+    for (const id of ["n1", "n2"]) await shops.deploy(id, 4, refund);
     const call = (id: string, name: string): Promise<unknown> =>
-      Reflect.get(shops.node(id).call, name)(5) as Promise<unknown>;
+      Reflect.get(shops.server(id).call, name)(5) as Promise<unknown>;
     for (const id of ["n1", "n2"]) {
       const error = await assertRejects(() => call(id, "refund"), Error);
       assertStringIncludes(error.message, "it is missing on n3");
@@ -154,8 +130,8 @@ Deno.test("upgrade: a command that an older member lacks is refused, and nothing
     for (const id of ids) {
       assertStringIncludes((await assertRejects(() => call(id, "refnud"), StateError)).message, 'no command "refnud"');
     }
-    assertEquals(await shops.node("n3").call.sell(1), 2);
-    await shops.start("n3", 4, refund);
+    assertEquals(await shops.server("n3").call.sell(1), 2);
+    await shops.deploy("n3", 4, refund);
     assertEquals(await call("n3", "refund"), 1003);
     assertEquals(Object.fromEntries(shops.stops), {});
   });
@@ -165,14 +141,13 @@ Deno.test("upgrade: calls do not wait for a member that is stopped", async () =>
   using simulation = new Simulation({ seed: 5 });
   await simulation.run(async () => {
     const shops = new Shops(simulation);
-    for (const id of ids) await shops.start(id, 3, first);
-    await shops.node("n1").call.sell(1);
-    for (const id of ["n1", "n2"]) await shops.start(id, 4, first);
-    await shops.nodes.get("n3")?.[Symbol.asyncDispose]();
-    simulation.process("n3").kill();
-    await shops.node("n1").call.sell(1);
+    for (const id of ids) await shops.deploy(id, 3, first);
+    await shops.server("n1").call.sell(1);
+    for (const id of ["n1", "n2"]) await shops.deploy(id, 4, first);
+    await shops.stop("n3");
+    await shops.server("n1").call.sell(1);
     const startedMs = simulation.nowMs;
-    for (let sale = 0; sale < 100; sale++) await shops.node("n1").call.sell(1);
+    for (let sale = 0; sale < 100; sale++) await shops.server("n1").call.sell(1);
     assert(simulation.nowMs - startedMs < 3000, `100 calls took ${simulation.nowMs - startedMs} ms`);
   });
 });
@@ -183,21 +158,21 @@ Deno.test("upgrade: a leader that repeats the old entries asks the others for th
     const shops = new Shops(simulation);
     // Without snapshots each start begins with the old entries.
     shops.maxRaftState = -1;
-    for (const id of ids) await shops.start(id, 3, first);
-    await shops.node("n1").call.sell(1);
-    for (const id of ids) await shops.start(id, 4, first);
-    await shops.node("n1").call.sell(1);
+    for (const id of ids) await shops.deploy(id, 3, first);
+    await shops.server("n1").call.sell(1);
+    for (const id of ids) await shops.deploy(id, 4, first);
+    await shops.server("n1").call.sell(1);
     // The others have told theirs before it was there.
-    await shops.start("n1", 4, first);
-    await shops.node("n1").read(({ stock }) => stock);
-    while (shops.node("n1").status().role !== "leader") {
-      const leader = ids.find((id) => shops.node(id).status().role === "leader") ?? "n2";
+    await shops.deploy("n1", 4, first);
+    await shops.server("n1").read(({ stock }) => stock);
+    while (shops.server("n1").status().role !== "leader") {
+      const leader = ids.find((id) => shops.server(id).status().role === "leader") ?? "n2";
       simulation.network.partition([[leader], ids.filter((id) => id !== leader)]);
       await simulation.sleep(1500);
       simulation.network.heal();
       await simulation.sleep(500);
     }
-    assertEquals(await shops.node("n1").call.sell(1), 3);
+    assertEquals(await shops.server("n1").call.sell(1), 3);
     assertEquals(shops.version("n1"), 4);
   });
 });
@@ -206,25 +181,25 @@ Deno.test("upgrade: a leader that alone repeats old entries, because it has no s
   using simulation = new Simulation({ seed: 7 });
   await simulation.run(async () => {
     const shops = new Shops(simulation);
-    for (const id of ids) await shops.start(id, 3, first);
-    await shops.node("n1").call.sell(1);
+    for (const id of ids) await shops.deploy(id, 3, first);
+    await shops.server("n1").call.sell(1);
     shops.maxRaftState = -1;
-    await shops.start("n1", 4, first);
+    await shops.deploy("n1", 4, first);
     shops.maxRaftState = undefined;
-    for (const id of ["n2", "n3"]) await shops.start(id, 4, first);
-    await shops.node("n1").call.sell(1);
+    for (const id of ["n2", "n3"]) await shops.deploy(id, 4, first);
+    await shops.server("n1").call.sell(1);
     await simulation.sleep(1000);
     // These two begin with a snapshot, and know nothing of the states before.
-    for (const id of ["n2", "n3"]) await shops.start(id, 4, first);
+    for (const id of ["n2", "n3"]) await shops.deploy(id, 4, first);
     shops.maxRaftState = -1;
-    await shops.start("n1", 4, first);
-    while (shops.node("n1").status().role !== "leader") {
-      const leader = ids.find((id) => shops.node(id).status().role === "leader") ?? "n2";
+    await shops.deploy("n1", 4, first);
+    while (shops.server("n1").status().role !== "leader") {
+      const leader = ids.find((id) => shops.server(id).status().role === "leader") ?? "n2";
       simulation.network.partition([[leader], ids.filter((id) => id !== leader)]);
       await simulation.sleep(1500);
       simulation.network.heal();
       await simulation.sleep(500);
     }
-    assertEquals(await shops.node("n1").call.sell(1), 3);
+    assertEquals(await shops.server("n1").call.sell(1), 3);
   });
 });

@@ -1,14 +1,14 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { CallError } from "../../../raft/service/client/call_error.ts";
 import { Simulation } from "../../../raft/testing/simulation.ts";
-import { LineCluster, names } from "./line_cluster.ts";
+import { LineCluster } from "./line_cluster.ts";
 
 Deno.test("service: while leaders are killed, each command is executed once and answered with its own result", async () => {
   for (const seed of [1, 2]) {
     using simulation = new Simulation({ seed });
     await simulation.run(async () => {
       const cluster = new LineCluster(simulation);
-      await Promise.all(names.map((id) => cluster.start(id)));
+      await cluster.startAll();
       const endMs = simulation.nowMs + 10_000;
       const positions = new Map<string, number>();
       const callers = Array.from({ length: 4 }, async (_, caller) => {
@@ -25,8 +25,8 @@ Deno.test("service: while leaders are killed, each command is executed once and 
       while (simulation.nowMs < endMs) {
         await simulation.sleep(1_500);
         const leader = cluster.leader();
-        if (leader === undefined) continue;
-        simulation.process(leader).kill({ kind: kills++ % 2 === 0 ? "power" : "process" });
+        if (leader === null) continue;
+        cluster.kill(leader, kills++ % 2 === 0 ? "power" : "process");
         await simulation.sleep(300);
         await cluster.start(leader);
       }
@@ -44,8 +44,8 @@ Deno.test("service: bad input is rejected with a reason, and the next call works
   using simulation = new Simulation({ seed: 4 });
   await simulation.run(async () => {
     const cluster = new LineCluster(simulation);
-    await Promise.all(names.map((id) => cluster.start(id)));
-    const client = cluster.client("client");
+    await cluster.startAll();
+    const client = cluster.client();
     const reasonOf = async (call: Promise<unknown>): Promise<string> => {
       const error = await assertRejects(() => call, CallError);
       return `${error.outcome} ${error.reason}: ${error.message}`;
@@ -55,16 +55,18 @@ Deno.test("service: bad input is rejected with a reason, and the next call works
     assertEquals(await refused, "notDone invalid: the server refused it: this word is not taken");
     assertEquals(await done, "0");
     assertEquals(await client.execute("one"), "1");
-    assertEquals(await client.read("one", { consistency: "stale" }).catch(String) !== "", true);
+    // A stale read may go to a follower, so give every node time to apply the command.
+    await simulation.sleep(500);
+    assertEquals(await client.read("one", { consistency: "stale" }), "1");
 
-    for (const id of names) simulation.process(id).kill();
+    for (const id of cluster.ids) cluster.kill(id);
     const answer = reasonOf(client.execute("two", { timeoutMs: 500 }));
     const aborted = new AbortController();
     const other = reasonOf(client.read("two", { signal: aborted.signal }));
     aborted.abort("enough");
     assert((await other).startsWith("notDone aborted"), await other);
     assert(/^(unknown|notDone) timeout: no answer within 500 ms/.test(await answer), await answer);
-    await Promise.all(names.map((id) => cluster.start(id)));
+    await cluster.startAll();
     assertEquals(await client.read("one"), "1");
     await client[Symbol.asyncDispose]();
     assertEquals(await reasonOf(client.read("one")), "notDone closed: the client was closed");

@@ -10,8 +10,11 @@ import type { Shape } from "../../../raft/encoding/shape.ts";
 import { ShapeError } from "../../../raft/encoding/fields.ts";
 import { ServiceClient } from "../../../raft/service/client/client.ts";
 import type { Protocol, Restoring, ServedMachine } from "../../../raft/service/served_machine.ts";
-import { Service } from "../../../raft/service/server/server.ts";
+import { Service, type ServiceOptions } from "../../../raft/service/server/server.ts";
 import type { Simulation } from "../../../raft/testing/simulation.ts";
+import { type ClusterOptions, SimulatedCluster } from "../../support/simulated_cluster.ts";
+import type { ServiceClientOptions } from "../../../raft/service/client/options.ts";
+import type { Platform } from "../../../raft/embed/platform.ts";
 
 const text: Shape<string> = {
   write(to, item) {
@@ -77,35 +80,29 @@ export class Line implements ServedMachine<string, string, string, string> {
 /** A node. */
 export type LineService = Service<string, string, string, string>;
 
-/** The nodes' addresses. */
-export const peers: Record<string, string> = { n1: "10.0.0.1:7001", n2: "10.0.0.2:7001", n3: "10.0.0.3:7001" };
-/** The nodes' names. */
-export const names = Object.keys(peers);
+/** A client. */
+export type LineClient = ServiceClient<string, string, string, string>;
 
-/** Three simulated nodes of the service. */
-export class LineCluster {
-  readonly nodes = new Map<string, LineService>();
-  readonly machines = new Map<string, Line>();
-  readonly #simulation: Simulation;
+/** Three simulated nodes of the service. Without options they run version 3 and take snapshots often. */
+export class LineCluster<Machine extends Line = Line>
+  extends SimulatedCluster<LineService, ServiceOptions, LineClient, ServiceClientOptions> {
+  /** The state machine that each node was last started with. */
+  readonly machines: ReadonlyMap<string, Machine>;
 
-  constructor(simulation: Simulation) {
-    this.#simulation = simulation;
-  }
-
-  async start(id: string, version = 3): Promise<void> {
-    const machine = new Line(version);
-    this.machines.set(id, machine);
-    const platform = { ...this.#simulation.process(id).start(), version };
-    const listen = peers[id] ?? "";
-    const options = { id, listen, peers, dataDir: "data", insecure: true, maxRaftState: 20_000, platform };
-    this.nodes.set(id, await Service.start(machine, options));
-  }
-
-  leader(): string | undefined {
-    return names.find((id) => this.#simulation.process(id).isAlive && this.nodes.get(id)?.status().role === "leader");
-  }
-
-  client(name: string): ServiceClient<string, string, string, string> {
-    return new ServiceClient(Object.values(peers), protocol, this.#simulation.process(name).start());
+  constructor(
+    simulation: Simulation,
+    options: ClusterOptions<ServiceOptions> = { version: 3, maxRaftState: 20_000 },
+    createMachine = (platform: Platform) => new Line(platform.version) as Machine,
+  ) {
+    const machines = new Map<string, Machine>();
+    super(simulation, {
+      start(options) {
+        const machine = createMachine(options.platform);
+        machines.set(options.id, machine);
+        return Service.start(machine, options);
+      },
+      connect: (addresses, options) => new ServiceClient(addresses, protocol, options),
+    }, options);
+    this.machines = machines;
   }
 }

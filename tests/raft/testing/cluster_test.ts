@@ -5,7 +5,8 @@
  */
 import { assert, assertEquals, assertNotEquals } from "@std/assert";
 import { Simulation } from "../../../raft/testing/mod.ts";
-import { runCluster, SimulatedCluster } from "./cluster_scenario.ts";
+import { runCluster } from "./cluster_scenario.ts";
+import { KvCluster } from "../../support/simulated_cluster.ts";
 
 Deno.test("a cluster whose leaders are killed, cut off and half heard loses and repeats nothing", async () => {
   for (let seed = 1; seed <= 5; seed++) {
@@ -37,8 +38,8 @@ Deno.test("the same seed gives the same trace in another process", async () => {
 
 Deno.test("five idle nodes simulate much faster than they run", async () => {
   const simulation = new Simulation({ seed: 1 });
-  const cluster = new SimulatedCluster(simulation, 5);
-  await simulation.run(() => Promise.all(cluster.names.map((id) => cluster.start(id))));
+  const cluster = new KvCluster(simulation, { size: 5, maxRaftState: 20_000 });
+  await simulation.run(() => cluster.startAll());
   await simulation.runUntil(() => cluster.leader() !== null, 10_000);
   const startedMs = performance.now();
   await simulation.runFor(60_000);

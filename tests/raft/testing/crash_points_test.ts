@@ -5,11 +5,9 @@
  * @module
  */
 import { assert, assertEquals } from "@std/assert";
-import { Clerk } from "../../../kv/client/clerk.ts";
-import { KvServer } from "../../../kv/kv_server.ts";
 import { type CrashPolicy, instantDiskProfile, type KillOptions, Simulation } from "../../../raft/testing/mod.ts";
+import { KvCluster } from "../../support/simulated_cluster.ts";
 
-const address = "127.0.0.1:7001";
 const appends = 12;
 
 interface Life {
@@ -25,21 +23,16 @@ interface Life {
 async function liveTwice(seed: string, killAt: number, phase: "before" | "after", kill: KillOptions): Promise<Life> {
   using simulation = new Simulation({ seed, disk: instantDiskProfile });
   const process = simulation.process("n1");
-  const start = (): Promise<KvServer> =>
-    KvServer.start({
-      // Small enough that a snapshot or two is taken meanwhile.
-      ...{ id: "n1", listen: address, peers: { n1: address }, dataDir: "/data", maxRaftState: 600 },
-      platform: process.start(),
-    });
-  const client = simulation.process("client").start();
-  const clerk = new Clerk([address], { ...client, attemptTimeoutMs: 200, timeoutMs: Infinity });
+  // The log limit is small enough for one or two snapshots.
+  const cluster = new KvCluster(simulation, { size: 1, maxRaftState: 600 });
+  const clerk = cluster.client("client", { attemptTimeoutMs: 200, timeoutMs: Infinity });
   let acknowledged = 0;
   process.disk.observer = (event) => {
     if (event.number === killAt && event.phase === phase) process.kill(kill);
   };
   return await simulation.run(async () => {
     // Never resolves if the node dies while it starts.
-    start();
+    cluster.start("n1");
     const work = (async () => {
       for (let count = 0; count < appends; count++) {
         await clerk.append("log", `${count} `);
@@ -50,7 +43,7 @@ async function liveTwice(seed: string, killAt: number, phase: "before" | "after"
     const result = { acknowledged, operations: process.disk.operations };
     process.disk.observer = null;
     if (process.isAlive) process.kill(kill);
-    await start();
+    await cluster.start("n1");
     await work;
     return { ...result, found: String(await clerk.get("log")) };
   });

@@ -8,18 +8,16 @@ import { CallError } from "../../../../raft/service/client/call_error.ts";
 import { ServiceClient } from "../../../../raft/service/client/client.ts";
 import { Service } from "../../../../raft/service/server/server.ts";
 import { Simulation } from "../../../../raft/testing/simulation.ts";
-import { ChangingCluster } from "../../../kv/changing_cluster.ts";
+import { RollingReplacement } from "../../../support/rolling_replacement.ts";
 import { ManualClock } from "../../../support/manual_clock.ts";
-import { Line, LineCluster, names, peers, protocol } from "../line_cluster.ts";
-
-const addresses = Object.values(peers);
+import { Line, LineCluster, protocol } from "../line_cluster.ts";
 
 Deno.test("service client: a refused command does not fail the others in its batch", async () => {
   using simulation = new Simulation({ seed: 1 });
   await simulation.run(async () => {
     const cluster = new LineCluster(simulation);
-    await Promise.all(names.map((id) => cluster.start(id)));
-    const client = cluster.client("client");
+    await cluster.startAll();
+    const client = cluster.client();
     const outcomes = await Promise.all(
       ["one", "bad", "two"].map((word) => client.execute(word).catch((error: CallError) => error.reason)),
     );
@@ -32,8 +30,8 @@ Deno.test("service client: a server that answers after a long pause is kept", as
   using simulation = new Simulation({ seed: 1, network: { latency: { minMs: 20, maxMs: 30 } } });
   await simulation.run(async () => {
     const cluster = new LineCluster(simulation);
-    await Promise.all(names.map((id) => cluster.start(id)));
-    const { network, clock, random } = simulation.process("client").start();
+    await cluster.startAll();
+    const { network } = cluster.platform();
     let dials = 0;
     const counted: Network = {
       listen: (address, accept) => network.listen(address, accept),
@@ -42,7 +40,7 @@ Deno.test("service client: a server that answers after a long pause is kept", as
         return network.connect(address, options);
       },
     };
-    const client = new ServiceClient(addresses, protocol, { network: counted, clock, random });
+    const client = cluster.client("client", { network: counted });
     await client.execute("one");
     const dialsBefore = dials;
     await simulation.sleep(5_000);
@@ -55,14 +53,14 @@ Deno.test("service client: an invalid result ends the call", async () => {
   using simulation = new Simulation({ seed: 1 });
   await simulation.run(async () => {
     const cluster = new LineCluster(simulation);
-    await Promise.all(names.map((id) => cluster.start(id)));
+    await cluster.startAll();
     const result = {
       ...protocol.result,
       read(): string {
         throw new ShapeError("it must be a number");
       },
     };
-    const client = new ServiceClient(addresses, { ...protocol, result }, simulation.process("client").start());
+    const client = new ServiceClient(cluster.addresses, { ...protocol, result }, cluster.platform());
     const { outcome, reason, message } = await assertRejects(() => client.execute("one"), CallError);
     assertEquals([outcome, reason, message], ["unknown", "invalid", "the answer cannot be read: it must be a number"]);
     assertEquals(await client.read("one"), "1");
@@ -86,45 +84,46 @@ Deno.test("service client: results that are too large for one reply arrive in se
 });
 
 Deno.test("service client: learns of new servers while connected to an old one, and uses them when that one fails", async () => {
-  const cluster = new ChangingCluster((options) => Service.start(new Line(), options));
+  const cluster = new LineCluster(new Simulation({ seed: 1 }), {});
+  const members = new RollingReplacement(cluster);
   await cluster.simulation.run(async () => {
-    const platform = cluster.simulation.process("client").start();
-    const client = new ServiceClient(await cluster.start(), protocol, platform);
+    await cluster.startAll();
+    const client = cluster.client();
     await client.execute("one");
-    const { leader } = cluster;
+    const leader = cluster.leader() ?? "";
     for (const id of ["n1", "n2", "n3"]) {
-      if (id !== leader) await cluster.replace(id);
+      if (id !== leader) await members.replace(id);
     }
-    assertEquals(cluster.leader, leader);
+    assertEquals(cluster.leader(), leader);
     for (let second = 0; second < 6; second++) {
       await client.read("one");
       await cluster.simulation.sleep(1_000);
     }
-    cluster.kill(leader, "process");
+    cluster.kill(leader);
     assertEquals(await client.execute("two"), "2");
   }, { timeoutMs: 600_000 });
 });
 
 Deno.test("service client: a server that was replaced long ago does not make it forget the current ones", async () => {
-  const cluster = new ChangingCluster((options) => Service.start(new Line(), options));
+  const cluster = new LineCluster(new Simulation({ seed: 1 }), {});
+  const members = new RollingReplacement(cluster);
   await cluster.simulation.run(async () => {
-    const platform = cluster.simulation.process("client").start();
-    const [first = ""] = await cluster.start();
-    const client = new ServiceClient([first], protocol, platform);
+    await cluster.startAll();
+    const client = cluster.client("client", {}, [cluster.address("n1")]);
     await client.execute("one");
-    await cluster.replace("n1", true);
-    await cluster.replace("n2");
-    await cluster.replace("n3");
+    await members.replace("n1", true);
+    await members.replace("n2");
+    await members.replace("n3");
     for (let word = 2; word < 5; word++) {
       await cluster.simulation.sleep(6_000);
       assertEquals(await client.execute("more", { timeoutMs: 60_000 }), String(word));
     }
-    await cluster.replace("n4");
+    await members.replace("n4");
     // None of the servers that n1 knows is left.
     for (let word = 5; word < 8; word++) {
       assertEquals(await client.execute("more", { timeoutMs: 60_000 }), String(word));
       await cluster.simulation.sleep(6_000);
-      await new MembersClient([...cluster.members.values()], platform).lead();
+      await new MembersClient(members.addresses, cluster.platform()).lead();
     }
   }, { timeoutMs: 600_000 });
 });
@@ -134,9 +133,7 @@ Deno.test("service client: reports each second what calls wait for", async () =>
   await simulation.run(async () => {
     const cluster = new LineCluster(simulation);
     const told: string[] = [];
-    const platform = simulation.process("client").start();
-    const client = new ServiceClient(addresses, protocol, {
-      ...platform,
+    const client = cluster.client("client", {
       onWaiting: ({ reason, detail }) => told.push(`${reason}: ${detail}`),
     });
     const waiting = ["one", "two"].map((word) => client.execute(word, { timeoutMs: 60_000 }));
@@ -144,10 +141,10 @@ Deno.test("service client: reports each second what calls wait for", async () =>
     assertEquals(told, []);
     await simulation.sleep(4_300);
     assertEquals(told.length, 5);
-    for (const text of told) assert(/^unreachable: Cannot connect to 10\.0\.0\.\d:7001: /.test(text), text);
-    await Promise.all(names.map((id) => cluster.start(id)));
+    for (const text of told) assert(/^unreachable: Cannot connect to 127\.0\.0\.1:700\d: /.test(text), text);
+    await cluster.startAll();
     assertEquals(await Promise.all(waiting), ["1", "2"]);
-    for (const id of names) simulation.process(id).kill();
+    for (const id of cluster.ids) cluster.kill(id);
     await assertRejects(() => client.execute("three", { timeoutMs: 1_500 }), CallError);
     assertEquals(told.length, 6);
   });
@@ -161,7 +158,9 @@ Deno.test("service client: many clients share one timer, each call ends at its o
   const took: number[] = [];
   for (const timeoutMs of timeouts) {
     const startMs = clock.monotonicMs();
-    new ServiceClient(addresses, protocol, options).execute("one", { timeoutMs })
+    new ServiceClient(["127.0.0.1:7001", "127.0.0.1:7002", "127.0.0.1:7003"], protocol, options).execute("one", {
+      timeoutMs,
+    })
       .catch(() => took.push(clock.monotonicMs() - startMs));
     await clock.advance(1);
   }

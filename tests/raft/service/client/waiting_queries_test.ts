@@ -6,13 +6,9 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import type { Clock } from "../../../../raft/ports/clock.ts";
 import { CallError } from "../../../../raft/service/client/call_error.ts";
-import { ServiceClient } from "../../../../raft/service/client/client.ts";
 import type { Waiter, Waiting } from "../../../../raft/service/served_machine.ts";
-import { Service } from "../../../../raft/service/server/server.ts";
 import { Simulation } from "../../../../raft/testing/simulation.ts";
-import { Line, names, peers, protocol } from "../line_cluster.ts";
-
-const addresses = Object.values(peers);
+import { Line, type LineClient, LineCluster } from "../line_cluster.ts";
 
 /** A line that holds the question for a word until it has the word. */
 class PatientLine extends Line {
@@ -49,40 +45,27 @@ class PatientLine extends Line {
 
 /** Runs a test with three nodes and a client that begins with the first one. */
 async function withNodes(
-  test: (
-    client: ServiceClient<string, string, string, string>,
-    simulation: Simulation,
-    start: (id: string) => Promise<void>,
-    machines: Map<string, PatientLine>,
-  ) => Promise<void>,
+  test: (client: LineClient, cluster: LineCluster<PatientLine>) => Promise<void>,
 ): Promise<void> {
   using simulation = new Simulation({ seed: 1 });
   await simulation.run(async () => {
-    const machines = new Map<string, PatientLine>();
-    const start = async (id: string): Promise<void> => {
-      const platform = simulation.process(id).start();
-      const machine = new PatientLine(platform.clock);
-      machines.set(id, machine);
-      const options = { id, listen: peers[id] ?? "", peers, dataDir: "data", insecure: true, platform };
-      await Service.start(machine, options);
-    };
-    await Promise.all(names.map(start));
-    const process = simulation.process("client").start();
-    const client = new ServiceClient(addresses, protocol, { ...process, random: { next: () => 0 } });
-    await test(client, simulation, start, machines);
+    const cluster = new LineCluster(simulation, {}, ({ clock }) => new PatientLine(clock));
+    await cluster.startAll();
+    await test(cluster.client("client", { random: { next: () => 0 } }), cluster);
   }, { timeoutMs: 300_000 });
 }
 
 Deno.test("a query that waits is answered when its answer is there, also if each node is lost in the meantime", async () => {
-  await withNodes(async (client, simulation, start) => {
+  await withNodes(async (client, cluster) => {
+    const { simulation } = cluster;
     await client.execute("first");
     assertEquals(await client.wait("first", { waitMs: 30_000 }), "1");
     const waits = Promise.all(["a", "b"].map((word) => client.wait(word, { waitMs: 30_000 })));
-    for (const id of names) {
+    for (const id of cluster.ids) {
       await simulation.sleep(500);
-      simulation.process(id).kill();
+      cluster.kill(id);
       await simulation.sleep(500);
-      await start(id);
+      await cluster.start(id);
     }
     await simulation.sleep(1_000);
     await Promise.all(["a", "b"].map((word) => client.execute(word)));
@@ -92,11 +75,11 @@ Deno.test("a query that waits is answered when its answer is there, also if each
 });
 
 Deno.test("a query that waits leaves a node that is silent, soon after its answer is due", async () => {
-  await withNodes(async (client, simulation, _start, machines) => {
+  await withNodes(async (client, { simulation, machines }) => {
     await client.execute("first");
     const wait = client.wait("a", { waitMs: 5_000 });
     await simulation.sleep(200);
-    const holder = names.find((id) => (machines.get(id)?.held.size ?? 0) > 0) ?? "";
+    const holder = [...machines.keys()].find((id) => (machines.get(id)?.held.size ?? 0) > 0) ?? "";
     simulation.process(holder).pause();
     const pausedMs = simulation.nowMs;
     await client.execute("a");
@@ -107,7 +90,7 @@ Deno.test("a query that waits leaves a node that is silent, soon after its answe
 });
 
 Deno.test("calls go on while thousands of queries wait", async () => {
-  await withNodes(async (client, simulation, _start, machines) => {
+  await withNodes(async (client, { simulation, machines }) => {
     await client.execute("first");
     const waits = Promise.all(Array.from({ length: 5_000 }, () => client.wait("a", { waitMs: 30_000 })));
     await simulation.sleep(1_000);
@@ -121,7 +104,7 @@ Deno.test("calls go on while thousands of queries wait", async () => {
 });
 
 Deno.test("a query that waits ends by an abort and with its client", async () => {
-  await withNodes(async (client, simulation) => {
+  await withNodes(async (client, { simulation }) => {
     const aborter = new AbortController();
     const waits = [client.wait("a", { waitMs: 30_000, signal: aborter.signal }), client.wait("a", { waitMs: 30_000 })];
     const reasons = waits.map((wait) => assertRejects(() => wait, CallError).then(({ reason }) => reason));

@@ -2,14 +2,12 @@
 import { assertEquals, assertMatch, assertRejects } from "@std/assert";
 import type { CborValue } from "../../../../raft/encoding/cbor.ts";
 import { CallError } from "../../../../raft/service/client/call_error.ts";
-import { ServiceClient } from "../../../../raft/service/client/client.ts";
 import { excerptRequest } from "../../../../raft/service/protocol.ts";
 import type { Waiting } from "../../../../raft/service/served_machine.ts";
 import { failureReply } from "../../../../raft/service/replies.ts";
-import { Service } from "../../../../raft/service/server/server.ts";
 import { fetchView } from "../../../../raft/service/views.ts";
 import { Simulation } from "../../../../raft/testing/simulation.ts";
-import { Line, names, peers, protocol } from "../line_cluster.ts";
+import { Line, LineCluster, protocol } from "../line_cluster.ts";
 
 /** Some words make it throw, or give results and answers that cannot be sent. */
 class FaultyLine extends Line {
@@ -43,32 +41,25 @@ class FaultyLine extends Line {
 async function inCluster(test: (cluster: Awaited<ReturnType<typeof startCluster>>) => Promise<void>): Promise<void> {
   using simulation = new Simulation({ seed: 1 });
   await simulation.run(async () => {
-    const cluster = await startCluster(simulation);
-    await test(cluster);
-    assertEquals(cluster.nodes.map((node) => node.status().state), ["running", "running", "running"]);
-    await cluster.client.execute("still works");
+    const started = await startCluster(simulation);
+    await test(started);
+    const states = [...started.cluster.servers.values()].map((node) => node.status().state);
+    assertEquals(states, ["running", "running", "running"]);
+    await started.client.execute("still works");
   });
 }
 
 async function startCluster(simulation: Simulation) {
   /** The nodes that have reported a failed request. */
   const failures = new Set<string>();
-  const start = (id: string) =>
-    Service.start(new FaultyLine(), {
-      id,
-      listen: peers[id]!,
-      peers,
-      dataDir: "data",
-      insecure: true,
-      maxRaftState: 2_000,
-      platform: simulation.process(id).start(),
-      onEvent: ({ event }) => void (event === "requestFailed" && failures.add(id)),
-    });
-  const nodes = await Promise.all(names.map(start));
-  const ports = simulation.process("client").start();
-  const client = new ServiceClient(Object.values(peers), protocol, ports);
+  const cluster = new LineCluster(simulation, {
+    maxRaftState: 2_000,
+    onEvent: ({ event, node }) => void (event === "requestFailed" && failures.add(node)),
+  }, () => new FaultyLine());
+  await cluster.startAll();
+  const client = cluster.client();
   await client.execute("a");
-  return { simulation, nodes, start, ports, client, failures };
+  return { cluster, client, failures };
 }
 
 for (
@@ -91,11 +82,11 @@ for (
 }
 
 Deno.test("a failed request: a query that waits, and a view", () =>
-  inCluster(async ({ client, ports }) => {
+  inCluster(async ({ cluster, client }) => {
     await assertRejects(() => client.wait("now", { waitMs: 1000 }), CallError, "cannot look");
     await assertRejects(() => client.wait("later", { waitMs: 1000 }), CallError, "cannot look");
     const excerpt = (view: number) => excerptRequest(view, "a", protocol.query);
-    await assertRejects(() => fetchView(Object.values(peers), { ...ports, excerpt }), Error, "no excerpt");
+    await assertRejects(() => fetchView(cluster.addresses, { ...cluster.platform(), excerpt }), Error, "no excerpt");
   }));
 
 Deno.test("a failed request: a command whose result cannot be encoded has an unknown outcome, and runs once", () =>
@@ -108,20 +99,20 @@ Deno.test("a failed request: a command whose result cannot be encoded has an unk
   }));
 
 Deno.test("a failed request: without a session, its commands are not sent again", () =>
-  inCluster(async ({ client, ports }) => {
-    const plain = new ServiceClient(Object.values(peers), protocol, { ...ports, sessions: false });
+  inCluster(async ({ cluster, client }) => {
+    const plain = cluster.client("client", { sessions: false });
     const outcomes = ["b", "surrogate"].map((word) => plain.execute(word).catch((error) => error.outcome));
     assertEquals([await Promise.all(outcomes), await client.read("b")], [["unknown", "unknown"], "1"]);
   }));
 
 Deno.test("a failed request: a kept result that cannot be encoded does not stop snapshots or restarts", () =>
-  inCluster(async ({ simulation, nodes, start, client, ports }) => {
-    await assertRejects(() => new ServiceClient(Object.values(peers), protocol, ports).execute("surrogate"), CallError);
+  inCluster(async ({ cluster, client }) => {
+    await assertRejects(() => cluster.client().execute("surrogate"), CallError);
     for (let count = 0; count < 30; count++) await client.execute("x".repeat(200));
-    simulation.process("n1").kill();
-    nodes[0] = await start("n1");
-    assertEquals(await nodes[0].read("a"), "1");
-    assertEquals(nodes[0].status().snapshotIndex > 5, true);
+    cluster.kill("n1");
+    const node = await cluster.start("n1");
+    assertEquals(await node.read("a"), "1");
+    assertEquals(node.status().snapshotIndex > 5, true);
   }));
 
 Deno.test("a failed request: clients of earlier releases get replies that they know, and do not repeat", () => {

@@ -3,44 +3,34 @@ import { assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { CallError } from "../../../../raft/service/client/call_error.ts";
 import type { ServiceStatus } from "../../../../raft/service/status.ts";
 import { Simulation } from "../../../../raft/testing/simulation.ts";
-import { LineCluster, names } from "../line_cluster.ts";
+import { type LineClient, LineCluster } from "../line_cluster.ts";
 
-/** Nodes, some of which are replaced by another version. */
+const names = ["n1", "n2", "n3"];
+
+/** A cluster whose nodes can be restarted with another version. */
 class Upgrade {
-  readonly simulation: Simulation;
   readonly cluster: LineCluster;
-  readonly client: ReturnType<LineCluster["client"]>;
+  readonly client: LineClient;
 
-  constructor(simulation: Simulation) {
-    this.simulation = simulation;
+  constructor(readonly simulation: Simulation) {
     this.cluster = new LineCluster(simulation);
-    this.client = this.cluster.client("client");
+    this.client = this.cluster.client();
   }
 
-  /** Starts nodes; restarts those that run. */
+  /** Starts nodes, or restarts them if they are running. */
   async start(version: number, ...ids: readonly string[]): Promise<void> {
-    for (const id of ids) if (this.simulation.process(id).isAlive) this.simulation.process(id).kill();
-    await Promise.all(ids.map((id) => this.cluster.start(id, version)));
-  }
-
-  async until(what: string, isReached: () => boolean): Promise<void> {
-    const deadlineMs = this.simulation.nowMs + 20_000;
-    while (!isReached()) {
-      if (this.simulation.nowMs > deadlineMs) throw new Error(`waited too long for ${what}`);
-      await this.simulation.sleep(20);
-    }
+    for (const id of ids) this.cluster.kill(id);
+    await Promise.all(ids.map((id) => this.cluster.start(id, { version })));
   }
 
   status(id: string): ServiceStatus {
-    const status = this.cluster.nodes.get(id)?.status();
-    if (status === undefined) throw new Error(`${id} was never started`);
-    return status;
+    return this.cluster.server(id).status();
   }
 
   /** Waits until a node has applied all that the leader has. */
   async caughtUp(id: string): Promise<void> {
     const words = (name: string): string => this.cluster.machines.get(name)?.words.join() ?? "";
-    await this.until(`${id} to catch up`, () => words(id) === words(this.cluster.leader() ?? ""));
+    await this.cluster.until(`${id} to catch up`, () => words(id) === words(this.cluster.leader() ?? ""), 20_000);
   }
 
   async refused(word: string): Promise<string> {
@@ -61,7 +51,7 @@ Deno.test("versions: a new command, and nothing else, is refused until the last 
     assertMatch(await world.refused("v4"), /^notDone invalid: .*v4 is unknown/);
     await world.start(4, "n1");
     await world.start(4, "n2");
-    await world.until("a new leader", () => ["n1", "n2"].includes(world.cluster.leader() ?? ""));
+    await world.cluster.until("a new leader", () => ["n1", "n2"].includes(world.cluster.leader() ?? ""), 20_000);
     // Both are in one batch, but each gets its own outcome.
     const [refused, done] = [world.refused("v4"), world.client.execute("b")];
     assertEquals(
@@ -88,12 +78,12 @@ Deno.test("versions: a member that is down may be an older one; once all have an
     await world.client.execute("a");
     await world.start(4, ...names);
     await world.client.execute("b");
-    world.simulation.process("n3").kill();
+    world.cluster.kill("n3");
     await world.simulation.sleep(2_000);
     assertMatch(await world.refused("v4 early"), /n3 does not answer: start it, or remove it$/);
     await world.start(4, "n3");
     await world.client.execute("v4 now");
-    world.simulation.process("n3").kill();
+    world.cluster.kill("n3");
     await world.start(4, "n1", "n2");
     assertEquals(await world.client.execute("v4 without n3"), "4");
   });
@@ -106,7 +96,7 @@ Deno.test("versions: a node that was downgraded too late stores and votes, serve
       await world.client.execute("a");
       await world.client.execute("v4");
       await world.start(3, "n2", "n3");
-      await world.until("the one that understands to lead", () => world.cluster.leader() === "n1");
+      await world.cluster.until("the one that understands to lead", () => world.cluster.leader() === "n1", 20_000);
       // With the votes and disks of the others. Long enough for snapshots.
       for (let call = 0; call < 400; call++) await world.client.execute(`${call} ${"-".repeat(100)}`);
       const { state, waiting } = world.status("n2");

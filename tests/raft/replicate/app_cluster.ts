@@ -1,0 +1,30 @@
+/**
+ * A simulated cluster of `replicate()` nodes.
+ *
+ * @module
+ */
+import { connect, type Connected, type ConnectOptions } from "../../../raft/replicate/connect.ts";
+import { replicate, type Replicated, type ReplicateOptions } from "../../../raft/replicate/replicate.ts";
+import type { Simulation } from "../../../raft/testing/mod.ts";
+import { type ClusterOptions, SimulatedCluster } from "../../support/simulated_cluster.ts";
+import type { ServiceOptions } from "../../../raft/service/server/server.ts";
+
+/** Every node runs the program in `options` unless a test overrides `commands` when it starts the node. */
+export class AppCluster<State extends object, Commands> extends SimulatedCluster<
+  Replicated<State, Commands>,
+  ReplicateOptions<State, Commands>,
+  Connected<Replicated<State, Commands>>,
+  ConnectOptions
+> {
+  constructor(
+    simulation: Simulation,
+    options:
+      & { readonly state: () => State; readonly commands: Commands }
+      & ClusterOptions<ServiceOptions & { readonly upgradeAfterMs: number }>,
+  ) {
+    super(simulation, {
+      start: (options) => replicate(options as never) as Promise<Replicated<State, Commands>>,
+      connect: (addresses, options) => connect(addresses, options),
+    }, options as ClusterOptions<ReplicateOptions<State, Commands>>);
+  }
+}
