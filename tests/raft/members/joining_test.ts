@@ -134,7 +134,7 @@ Deno.test("a wrong flag leads to another cluster: it takes nothing in, and leave
     await world.start("their n1", { id: "n1", listen: theirs.n1, peers: theirs });
     await world.until("their leader", () => world.status("their n1")?.role === "leader");
     await world.start("n4", joining([theirs.n1]));
-    await world.until("n4 to wait", () => world.status("n4")?.waiting !== "");
+    await world.until("n4 to wait", () => (world.status("n4")?.waiting ?? "") !== "");
     const before = world.image("n4");
     // Ours is told to take it in, but n4 is not told of ours.
     const leader = world.names.find((id) => world.status(id)?.role === "leader") ?? "";
@@ -189,7 +189,7 @@ Deno.test("a node that entered on an entry which was truncated later is taken in
       // The leader still hears the others when it is asked, but they do not hear of its entry.
       for (const other of others) world.simulation.network.block(leader, other);
       assertEquals((await add(world)).kind, "done");
-      await world.until("n4 to enter", () => world.status("n4")?.clusterId !== "");
+      await world.until("n4 to enter", () => (world.status("n4")?.clusterId ?? "") !== "");
       await world.until("another leader", () => others.some((id) => world.status(id)?.role === "leader"));
       world.simulation.network.heal();
       for (const other of others) world.simulation.network.unblock(leader, other);

@@ -227,7 +227,7 @@ Deno.test("peer link: an attempt begun anew within its handshake ends without a 
   fixture.clock.advanceNow(201);
   fixture.link.noteAlive();
   await microtasks();
-  assert(silent?.closeReason !== null, "the silent connection is closed");
+  assert(silent !== undefined && silent.closeReason !== null, "the silent connection is closed");
   assertEquals([fixture.network.dials.length, fixture.problems.length], [2, 0]);
   assertEquals(termsSent(await fixture.connect()), [1]);
   assert(fixture.link.isConnected);
