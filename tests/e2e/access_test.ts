@@ -1,4 +1,4 @@
-/** Tokens on a cluster of processes that speaks TLS, made and used as an operator does. */
+/** Access tokens on a cluster of processes with TLS, created and used through the operator's commands. */
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { Clerk, ClerkError, realPlatform, TokensClient } from "../../mod.ts";
 import { runProgram } from "../../shell/program.ts";
@@ -9,7 +9,7 @@ import { ProcessCluster } from "../support/process_cluster.ts";
 const certificates = await TestCertificates.make();
 const tls = certificates.of("client");
 
-Deno.test("access: over TLS a client whose token lacks a right is refused in words of their own, also after a restart", async () => {
+Deno.test("access: over TLS a token without the required right gets a specific error, before and after a restart", async () => {
   await using nodes = ProcessCluster.start({ tls: certificates.of("node") });
   const balsa = async (token: string, ...words: string[]): Promise<{ code: number; result: string; note: string }> => {
     const output = new RecordedOutput();
@@ -22,7 +22,7 @@ Deno.test("access: over TLS a client whose token lacks a right is refused in wor
   const without = await balsa("", "token", "add", "ops");
   const advice = "it has no rights; add --read, --write or --admin, or several of them";
   assertEquals(without.note.split("\n")[0], `balsa: Cannot add the token "ops": ${advice}`);
-  assertEquals((await balsa("", "token", "list")).result, "", "nothing has changed");
+  assertEquals((await balsa("", "token", "list")).result, "", "no token was added");
   const { result: ops } = await balsa("", "token", "add", "ops", "--admin");
   const { result: reader } = await balsa(ops, "token", "add", "reader", "--read", "--prefix", "public/");
 

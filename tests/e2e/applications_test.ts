@@ -1,5 +1,5 @@
 /**
- * The applications in `examples/`, each as three processes, as `deno task example NAME` starts them; one process is killed.
+ * Runs each application in `examples/` as three processes, like `deno task example NAME`, and kills one of them.
  *
  * @module
  */
@@ -9,11 +9,11 @@ import { until } from "../support/until.ts";
 
 const examples = new URL("../../examples/", import.meta.url);
 
-/** An application that runs, in a folder of its own. */
+/** An example application that is running in a temporary directory. */
 class Application implements AsyncDisposable {
-  /** Where each of its web servers is, without a slash at the end. */
+  /** The URLs of its web servers, without a trailing slash. */
   readonly hosts: readonly string[];
-  /** What it has printed. */
+  /** Its output so far. */
   text = "";
   readonly #folder: string;
   readonly #process: Deno.ChildProcess;
@@ -24,14 +24,17 @@ class Application implements AsyncDisposable {
     this.hosts = hosts;
     this.#process = new Deno.Command(Deno.execPath(), {
       args: ["run", "--quiet", "-A", "three.ts", name],
-      ...{ cwd: folder, stdin: "null", stdout: "piped", stderr: "piped" },
+      cwd: folder,
+      stdin: "null",
+      stdout: "piped",
+      stderr: "piped",
     }).spawn();
     this.#reading = Promise.all([this.#process.stdout, this.#process.stderr].map(async (stream) => {
       for await (const text of stream.pipeThrough(new TextDecoderStream())) this.text += text;
     }));
   }
 
-  /** Starts it as it stands in its file, at ports that are free. */
+  /** Starts the example with no change except that it uses free ports. */
   static async start(name: string): Promise<Application> {
     const folder = await Deno.makeTempDir({ prefix: `balsa-${name}-` });
     const ports = freePorts(6);
@@ -39,7 +42,7 @@ class Application implements AsyncDisposable {
     let code = await Deno.readTextFile(new URL(`${name}.ts`, examples));
     assert(code.split("\n").length <= 101, `examples/${name}.ts has more than 100 lines`);
     for (const at of [0, 1, 2]) code = code.replaceAll(`:700${at + 1}`, `:${ports[at]}`);
-    // The last three lie side by side: free ports are looked for one after the other.
+    // The example needs consecutive web ports. `freePorts` searches in ascending order.
     assertEquals(ports.slice(3).map((port) => port - (ports[3] ?? 0)), [0, 1, 2]);
     await Deno.writeTextFile(`${folder}/${name}.ts`, code.replace("8000 +", `${numbered(3)} +`));
     await Deno.copyFile(new URL("three.ts", examples), `${folder}/three.ts`);
@@ -49,8 +52,9 @@ class Application implements AsyncDisposable {
     const answers = (host: string): Promise<boolean> =>
       fetch(host).then(async (answer) => await answer.body?.cancel() === undefined && answer.ok, () => false);
     await until(
-      `${name} to answer:\n${application.text}`,
+      `${name} to respond`,
       async () => (await Promise.all(application.hosts.map(answers))).every((isUp) => isUp),
+      { details: () => `its output: ${application.text}` },
     );
     return application;
   }
@@ -69,13 +73,13 @@ class Application implements AsyncDisposable {
   }
 }
 
-Deno.test("example jobs: a webhook is sent when it is due, again until it is accepted, and not lost with a node", async () => {
-  const heard: { readonly body: string; readonly atMs: number }[] = [];
+Deno.test("example jobs: a webhook is sent when due, is retried until accepted, and survives the loss of a node", async () => {
+  const received: { readonly body: string; readonly atMs: number }[] = [];
   const [port = 0] = freePorts(1);
   await using _receiver = Deno.serve({ hostname: "127.0.0.1", port, onListen: () => {} }, async (request) => {
     const body = await request.text();
-    heard.push({ body, atMs: Date.now() });
-    const tries = heard.filter((one) => one.body === body).length;
+    received.push({ body, atMs: Date.now() });
+    const tries = received.filter((one) => one.body === body).length;
     return new Response(null, { status: body === "stubborn" && tries < 3 ? 500 : 200 });
   });
   await using application = await Application.start("jobs");
@@ -89,29 +93,29 @@ Deno.test("example jobs: a webhook is sent when it is due, again until it is acc
   await add(first, "later", 3_000);
   await add(second, "stubborn", 0);
   application.kill("n1");
-  await until("both to be accepted", async () => JSON.stringify(await (await fetch(third)).json()) === "[]");
-  assertEquals(heard.filter(({ body }) => body === "stubborn").length, 3);
-  const later = heard.filter(({ body }) => body === "later");
+  await until("both webhooks to be accepted", async () => JSON.stringify(await (await fetch(third)).json()) === "[]");
+  assertEquals(received.filter(({ body }) => body === "stubborn").length, 3);
+  const later = received.filter(({ body }) => body === "later");
   assertEquals(later.length, 1);
-  assert((later[0]?.atMs ?? 0) - addedMs >= 2_900, "it was not due yet");
+  assert((later[0]?.atMs ?? 0) - addedMs >= 2_900, "the webhook was sent before it was due");
 });
 
-Deno.test("example limiter: ten requests pass, whichever server is asked, and the next ones wait", async () => {
+Deno.test("example limiter: ten requests are allowed across all servers, and further requests are throttled", async () => {
   await using application = await Application.start("limiter");
   const ask = async (at: number, key: string): Promise<{ status: number; text: string }> => {
     const answer = await fetch(application.hosts[at % 3] ?? "", { headers: { "x-api-key": key } });
     return { status: answer.status, text: await answer.text() };
   };
-  // Until there is a leader it counts nothing, and lets all requests pass.
+  // Until a leader is elected, the limiter counts nothing and allows every request.
   await until("requests to be counted", async () => (await ask(0, "first")).status === 429);
   const answers = await Promise.all(Array.from({ length: 25 }, (_, at) => ask(at, "ann")));
   assertEquals(answers.filter(({ status }) => status === 200).length, 10);
   assertMatch(answers.find(({ status }) => status === 429)?.text ?? "", /^Too many requests: wait \d+ s$/m);
   assertEquals((await ask(0, "bob")).status, 200);
-  await until("the time to be over", async () => (await ask(1, "ann")).status === 200);
+  await until("the limit to reset", async () => (await ask(1, "ann")).status === 200);
 });
 
-/** What an event stream of an application sends, each message as JSON. */
+/** Yields the parsed JSON messages of an application's event stream. */
 async function* eventsOf(address: string, signal: AbortSignal): AsyncGenerator<unknown> {
   const { body } = await fetch(address, { signal });
   let rest = "";
@@ -122,24 +126,24 @@ async function* eventsOf(address: string, signal: AbortSignal): AsyncGenerator<u
   }
 }
 
-/** Reads events until one is as expected. */
+/** Reads events until one equals `expected`. */
 async function untilEvent(events: AsyncGenerator<unknown>, expected: unknown): Promise<void> {
   const deadline = AbortSignal.timeout(30_000);
   let last: unknown;
   while (JSON.stringify(last) !== JSON.stringify(expected)) {
     deadline.throwIfAborted();
     const { value, done } = await events.next();
-    assert(!done, `the events end after ${JSON.stringify(last)}`);
+    assert(!done, `the event stream closed after ${JSON.stringify(last)}`);
     last = value;
   }
 }
 
-Deno.test("example chat: a message reaches the pages of all servers, also after a node has died", async () => {
+Deno.test("example chat: a message reaches the pages of all servers, even after a node has died", async () => {
   await using application = await Application.start("chat");
   const [first = "", second = "", third = ""] = application.hosts;
-  const ending = new AbortController();
+  const abort = new AbortController();
   const texts = async function* (): AsyncGenerator<unknown> {
-    for await (const messages of eventsOf(`${third}/events`, ending.signal)) {
+    for await (const messages of eventsOf(`${third}/events`, abort.signal)) {
       yield (messages as readonly { text: string }[]).map(({ text }) => text);
     }
   };
@@ -154,15 +158,15 @@ Deno.test("example chat: a message reaches the pages of all servers, also after 
   application.kill("n1");
   await say(second, "still here?");
   await untilEvent(events, ["hello", "still here?"]);
-  ending.abort();
+  abort.abort();
   await events.next().catch(() => {});
 });
 
-Deno.test("example flags: a flag that is switched on one page changes the others, also after a node has died", async () => {
+Deno.test("example flags: a flag toggled on one server reaches the pages of the others, even after a node has died", async () => {
   await using application = await Application.start("flags");
   const [first = "", second = "", third = ""] = application.hosts;
-  const ending = new AbortController();
-  const events = eventsOf(`${third}/events`, ending.signal);
+  const abort = new AbortController();
+  const events = eventsOf(`${third}/events`, abort.signal);
   await untilEvent(events, []);
   await (await fetch(`${first}/dark%20mode`, { method: "PUT" })).body?.cancel();
   await untilEvent(events, ["dark mode"]);
@@ -171,6 +175,6 @@ Deno.test("example flags: a flag that is switched on one page changes the others
   await untilEvent(events, ["dark mode", "new checkout"]);
   await (await fetch(`${second}/dark%20mode`, { method: "DELETE" })).body?.cancel();
   await untilEvent(events, ["new checkout"]);
-  ending.abort();
+  abort.abort();
   await events.next().catch(() => {});
 });

@@ -1,5 +1,5 @@
 /**
- * Backups as an operator makes them: saved while the cluster works, restored on other machines, and what goes wrong with them.
+ * Backups through the operator's commands: saving under load, restoring on other machines, and error cases.
  *
  * @module
  */
@@ -9,7 +9,7 @@ import { openBackup, restoreBackup, saveBackup } from "../../raft/mod.ts";
 import { freePorts } from "../support/free_ports.ts";
 import { Machines } from "../support/machines.ts";
 
-Deno.test("backups: a moment of a working cluster becomes a new cluster of three", async () => {
+Deno.test("backups: a backup taken under load is restored as a new three-node cluster", async () => {
   await using machines = new Machines("n1", "n2", "n3");
   for (const name of ["n1", "n2", "n3"]) machines.start(name);
   const file = `${machines.directory}/backup`;
@@ -72,7 +72,7 @@ Deno.test("backups: a moment of a working cluster becomes a new cluster of three
   assertEquals(await clerk.get("leased"), "");
 });
 
-Deno.test("backups: keys that were deleted by mistake come back into the running cluster", async () => {
+Deno.test("backups: accidentally deleted keys are imported back into the running cluster", async () => {
   await using machines = new Machines("n1");
   machines.start("n1");
   await using clerk = machines.client("n1");
@@ -95,7 +95,7 @@ Deno.test("backups: keys that were deleted by mistake come back into the running
   assertMatch(none.err, /backup has 0 keys that begin with "nobody\/"$/);
 });
 
-Deno.test("backups: what is no backup, or a damaged one, changes nothing and says what to do", async () => {
+Deno.test("backups: an invalid or corrupt file changes nothing, and the error gives the next step", async () => {
   await using machines = new Machines("n1");
   machines.start("n1");
   await machines.put("key", "value".repeat(1000), "n1");
@@ -104,7 +104,7 @@ Deno.test("backups: what is no backup, or a damaged one, changes nothing and say
   const bytes = await Deno.readFile(file);
   const changed = bytes.slice();
   changed[bytes.length >> 1] = (changed[bytes.length >> 1] ?? 0) ^ 1;
-  const cases: [name: string, bytes: Uint8Array, says: RegExp][] = [
+  const cases: [name: string, bytes: Uint8Array, message: RegExp][] = [
     ["changed", changed, /: it is damaged, or an incomplete copy; copy it again, or use another backup$/],
     ["cut", bytes.subarray(0, -1), /: it is damaged, or an incomplete copy/],
     ["short", bytes.subarray(0, 60), /: it is damaged, or an incomplete copy/],
@@ -112,23 +112,14 @@ Deno.test("backups: what is no backup, or a damaged one, changes nothing and say
     ["text", new TextEncoder().encode("Dear diary, today was long."), /: it is not a Balsa backup/],
   ];
   const target = machines.dataDir("new");
-  for (const [name, content, says] of cases) {
+  for (const [name, content, message] of cases) {
     const path = `${machines.directory}/${name}`;
     await Deno.writeFile(path, content);
-    for (
-      const command of [["verify", path], ["export", path], [
-        "restore",
-        path,
-        "--id",
-        "n1",
-        ...machines.peersFlag(["n1"]),
-        "--data",
-        target,
-      ]]
-    ) {
+    const restore = ["restore", path, "--id", "n1", ...machines.peersFlag(["n1"]), "--data", target];
+    for (const command of [["verify", path], ["export", path], restore]) {
       const { code, out, err } = await machines.balsa("snapshot", ...command);
       assertEquals([code, out, err.split("\n").length], [1, "", 1], `${name}: ${err}`);
-      assertMatch(err, says);
+      assertMatch(err, message);
     }
   }
   assertEquals(await Deno.stat(target).catch(() => null), null);
@@ -140,16 +131,19 @@ Deno.test("backups: what is no backup, or a damaged one, changes nothing and say
   const silent = await machines.balsa("snapshot", "save", file, ...machines.serversFlag("n1"));
   assertEquals(silent.code, 1);
   assertMatch(silent.err, /^balsa: Cannot save .*: no node provides a snapshot \(127.*\)$/);
-  assertEquals(await Deno.readFile(file), bytes, "a backup that cannot be replaced stays");
+  assertEquals(await Deno.readFile(file), bytes, "a failed save leaves the existing backup intact");
 });
 
-Deno.test("backups: a program's own state comes back as well", async () => {
+Deno.test("backups: the state of a replicate() application is restored too", async () => {
   const directory = await Deno.makeTempDir({ prefix: "balsa-backup-" });
   const [port] = freePorts(1);
   const listen = `127.0.0.1:${port}`;
   const start = (name: string) =>
     replicate({
-      ...{ id: "n1", listen, peers: { n1: listen }, dataDir: `${directory}/${name}` },
+      id: "n1",
+      listen,
+      peers: { n1: listen },
+      dataDir: `${directory}/${name}`,
       state: () => ({ total: 0 }),
       commands: { add: (state: { total: number }, by: number) => state.total += by },
     });

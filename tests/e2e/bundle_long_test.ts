@@ -1,9 +1,9 @@
-/** The single file that `deno task bundle` makes: it starts nodes and runs jobs, too, with nothing beside it. */
+/** The file that `deno task bundle` builds is self-contained: it starts nodes and runs MapReduce jobs. */
 import { assertEquals } from "@std/assert";
 import manifest from "../../deno.json" with { type: "json" };
 import { freePorts } from "../support/free_ports.ts";
 
-Deno.test("deno task bundle: one file that starts a cluster and talks to it, and runs a job", async () => {
+Deno.test("deno task bundle: the single file starts a cluster, serves its shell and runs a job", async () => {
   const directory = await Deno.makeTempDir({ prefix: "balsa-bundle " });
   try {
     const bundle = manifest.tasks.bundle.replace("balsa.js", '"$OUTPUT"');

@@ -1,5 +1,5 @@
 /**
- * `balsa connect` from outside: the program of docs/deno_kv.md, and people who mistype.
+ * `balsa connect` end to end: the program of docs/deno_kv.md, and invalid command lines.
  *
  * @module
  */
@@ -13,7 +13,7 @@ import { until } from "../support/until.ts";
 const guide = await Deno.readTextFile(new URL("../../docs/deno_kv.md", import.meta.url));
 const program = guide.split("```ts\n")[1]?.split("```")[0] ?? "";
 
-Deno.test("a web app written for Deno KV, while the leader is killed: each visit is answered and counted once", async () => {
+Deno.test("a Deno KV web app serves and counts each visit exactly once while leaders are killed", async () => {
   await using door = await Door.open();
   const [port = 0] = freePorts(1);
   const app = new Deno.Command(Deno.execPath(), {
@@ -55,13 +55,13 @@ Deno.test("a web app written for Deno KV, while the leader is killed: each visit
   }
 });
 
-Deno.test("sixteen programs add through Deno.openKv while leaders are killed: no sum is lost or doubled", async () => {
+Deno.test("sixteen programs run sum mutations through Deno.openKv while leaders are killed: each is applied exactly once", async () => {
   const { told, found } = await countSums(3);
   assertEquals({ ...told, conflicts: 0 }, { ...found, conflicts: 0, denied: 0, errors: [] });
   assert(found.sums > 16, `${found.sums} sums`);
 });
 
-Deno.test("balsa connect says what to change", async () => {
+Deno.test("balsa connect explains what is wrong with its flags", async () => {
   await using machines = new Machines("n1");
   const refusal = async (...flags: string[]): Promise<string> => {
     const { code, out, err } = await machines.balsa("connect", ...flags);
@@ -79,7 +79,7 @@ Deno.test("balsa connect says what to change", async () => {
   assertMatch(await refusal(...servers, "--listen", `127.0.0.1:${taken.addr.port}`), /^1 .*in use.*choose another/);
 });
 
-Deno.test("balsa connect runs a program that opens the database, and ends with its exit code", async () => {
+Deno.test("balsa connect runs a program that opens the database, and exits with that program's exit code", async () => {
   await using machines = new Machines("n1");
   machines.start("n1", { flags: machines.peersFlag(["n1"]) });
   const code =

@@ -1,5 +1,5 @@
 /**
- * Real processes whose disks are lost, damaged, or lie, while clients write: nothing that was acknowledged is lost.
+ * Real processes whose disks are lost, corrupted or rolled back while clients write. No acknowledged write may be lost.
  *
  * @module
  */
@@ -14,7 +14,7 @@ async function names(directory: string): Promise<string[]> {
   return found.sort();
 }
 
-/** A cluster with a client that appends all the time. */
+/** A cluster with a client that appends continuously. */
 class LoadedCluster implements AsyncDisposable {
   readonly nodes: ProcessCluster;
   acknowledged = "";
@@ -43,7 +43,9 @@ class LoadedCluster implements AsyncDisposable {
     return (status as KvStatus | null)?.memberId ?? "";
   }
 
-  /** Ends the load, and compares what each node has with what was acknowledged. */
+  /**
+   * Stops the load, waits until every node has a leader, and compares the stored value with the acknowledged appends.
+   */
   async check(): Promise<void> {
     this.#isOver = true;
     await this.#client;
@@ -67,7 +69,7 @@ class LoadedCluster implements AsyncDisposable {
   }
 }
 
-Deno.test("a node whose directory is deleted while clients write is a voter again, under another member id", async () => {
+Deno.test("a node whose directory is deleted under load rejoins as a voter with a new member id", async () => {
   await using cluster = await LoadedCluster.start();
   const { nodes } = cluster;
   const leader = await nodes.leader();
@@ -83,7 +85,7 @@ Deno.test("a node whose directory is deleted while clients write is a voter agai
     const [own, all] = [await nodes.status(victim), await nodes.status(leader)];
     return own !== null && all !== null && own.lastApplied > 0 && all.lastApplied - own.lastApplied < 1000;
   });
-  // With the other follower gone, the node's acknowledgements are what keeps the cluster going, once it votes.
+  // Once the node votes, kill the other follower: progress then depends on this node's acknowledgements.
   await until(`${victim} to vote`, async () => {
     const members = await cluster.nodes.members();
     return members.length === 3 && members.every(({ role }) => role === "voter");
@@ -94,7 +96,7 @@ Deno.test("a node whose directory is deleted while clients write is a voter agai
   await cluster.check();
 });
 
-Deno.test("a node whose log is damaged by a flipped bit is repaired from the others, and stays the same member", async () => {
+Deno.test("a node whose log has a flipped bit is repaired from its peers and keeps its member id", async () => {
   await using cluster = await LoadedCluster.start();
   const { nodes } = cluster;
   const victim = nodes.ids.find((id) => id !== "n1") ?? "";
@@ -111,7 +113,7 @@ Deno.test("a node whose log is damaged by a flipped bit is repaired from the oth
   await cluster.check();
 });
 
-Deno.test("a node whose disk forgets what it called durable stops, and is taken in with an empty directory", async () => {
+Deno.test("a node whose disk loses synced writes stops, and rejoins with an empty directory", async () => {
   await using cluster = await LoadedCluster.start();
   const { nodes } = cluster;
   const leader = await nodes.leader();
@@ -124,9 +126,9 @@ Deno.test("a node whose disk forgets what it called durable stops, and is taken 
   nodes.resume(victim);
   await cluster.moreAppends();
   const reached = (await nodes.status(leader))?.commitIndex ?? Infinity;
-  await until(`${victim} to have it`, async () => ((await nodes.status(victim))?.lastApplied ?? 0) >= reached);
+  await until(`${victim} to catch up`, async () => ((await nodes.status(victim))?.lastApplied ?? 0) >= reached);
   await nodes.kill(victim);
-  // The very same files with older contents: nothing in them tells, and only the leader knows better.
+  // Roll the same files back to older contents. The node cannot detect that locally; only the leader can.
   for (const name of await names(directory)) {
     const bytes = files.get(name);
     if (bytes === undefined) await Deno.remove(`${directory}/${name}`);

@@ -1,5 +1,5 @@
 /**
- * A real process whose state differs from that of the others: it ends, and says why.
+ * A real process whose state diverges from that of its peers exits and logs the reason.
  *
  * @module
  */
@@ -7,7 +7,7 @@ import { assert, assertEquals, assertMatch } from "@std/assert";
 import { nodeCommandLine, toArguments } from "../../shell/process/node_settings.ts";
 import { ProcessCluster } from "../support/process_cluster.ts";
 
-Deno.test("a process whose state differs ends within 1,000 entries with a line that says so; the others go on", async () => {
+Deno.test("a process whose state diverges exits within 1,000 entries and logs why; the others continue", async () => {
   const script = new URL("./diverging_node.ts", import.meta.url).href;
   await using nodes = ProcessCluster.start({
     commandLine: (settings) =>
@@ -16,13 +16,13 @@ Deno.test("a process whose state differs ends within 1,000 entries with a line t
         : nodeCommandLine(settings),
   });
   await using clerk = nodes.client();
-  let hasEnded = false;
-  const ended = nodes.exited("n3").finally(() => hasEnded = true);
+  let hasExited = false;
+  const exited = nodes.exited("n3").finally(() => hasExited = true);
   let writes = 0;
-  // One at a time, so that each is an entry.
-  while (!hasEnded && writes < 1_100) await clerk.put("k", `${writes++}`, { timeoutMs: 20_000 });
-  assert(hasEnded, `it was not found out within ${writes} writes`);
-  const { code, log: output } = await ended;
+  // Write sequentially, so that each put gets its own log entry.
+  while (!hasExited && writes < 1_100) await clerk.put("k", `${writes++}`, { timeoutMs: 20_000 });
+  assert(hasExited, `the divergence was not detected within ${writes} writes`);
+  const { code, log: output } = await exited;
   assertEquals(code, 1);
   assertMatch(
     output,

@@ -1,5 +1,5 @@
 /**
- * The process of a node whose state machine executes, some time after it was started, what is not in the log.
+ * A node process whose state machine at some point applies an operation that is not in the log.
  *
  * @module
  */
@@ -7,13 +7,13 @@ import { KvServer } from "../../kv/mod.ts";
 import { KvMachine } from "../../kv/machine/machine.ts";
 import { runAsChild } from "../../shell/process/run_server.ts";
 
-/** The operation behind which it happens. */
-const spoiledBehind = 100;
+/** The stray operation is applied just before the operation with this number. */
+const divergeAt = 100;
 
 const { apply } = KvMachine.prototype;
 let executed = 0;
 KvMachine.prototype.apply = function (operation, context) {
-  if (++executed === spoiledBehind) apply.call(this, { kind: "put", key: "stray", value: "in no log" }, context);
+  if (++executed === divergeAt) apply.call(this, { kind: "put", key: "stray", value: "in no log" }, context);
   return apply.call(this, operation, context);
 };
 

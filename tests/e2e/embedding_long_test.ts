@@ -1,5 +1,5 @@
 /**
- * The first program of docs/embedding.md, as a new user runs it: in an empty folder, imported from a URL.
+ * Runs the first program of docs/embedding.md as a new user would: in an empty directory, importing Balsa from a URL.
  *
  * @module
  */
@@ -15,8 +15,8 @@ const program = guide.split("```ts\n")[1]?.split("```")[0] ?? "";
 
 const names = ["n1", "n2", "n3"];
 
-Deno.test("a bank behind three web servers, while its leader is killed: no money appears, no transfer runs twice", async () => {
-  assert(program.trimEnd().split("\n").length <= 30, "it has at most 30 lines");
+Deno.test("the bank example conserves money and runs no transfer twice while leaders are killed", async () => {
+  assert(program.trimEnd().split("\n").length <= 30, "the example must fit in 30 lines");
   await using sources = serveSources();
   await using nodes = new ProcessCluster({ ids: names });
   const { directory } = nodes;
@@ -51,7 +51,7 @@ Deno.test("a bank behind three web servers, while its leader is killed: no money
   const callers = names.flatMap((name) => [1, 2, 3, 4].map((caller) => `${name}-${caller}`));
   const calling = callers.map(async (caller) => {
     for (let call = 0; !isOver; call++) {
-      // Every account gets money once. An amount that ann never has is refused.
+      // Each account receives money once. Every fifth transfer exceeds any balance and must be rejected.
       const [to, amount] = call % 5 === 0 ? [`refused-${caller}-${call}`, 5000] : [`${caller}-${call}`, 1];
       const from = call % 2 === 0 ? "ann" : [...outcomes].findLast(([, status]) => status === 200)?.[0] ?? "ann";
       const { status } = await ask(caller.slice(0, 2), { from, to, amount });
@@ -69,7 +69,7 @@ Deno.test("a bank behind three web servers, while its leader is killed: no money
   isOver = true;
   await Promise.all(calling);
 
-  // The one that was killed last may still be starting.
+  // The node that was killed last may still be starting.
   await allAnswer();
   const [first, ...others] = await Promise.all(names.map(async (name) => (await ask(name)).text));
   for (const other of others) assertEquals(other, first);

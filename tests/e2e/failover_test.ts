@@ -6,12 +6,12 @@ import { until } from "../support/until.ts";
 const clerkCount = 8;
 const appendsPerClerk = 250;
 
-/** What a clerk appends: short, unique, and easy to find again in order. */
+/** Returns the string that a clerk appends: short, unique, and easy to check for order. */
 function mark(clerk: number, serial: number): string {
   return `[${clerk}.${serial}]`;
 }
 
-/** Fails unless `value` holds every mark of `acknowledged` exactly once and in the order of its clerk, and nothing else. */
+/** Asserts that `value` consists of exactly the acknowledged marks, each once and in its clerk's order. */
 function assertExactlyOnce(value: string, acknowledged: readonly number[]): void {
   const marks = value.match(/\[\d+\.\d+\]/g) ?? [];
   assertEquals(marks.join(""), value, "the value consists of whole appends");
@@ -21,7 +21,7 @@ function assertExactlyOnce(value: string, acknowledged: readonly number[]): void
   }
 }
 
-Deno.test("a leader killed during 2,000 appends from 8 Clerks: back within 2 s, each append exactly once and in order", async () => {
+Deno.test("killing the leader during 2,000 appends from 8 Clerks: service resumes within 2 s, and each append is applied once, in order", async () => {
   await using nodes = ProcessCluster.start();
   const leader = await nodes.leader();
   const acknowledged = new Array<number>(clerkCount).fill(0);
@@ -45,7 +45,7 @@ Deno.test("a leader killed during 2,000 appends from 8 Clerks: back within 2 s, 
   assertExactlyOnce(await clerk.get("log"), acknowledged);
 });
 
-Deno.test("all three nodes killed at once and started again: nothing acknowledged is lost", async () => {
+Deno.test("killing and restarting all three nodes together loses no acknowledged write", async () => {
   await using nodes = ProcessCluster.start();
   await nodes.leader();
   const acknowledged = new Array<number>(clerkCount).fill(0);
@@ -57,7 +57,7 @@ Deno.test("all three nodes killed at once and started again: nothing acknowledge
       try {
         await clerk.append("log", mark(clerkNumber, serial), { signal: stop.signal });
       } catch {
-        return; // The last append of a Clerk was under way when it was told to stop: it may be there or not.
+        return; // The last append was in flight when it was aborted, so it may or may not have been applied.
       }
       acknowledged[clerkNumber] = serial + 1;
       total += 1;
@@ -81,13 +81,13 @@ Deno.test("all three nodes killed at once and started again: nothing acknowledge
   }
 });
 
-Deno.test("a follower that was away past a snapshot catches up by InstallSnapshot", async () => {
+Deno.test("a follower that was down during log compaction catches up through InstallSnapshot", async () => {
   await using nodes = ProcessCluster.start();
   const leader = await nodes.leader();
   const away = nodes.ids.find((id) => id !== leader) ?? "";
   await nodes.kill(away);
   await using clerk = nodes.client();
-  // More than maxRaftState, 32 MiB, so that the others snapshot and forget what the absent one would need.
+  // Write more than maxRaftState (32 MiB), so that the others compact the entries that the follower lacks.
   const value = "x".repeat(1_000_000);
   for (let serial = 0; serial < 50; serial++) await clerk.put(`big${serial}`, value);
   await clerk.put("small", "after");
@@ -96,15 +96,15 @@ Deno.test("a follower that was away past a snapshot catches up by InstallSnapsho
     async () => (await clerk.status(nodes.peers[leader] ?? "")).snapshotIndex > 0,
   );
   nodes.start(away);
-  await until("the follower to hold the snapshot and what follows", async () => {
+  await until("the follower to install the snapshot and catch up", async () => {
     const status = await clerk.status(nodes.peers[away] ?? "", { timeoutMs: 1000 }).catch(() => null);
-    const ahead = await clerk.status(nodes.peers[leader] ?? "");
-    return status !== null && status.snapshotIndex > 0 && status.lastApplied === ahead.lastApplied &&
-      status.hash === ahead.hash;
+    const leaderStatus = await clerk.status(nodes.peers[leader] ?? "");
+    return status !== null && status.snapshotIndex > 0 && status.lastApplied === leaderStatus.lastApplied &&
+      status.hash === leaderStatus.hash;
   });
 });
 
-Deno.test("a leader that was stopped while another one wrote does not answer by its lease when it goes on", async () => {
+Deno.test("a leader that was paused while its successor accepted writes serves no stale lease reads when it resumes", async () => {
   await using nodes = ProcessCluster.start();
   await using clerk = nodes.client();
   await clerk.put("color", "blue");
@@ -113,13 +113,13 @@ Deno.test("a leader that was stopped while another one wrote does not answer by 
   assertEquals(await former.get("color", { consistency: "lease" }), "blue");
   nodes.pause(leader);
   await clerk.put("color", "green");
-  // These wait in its socket: they are the first thing that it sees.
+  // These reads queue in the paused leader's socket, so it handles them first when it resumes.
   const reads = Array.from({ length: 20 }, () => former.get("color", { consistency: "lease" }));
   nodes.resume(leader);
   assertEquals(new Set(await Promise.all(reads)), new Set(["green"]));
 });
 
-Deno.test("a minority serves neither reads nor writes, and goes on when the others are back", async () => {
+Deno.test("a minority serves neither reads nor writes, and recovers when the other nodes return", async () => {
   await using nodes = ProcessCluster.start();
   const leader = await nodes.leader();
   await using clerk = nodes.client();

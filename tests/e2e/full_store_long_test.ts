@@ -1,11 +1,11 @@
-/** A store that is full: nodes with little memory refuse what they cannot hold, and go on. */
+/** Nodes with little memory reject writes beyond their quota and keep running. */
 import { assert, assertEquals } from "@std/assert";
 import { ClerkError } from "../../mod.ts";
 import { nodeCommandLine } from "../../shell/process/node_settings.ts";
 import { ProcessCluster } from "../support/process_cluster.ts";
 import { until } from "../support/until.ts";
 
-Deno.test("a heap of 64 MB and endless puts: writes are refused, deletes make room, no node falls", async () => {
+Deno.test("with a 64 MB heap, puts beyond the quota are rejected, deletes free space, and no node crashes", async () => {
   await using nodes = ProcessCluster.start({
     commandLine: (settings) =>
       nodeCommandLine(settings).map((one) =>
@@ -19,7 +19,7 @@ Deno.test("a heap of 64 MB and endless puts: writes are refused, deletes make ro
     clerk.put(`key${serial}`, String(serial).padStart(500_000, "v"))
       .then(() => "done", (error) => error instanceof ClerkError ? error.code : String(error));
   let taken = 0;
-  // More than the heap would hold, were it not for the quota.
+  // Without the quota, these values would exhaust the heap.
   for (let serial = 0; serial < 250; serial++) {
     const outcome = await put(serial);
     if (outcome === "done") taken++;

@@ -1,12 +1,15 @@
 /**
- * The guides are pasted, block by block, in the order in which they stand, into the shell of a fresh clone. What a block needs is
- * in the blocks before it, or in the clone.
+ * Pastes each guide, block by block and in order, into a shell in a fresh clone. A block may depend only on earlier
+ * blocks and on the clone.
  *
- * - A program has its file's name in the line before it, as code. If no later block runs it, it is run at once.
- * - A line that ends with "# in another terminal", or with `&`, goes on running; the next block waits for the ports that it names.
- * - In a `console` block the lines after `$` are typed, and those after `balsa>` go to the command before them. What it shows must
- *   come, apart from figures and spaces; lines with an address, a time or "…" may differ.
- * - A block that is marked `elsewhere` needs several machines, or would change this one.
+ * - The line before a program gives its file name in backticks. If no later block runs the program, it is run
+ *   immediately.
+ * - A line that ends with "# in another terminal" or `&` runs in the background. The next block waits for the ports on
+ *   that line.
+ * - In a `console` block, lines after `$` are commands, and lines after `balsa>` are input to the preceding command.
+ *   All other lines must appear in the output, ignoring numbers and spacing. Lines with an address, a time or "…" may
+ *   differ.
+ * - A block marked `elsewhere` is skipped, because it needs several machines or would modify this one.
  *
  * @module
  */
@@ -15,7 +18,7 @@ import { freePorts } from "../support/free_ports.ts";
 
 const root = new URL("../../", import.meta.url).pathname;
 
-/** A block of a guide. */
+/** A fenced code block of a guide. */
 interface Block {
   readonly language: string;
   readonly file: string;
@@ -32,13 +35,13 @@ function blocksOf(guide: string): Block[] {
     }));
 }
 
-/** Each port of a guide becomes one that is free. */
+/** Replaces each port in a guide with a free one. */
 function withFreePorts(guide: string): string {
   const ports = new Map<string, number>();
   const pattern = /(?<![\d.])(?:70|80|45)\d\d(?!\d)/g;
   const named = [...new Set(guide.match(pattern) ?? [])].sort();
   for (const [at, port] of freePorts(named.length).entries()) ports.set(named[at] ?? "", port);
-  // Where `deno task start` listens, and where commands look for a cluster, unless they are told.
+  // 7001 is the default port of `deno task start` and of the commands that connect to a cluster.
   const port = ports.get("7001");
   const moved = guide.replace(pattern, (port) => String(ports.get(port)));
   return port === undefined ? moved : moved
@@ -46,7 +49,7 @@ function withFreePorts(guide: string): string {
     .replace(/^```sh$/m, `$&\nexport BALSA_SERVERS=127.0.0.1:${port}`);
 }
 
-/** Lines of bash that run the commands of a block, and wait for what they start. */
+/** Returns a bash script that runs the commands of a block and waits for the servers that they start. */
 function commandsOf(text: string): string {
   const running = text.split("\n").filter((line) => /&\s*(?:#.*)?$|# in another terminal/.test(line)).join("\n");
   const waits = [...new Set(running.match(/(?<=[ :])1\d{4}(?=\D|$)/g))].map((port) =>
@@ -54,12 +57,12 @@ function commandsOf(text: string): string {
   );
   const typed = text
     .replace(/^(.*?) *# in another terminal.*$/gm, "sleep 600 | $1 &")
-    // `head` ends the command before it with SIGPIPE, if that has more to say.
+    // `head` kills the preceding command with SIGPIPE if that command has more output.
     .replace(/^.*\| head .*$/gm, "{ $&; } || test $? = 141");
   return [typed, ...waits].join("\n");
 }
 
-/** What a console block types, and what it shows. */
+/** Splits a console block into its commands and its expected output. */
 function consoleOf(text: string): { commands: string; shown: string[] } {
   const commands: string[] = [];
   const shown: string[] = [];
@@ -73,7 +76,7 @@ function consoleOf(text: string): { commands: string; shown: string[] } {
   return { commands: commands.join("\n"), shown };
 }
 
-function plain(text: string): string {
+function normalize(text: string): string {
   return text.replace(/\d+/g, "0").replace(/[ \t]+/g, " ");
 }
 
@@ -82,7 +85,7 @@ async function run(command: string, args: readonly string[], cwd: string): Promi
   return { code, text: new TextDecoder().decode(stdout) + new TextDecoder().decode(stderr) };
 }
 
-/** A clone in which the guides' command `balsa` is there. */
+/** Creates a clone with the guides' `balsa` command in its `bin` directory. */
 async function makeClone(): Promise<string> {
   const clone = await Deno.makeTempDir({ prefix: "balsa-guide-" });
   const copied = await run("sh", ["-c", `git ls-files -z | xargs -0 cp --parents -t '${clone}'`], root);
@@ -104,7 +107,7 @@ async function paste(name: string): Promise<void> {
     const script = [
       "set -eo pipefail",
       `export PATH='${clone}/bin:'"$PATH" NO_COLOR=1 HOME='${clone}'`,
-      // Everything that was started ends with the guide.
+      // Kill all background processes when the script exits.
       "trap 'trap - TERM; kill 0' EXIT",
     ];
     for (const [at, { language, file, text }] of blocks.entries()) {
@@ -122,11 +125,14 @@ async function paste(name: string): Promise<void> {
       }
     }
     await Deno.writeTextFile(`${clone}/guide.sh`, `${script.join("\n")}\necho '--- done'\n`);
-    // In a process group of its own, so that `kill 0` reaches nothing else.
+    // Use a separate process group, so that `kill 0` affects no other process.
     const { text } = await run("setsid", ["--wait", "bash", "guide.sh"], clone);
-    assert(text.includes("--- done"), `${name} ends early:\n${text.slice(-3_000)}`);
+    assert(text.includes("--- done"), `${name} exited early:\n${text.slice(-3_000)}`);
     for (const line of shown) {
-      assert(plain(text).includes(plain(line)), `${name} shows "${line}", which does not come:\n${text}`);
+      assert(
+        normalize(text).includes(normalize(line)),
+        `${name} shows "${line}", which is missing from the output:\n${text}`,
+      );
     }
   } finally {
     await Deno.remove(clone, { recursive: true });

@@ -1,5 +1,5 @@
 /**
- * `mod.ts` is imported from a URL by people who have no configuration and no registry.
+ * `mod.ts` can be imported from a URL, without a configuration file or a registry.
  *
  * @module
  */
@@ -51,7 +51,7 @@ Deno.test("mod.ts runs a node and a Clerk from an http URL in an empty folder, a
       await run(directory, ["info", "--no-config", "--no-lock", "--json", `--allow-import=${host}`, "main.ts"]),
     );
     const specifiers: string[] = graph.modules.map((module: { specifier: string }) => module.specifier);
-    assert(specifiers.length > 20, "the graph is that of the whole module");
+    assert(specifiers.length > 20, "the graph must cover the whole module");
     const foreign = specifiers.filter((specifier) =>
       !specifier.startsWith(`http://${host}/`) && !specifier.startsWith("node:") && !specifier.endsWith("/main.ts")
     );

@@ -1,6 +1,6 @@
 /**
- * Every usual way to get Balsa into a program, each in an empty folder outside the checkout: the first example of the README
- * runs there, and a wrong call does not compile.
+ * Tests each common way to install Balsa, in an empty directory outside the checkout: the README's first example must
+ * run, and an ill-typed call must fail to compile.
  *
  * @module
  */
@@ -15,19 +15,19 @@ const example = (/```ts\n([\s\S]*?)```/.exec(readme)?.[1] ?? "").replaceAll(":70
 const wrongCall = (from: string): string =>
   `import { Clerk } from "${from}";\nawait new Clerk(["127.0.0.1:1"]).put("a", 5);`;
 
-/** An empty folder, with a cache of its own, in which commands run. */
+/** An empty temporary directory in which to run commands. */
 class Folder implements AsyncDisposable {
   readonly path: string;
   readonly #env: Record<string, string>;
 
   private constructor(path: string, env: Record<string, string>) {
     this.path = path;
-    // The cache of packages from npm, which are many, stays that of this machine.
+    // The npm cache is large, so the machine's cache is reused.
     this.#env = { NO_COLOR: "1", ...env };
   }
 
   static async create(env: Record<string, string> = {}): Promise<Folder> {
-    return new Folder(await Deno.realPath(await Deno.makeTempDir({ prefix: "balsa-way-in-" })), env);
+    return new Folder(await Deno.realPath(await Deno.makeTempDir({ prefix: "balsa-install-" })), env);
   }
 
   async write(name: string, text: string): Promise<void> {
@@ -36,7 +36,7 @@ class Folder implements AsyncDisposable {
     await Deno.writeTextFile(file, text);
   }
 
-  /** Runs a line of shell, and returns its exit code and all that it prints. */
+  /** Runs a shell command, and returns its exit code and its combined output. */
   async run(line: string, input = ""): Promise<{ code: number; text: string }> {
     const command = new Deno.Command("sh", {
       args: ["-c", line],
@@ -53,7 +53,7 @@ class Folder implements AsyncDisposable {
     return { code, text: new TextDecoder().decode(stdout) + new TextDecoder().decode(stderr) };
   }
 
-  /** Runs a line that must succeed. */
+  /** Runs a shell command and asserts that it succeeds. */
   async do(line: string, input = ""): Promise<string> {
     const { code, text } = await this.run(line, input);
     assertEquals(code, 0, `${line}\n${text}`);
@@ -65,7 +65,7 @@ class Folder implements AsyncDisposable {
   }
 }
 
-/** The README's example runs as it stands, or with another address for its import; types are there. */
+/** Asserts that the README's example runs when it imports from `from`, and that type declarations are available. */
 async function assertWorks(folder: Folder, from = "@balsa/balsa", program = "app/main.ts"): Promise<void> {
   const directory = program.slice(0, program.lastIndexOf("/"));
   await folder.write(program, example.replace("@balsa/balsa", from));
@@ -75,14 +75,14 @@ async function assertWorks(folder: Folder, from = "@balsa/balsa", program = "app
   assert(code !== 0 && text.includes("TS2345"), text);
 }
 
-/** A shell on three nodes answers. */
+/** Asserts that `command start` opens a working shell on three nodes. */
 async function assertCommandWorks(folder: Folder, command: string): Promise<void> {
   const [port] = freePorts(3);
   const text = await folder.do(`${command} start --port ${port}`, "put color blue\nget color\n");
   assertMatch(text, /^blue$/m);
 }
 
-Deno.test("way in: deno add, and deno install --global, from JSR", async () => {
+Deno.test("installation: deno add, and deno install --global, from JSR", async () => {
   await using registry = await serveJsr();
   const cache = await Deno.makeTempDir({ prefix: "balsa-cache-" });
   await using folder = await Folder.create({ JSR_URL: `http://127.0.0.1:${registry.addr.port}/`, DENO_DIR: cache });
@@ -101,13 +101,13 @@ Deno.test("way in: deno add, and deno install --global, from JSR", async () => {
   }
 });
 
-Deno.test("way in: an import map that names a checkout", async () => {
+Deno.test("installation: an import map that points to a checkout", async () => {
   await using folder = await Folder.create();
   await folder.write("app/deno.json", JSON.stringify({ imports: { "@balsa/balsa": new URL("mod.ts", root).href } }));
   await assertWorks(folder);
 });
 
-Deno.test("way in: a checkout as a member of a workspace", async () => {
+Deno.test("installation: a checkout as a member of a workspace", async () => {
   await using folder = await Folder.create();
   await folder.do(`git clone --quiet 'file://${root.pathname}' balsa`);
   await folder.write("deno.json", JSON.stringify({ workspace: ["./balsa", "./app"] }));
@@ -115,14 +115,14 @@ Deno.test("way in: a checkout as a member of a workspace", async () => {
   await assertWorks(folder);
 });
 
-Deno.test("way in: npm install of a git repository", async () => {
+Deno.test("installation: npm install of a git repository", async () => {
   await using folder = await Folder.create();
   await folder.write("app/package.json", "{}");
   await folder.do(`cd app && npm install --no-audit --no-fund 'git+file://${root.pathname.replace(/\/$/, "")}'`);
   await assertWorks(folder);
 });
 
-Deno.test("ways in: all that a release has", async (test) => {
+Deno.test("installation: the artifacts of a release", async (test) => {
   await using folder = await Folder.create();
   const release = `${folder.path}/release`;
   await buildRelease(release);
@@ -137,7 +137,7 @@ Deno.test("ways in: all that a release has", async (test) => {
   });
   const host = `http://127.0.0.1:${port}`;
 
-  await test.step("mod.js from a URL: one request, and types", async () => {
+  await test.step("mod.js from a URL loads in one request and has types", async () => {
     await folder.write("counter.ts", example.replace("@balsa/balsa", `${host}/mod.js`));
     assertMatch(await folder.do("deno run -A counter.ts"), /^5\n5$/m);
     assertEquals(requests, ["/mod.js"]);
@@ -145,7 +145,7 @@ Deno.test("ways in: all that a release has", async (test) => {
     assert(requests.length <= 5, requests.join(" "));
   });
 
-  await test.step("testing.js and mod.js have the same classes", async () => {
+  await test.step("testing.js and mod.js share the same classes", async () => {
     await folder.write(
       "url/map.ts",
       `import { testMachine } from "${host}/testing.js";
@@ -164,20 +164,20 @@ Deno.test("ways in: all that a release has", async (test) => {
     assertMatch(await folder.do("deno check --allow-import url/map.ts && deno run -A url/map.ts"), /^tested$/m);
   });
 
-  await test.step("balsa.js from a URL becomes a command", async () => {
+  await test.step("balsa.js from a URL installs as a command", async () => {
     requests = [];
     await folder.do(`deno install --global --root . -A --name balsa ${host}/balsa.js`);
     await assertCommandWorks(folder, "bin/balsa");
     assertEquals(new Set(requests), new Set(["/balsa.js"]));
   });
 
-  await test.step("balsa.tgz is a package for npm", async () => {
+  await test.step("balsa.tgz is an npm package", async () => {
     await folder.write("npm/package.json", "{}");
     await folder.do("cd npm && npm install --no-audit --no-fund ../release/balsa.tgz");
     await assertWorks(folder, "@balsa/balsa", "npm/main.ts");
   });
 
-  await test.step("the site is there", async () => {
+  await test.step("the release includes the site", async () => {
     assertMatch(await Deno.readTextFile(`${release}/site/index.html`), /<h1>Balsa/);
   });
 });

@@ -1,5 +1,5 @@
 /**
- * A registry like JSR, with Balsa and the stand-ins of `without_jsr/` on it: for tests of what users install from there.
+ * A local imitation of JSR that serves Balsa and the stand-ins of `without_jsr/`, for installation tests.
  *
  * @module
  */
@@ -7,7 +7,7 @@ import { freePorts } from "../support/free_ports.ts";
 
 const root = new URL("../../", import.meta.url);
 
-/** What a package says of itself. */
+/** The relevant fields of a package's `deno.json`. */
 interface Manifest {
   readonly name: string;
   readonly version: string;
@@ -18,7 +18,7 @@ async function readManifest(folder: URL): Promise<Manifest> {
   return JSON.parse(await Deno.readTextFile(new URL("deno.json", folder)));
 }
 
-/** The packages that there are, by their names. */
+/** Returns the directory of each package, by package name. */
 async function findPackages(): Promise<Map<string, URL>> {
   const folders = [root];
   for await (const { name, isDirectory } of Deno.readDir(new URL("without_jsr/", root))) {
@@ -29,13 +29,13 @@ async function findPackages(): Promise<Map<string, URL>> {
   );
 }
 
-/** Paths of a package's files: everything that git knows, as `deno publish` takes it. */
+/** Returns the paths of a package's files. Like `deno publish`, it includes only files that git tracks. */
 async function filesOf(folder: URL): Promise<string[]> {
   const { stdout } = await new Deno.Command("git", { args: ["ls-files", "*.ts", "deno.json"], cwd: folder }).output();
   return new TextDecoder().decode(stdout).trim().split("\n").filter((path) => !/^(?:tests|without_jsr)\//.test(path));
 }
 
-/** What the registry says of a version: its exports, and the size and the checksum of each file. */
+/** Returns the registry's metadata for a version: its exports, and the size and checksum of each file. */
 async function describeVersion(folder: URL): Promise<unknown> {
   const { exports } = await readManifest(folder);
   const manifest = Object.fromEntries(
@@ -48,14 +48,14 @@ async function describeVersion(folder: URL): Promise<unknown> {
   return { manifest, exports: typeof exports === "string" ? { ".": exports } : exports };
 }
 
-/** Serves the registry on loopback. Deno uses it if `JSR_URL` has its address. */
+/** Serves the registry on loopback. Set `JSR_URL` to its address to make Deno use it. */
 export async function serveJsr(): Promise<Deno.HttpServer<Deno.NetAddr>> {
   const packages = await findPackages();
   const [port = 0] = freePorts(1);
   return Deno.serve({ hostname: "127.0.0.1", port, onListen: () => {} }, async (request) => {
     const [, name = "", path = ""] = /^\/(@[^/]+\/[^/]+)\/(.*)$/.exec(new URL(request.url).pathname) ?? [];
     const folder = packages.get(name);
-    if (folder === undefined) return new Response("there is no such package", { status: 404 });
+    if (folder === undefined) return new Response("no such package", { status: 404 });
     const { version } = await readManifest(folder);
     if (path === "meta.json") return Response.json({ latest: version, versions: { [version]: {} } });
     if (path === `${version}_meta.json`) return Response.json(await describeVersion(folder));

@@ -1,13 +1,15 @@
-/** What runs under `balsa lock` has ended when the next holder begins, however balsa or its program are ended. On real processes. */
+/**
+ * A program under `balsa lock` exits before the next holder starts, no matter how balsa or the program is terminated.
+ */
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { Lock } from "../../mod.ts";
 import { balsa, Machines } from "../support/machines.ts";
 import { until } from "../support/until.ts";
 
-/** Long enough for a signal to arrive before it ends. */
+/** Long enough for a signal to arrive before the lease expires. */
 const leaseMs = 4_000;
 
-/** Holds balsa up before it listens for a signal, as a busy machine may. */
+/** Delays balsa before it installs a signal handler, as a busy machine might. */
 const slowToListen = `
 const listen = Deno.addSignalListener;
 Deno.addSignalListener = (...args) => {
@@ -15,7 +17,7 @@ Deno.addSignalListener = (...args) => {
   listen(...args);
 };`;
 
-/** A store, and programs that run under a lock of it. */
+/** A one-node store, and programs that run under one of its locks. */
 class Job implements AsyncDisposable {
   readonly machines: Machines;
   readonly #started = new Set<number>();
@@ -35,7 +37,7 @@ class Job implements AsyncDisposable {
     return [...balsa, "lock", "job", "--lease", `${leaseMs}`, ...this.machines.serversFlag("n1"), "--"];
   }
 
-  /** Runs a line of `sh` under the lock. Resolves when the line has written process ids to `$0`, with those. */
+  /** Runs a shell command under the lock. Waits until the command has written process ids to `$0`, and returns them. */
   async run(
     line: string,
     env: Readonly<Record<string, string>> = {},
@@ -44,7 +46,9 @@ class Job implements AsyncDisposable {
     const process = new Deno.Command(Deno.execPath(), {
       args: [...this.#words, "/bin/sh", "-c", line, file],
       env,
-      ...{ stdin: "null", stdout: "null", stderr: "piped" } as const,
+      stdin: "null",
+      stdout: "null",
+      stderr: "piped",
     }).spawn();
     await until("the program to start", async () => (await Deno.readTextFile(file)).endsWith("\n"));
     const work = (await Deno.readTextFile(file)).trim().split(/\s+/).map(Number);
@@ -52,7 +56,7 @@ class Job implements AsyncDisposable {
     return { process, work };
   }
 
-  /** Runs a line of `sh` under the lock, on a terminal where this is typed once the line has written "ready". */
+  /** Runs a shell command under the lock on a terminal, and types `typed` once the command has printed "ready". */
   async type(line: string, typed: string): Promise<string> {
     const preload = `${this.machines.directory}/slow_to_listen.js`;
     await Deno.writeTextFile(preload, slowToListen);
@@ -60,9 +64,11 @@ class Job implements AsyncDisposable {
       word,
     ) => `'${word.replaceAll("'", "'\\''")}'`);
     const process = new Deno.Command("script", {
-      // Some shells stay beside their last command, and end with 130 themselves after Ctrl-C.
+      // Without `exec`, some shells outlive their last command and exit with 130 themselves after Ctrl-C.
       args: ["-qfec", `exec ${words.join(" ")}`, "/dev/null"],
-      ...{ stdin: "piped", stdout: "piped", stderr: "null" } as const,
+      stdin: "piped",
+      stdout: "piped",
+      stderr: "null",
     }).spawn();
     const input = process.stdin.getWriter();
     let shown = "";
@@ -76,31 +82,31 @@ class Job implements AsyncDisposable {
     return `${shown}exit code ${(await process.status).code}`;
   }
 
-  /** Takes the lock, and asserts that none of these runs then. */
+  /** Acquires the lock, and asserts that none of these processes is running by then. */
   async next(work: readonly number[]): Promise<void> {
     await using clerk = this.machines.client("n1");
     await using _held = await new Lock(clerk, "job").acquire();
     assertEquals(work.filter(isRunning), []);
   }
 
-  /** Ends what a failed test has left. */
+  /** Kills the processes that a failed test has left behind. */
   async [Symbol.asyncDispose](): Promise<void> {
     for (const id of this.#started) if (isRunning(id)) Deno.kill(id, "SIGKILL");
     await this.machines[Symbol.asyncDispose]();
   }
 }
 
-/** Whether a process runs; one that has ended may still be listed. */
+/** Whether a process is running. A zombie does not count. */
 function isRunning(id: number): boolean {
   const { stdout } = new Deno.Command("ps", { args: ["-o", "stat=", "-p", `${id}`] }).outputSync();
   return /^[^Z\s]/.test(new TextDecoder().decode(stdout).trim());
 }
 
-/** Two commands of one shell, a pipeline, and something in the background. */
+/** A script with a background command, a pipeline and a final command. */
 const many = 'sleep 61 & a=$!; sleep 62 | sleep 63 & echo $$ $a $! > "$0"; wait; sleep 64';
 const stubborn = `trap "" TERM HUP INT; ${many}`;
 
-Deno.test("lock: a signal to balsa ends all that its program has started, before the next holder begins", async () => {
+Deno.test("lock: a signal to balsa terminates the program and its children before the next holder starts", async () => {
   await using job = await Job.make();
   for (const [signal, code] of [["SIGTERM", 143], ["SIGHUP", 129], ["SIGINT", 130]] as const) {
     const { process, work } = await job.run(many);
@@ -112,7 +118,7 @@ Deno.test("lock: a signal to balsa ends all that its program has started, before
   }
 });
 
-Deno.test("lock: without a shell beside it, or a place for files, a signal still ends all of the program", async () => {
+Deno.test("lock: without sh on the PATH or a temporary directory, a signal still terminates the program and its children", async () => {
   await using job = await Job.make();
   const path = `${job.machines.directory}/bin`;
   await Deno.mkdir(path);
@@ -128,7 +134,7 @@ Deno.test("lock: without a shell beside it, or a place for files, a signal still
   assertEquals([...Deno.readDirSync(files)], []);
 });
 
-Deno.test("lock: what balsa cannot end itself, as it was killed or stopped, ends before the lease does", async () => {
+Deno.test("lock: if balsa is killed or paused, the program is terminated before the lease expires", async () => {
   await using job = await Job.make();
   for (const signal of ["SIGKILL", "SIGSTOP"] as const) {
     for (const line of [many, stubborn]) {
@@ -142,7 +148,7 @@ Deno.test("lock: what balsa cannot end itself, as it was killed or stopped, ends
   }
 });
 
-Deno.test("lock: a program that ignores signals keeps the lock, and loses it with its life when the cluster is gone", async () => {
+Deno.test("lock: a program that ignores signals keeps the lock, and is killed when the cluster becomes unreachable", async () => {
   await using job = await Job.make();
   const { process, work } = await job.run(stubborn);
   process.kill("SIGTERM");
@@ -156,7 +162,7 @@ Deno.test("lock: a program that ignores signals keeps the lock, and loses it wit
   await job.next(work);
 });
 
-Deno.test("lock: what a program leaves in the background keeps the lock, and what it starts with setsid does not", async () => {
+Deno.test("lock: a program's background processes keep the lock, unless they were started with setsid", async () => {
   await using job = await Job.make();
   const { process, work } = await job.run('sleep 3 & echo $! > "$0"');
   await job.next(work);
@@ -169,7 +175,7 @@ Deno.test("lock: what a program leaves in the background keeps the lock, and wha
 });
 
 Deno.test({
-  name: "lock: on a terminal, its program reads what is typed, and gets Ctrl-C once",
+  name: "lock: on a terminal, the program reads the input and receives Ctrl-C once",
   ignore: Deno.build.os !== "linux",
   async fn() {
     await using job = await Job.make();

@@ -1,6 +1,6 @@
 /**
- * A node process with an election timeout of 1.5 s, for tests that expect the leader to stay while they load the machine. Beside
- * other tests, a busy process may wait longer than the default 300 ms for a processor.
+ * A node process with an election timeout of 1.5 s, for tests that expect a stable leader under heavy load. When tests
+ * run in parallel, a process may wait for a CPU for longer than the default 300 ms.
  *
  * @module
  */
@@ -9,7 +9,7 @@ import { KvServer } from "../../kv/mod.ts";
 import { nodeCommandLine, type NodeSettings } from "../../shell/process/node_settings.ts";
 import { runAsChild } from "../../shell/process/run_server.ts";
 
-/** The usual command line of a node, with this module as its script. */
+/** Returns the usual command line of a node, with this module as its script. */
 export function longTimeoutCommandLine(settings: NodeSettings): string[] {
   return nodeCommandLine(settings).map((word) =>
     word.endsWith("/node_process.ts") ? fileURLToPath(import.meta.url) : word

@@ -1,14 +1,13 @@
 /**
- * What operators do when machines are lost or thrown together wrongly: rows of FAULTS, part 6. In each of them no acknowledged
- * write is lost without a command that says so, no node is harmed for good by what it was told, and the message names the
- * next step.
+ * Operator scenarios in which machines are lost or combined incorrectly. In each of them, no acknowledged write is lost
+ * without an explicit command, no wrong flag damages a node permanently, and the message gives the next step.
  *
  * @module
  */
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { Machines } from "../support/machines.ts";
 
-Deno.test("O2, O9: two of three machines are lost, and empty ones start beside the last copy of the data", async () => {
+Deno.test("two of three machines are lost, and empty nodes start alongside the last copy of the data", async () => {
   await using machines = new Machines("n1", "n2", "n3", "n4", "n5");
   const old = machines.peersFlag(["n1", "n2", "n3"]);
   for (const name of ["n1", "n2", "n3"]) machines.start(name, { flags: old });
@@ -32,7 +31,7 @@ Deno.test("O2, O9: two of three machines are lost, and empty ones start beside t
     "1500",
     ...machines.serversFlag("n3", "n4"),
   );
-  assertEquals([stale.code, stale.out], [1, ""], "an empty value must not pass for an answer");
+  assertEquals([stale.code, stale.out], [1, ""], "an empty value must not be returned as the result");
 
   await machines.stop("n3");
   const without = await machines.balsa("disk", "recover", machines.dataDir("n3"));
@@ -50,9 +49,9 @@ Deno.test("O2, O9: two of three machines are lost, and empty ones start beside t
   assertEquals(await machines.get("color", "n4", "n5"), "blue");
 });
 
-Deno.test("O3, O4: a node that ran alone is started again with three peers, beside two empty nodes", async () => {
+Deno.test("a node that ran alone is restarted with a list of three peers, two of which are empty", async () => {
   await using machines = new Machines("n1", "n2", "n3");
-  // The others were right from the beginning.
+  // n2 and n3 have the correct flags from the start.
   machines.start("n2");
   machines.start("n3");
   machines.start("n1", { flags: machines.peersFlag(["n1"]) });
@@ -74,7 +73,7 @@ Deno.test("O3, O4: a node that ran alone is started again with three peers, besi
   assertEquals(await machines.get("color", "n2", "n3"), "green");
 });
 
-Deno.test("O8: a node without a persistent volume is restarted again and again", async () => {
+Deno.test("a node without a persistent volume is restarted repeatedly", async () => {
   await using machines = new Machines("n1", "n2", "n3");
   for (const name of ["n1", "n2", "n3"]) machines.start(name);
   await machines.put("color", "blue", "n1", "n2", "n3");
@@ -83,17 +82,17 @@ Deno.test("O8: a node without a persistent volume is restarted again and again",
   for (let restarts = 0; restarts < 5; restarts++) {
     await machines.lose("n3");
     machines.start("n3");
-    // At times it does not even live to become a member.
+    // Every other time, the node is killed before it can become a member.
     if (restarts % 2 === 0) await machines.untilLogged("n3", /listens on/);
     else await machines.untilVoters("n1", "n2", "n3");
   }
   await machines.untilVoters("n1", "n2", "n3");
-  assertEquals(await metaBytes(), before, "nothing in it grows with the restarts of others");
+  assertEquals(await metaBytes(), before, "the meta file must not grow when other nodes restart");
   await machines.kill("n1");
   assertEquals(await machines.get("color", "n2", "n3"), "blue");
 });
 
-Deno.test("O13: a node that was removed is started again", async () => {
+Deno.test("a removed node is restarted", async () => {
   await using machines = new Machines("n1", "n2", "n3");
   for (const name of ["n1", "n2", "n3"]) machines.start(name);
   await machines.put("color", "blue", "n1", "n2", "n3");
@@ -103,7 +102,7 @@ Deno.test("O13: a node that was removed is started again", async () => {
   await machines.put("color", "green", "n1", "n2");
   machines.start("n3");
   await machines.untilLogged("n3", /n3 waits: .*does not know n3; run: balsa member add n3 /);
-  // It refuses, and names the members.
+  // n3 rejects the read and redirects the client to the members.
   const stale = ["--consistency", "stale", "--timeout", "15000"];
   assertEquals(await machines.balsaOk("get", "color", ...stale, ...machines.serversFlag("n3")), "green");
   const last = await machines.balsa("member", "remove", "n2", ...machines.serversFlag("n1"));

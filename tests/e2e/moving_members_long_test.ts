@@ -1,5 +1,5 @@
 /**
- * What operators do with addresses, and with `kill -9`: rows of FAULTS, part 6; see `lost_machines_long_test.ts`.
+ * Operator scenarios with changing addresses and `kill -9`. See also `lost_machines_long_test.ts`.
  *
  * @module
  */
@@ -9,7 +9,7 @@ import { freePorts } from "../support/free_ports.ts";
 import { Machines } from "../support/machines.ts";
 import { until } from "../support/until.ts";
 
-Deno.test("O12: all addresses change at once, and then one machine is replaced under its name at another address", async () => {
+Deno.test("all addresses change together, and then one machine is replaced with the same name at a new address", async () => {
   await using machines = new Machines("n1", "n2", "n3");
   const names = ["n1", "n2", "n3"];
   for (const name of names) machines.start(name);
@@ -26,13 +26,13 @@ Deno.test("O12: all addresses change at once, and then one machine is replaced u
   machines.start("n2", { flags: ["--join", `${machines.peers.n1},${machines.peers.n3}`] });
   await machines.untilLogged("n2", new RegExp(`run: balsa member move n2 ${address}`));
   await machines.balsaOk("member", "move", "n2", address, ...machines.serversFlag("n1", "n3"));
-  // The others were not restarted, and have old flags.
+  // The other nodes were not restarted, so their flags still have the old address.
   await machines.untilVoters(...names);
   await machines.kill("n1");
   assertEquals(await machines.get("color", "n2", "n3"), "blue");
 });
 
-Deno.test("O17: kill -9 while a cluster is founded, and while members are added, replaced and removed", async () => {
+Deno.test("kill -9 during bootstrap, and while members are added, replaced and removed", async () => {
   const random = new SeededRandom(17);
   const pause = (maxMs: number): Promise<void> =>
     new Promise((resolve) => setTimeout(resolve, random.between(0, maxMs)));
@@ -53,14 +53,14 @@ Deno.test("O17: kill -9 while a cluster is founded, and while members are added,
   await machines.put("color", "blue", ...names);
   await machines.untilVoters(...names);
   start("n4");
-  /** As an operator does whose command was refused because a node was down just then. */
-  const again = async (change: readonly string[], isDone: RegExp): Promise<void> => {
+  /** Retries a membership change, as an operator would if it was rejected because a node was down. */
+  const retry = async (change: readonly string[], isDone: RegExp): Promise<void> => {
     await until(`member ${change.join(" ")}`, async () => {
       const { code, err } = await machines.balsa("member", ...change, ...machines.serversFlag(...names));
       return code === 0 || isDone.test(err);
     }, { timeoutMs: 30_000 });
   };
-  const add = again(["add", "n4", machines.peers.n4 ?? ""], /n4 is already a member/);
+  const add = retry(["add", "n4", machines.peers.n4 ?? ""], /n4 is already a member/);
   await pause(600);
   await restart(random.pick([...names, "n4"]));
   await add;
@@ -71,7 +71,7 @@ Deno.test("O17: kill -9 while a cluster is founded, and while members are added,
   await pause(900);
   await restart(victim);
   await machines.untilVoters(...names, "n4");
-  const remove = again(["remove", "n4"], /has no member n4/);
+  const remove = retry(["remove", "n4"], /has no member n4/);
   await pause(500);
   await restart(random.pick(names));
   await remove;

@@ -1,5 +1,6 @@
 /**
- * Other releases: copies of these sources. The next one has an operation more, the previous one understands a version less.
+ * Fake releases, built from copies of these sources. The next release adds an operation; the previous one supports a
+ * lower cluster version.
  *
  * @module
  */
@@ -38,7 +39,7 @@ const method = `
   }
 `;
 
-/** Calls the new operation with a key and the addresses of nodes. */
+/** Calls the new operation. Its arguments are a key and the node addresses. */
 const program = `
 import { Clerk } from "./kv/mod.ts";
 
@@ -71,9 +72,9 @@ const nextEdits: readonly Edit[] = [
   },
 ];
 
-/** A copy of the sources with changes. */
+/** A patched copy of the sources. */
 export class OtherRelease implements AsyncDisposable {
-  /** Where its sources are. */
+  /** The root of the copy. */
   readonly directory: string;
 
   /** Use {@link previous}, or `NextRelease.make`. */
@@ -81,7 +82,7 @@ export class OtherRelease implements AsyncDisposable {
     this.directory = directory;
   }
 
-  /** An earlier release: it does not keep the versions of deleted keys. */
+  /** Creates an earlier release, which does not keep the versions of deleted keys. */
   static async previous(): Promise<OtherRelease> {
     const release = new OtherRelease(await Deno.makeTempDir({ prefix: "balsa-previous-" }));
     await release.copySources([
@@ -91,13 +92,13 @@ export class OtherRelease implements AsyncDisposable {
     return release;
   }
 
-  /** Copies the sources, and changes them. */
+  /** Copies the sources and applies `edits`. */
   protected async copySources(edits: readonly Edit[]): Promise<void> {
     for (const folder of ["raft", "kv", "mapreduce", "shell"]) await this.#copy(folder);
     for (const edit of edits) await this.write(edit.file, patched(await this.#read(edit.file), edit));
   }
 
-  /** Returns the command line with which this release does what these sources do with another one. */
+  /** Rewrites a command line so that it runs this release instead of the checkout. */
   commandLine(args: readonly string[]): string[] {
     return args.map((argument) => argument.replace(root.href, `file://${this.directory}/`));
   }
@@ -128,7 +129,7 @@ export class OtherRelease implements AsyncDisposable {
 
 /** The next release. */
 export class NextRelease extends OtherRelease {
-  /** Copies the sources, and changes them. */
+  /** Copies the sources and adds the new operation. */
   static async make(): Promise<NextRelease> {
     const release = new NextRelease(await Deno.makeTempDir({ prefix: "balsa-next-" }));
     await release.copySources(nextEdits);
@@ -137,7 +138,7 @@ export class NextRelease extends OtherRelease {
     return release;
   }
 
-  /** Has the new operation executed; returns what it tells, or why it was not done. */
+  /** Calls the new operation, and returns its result or its error as a string. */
   async greet(key: string, servers: readonly string[]): Promise<string> {
     const { stdout } = await new Deno.Command(Deno.execPath(), {
       args: ["run", "--no-config", "--no-lock", "--no-check", "-A", `${this.directory}/greet.ts`, key, ...servers],

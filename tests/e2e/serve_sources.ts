@@ -1,5 +1,5 @@
 /**
- * The repository as a web server has it, for programs that import it from a URL.
+ * Serves the repository over HTTP, for programs that import it from a URL.
  *
  * @module
  */

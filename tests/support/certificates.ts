@@ -1,5 +1,5 @@
 /**
- * Certificates for tests, good ones and others, made with `openssl`.
+ * Valid and invalid certificates for tests, generated with `openssl`.
  *
  * @module
  */
@@ -7,29 +7,28 @@ import type { TlsOptions } from "../../raft/ports/tls_files.ts";
 import { makeCertificates } from "../../shell/cli/tls.ts";
 
 /** Options of a certificate. */
-export interface CertificateWishes {
-  /** Its common name, and the name of its files. */
+export interface CertificateOptions {
+  /** The base name of the certificate's files, and its default common name. */
   readonly name: string;
-  /** The name of the signer's files: "ca" unless given. */
+  /** The base name of the issuer's files; "ca" by default. */
   readonly signer?: string;
-  /** Its extensions; without any it is of X.509 version 1. */
+  /** X.509 extensions. Without any, the certificate is X.509 version 1. */
   readonly extensions?: string;
-  /** For how many days it is valid: 10 unless given, and it has expired with 0. */
+  /** The validity period in days; 10 by default. 0 yields an expired certificate. */
   readonly days?: number;
-  /** The common name, if it is another one. */
+  /** The common name, if it differs from `name`. */
   readonly commonName?: string;
 }
 
-/** A directory with certificates, removed when the tests are over. */
+/** A temporary directory of certificates, which is removed when the test process exits. */
 export class TestCertificates {
-  /** Where the files are. */
   readonly directory: string;
 
   private constructor(directory: string) {
     this.directory = directory;
   }
 
-  /** An authority, `node` for this machine, and `client`, as `balsa tls init` makes them. */
+  /** Creates a CA, a `node` certificate for this machine and a `client` certificate, as `balsa tls init` does. */
   static async make(): Promise<TestCertificates> {
     const directory = await Deno.makeTempDir({ prefix: "balsa-tls-" });
     globalThis.addEventListener("unload", () => Deno.removeSync(directory, { recursive: true }));
@@ -37,18 +36,17 @@ export class TestCertificates {
     return new TestCertificates(directory);
   }
 
-  /** The files for a side that shows the certificate `name`. */
+  /** Returns the TLS options for a peer that presents the certificate `name`. */
   of(name: string): TlsOptions {
     return { cert: this.path(`${name}.crt`), key: this.path(`${name}.key`), ca: this.path("ca.crt") };
   }
 
-  /** The path of a file. */
   path(file: string): string {
     return `${this.directory}/${file}`;
   }
 
-  /** Makes one more, with the key of its name if there is one. */
-  async add({ name, signer = "ca", extensions = "", days = 10, commonName = name }: CertificateWishes): Promise<void> {
+  /** Issues another certificate. Reuses the key file of that name if it exists. */
+  async add({ name, signer = "ca", extensions = "", days = 10, commonName = name }: CertificateOptions): Promise<void> {
     const isNew = await Deno.stat(this.path(`${name}.key`)).then(() => false, () => true);
     const key = isNew
       ? ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", `${name}.key`]
@@ -62,13 +60,13 @@ export class TestCertificates {
     await this.openssl([...request, "-out", `${name}.crt`], `${extensions}\n`);
   }
 
-  /** Runs `openssl` in the directory; returns what it prints. */
+  /** Runs `openssl` in the directory and returns its output. */
   async openssl(args: readonly string[], input = ""): Promise<string> {
     const options = { cwd: this.directory, stdin: "piped", stdout: "piped", stderr: "piped" } as const;
     const process = new Deno.Command("openssl", { args: [...args], ...options }).spawn();
     const writer = process.stdin.getWriter();
     await writer.write(new TextEncoder().encode(input));
-    // What it still has to say comes before it notices the end.
+    // s_client exits at the end of its input, possibly before it has printed the server's response.
     if (args[0] !== "s_client") await writer.close();
     const { success, stdout, stderr } = await process.output();
     const text = new TextDecoder().decode(stdout) + new TextDecoder().decode(stderr);

@@ -1,20 +1,21 @@
 /**
- * Ports for tests. A test finds a port first and uses it later, often in another process, and again after a restart. Other test
- * processes look for ports meanwhile. So each test process has a block of ports for as long as it lives: it listens on the
- * block's first port. Programs that tests start look elsewhere (`shell/process/local_cluster.ts`).
+ * Free ports for tests. A test picks a port first and binds it later, often in another process and again after a
+ * restart, while other test processes are picking ports too. Each test process therefore reserves a block of ports for
+ * its lifetime, by listening on the block's first port. Programs that the tests start use a different range
+ * (`shell/process/local_cluster.ts`).
  *
  * @module
  */
 import { tryListen } from "../../shell/process/local_cluster.ts";
 
-/** Blocks lie from here on; below, machines have services of their own. */
+/** The start of the first block. Lower ports are often used by system services. */
 const firstPort = 10_000;
 const blocks = 100;
-/** Ports from one block to the next, and those in use of them: a program may take the successors of the port that it is given. */
+/** The size of a block, and how many of its ports are handed out: a program may also bind the next few ports. */
 const blockPorts = 120;
 const usedPorts = 110;
 
-/** The block's first port. It is held until the process ends. */
+/** Listens on the block's first port until the process exits. */
 const guard = holdBlock();
 let searched = 0;
 
@@ -24,10 +25,12 @@ function holdBlock(): Deno.TcpListener {
     const held = tryListen(firstPort + (start + step) % blocks * blockPorts);
     if (held !== null) return held;
   }
-  throw new Error(`Cannot find ports for tests: all ${blocks} blocks from ${firstPort} on are held by others`);
+  throw new Error(
+    `Cannot find ports for tests: all ${blocks} blocks from port ${firstPort} are reserved by other processes`,
+  );
 }
 
-/** Returns ports that are free now, and that no other call returns. */
+/** Returns ports that are currently free and that no other test process is given. */
 export function freePorts(count: number): number[] {
   const held: Deno.TcpListener[] = [];
   try {
@@ -35,14 +38,14 @@ export function freePorts(count: number): number[] {
       const listener = tryListen(guard.addr.port + 1 + searched++ % usedPorts);
       if (listener !== null) held.push(listener);
     }
-    if (held.length < count) throw new Error(`Cannot find ${count} free ports behind ${guard.addr.port}`);
+    if (held.length < count) throw new Error(`Cannot find ${count} free ports above ${guard.addr.port}`);
     return held.map(({ addr }) => addr.port);
   } finally {
     for (const listener of held) listener.close();
   }
 }
 
-/** Returns an address on this machine with such a port. */
+/** Returns a loopback address with a free port. */
 export function freeAddress(): string {
   return `127.0.0.1:${freePorts(1)}`;
 }

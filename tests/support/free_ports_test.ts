@@ -1,5 +1,5 @@
 /**
- * Ports that are found by several processes at the same time.
+ * Several processes pick free ports concurrently.
  *
  * @module
  */
@@ -8,18 +8,19 @@ import { freePorts } from "./free_ports.ts";
 
 const module = new URL("./free_ports.ts", import.meta.url).href;
 
-/** Prints 100 ports, one each, and goes on until its input ends. */
+/** Picks 100 ports one at a time, prints them, and keeps running until its input closes. */
 const program = `
   import { freePorts } from ${JSON.stringify(module)};
   console.log(JSON.stringify(Array.from({ length: 100 }, () => freePorts(1)[0])));
   await Deno.stdin.readable.pipeTo(new WritableStream());
 `;
 
-Deno.test("ports that one process has found are found by no other one as long as it lives", async () => {
+Deno.test("freePorts: processes that run concurrently never get the same port", async () => {
   const children = Array.from({ length: 4 }, () =>
     new Deno.Command(Deno.execPath(), {
       args: ["eval", "--no-config", "--quiet", program],
-      ...{ stdin: "piped", stdout: "piped" } as const,
+      stdin: "piped",
+      stdout: "piped",
     }).spawn());
   const readers = children.map(({ stdout }) => stdout.pipeThrough(new TextDecoderStream()).getReader());
   const found = await Promise.all(readers.map(async (reader) => {

@@ -1,15 +1,15 @@
 /**
- * A clock that a test moves.
+ * A clock that the test advances manually.
  *
  * @module
  */
 import { setImmediate } from "node:timers";
 import type { Clock, Timer } from "../../raft/ports/clock.ts";
 
-/** Turns of the event loop that a call and its reply take over a network in memory, with room to spare. */
+/** An upper bound on the event loop turns that a call and its reply take over an in-memory network. */
 const settlingTurns = 20;
 
-/** Runs everything that needs no time: all microtasks, and calls over a network in memory. */
+/** Runs all work that does not wait for a timer: microtasks, and calls over an in-memory network. */
 export async function settle(): Promise<void> {
   for (let turn = 0; turn < settlingTurns; turn++) await new Promise<void>((resolve) => void setImmediate(resolve));
 }
@@ -19,7 +19,7 @@ interface ManualTimer extends Timer {
   readonly callback: () => void;
 }
 
-/** Stands still until {@link advance}, {@link advanceNow} or {@link stall}. */
+/** Time passes only in {@link advance}, {@link advanceNow} and {@link stall}. */
 export class ManualClock implements Clock {
   /** Added to the wall time, in milliseconds. */
   wallOffsetMs = 0;
@@ -49,12 +49,12 @@ export class ManualClock implements Clock {
     return timer;
   }
 
-  /** Moves time without firing timers, as if the event loop was blocked. */
+  /** Advances time without firing timers, as if the event loop were blocked. */
   stall(forMs: number): void {
     this.#nowMs += forMs;
   }
 
-  /** Moves time, firing timers in order. Calls {@link settle} before the first and after each. */
+  /** Advances time and fires timers in order. Calls {@link settle} first, and again after each timer. */
   async advance(byMs: number): Promise<void> {
     const endMs = this.#nowMs + byMs;
     await settle();
@@ -62,19 +62,19 @@ export class ManualClock implements Clock {
     this.#nowMs = endMs;
   }
 
-  /** Moves time, firing timers in order, within the present turn of the event loop. */
+  /** Advances time and fires timers in order, synchronously. */
   advanceNow(byMs: number): void {
     const endMs = this.#nowMs + byMs;
     while (this.#fireNext(endMs));
     this.#nowMs = endMs;
   }
 
-  /** Moves time in steps of 1 ms until `condition` holds. Throws after `withinMs` of this clock's time. */
+  /** Advances time in steps of 1 ms until `condition` holds. Throws after `withinMs` on this clock. */
   async until(what: string, condition: () => boolean, withinMs = 10_000): Promise<void> {
     const endMs = this.#nowMs + withinMs;
     await settle();
     while (!condition()) {
-      if (this.#nowMs >= endMs) throw new Error(`not within ${withinMs} ms: ${what}`);
+      if (this.#nowMs >= endMs) throw new Error(`Timed out after ${withinMs} ms waiting for: ${what}`);
       await this.advance(1);
     }
   }

@@ -1,5 +1,5 @@
 /**
- * Shrinks the internal thresholds of the production code (`raft/ports/thresholds.ts`), so that rare branches run all the time.
+ * Shrinks the internal thresholds of the production code (`raft/ports/thresholds.ts`), so that rare branches run often.
  *
  * @module
  */
@@ -7,8 +7,8 @@ import { overrideThresholds } from "../../raft/ports/thresholds.ts";
 import type { SeededRandom } from "../../raft/testing/mod.ts";
 
 /**
- * Makes each threshold tiny with the given probability: one to four times its smallest value. Each has a random stream of its
- * own, so a new threshold does not change the values of the others.
+ * Shrinks each threshold with the given probability, to between one and four times its minimum. Each threshold has its
+ * own random stream, so adding a threshold does not change the values of the others.
  */
 export function shrinkThresholds(random: SeededRandom, probability: number): Disposable {
   return overrideThresholds((name, { normal, tiny }) => {
