@@ -3,11 +3,11 @@
  *
  * @module
  */
-import { MembersClient, type NodeOptions } from "../../raft/mod.ts";
+import { MembersClient } from "../../raft/mod.ts";
 import type { Server, SimulatedCluster } from "./simulated_cluster.ts";
 
 /** Tracks the members of a cluster while they are replaced one at a time. */
-export class RollingReplacement<S extends Server, Options extends NodeOptions, Client, ClientOptions> {
+export class RollingReplacement<S extends Server, Options, Client, ClientOptions> {
   readonly #cluster: SimulatedCluster<S, Options, Client, ClientOptions>;
   readonly #members: Set<string>;
   #started: number;
@@ -28,7 +28,7 @@ export class RollingReplacement<S extends Server, Options extends NodeOptions, C
     const cluster = this.#cluster;
     const operator = new MembersClient(this.addresses, cluster.platform("operator"));
     const next = `n${++this.#started}`;
-    await cluster.start(next, { join: this.addresses } as Partial<Options>);
+    await cluster.start(next, { join: this.addresses });
     await operator.add(next, cluster.address(next));
     await operator.remove(id);
     this.#members.add(next).delete(id);

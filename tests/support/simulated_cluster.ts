@@ -87,7 +87,7 @@ export class SimulatedCluster<S extends Server, Options, Client, ClientOptions> 
   }
 
   /** Starts a server from the contents of the machine's disk. It gets {@link peers} unless the overrides include `join`. */
-  async start(machine: string, overrides?: StartOptions<Options>): Promise<S> {
+  async start(machine: string, overrides?: StartOptions<Options> | Pick<NodeOptions, "join">): Promise<S> {
     const options = { ...this.#defaults, ...overrides } as StartOptions<Options>;
     const { version, listen = this.address(machine) } = options;
     this.#addresses.set(machine, listen);
