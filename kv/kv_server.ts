@@ -19,12 +19,14 @@ import type { Outcome } from "./state/store.ts";
 
 export type { KvServerOptions };
 
-/** A server in memory; see {@link KvServer.inMemory}. */
+/** The options of an in-memory server; see {@link KvServer.inMemory}. */
 export type MemoryServerOptions =
   & Pick<KvServerOptions, "maxRaftState" | "timeoutMs" | "onStatus" | "onStopped">
   & ConstructorParameters<typeof MemoryPlatform>[0];
 
-/** The only member of a cluster in memory. With a port in `peers` it would wait for others to call. */
+/**
+ * The only member of an in-memory cluster. With a nonzero port in `peers`, it would wait for other nodes to connect.
+ */
 const memoryServer = { id: "n1", listen: "127.0.0.1:1", peers: { n1: "127.0.0.1:0" }, dataDir: "n1" };
 
 /**
@@ -49,7 +51,7 @@ const memoryServer = { id: "n1", listen: "127.0.0.1:1", peers: { n1: "127.0.0.1:
 export class KvServer implements AsyncDisposable {
   /** The node's name. */
   readonly id: string;
-  /** The server's address, `HOST:PORT`, with the port that the system has chosen if the option was 0. */
+  /** The server's address, `HOST:PORT`. If the configured port was 0, it contains the port that the system assigned. */
   readonly address: string;
   /**
    * The underlying service. `service.read` reads this server's own replica, without a request.
@@ -80,9 +82,9 @@ export class KvServer implements AsyncDisposable {
   }
 
   /**
-   * Starts a cluster of one server in this program's memory, for tests. It needs no permissions, opens no directory and no
-   * port, and loses its data when disposed; otherwise it is the complete server. Connect with {@link clerk}. For larger
-   * clusters see {@link MemoryPlatform}.
+   * Starts a single-node cluster in memory, for tests. It needs no permissions, opens no directory or port, and loses
+   * its data when disposed; in all other respects it is a complete server. Connect with {@link clerk}. For larger
+   * clusters, see {@link MemoryPlatform}.
    *
    * @example In a unit test
    * ```ts
@@ -112,7 +114,7 @@ export class KvServer implements AsyncDisposable {
     return kvStatusOf(this.service.status());
   }
 
-  /** Stops the server: answers waiting requests, and closes port and directory. */
+  /** Stops the server: answers pending requests, then closes the port and the data directory. */
   async [Symbol.asyncDispose](): Promise<void> {
     await Promise.all(this.#tasks.map((task) => task.close()));
     await this.service[Symbol.asyncDispose]();

@@ -1,91 +1,102 @@
 /**
- * The limits of the key/value layer. Those marked *replicated* decide what a command does, so all nodes of a cluster must
- * have the same value: to change one is to change the state machine's version. Internal thresholds, which no client can
- * rely on, are defined where they are used (`raft/ports/thresholds.ts`).
+ * The limits of the key/value layer. Limits marked *replicated* affect the outcome of commands, so all nodes of a
+ * cluster must use the same value: changing one requires a new cluster version. Internal thresholds, which clients
+ * cannot rely on, are defined where they are used (see `raft/ports/thresholds.ts`).
  *
  * @module
  */
 import { defineThresholds } from "../raft/ports/thresholds.ts";
 
-/** Longest key in bytes of UTF-8; the shortest has 1. Replicated. */
+/** Maximum key length in UTF-8 bytes; the minimum is 1. Replicated. */
 export const maxKeyBytes = 4 * 1024;
 
-/** Largest value in bytes (a string counts as UTF-8), after an append too. Replicated. */
+/** Maximum value size in bytes (UTF-8 for a string). It also applies to the result of an append. Replicated. */
 export const maxValueBytes = 1024 * 1024;
 
-/** The first cluster version in which no key has the same version twice; see `Store.keepVersions`, and `raft/core/version.ts`. */
+/** The first cluster version with monotonic key versions; see `Store.keepVersions` and `raft/core/version.ts`. */
 export const keepVersionsSince = 6;
 
-/** Memory that a key takes beyond the bytes of key and value; measured by `tests/bench/key_memory.ts`. Replicated. */
+/**
+ * Memory overhead per key, in addition to its key and value bytes; measured by `tests/bench/key_memory.ts`. Replicated.
+ */
 export const keyOverheadBytes = 144;
 
 /**
- * Bytes of all keys and values, each key with {@link keyOverheadBytes}. The largest quota that a store can have
- * (`kv/server/leader_tasks.ts`), and its quota until a leader sets one. Writes that would exceed the quota fail. Replicated.
+ * The maximum quota of a store, and its quota until a leader sets one (`kv/server/leader_tasks.ts`). The quota covers
+ * the bytes of all keys and values, plus {@link keyOverheadBytes} per key. Writes that would exceed it fail.
+ * Replicated.
  */
 export const maxStoreBytes = 2 * 1024 * 1024 * 1024;
 
-/** An incremented number stays within plus or minus this, so that every client can represent it exactly. Replicated. */
+/** Maximum absolute value of an incremented number, so that every client can represent it exactly. Replicated. */
 export const largestNumber = 2 ** 48;
 
-/** Comparisons and operations of a transaction, both branches counted. Replicated. */
+/** Maximum number of comparisons and writes in a transaction, counting both branches. Replicated. */
 export const maxTransactionOperations = 128;
 
-/** Keys that one command deletes at most, so that it takes only some milliseconds. Replicated. */
+/** Maximum number of keys that one command deletes, so that it takes only a few milliseconds. Replicated. */
 export const maxDeletedKeys = 10_000;
 
-/** The shortest and the longest lease of a lock, in milliseconds of cluster time. Replicated. */
+/** Minimum and maximum lease of a lock, in milliseconds of cluster time. Replicated. */
 export const minLeaseMs = 100;
 export const maxLeaseMs = 60 * 60 * 1000;
 
-/** Locks held at a time. Replicated. */
+/** Maximum number of locks held at a time. Replicated. */
 export const maxLocks = 100_000;
 
-/** Changes in one answer to a watch. Each is five CBOR items, and a reply has at most 65,536. */
+/**
+ * Maximum number of changes in one answer to a watch. Each change is five CBOR items, and a reply has at most 65,536
+ * items.
+ */
 export const maxAnswerChanges = 8_192;
 
-/** Watches that wait on a node at a time. */
+/** Maximum number of waiting watches per node. */
 export const maxWaitingWatches = 10_000;
 
-/** How long a Clerk lets a watch wait, in milliseconds; a Clerk stays with a partitioned node no longer than this. */
+/**
+ * The long-poll timeout of a Clerk's watch, in milliseconds. It bounds how long a watch stays with a partitioned node.
+ */
 export const clerkWatchWaitMs = 5_000;
 
-/** Bytes of changes in one answer to a Clerk; only a single larger change exceeds it. */
+/** Maximum bytes of changes that a Clerk requests per answer. An answer with a single change may exceed it. */
 export const clerkWatchBytes = 1024 * 1024;
 
-/** The shortest and the longest lease for keys, in milliseconds of cluster time: 0.1 s and 31 days. Replicated. */
+/** Minimum and maximum TTL of a lease, in milliseconds of cluster time: 0.1 s and 31 days. Replicated. */
 export const minTtlMs = 100;
 export const maxTtlMs = 31 * 24 * 60 * 60 * 1000;
 
-/** Leases at a time. Replicated. */
+/** Maximum number of leases. Replicated. */
 export const maxLeases = 100_000;
 
-/** Most leases in a page. */
+/** Maximum number of leases in a page. */
 export const maxPageLeases = 1_000;
 
-/** Keys that a Clerk's `deletePrefix` deletes with one command. */
+/** Number of keys that a Clerk's `deletePrefix` deletes per command. */
 export const deletedKeysPerCommand = 1_000;
 
-/** Keys in a page of a range by default. */
+/** Default number of keys in a page of a range. */
 export const defaultPageKeys = 1_000;
 
-/** Most keys in a page of a range. */
+/** Maximum number of keys in a page of a range. */
 export const maxPageKeys = 10_000;
 
-/** Bytes of keys and values in a page of a range; `maxPageBytes > maxKeyBytes + maxValueBytes`, so that every entry fits. */
+/**
+ * Maximum bytes of keys and values in a page of a range. Greater than `maxKeyBytes + maxValueBytes`, so that every
+ * entry fits.
+ */
 export const maxPageBytes = 4 * 1024 * 1024;
 
-/** Keys that one query of sizes visits, so that it takes only some milliseconds. */
+/** Maximum number of keys that one `sizes` query visits, so that it takes only a few milliseconds. */
 export const maxSizedKeys = 10_000;
 
 /** Thresholds of a store's snapshot. A frame is one CBOR value, so it must stay below 65,536 items. */
 export const snapshotThresholds = defineThresholds("kvSnapshot", {
   /** Target size of a frame, in bytes; a single large value may exceed it. */
   frameBytes: { normal: 64 * 1024, tiny: 16 },
-  /** Entries in a frame, three items each. */
+  /** Maximum entries per frame; each is three items. */
   frameEntries: { normal: 4096, tiny: 1 },
-  /** Locks in a frame, which then has at most about 512 KiB. */
+  /** Maximum locks per frame, which limits the frame to about 512 KiB. */
   frameLocks: { normal: 128, tiny: 1 },
-  /** Leases in a frame, three items each. */
+  /** Maximum leases per frame; each is three items. */
   frameLeases: { normal: 4096, tiny: 1 },
 });

@@ -1,54 +1,54 @@
 /**
  * The protocol between clients and servers. This page and those it refers to are enough to write a client in any language.
  *
- * The layers below are TCP, frames and the encoding of items (`raft/wire/frame.ts`, `raft/encoding/cbor.ts`), the handshake
- * with role "client" (`raft/wire/hello.ts`), numbered requests and replies, many in flight at a time (`raft/wire/rpc.ts`),
- * and what all replicated machines share: sessions, batches, finding the leader (`raft/service/protocol.ts`). This page
- * defines the store's own commands, results, queries and answers.
+ * The underlying layers are TCP; framing and the encoding of items (`raft/wire/frame.ts`, `raft/encoding/cbor.ts`); the
+ * handshake with role "client" (`raft/wire/hello.ts`); numbered, pipelined requests and replies (`raft/wire/rpc.ts`);
+ * and the service protocol that all replicated state machines share, with sessions, batches and leader discovery
+ * (`raft/service/protocol.ts`). This page defines the store's own commands, results, queries and answers.
  *
- * A *key* is a CBOR text of 1 to 4,096 bytes, and so is the name of a lock. A *value* is a CBOR text or a CBOR byte string
- * of up to 1 MiB: two types that do not mix. All numbers are integers up to 2^48.
+ * A *key* or a lock name is a CBOR text string of 1 to 4,096 bytes. A *value* is a CBOR text string or byte string of
+ * up to 1 MiB; the two types are never converted into each other. All numbers are integers up to 2^48.
  *
  * | command | bytes | returns |
  * |---|---|---|
- * | put | `[1, key, value]` | the key's new version; that of a new key is 1, or above those of all deleted keys |
+ * | put | `[1, key, value]` | the key's new version; a new key starts at 1, or above the versions of all deleted keys |
  * | append | `[2, key, value]` | the same |
  * | putIfVersion | `[3, key, value, version]`; version 0 is a missing key | the same |
- * | delete | `[4, key]` | 1 if the key was there, otherwise 0 |
+ * | delete | `[4, key]` | 1 if the key existed, otherwise 0 |
  * | transaction | `[5, [comparison, …], [command, …], [command, …]]`: put, append, delete, increment, putWithLease | 1 if all comparisons held, otherwise 0 |
- * | deletePrefix | `[7, prefix, limit]`; limit 1 to 10,000 | how many keys were deleted |
+ * | deletePrefix | `[7, prefix, limit]`; limit 1 to 10,000 | the number of deleted keys |
  * | increment | `[8, key, by]` | the sum |
  * | acquireLock | `[9, name, leaseMs]`; 100 ms to an hour | the lock's token |
  * | renewLock | `[10, name, token]` | 0 |
  * | releaseLock | `[11, name, token]` | 0 |
  * | grantLease | `[12, ttlMs]`; 100 ms to 31 days | the lease's id |
  * | keepLeaseAlive | `[13, lease]` | 0 |
- * | revokeLease | `[14, lease]` | how many keys were deleted |
+ * | revokeLease | `[14, lease]` | the number of deleted keys |
  * | putWithLease | `[15, key, value, lease]` | the key's new version |
- * | rename | `[16, key, to]` | the other key's new version |
- * | expireLeases | `[17]` | how many keys were deleted |
- * | connectWrite | `[18, [[key, version], …], [mutation, …]]` | the version of what was written |
+ * | rename | `[16, key, to]` | the new version of `to` |
+ * | expireLeases | `[17]` | the number of deleted keys |
+ * | connectWrite | `[18, [[key, version], …], [mutation, …]]` | the version of the written keys |
  * | setQuota | `[19, bytes]`; from leaders only | 0 |
  * | keepVersions | `[20, above]`; from leaders only | 0 |
  *
  * | comparison | bytes |
  * |---|---|
  * | the key has this version, 0 if it is missing | `[1, key, version]` |
- * | the key is there and has this value | `[2, key, value]` |
+ * | the key exists and has this value | `[2, key, value]` |
  *
  * A result is the number that the command returns, or a failure. A command that fails changes nothing. The form
  * `[9, value, version]` is reserved for commands that return a value.
  *
  * | failure | bytes |
  * |---|---|
- * | the write is impossible | `[1, reason]`: 0 text appended to bytes, or bytes to text; 1 the value would be too large; 2 the store is full; 3 not a whole number; 4 the number would be out of range; 5 no such lease; 6 the lease has 10,000 keys |
- * | an operation of a transaction is impossible | `[2, position, reason]` |
- * | the key has another version | `[3, version]` |
+ * | the write failed | `[1, reason]`: 0 text appended to bytes, or bytes to text; 1 the value would be too large; 2 the store is full; 3 not a whole number; 4 the number would be out of range; 5 no such lease; 6 the lease has 10,000 keys |
+ * | a write in a transaction failed | `[2, position, reason]` |
+ * | the key has a different version | `[3, version]` |
  * | the key is missing | `[4]` |
  * | the lock is held for `remainingMs` unless it is renewed | `[5, remainingMs]` |
  * | the lock is not held under this token | `[6]` |
  * | a check of a connectWrite did not hold | `[7]` |
- * | a connectWrite is impossible | `[8, message]` |
+ * | a connectWrite was rejected | `[8, message]` |
  *
  * | query | bytes | answer |
  * |---|---|---|
@@ -57,22 +57,23 @@
  * | count | `[3, prefix, from, to \| null]` | `[2, count]` |
  * | sizes | `[9, prefix, separators, cursor \| null]`; since version 6 | `[8, [[prefix, keys, bytes], …], cursor \| null]` |
  * | lock | `[4, name]` | `[3, token, remainingMs]`; both 0 if it is free |
- * | lease | `[5, lease]` | as the next, with one or none |
+ * | lease | `[5, lease]` | as for `leases`, with at most one lease |
  * | leases | `[6, after, limit]` | `[4, [[lease, ttlMs, remainingMs, keys], …]]` |
  * | watch | `[7, isPrefix, key, index, offset, maxBytes]` | `[5, [[index, key, version, value], …], index, offset, isAll]`, or `[6, firstIndex]` |
  * | connect | `[8, [range, …], [[key, version], …]]` | `[7, [[[entry, …]], …]]` |
  *
- * The table of `Deno.openKv` is separate from the keys. `kv/state/open_kv/messages.ts` defines its mutations, ranges and entries,
- * `kv/operations/connect.ts` the order of their fields. The limits of a query's ranges add up to at most 1,000.
+ * The table of `Deno.openKv` is separate from the store's keys. `kv/state/open_kv/messages.ts` defines its mutations,
+ * ranges and entries, and `kv/operations/connect.ts` defines the order of their fields. The limits of a query's ranges
+ * must add up to at most 1,000.
  *
- * A range holds the keys that begin with `prefix`, are >= `from`, and < `to` unless that is null, ordered by UTF-16 code
- * units. With `keysOnly` each value is "". To get the next page, send the `cursor` of the last one. `index` is the number of commands that the state has
- * executed.
+ * A range contains the keys that start with `prefix`, are >= `from`, and are < `to` unless `to` is null. Keys are
+ * ordered by UTF-16 code units. With `keysOnly`, every value is "". To get the next page, send the `cursor` of the
+ * previous page. `index` is the number of commands that the store has executed.
  *
- * A client watches by sending the same query repeatedly, each time with the `index` and `offset` of the last answer; the
- * server may let it wait. Start with 0 and 0 to see changes from now on. A deleted key has version 0 and value "". An answer
- * has at most 8,192 changes, and completes those of all commands below `index`. `[6, firstIndex]`: this server has forgotten the changes before
- * `firstIndex`; other servers may still have them.
+ * A client watches by long polling: it sends the same query repeatedly, each time with the `index` and `offset` of the
+ * previous answer. Start with 0 and 0 to get only future changes. A deleted key has version 0 and value "". An answer
+ * has at most 8,192 changes; with it, the client has all changes of the commands below `index`. The answer `[6,
+ * firstIndex]` means that this server has discarded the changes before `firstIndex`; other servers may still have them.
  *
  * @module
  */
@@ -94,32 +95,33 @@ export const kvProtocol: Protocol<Operation, Outcome, KvQuery, KvAnswer> = {
   isLong: (operation) => operation.kind === "deletePrefix" || returnsValue(operation),
   scopeOf,
   sinceOf: (operation) => operations.sinceOf(operation),
-  // Other servers may remember more changes.
+  // Other servers may have a longer history.
   isLocal: (answer) => "kind" in answer && answer.kind === "compacted",
 };
 
-/** Returns the keys and prefixes that a token must cover; none for leases, since revoking one deletes keys of any name. */
+/**
+ * Returns the keys and prefixes that an access token must cover. Empty for leases, because revoking a lease can delete
+ * any key.
+ */
 function scopeOf(item: Operation | KvQuery): readonly string[] {
   if (!isQuery(item)) return scopeOfOperation(item);
   if (item.kind === "range" || item.kind === "count" || item.kind === "sizes") return [item.prefix];
   return item.kind === "watch" ? [item.key] : queries.keysOf(item);
 }
 
-// The status of a server of the key/value store.
-
 /** The status of a server. */
 export interface KvStatus extends Omit<ServiceStatus, "figures"> {
-  /** Number of keys. */
+  /** The number of keys. */
   readonly keys: number;
-  /** Bytes that all keys and values take in memory. */
+  /** The memory used by all keys and values, in bytes. */
   readonly storeBytes: number;
-  /** Bytes that they may take; writes that would exceed it fail. 0 if the server does not report it. */
+  /** The quota in bytes; writes that would exceed it fail. 0 if the server does not report it. */
   readonly quotaBytes: number;
-  /** Hash of all keys and values; equal on servers with equal lastApplied. */
+  /** A hash of all keys and values; equal on servers with the same `lastApplied`. */
   readonly hash: string;
 }
 
-/** Returns a node's status with its store's figures. */
+/** Converts the status of a node to a {@link KvStatus}, with the store's statistics as top-level fields. */
 export function kvStatusOf({ figures, ...status }: ServiceStatus): KvStatus {
   const { keys = 0, storeBytes = 0, quotaBytes = 0, hash = "" } = figures;
   return {

@@ -1,13 +1,13 @@
 /**
- * Values: their type, size and equality, a hash that an append continues, and the upper bound of a prefix.
+ * Values: their type, size, equality and incremental hash. Also computes the upper bound of a key prefix.
  *
  * @module
  */
 import { utf8Bytes } from "../raft/encoding/fields.ts";
 
 /**
- * A value: text or bytes, two types that never mix. Text is well-formed Unicode (no lone surrogates), because it is sent as
- * UTF-8.
+ * A value: a string or bytes. The two types are never converted into each other. A string must be well-formed Unicode
+ * (no lone surrogates), because it is sent as UTF-8.
  */
 export type Value = string | Uint8Array;
 
@@ -15,8 +15,8 @@ export type Value = string | Uint8Array;
 export const emptyHash = 0x811c9dc5 | 0;
 
 /**
- * Continues an FNV-1a hash (32 bits, signed) over the UTF-16 code units of a text or over bytes. Hashing two pieces one
- * after the other equals hashing both at once, so an append hashes only what it appends.
+ * Continues a signed 32-bit FNV-1a hash over the UTF-16 code units of a string, or over bytes. Hashing two chunks in
+ * sequence equals hashing their concatenation, so an append only needs to hash the suffix.
  */
 export function continueHash(hash: number, value: Value): number {
   const length = value.length;
@@ -35,9 +35,9 @@ export function continueHash(hash: number, value: Value): number {
 
 /** The result of {@link measure}. */
 interface Measure {
-  /** Size of the value in bytes, text as UTF-8. */
+  /** The size of the value in bytes (UTF-8 for a string). */
   readonly bytes: number;
-  /** {@link continueHash}. */
+  /** See {@link continueHash}. */
   readonly hash: number;
 }
 
@@ -59,7 +59,7 @@ export function measure(hash: number, value: Value): Measure {
 export function endOfPrefix(prefix: string): string | undefined {
   for (let length = prefix.length; length > 0; length--) {
     const unit = prefix.charCodeAt(length - 1);
-    // The result may end in a lone surrogate; that is harmless, since a bound is only compared.
+    // The result may end in a lone surrogate. That is harmless, since a bound is only used in comparisons.
     if (unit < 0xffff) return prefix.slice(0, length - 1) + String.fromCharCode(unit + 1);
   }
   return undefined;

@@ -1,13 +1,15 @@
 /**
- * A barrier: programs start together and finish together. It is the "double barrier" of ZooKeeper's and etcd's recipes.
+ * A barrier lets several programs start and finish together. It is the "double barrier" of the ZooKeeper and etcd
+ * recipes.
  *
  * | key | meaning |
  * |---|---|
  * | `barrier/NAME/in/ID` | a participant that has entered and not left |
- * | `barrier/NAME/open` | all have entered; its value names the round. Deleted when all have left |
+ * | `barrier/NAME/open` | all participants have entered; the value identifies the round. Deleted when all have left |
  *
- * No participant enters while the barrier is open, so rounds do not mix. Only a participant that has entered opens it, and
- * only one that has seen the round closes it, so a late request cannot disturb the next round.
+ * No participant enters while the barrier is open, so rounds do not overlap. Only a participant that has entered can
+ * open the barrier, and only one that knows the current round can close it, so a delayed request cannot disturb the
+ * next round.
  *
  * @module
  */
@@ -18,16 +20,16 @@ import { poll } from "./shared_time.ts";
 import { key as keyLimits } from "../operations/operation.ts";
 import { textProblem } from "../../raft/encoding/fields.ts";
 
-/** Time to delete the participant's key after a failed {@link Barrier.enter}, in milliseconds. */
+/** The timeout for deleting the participant's key after a failed {@link Barrier.enter}, in milliseconds. */
 const withdrawTimeoutMs = 5_000;
 
 /**
  * One participant of a barrier.
  *
- * The others wait for a participant that dies between entering and leaving: give {@link leave} a timeout, and {@link clear}
- * the barrier when a participant is known to be dead.
+ * If a participant dies between entering and leaving, the others wait for it indefinitely. Pass a timeout to
+ * {@link leave}, and {@link clear} the barrier when a participant is known to be dead.
  *
- * @example Two programs begin together, and end together
+ * @example Two programs start and finish together
  * ```ts
  * import { Barrier, KvServer } from "@balsa/balsa";
  *
@@ -44,21 +46,21 @@ const withdrawTimeoutMs = 5_000;
  * ```
  */
 export class Barrier {
-  /** The name. */
+  /** The name of the barrier. */
   readonly name: string;
-  /** How many participants must enter. */
+  /** The number of participants that must enter. */
   readonly participants: number;
   readonly #clerk: Clerk;
   readonly #id: string;
-  /** The round that this participant has entered; null while it is outside. */
+  /** The round that this participant has entered; null if it has not entered. */
   #round: string | null = null;
 
-  /** Makes one participant of the barrier `name`, which opens when `participants` have entered. */
+  /** Creates a participant of the barrier `name`, which opens when `participants` have entered. */
   constructor(clerk: Clerk, name: string, participants: number) {
     const problem = textProblem(name, { ...keyLimits, name: "the name" });
-    if (problem !== null) throw new ClerkError("invalid", `Cannot make a barrier: ${problem}`);
+    if (problem !== null) throw new ClerkError("invalid", `Cannot create a barrier: ${problem}`);
     if (!Number.isSafeInteger(participants) || participants < 1) {
-      const text = `Cannot make a barrier for ${participants} participants: give a whole number of at least 1`;
+      const text = `Cannot create a barrier for ${participants} participants: pass a positive integer`;
       throw new ClerkError("invalid", text);
     }
     this.#clerk = clerk;
@@ -68,8 +70,8 @@ export class Barrier {
   }
 
   /**
-   * Enters and waits for the others, without a time limit unless `timeoutMs` is given. Rejects with a {@link ClerkError},
-   * "timeout" for instance. This participant is then outside, unless the code is "unknown".
+   * Enters and waits for the other participants, indefinitely unless `timeoutMs` is set. Rejects with a
+   * {@link ClerkError}, such as "timeout". This participant has then not entered, unless the code is "unknown".
    */
   async enter(options: CallOptions = {}): Promise<void> {
     if (this.#round !== null) throw this.#invalid("enter", "this participant has entered; leave first");
@@ -78,7 +80,7 @@ export class Barrier {
     let hasEntered = false;
     try {
       this.#round = await poll(this.#clerk, { ...options, attempt, obstacle }, async (limits) => {
-        // While the last round is open, wait until it is over.
+        // If the previous round is still open, wait until it closes.
         hasEntered ||= await this.#tryEnter(limits);
         return hasEntered ? await this.#roundIfOpen(limits) : undefined;
       });
@@ -87,7 +89,7 @@ export class Barrier {
     }
   }
 
-  /** Leaves and waits for the others to leave, with the same time limit as {@link enter}. If it rejects, call it again. */
+  /** Leaves and waits for the others to leave. The timeout works as in {@link enter}. If it rejects, call it again. */
   async leave(options: CallOptions = {}): Promise<void> {
     const round = this.#round;
     if (round === null) throw this.#invalid("leave", "this participant has not entered");
@@ -108,7 +110,7 @@ export class Barrier {
     this.#round = null;
   }
 
-  /** Deletes the barrier's keys and so removes all participants. Those that wait go on waiting, for a new round. */
+  /** Deletes the barrier's keys, which removes all participants. Waiting participants keep waiting, for a new round. */
   async clear(options: CallOptions = {}): Promise<void> {
     await this.#clerk.deletePrefix(this.#prefix, options);
     this.#round = null;
@@ -130,7 +132,7 @@ export class Barrier {
     return this.#clerk.count({ prefix: `${this.#prefix}in/`, ...limits });
   }
 
-  /** Enters unless the barrier is open; returns whether it has. */
+  /** Enters unless the barrier is open. Returns whether it entered. */
   #tryEnter(limits: CallOptions): Promise<boolean> {
     return this.#clerk.transaction({
       compare: [{ key: this.#openKey, absent: true }],
@@ -150,7 +152,9 @@ export class Barrier {
     return await this.#clerk.get(this.#openKey, limits) || undefined;
   }
 
-  /** Leaves again after `failure` and throws it. If the barrier has opened meanwhile, returns its round instead. */
+  /**
+   * Withdraws after `failure` and rethrows it. If the barrier has opened in the meantime, returns the round instead.
+   */
   async #withdraw(failure: unknown): Promise<string> {
     const limits = { timeoutMs: withdrawTimeoutMs };
     if (failure instanceof ClerkError && failure.code === "invalid") throw failure;
@@ -165,7 +169,7 @@ export class Barrier {
     } catch (error) {
       const text = `Cannot enter barrier ${
         JSON.stringify(this.name)
-      }: it is not known whether this participant counts as inside`;
+      }: it is unknown whether this participant has entered`;
       throw new ClerkError("unknown", text, { cause: error });
     }
     throw failure;

@@ -62,7 +62,7 @@ export interface StoreCallsOptions extends Pick<ClerkOptions, "connect" | "onWai
   readonly random: Random;
 }
 
-/** The calls to one replicated store: that of a cluster, or that of a shard. */
+/** The calls to one replicated store: a whole cluster, or a single shard. */
 export class StoreCalls extends KeyCalls {
   /** This client's clock. */
   readonly clock: Clock;
@@ -71,7 +71,7 @@ export class StoreCalls extends KeyCalls {
   readonly #service: ServiceClient<Operation, Outcome, KvQuery, KvAnswer>;
   readonly #hasSessions: boolean;
 
-  /** `addresses` are servers of the store. Connects at the first call. */
+  /** `addresses` are servers of the store. Connects lazily, on the first call. */
   constructor(addresses: readonly string[], options: StoreCallsOptions) {
     super();
     const { clusterName, network, clock, random, timeoutMs, attemptTimeoutMs, connect, onWaiting, token } = options;
@@ -79,32 +79,42 @@ export class StoreCalls extends KeyCalls {
     this.random = random;
     this.#hasSessions = options.sessions ?? true;
     this.#service = new ServiceClient(addresses, kvProtocol, {
-      ...{ clusterName, token, network, clock, random, timeoutMs, attemptTimeoutMs, connect, onWaiting },
+      clusterName,
+      token,
+      network,
+      clock,
+      random,
+      timeoutMs,
+      attemptTimeoutMs,
+      connect,
+      onWaiting,
       sessions: this.#hasSessions,
       explain: callFailure,
     });
   }
 
   /**
-   * Grants a lease of `ttlMs` (100 to 2,678,400,000) of cluster time and returns its id. Keys that are put with it are
-   * deleted, all at once, when it is revoked or has not been renewed for that long. The caller must renew it with
+   * Grants a lease with a TTL of `ttlMs` (100 to 2,678,400,000) in cluster time, and returns its id. Keys that are put
+   * with the lease are deleted atomically when it is revoked or expires. The caller must renew it with
    * {@link keepLeaseAlive}; {@link lease} does so automatically.
    */
   grantLease(ttlMs: number, options: CallOptions = {}): Promise<number> {
     return this.execute({ kind: "grantLease", ttlMs }, options, numberOf);
   }
 
-  /** Renews a lease. Fails with "unknownLease" if it does not exist or has ended. */
+  /** Renews a lease. Fails with "unknownLease" if it does not exist, has expired or was revoked. */
   keepLeaseAlive(lease: number, options: CallOptions = {}): Promise<void> {
     return this.execute({ kind: "keepLeaseAlive", lease }, options, done);
   }
 
-  /** Ends a lease, deletes its keys and returns their number. Fails with "unknownLease" if it does not exist or has ended. */
+  /**
+   * Revokes a lease, deletes its keys and returns their number. Fails with "unknownLease" if the lease is not alive.
+   */
   revokeLease(lease: number, options: CallOptions = {}): Promise<number> {
     return this.execute({ kind: "revokeLease", lease }, options, numberOf);
   }
 
-  /** Returns the state of a lease; null if it does not exist or has ended. */
+  /** Returns the state of a lease; null if it does not exist, has expired or was revoked. */
   timeToLive(lease: number, options: GetOptions = {}): Promise<LeaseState | null> {
     return this.ask({ kind: "lease", lease }, options, (answer) => expectAnswer("leases", answer).leases[0] ?? null);
   }
@@ -123,7 +133,7 @@ export class StoreCalls extends KeyCalls {
   /**
    * Grants a lease and renews it in the background until it is released; its `signal` is aborted if it is lost.
    *
-   * @example A key that exists as long as this program lives
+   * @example A key that exists as long as this program runs
    * ```ts
    * import { Clerk, KvServer } from "@balsa/balsa";
    *
@@ -134,7 +144,7 @@ export class StoreCalls extends KeyCalls {
    *   await using lease = await clerk.lease({ ttlMs: 5000 });
    *   await clerk.put("members/n1", "here", { lease: lease.id });
    *   console.log(await clerk.count({ prefix: "members/" })); // 1
-   * } // Released here; if the program dies, the key goes within five seconds.
+   * } // Released here; if the program dies, the key is deleted within five seconds.
    * console.log(await clerk.count({ prefix: "members/" })); // 0
    * ```
    */
@@ -145,7 +155,7 @@ export class StoreCalls extends KeyCalls {
     return new HeldLease(this, await this.grantLease(ttlMs, { ...limits, scope }), ttlMs, sentAtMs, scope);
   }
 
-  /** Ends all calls and closes all connections. Writes in flight fail with "unknown". */
+  /** Cancels all calls and closes all connections. Writes in flight fail with "unknown". */
   async close(): Promise<void> {
     await this.#service[Symbol.asyncDispose]();
   }
@@ -157,7 +167,7 @@ export class StoreCalls extends KeyCalls {
     toResult: ToResult<Result>,
   ): Promise<Result> {
     if (!this.#hasSessions && operation.kind !== "putIfVersion") {
-      const reason = "a Clerk without sessions can only read and putIfVersion; make one with sessions";
+      const reason = "a Clerk without sessions can only read and putIfVersion; create one with sessions";
       return Promise.reject(new ClerkError("invalid", `Cannot ${operationText(operation)}: ${reason}`));
     }
     return this.#service.execute(operation, options, toResult);
@@ -182,7 +192,9 @@ export class StoreCalls extends KeyCalls {
     };
     const range = (query: RangeOptions): Promise<Page<RangeEntry>> =>
       this.range({ ...query, timeoutMs: Infinity, scope });
-    /** Runs `read`. If the cluster was replaced, its positions are void: runs `instead`, in the new one. */
+    /**
+     * Runs `read`. If the cluster was replaced, watch positions are invalid, so runs `instead` against the new cluster.
+     */
     const inScope = async <Result>(read: () => Promise<Result>, instead: () => Promise<Result>): Promise<Result> => {
       try {
         return await read();
@@ -209,14 +221,15 @@ export class StoreCalls extends KeyCalls {
 }
 
 /**
- * A client of a cluster. It finds the leader, remembers it, and retries until a call is answered. Each write is executed
- * exactly once, even if it was sent several times. Calls may run concurrently; to order two writes, await the first one.
+ * A client of a cluster. It finds the leader, remembers it, and retries until a call is answered. Each write is
+ * executed exactly once, even if it is sent several times. Calls may run concurrently; to order two writes, await the
+ * first one.
  *
- * A call gives up after 10 seconds unless `timeoutMs` says otherwise. Calls that wait for other clients, such as a watch, a
- * lock or a barrier, have no time limit by default. Calls fail with a {@link ClerkError}, whose code distinguishes a write
+ * A call times out after 10 seconds unless `timeoutMs` is set. Calls that wait for other clients, such as a watch, a
+ * lock or a barrier, have no timeout by default. Calls fail with a {@link ClerkError}, whose code distinguishes a write
  * that was definitely not executed from one that may have been ("unknown").
  *
- * @example A cluster of one, and a Clerk
+ * @example A single-node cluster and a Clerk
  * ```ts
  * import { Clerk, KvServer } from "@balsa/balsa";
  *
@@ -239,10 +252,13 @@ export class Clerk extends StoreCalls implements AsyncDisposable {
   readonly #attemptTimeoutMs: number;
   readonly #signal: AbortSignal | undefined;
   readonly #onSignal = (): void => void this.close();
-  /** Aborted by {@link close}; ends requests for status and snapshots. */
+  /** Aborted by {@link close}, to cancel status and snapshot requests. */
   readonly #closing = new AbortController();
 
-  /** `addresses` are servers of the cluster, `HOST:PORT`: at least one, better all. Connects at the first call. */
+  /**
+   * `addresses` are servers of the cluster, as `HOST:PORT`: at least one, preferably all. Connects lazily, on the first
+   * call.
+   */
   constructor(addresses: readonly string[], options: ClerkOptions = {}) {
     const network = networkWith(options.tls, options.network ?? realPlatform.network);
     const { clock = realClock, random = realRandom, clusterName = "" } = options;
@@ -261,9 +277,9 @@ export class Clerk extends StoreCalls implements AsyncDisposable {
   }
 
   /**
-   * Returns all keys that begin with `prefix`, in order, with their values, as of one moment after the call. A follower
-   * serves them if there is one, and forgets the snapshot after half a minute without a request for more. If the cluster has
-   * tokens, this needs one with the right `read` for the prefix.
+   * Yields all keys that start with `prefix`, in order and with their values, from a consistent snapshot taken after
+   * the call. A follower serves the snapshot if one is available, and discards it after 30 seconds without a request.
+   * If the cluster uses access tokens, this requires the `read` right for the prefix.
    */
   async *snapshot({ prefix = "", signal, onOpenKvEntry }: SnapshotOptions = {}): AsyncGenerator<RangeEntry> {
     const limits = { signal: anyOf(this.#closing.signal, signal), clusterName: this.#clusterName, token: this.#token };
@@ -278,7 +294,10 @@ export class Clerk extends StoreCalls implements AsyncDisposable {
     const excerpt = (view: number): BodyWriter => excerptRequest<KvQuery>(view, query, kvProtocol.query);
     try {
       const { isWhole, chunks } = await fetchView(this.#addresses, {
-        ...{ ...limits, network: this.#network, clock: this.clock, excerpt },
+        ...limits,
+        network: this.#network,
+        clock: this.clock,
+        excerpt,
       });
       const own = isWhole ? innerSlices((await openSnapshot(chunks)).chunks) : chunks;
       for await (const entry of entriesIn(own, onOpenKvEntry)) {
@@ -290,8 +309,8 @@ export class Clerk extends StoreCalls implements AsyncDisposable {
   }
 
   /**
-   * Sets keys as a program does through `Deno.openKv`, all at once: at most 1,000, and 800 KiB together. For entries of a
-   * {@link snapshot}.
+   * Atomically writes entries to the table of `Deno.openKv`: at most 1,000 entries and 800 KiB in total. Use it to
+   * import the entries of a {@link snapshot}.
    */
   putOpenKvEntries(entries: readonly OpenKvEntry[], options: CallOptions = {}): Promise<void> {
     const mutations = entries.map(settingOf);
@@ -318,7 +337,7 @@ export class Clerk extends StoreCalls implements AsyncDisposable {
     }
   }
 
-  /** Ends all calls and closes all connections. Writes in flight fail with "unknown". */
+  /** Cancels all calls and closes all connections. Writes in flight fail with "unknown". */
   override async close(): Promise<void> {
     this.#signal?.removeEventListener("abort", this.#onSignal);
     this.#closing.abort(new Error("the Clerk was closed"));
@@ -346,8 +365,8 @@ export class Clerk extends StoreCalls implements AsyncDisposable {
 function checkedServers(addresses: readonly string[]): readonly string[] {
   if (!Array.isArray(addresses) || addresses.some((address) => typeof address !== "string")) {
     const given = typeText(addresses);
-    throw new ClerkError("invalid", `Cannot make a Clerk: the servers are ${given}; give an array of HOST:PORT`);
+    throw new ClerkError("invalid", `Cannot create a Clerk: the servers are ${given}; give an array of HOST:PORT`);
   }
   if (addresses.length > 0) return [...addresses];
-  throw new ClerkError("invalid", "Cannot make a Clerk without servers: give at least one HOST:PORT");
+  throw new ClerkError("invalid", "Cannot create a Clerk without servers: give at least one HOST:PORT");
 }

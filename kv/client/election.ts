@@ -1,8 +1,8 @@
 /**
- * Elections among the programs that use a cluster: at most one leads at a time, and the others can find out which.
+ * Leader election among the clients of a cluster: at most one leads at a time, and the others can find out which one.
  *
- * An election is a lock, whose holder leads, and a key with the value that the leader proclaims. The key also holds the
- * leader's token, so that a late write of a former leader is recognized.
+ * An election consists of a lock, whose holder is the leader, and a key with the value that the leader proclaims. The
+ * key also holds the leader's fencing token, so that a delayed write from a former leader can be recognized.
  *
  * @module
  */
@@ -21,15 +21,15 @@ const prefix = "election/";
 export interface ElectionLeader {
   /** The value that the leader proclaimed last. */
   readonly value: string;
-  /** The leader's fencing token; greater than those of all former leaders. */
+  /** The leader's fencing token; greater than the tokens of all former leaders. */
   readonly token: number;
 }
 
 /** The argument of the function that {@link Election.lead} runs. */
 export interface Lead {
-  /** Aborted when this client no longer leads, or when the caller's signal is: the work must stop. */
+  /** Aborted when this client loses leadership or the caller's signal is aborted. The work must then stop. */
   readonly signal: AbortSignal;
-  /** Fencing token, to be checked by resources; greater than those of all former leaders. */
+  /** The fencing token for resources to check; greater than the tokens of all former leaders. */
   readonly token: number;
 }
 
@@ -40,8 +40,8 @@ export interface LeadOptions extends CallOptions {
 }
 
 /**
- * An election by name. Its key and its lock are called `election/NAME`. Most programs need only {@link lead}; use
- * {@link campaign} to proclaim more than one value, or to lead beyond one function.
+ * A named election. Its key and its lock are called `election/NAME`. Most programs need only {@link lead}; use
+ * {@link campaign} to proclaim more than one value, or to stay leader beyond a single function call.
  *
  * @example One of several programs leads, and the others know where to find it
  * ```ts
@@ -61,24 +61,27 @@ export interface LeadOptions extends CallOptions {
  * ```
  */
 export class Election {
-  /** The name. */
+  /** The name of the election. */
   readonly name: string;
   readonly #clerk: Clerk;
   readonly #lock: Lock;
 
-  /** The election `name` in the cluster of `clerk`. A leader that fails to renew its lock for `leaseMs` is deposed. */
+  /**
+   * Refers to the election `name` in the cluster of `clerk`. A leader that fails to renew its lock for `leaseMs` is
+   * deposed.
+   */
   constructor(clerk: Clerk, name: string, options: LockOptions = {}) {
     const problem = textProblem(name, { ...keyLimits, name: "the name" });
-    if (problem !== null) throw new ClerkError("invalid", `Cannot make an election: ${problem}`);
+    if (problem !== null) throw new ClerkError("invalid", `Cannot create an election: ${problem}`);
     this.#clerk = clerk;
     this.name = name;
     this.#lock = new Lock(clerk, prefix + name, options);
   }
 
   /**
-   * Waits until no other client leads, runs `work` as the leader, resigns, and returns the result of `work`. If another
-   * client may take over meanwhile, the signal is aborted, and `work` decides how to end. Rejects as {@link campaign} does,
-   * and with what `work` throws. `timeoutMs` limits the campaign, not the work.
+   * Waits until no other client leads, runs `work` as the leader, resigns, and returns the result of `work`. If
+   * leadership is lost in the meantime, the signal is aborted, and `work` is responsible for stopping. Rejects as
+   * {@link campaign} does, or with the error that `work` throws. `timeoutMs` applies to the campaign, not to the work.
    */
   async lead<Result>(work: (lead: Lead) => Result | Promise<Result>, options: LeadOptions = {}): Promise<Result> {
     const { value = "", ...limits } = options;
@@ -87,9 +90,9 @@ export class Election {
   }
 
   /**
-   * Waits until no other client leads, without a time limit unless `timeoutMs` is given, then leads and proclaims `value`
-   * until the caller resigns, or `await using` does. Rejects as `Lock.acquire` does, and with "lockLost" if the lock was
-   * lost before `value` was proclaimed.
+   * Waits until no other client leads, indefinitely unless `timeoutMs` is set. Then becomes the leader and proclaims
+   * `value`, until the caller resigns or disposes of the result. Rejects as `Lock.acquire` does, or with "lockLost" if
+   * the lock was lost before `value` was proclaimed.
    */
   async campaign(value: string, options: CallOptions = {}): Promise<Leadership> {
     checkProclamation(this.name, value);
@@ -117,7 +120,7 @@ export class Election {
     for (let former = await this.#clerk.lockState(name, options); former.token !== 0;) {
       const proclaimed = parse((await this.#clerk.getValue(name, options)).value);
       const { token } = await this.#clerk.lockState(name, options);
-      // Tokens are unique: if the lock has the same one before and after the read, this leader led during the read.
+      // Tokens are unique: if the token is the same before and after the read, this leader held the lock throughout.
       if (token === former.token) return proclaimed?.token === token ? proclaimed : null;
       former = { ...former, token };
     }
@@ -125,25 +128,25 @@ export class Election {
   }
 
   /**
-   * Yields the present leader, then each new one; a leader of a short time may be skipped. Rejects with "aborted" when
+   * Yields the current leader, then each new one; a short-lived leader may be skipped. Rejects with "aborted" when
    * `signal` is aborted.
    */
   async *observe(options: { readonly signal?: AbortSignal } = {}): AsyncIterableIterator<ElectionLeader | null> {
     const attempt = `observe election ${JSON.stringify(this.name)}`;
     for (let last: string | null = null;;) {
       const known = last;
-      const present = await poll(this.#clerk, { ...options, attempt, obstacle: "" }, async (limits) => {
+      const current = await poll(this.#clerk, { ...options, attempt, obstacle: "" }, async (limits) => {
         const leader = await this.leader(limits);
         if (JSON.stringify(leader) !== known) return { leader };
         await this.#advanceTime(limits);
         return undefined;
       });
-      last = JSON.stringify(present.leader);
-      yield present.leader;
+      last = JSON.stringify(current.leader);
+      yield current.leader;
     }
   }
 
-  /** Cluster time stands still while no client writes, and no lease would expire: a command without effect advances it. */
+  /** Without writes, cluster time does not advance and no lease expires. This sends a no-op command to advance it. */
   async #advanceTime(limits: CallOptions): Promise<void> {
     const { name } = this.#lock;
     const { token, remainingMs } = await this.#clerk.lockState(name, limits);
@@ -153,20 +156,20 @@ export class Election {
     else if (token !== 0 && now >= this.#lease.sinceMs + remainingMs) await this.#clerk.releaseLock(name, 1, limits);
   }
 
-  /** The state of the leader's lock at the last look, and since when it has been the same. */
+  /** The state of the leader's lock at the last poll, and the time since which it has been unchanged. */
   #lease = { token: 0, remainingMs: 0, sinceMs: 0 };
 }
 
 /** An election that this client has won; it leads until it resigns or loses its lock. */
 export class Leadership implements AsyncDisposable {
-  /** Fencing token, to be checked by resources; greater than those of all former leaders. */
+  /** The fencing token for resources to check; greater than the tokens of all former leaders. */
   readonly token: number;
   readonly #clerk: Clerk;
   readonly #name: string;
   readonly #held: HeldLock;
   #value = "";
 
-  /** Made by {@link Election}. */
+  /** Created by {@link Election}. */
   constructor(clerk: Clerk, name: string, held: HeldLock) {
     this.#clerk = clerk;
     this.#name = name;
@@ -179,7 +182,7 @@ export class Leadership implements AsyncDisposable {
     return this.#value;
   }
 
-  /** Whether this client still leads, by its own clock. */
+  /** Whether this client is still the leader, according to its own clock. */
   get isLeader(): boolean {
     return this.#held.isHeld;
   }
@@ -189,7 +192,10 @@ export class Leadership implements AsyncDisposable {
     return this.#held.signal;
   }
 
-  /** Proclaims another value. Rejects with "lockLost" when this client no longer leads, and as every write does. */
+  /**
+   * Proclaims a new value. Rejects with "lockLost" if this client is no longer the leader, or with any error of a
+   * write.
+   */
   async proclaim(value: string, options: CallOptions = {}): Promise<void> {
     checkProclamation(this.#name, value);
     const key = prefix + this.#name;
@@ -202,7 +208,7 @@ export class Leadership implements AsyncDisposable {
       if (kind === "maybe") {
         throw new ClerkError(
           "unknown",
-          `Cannot proclaim in election ${JSON.stringify(this.#name)}: whether it was done is not known; proclaim again`,
+          `Cannot proclaim in election ${JSON.stringify(this.#name)}: the outcome is unknown; proclaim again`,
         );
       }
       if (kind !== "ok") continue;
@@ -212,14 +218,14 @@ export class Leadership implements AsyncDisposable {
   }
 
   /**
-   * Stops leading. Returns false if the lock was lost before. Rejects if the cluster does not answer before the lease
-   * expires.
+   * Gives up leadership. Returns false if the lock was already lost. Rejects if the cluster does not answer before the
+   * lease expires.
    */
   resign(options: CallOptions = {}): Promise<boolean> {
     return this.#held.release(options);
   }
 
-  /** Resigns. If the cluster does not answer, the lease expires by itself. */
+  /** Resigns. If the cluster does not answer, the lease is left to expire. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.#held[Symbol.asyncDispose]();
   }
@@ -232,7 +238,7 @@ export class Leadership implements AsyncDisposable {
   }
 }
 
-/** Throws a {@link ClerkError} unless the value is a string, which a template literal would convert silently. */
+/** Throws a {@link ClerkError} unless the value is a string. A template literal would silently convert other types. */
 function checkProclamation(name: string, value: unknown): void {
   if (typeof value === "string") return;
   const text = `Cannot proclaim in election ${JSON.stringify(name)}: the value is ${typeText(value)}; give a string`;

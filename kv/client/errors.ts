@@ -9,7 +9,7 @@ import { isQuery, type KvQuery, queryText } from "../operations/queries.ts";
 import type { CallError } from "../../raft/service/client/call_error.ts";
 import { replacedMessage } from "../../raft/service/client/cluster_scope.ts";
 
-/** Why a call failed, for programs. */
+/** A machine-readable reason why a call failed. */
 export type ClerkErrorCode =
   /** The call timed out: a read was not answered, a write was not executed and never will be. */
   | "timeout"
@@ -19,35 +19,40 @@ export type ClerkErrorCode =
   | "closed"
   /** The call timed out because the leader's disk is full: a write was not executed and never will be. */
   | "diskFull"
-  /** The write may have been executed, or may be executed later. Repeating it may execute it twice. */
+  /** The write may have been executed, or may be executed later. Retrying may execute it twice. */
   | "unknown"
-  /** The key holds a value of another type: bytes instead of text, text instead of bytes, or text that is not JSON. */
+  /**
+   * The key holds the wrong type: bytes instead of a string, a string instead of bytes, or a string that is not JSON.
+   */
   | "wrongType"
-  /** Not done: the value would exceed 1 MiB. */
+  /** Not executed: the value would exceed 1 MiB. */
   | "valueTooLarge"
-  /** Not done: the store is full. */
+  /** Not executed: the store is full. */
   | "storeFull"
-  /** Not done: the value to increment is not a whole number in decimal digits. */
+  /** Not executed: the value to increment is not a decimal integer. */
   | "notANumber"
-  /** Not done: the number would exceed plus or minus 2^48. */
+  /** Not executed: the number would exceed plus or minus 2^48. */
   | "outOfRange"
-  /** Not done and never sent: the keys of a transaction belong to different shards. */
+  /** Never sent: the keys of a transaction belong to different shards. */
   | "crossShard"
-  /** A watch cannot go on: all servers have forgotten the next changes. See {@link CompactedError}. */
+  /** A watch cannot continue, because all servers have discarded the next changes. See {@link CompactedError}. */
   | "compacted"
-  /** All servers have as many waiting watches as they allow. */
+  /** All servers have reached their limit of waiting watches. */
   | "tooManyWatches"
-  /** Not done: the lease does not exist or has ended. */
+  /** Not executed: the lease does not exist, has expired or was revoked. */
   | "unknownLease"
-  /** Not done: the lease has 10,000 keys already. */
+  /** Not executed: the lease already has 10,000 keys. */
   | "leaseFull"
-  /** A held lease has ended without having been released. */
+  /** A held lease was lost before it was released. */
   | "leaseLost"
-  /** A held lock was lost without having been released. */
+  /** A held lock was lost before it was released. */
   | "lockLost"
-  /** Not done: the Clerk's token does not allow it, or the cluster requires a token and the Clerk has none. */
+  /**
+   * Not executed: the Clerk's access token does not allow the call, or the cluster requires a token and the Clerk has
+   * none.
+   */
   | "forbidden"
-  /** Not done: the key, the value or an option is invalid. */
+  /** Not executed: the key, the value or an option is invalid. */
   | "invalid";
 
 /** The failure of a Clerk's call. Only code "unknown" leaves open whether a write was executed. */
@@ -57,19 +62,19 @@ export class ClerkError extends Error {
   /** Why the call failed. */
   readonly code: ClerkErrorCode;
 
-  /** Made by the Clerk. */
+  /** Created by the Clerk. */
   constructor(code: ClerkErrorCode, message: string, options?: ErrorOptions) {
     super(message, options);
     this.code = code;
   }
 }
 
-/** A watch cannot go on, because all servers have forgotten the next changes, or the cluster was replaced by another one. */
+/** A watch cannot continue, because all servers have discarded the next changes, or the cluster was replaced. */
 export class CompactedError extends ClerkError {
   /** The first log index from which a server still has all changes. */
   readonly firstIndex: number;
 
-  /** Made by the Clerk. */
+  /** Created by the Clerk. */
   constructor(index: number, firstIndex: number, isReplaced = false) {
     const reason = isReplaced ? replacedMessage : "the servers have forgotten those changes";
     super(
@@ -81,30 +86,30 @@ export class CompactedError extends ClerkError {
 }
 
 /** Explains each {@link WriteFailure}. */
-const failureTexts: Readonly<Record<WriteFailure, string>> = {
-  wrongType: "the key's value is of the other type, text or bytes",
+const failureMessages: Readonly<Record<WriteFailure, string>> = {
+  wrongType: "text and bytes cannot be mixed in one value",
   valueTooLarge: "the value would exceed 1 MiB",
   storeFull: "the store is full; delete keys first (balsa sizes shows which prefixes are large)",
   notANumber: "its value is not a whole number in decimal digits",
   outOfRange: "the number would exceed plus or minus 281474976710656",
   unknownLease: "the lease does not exist or has ended",
-  leaseFull: "the lease has 10000 keys already",
+  leaseFull: "the lease already has 10000 keys",
 };
 
-/** Returns the error for an operation that the store could not do. */
+/** Returns the error for an operation that failed or had an unexpected kind of result. */
 export function operationError(failure: Exclude<Outcome, number>, operation: Operation): ClerkError {
   const attempt = `Cannot ${operationText(operation)}`;
   switch (failure.kind) {
     case "failed":
-      return new ClerkError(failure.reason, `${attempt}: ${failureTexts[failure.reason]}`);
+      return new ClerkError(failure.reason, `${attempt}: ${failureMessages[failure.reason]}`);
     case "operationFailed": {
       const { position, reason } = failure;
-      return new ClerkError(reason, `${attempt}: operation ${position}: ${failureTexts[reason]}`);
+      return new ClerkError(reason, `${attempt}: operation ${position}: ${failureMessages[reason]}`);
     }
     default:
       return new ClerkError(
         "invalid",
-        `${attempt}: the server answered ${failure.kind}, which is no answer to this operation`,
+        `${attempt}: the server returned the unexpected result ${failure.kind}`,
       );
   }
 }

@@ -9,17 +9,17 @@ import { valuesEqual } from "../values.ts";
 
 const missing: ReadResult = { value: "", version: 0 };
 
-/** Yields the key's value and version, then again after each change. `begin` makes a watch that starts with a snapshot. */
-export async function* follow(begin: () => Watch): AsyncIterableIterator<ReadResult> {
-  await using watch = begin();
+/** Yields the key's value and version, initially and after each change. `createWatch` must start with a snapshot. */
+export async function* follow(createWatch: () => Watch): AsyncIterableIterator<ReadResult> {
+  await using watch = createWatch();
   let last: ReadResult | null = null;
   for await (const event of watch) {
     const state = stateOf(event);
-    // A later snapshot replaces forgotten changes, which may not have been to this key.
-    const isKnown = event.kind === "snapshot" && state.version === last?.version &&
+    // A later snapshot replaces compacted changes, which may all have been to other keys.
+    const isUnchanged = event.kind === "snapshot" && state.version === last?.version &&
       valuesEqual(state.value, last.value);
     last = state;
-    if (!isKnown) yield state;
+    if (!isUnchanged) yield state;
   }
 }
 

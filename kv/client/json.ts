@@ -7,10 +7,13 @@ import { ClerkError } from "./errors.ts";
 import type { ReadResult } from "../state/store.ts";
 import { typeText } from "../../raft/encoding/fields.ts";
 
-/** Returns `value` as JSON, to be put under `key`. Throws a {@link ClerkError} if JSON cannot represent it. */
+/**
+ * Serializes `value` as JSON; `key` is for error messages. Throws a {@link ClerkError} if JSON cannot represent the
+ * value.
+ */
 export function toJson(key: string, value: unknown): string {
   const attempt = `Cannot put ${typeof key === "string" ? `${JSON.stringify(key)} ` : ""}as JSON`;
-  // `this` is the object or array that contains the part.
+  // A replacer for JSON.stringify: `this` is the object or array that contains `part`.
   function checked(this: unknown, name: string, part: unknown): unknown {
     const problem = problemOf(part, Array.isArray(this));
     if (problem === null) return part;
@@ -29,7 +32,7 @@ export function toJson(key: string, value: unknown): string {
   throw new ClerkError("invalid", `${attempt}: the value is undefined; use delete to remove the key`);
 }
 
-/** Describes a part that JSON would omit, reject or replace; null for any other part. */
+/** Describes a value that JSON would omit, reject or replace; returns null for any other value. */
 function problemOf(part: unknown, isInArray: boolean): string | null {
   switch (typeof part) {
     case "bigint":

@@ -1,5 +1,5 @@
 /**
- * The calls for keys and locks that a Clerk of one cluster and a `ShardClerk` have in common.
+ * The calls for keys and locks that `Clerk` and `ShardClerk` share.
  *
  * @module
  */
@@ -27,7 +27,7 @@ import {
   expectAnswer,
   isHeld,
   isOne,
-  isThere,
+  keyExisted,
   numberOf,
   putIfVersionResult,
   readResult,
@@ -80,10 +80,10 @@ export abstract class KeyCalls {
   }
 
   /**
-   * Replaces the value of a key by `value` as JSON. Fails with "invalid" if JSON cannot represent the value, such as
-   * undefined, a function, a bigint or an object that contains itself. As in JSON, undefined properties are omitted.
+   * Sets a key to `value`, serialized as JSON. Fails with "invalid" if JSON cannot represent the value, such as
+   * undefined, a function, a bigint or a circular object. As in `JSON.stringify`, undefined properties are omitted.
    *
-   * @example An object, there and back
+   * @example Storing and reading an object
    * ```ts
    * import { KvServer } from "@balsa/balsa";
    *
@@ -101,7 +101,8 @@ export abstract class KeyCalls {
   }
 
   /**
-   * Appends to a key's value; a missing key counts as empty. Fails with "wrongType" on text after bytes or bytes after text.
+   * Appends to a key's value; a missing key counts as empty. Fails with "wrongType" when appending a string to bytes or
+   * bytes to a string.
    */
   append(key: string, value: string | Uint8Array, options: CallOptions = {}): Promise<void> {
     return this.execute({ kind: "append", key, value }, options, done);
@@ -112,7 +113,7 @@ export abstract class KeyCalls {
    * executed exactly once, even if it was sent several times. The result is "maybe" only if the outcome cannot be known: the
    * call timed out, was aborted or closed after it was sent, or its session has expired.
    *
-   * @example Counting without losing a count
+   * @example A counter without lost updates
    * ```ts
    * import { Clerk, KvServer } from "@balsa/balsa";
    *
@@ -146,21 +147,25 @@ export abstract class KeyCalls {
   }
 
   /**
-   * Moves a key's value to the key `to`, replacing the value there, and deletes the first key, atomically. A lease stays
-   * with the value. Returns whether the key existed.
+   * Atomically moves a key's value to the key `to`, overwriting it, and deletes the source key. The lease, if any,
+   * moves with the value. Returns whether the source key existed.
    */
   rename(key: string, to: string, options: CallOptions = {}): Promise<boolean> {
-    return this.execute({ kind: "rename", key, to }, options, isThere);
+    return this.execute({ kind: "rename", key, to }, options, keyExisted);
   }
 
-  /** Deletes a key; returns whether it existed. If it is created again, its versions go on above those that it had. */
+  /**
+   * Deletes a key and returns whether it existed. If the key is recreated, its version continues above the previous
+   * one.
+   */
   delete(key: string, options: CallOptions = {}): Promise<boolean> {
     return this.execute({ kind: "delete", key }, options, isOne);
   }
 
   /**
-   * Deletes all keys that begin with `prefix`, and returns their number. Deletes in steps of 1,000 keys, each atomic and
-   * executed exactly once; other clients may read and write between two steps. If it fails, some of the keys may be deleted.
+   * Deletes all keys that start with `prefix`, and returns their number. Deletes in batches of 1,000 keys, each atomic
+   * and executed exactly once; other clients may read and write between batches. If the call fails, some keys may
+   * already have been deleted.
    */
   async deletePrefix(prefix: string, options: CallOptions = {}): Promise<number> {
     const limit = deletedKeysPerCommand;
@@ -172,7 +177,7 @@ export abstract class KeyCalls {
   }
 
   /**
-   * Adds to the whole number that a key holds as text, and returns the sum; a missing key counts as 0. Fails with
+   * Adds to the integer that a key holds as a string, and returns the sum; a missing key counts as 0. Fails with
    * "notANumber" if the key holds anything else, and with "outOfRange" if the sum would exceed plus or minus 2^48.
    */
   increment(key: string, by = 1, options: CallOptions = {}): Promise<number> {
@@ -198,7 +203,7 @@ export abstract class KeyCalls {
    * comparisons held. If one of the writes fails, with "wrongType" for instance, the transaction fails with the same code
    * and changes nothing.
    *
-   * @example Moving a coin from one account to another, if it is there
+   * @example Moving a coin from one account to another, if the balance allows
    * ```ts
    * import { Clerk, KvServer } from "@balsa/balsa";
    *
@@ -221,8 +226,8 @@ export abstract class KeyCalls {
   }
 
   /**
-   * Returns a page of keys with their values and versions: see {@link RangeOptions}. A page shows the store at one moment;
-   * the next page may show a later one, as its `index` tells. Keys are ordered by their UTF-16 code units.
+   * Returns a page of keys with their values and versions; see {@link RangeOptions}. Each page is consistent, but the
+   * next page may reflect a later state, which its `index` reveals. Keys are ordered by their UTF-16 code units.
    */
   range(options: RangeOptions = {}): Promise<Page<RangeEntry>> {
     return this.#page(options, false);
@@ -254,11 +259,11 @@ export abstract class KeyCalls {
   }
 
   /**
-   * Returns the room that keys take by their prefixes, the largest first: each prefix ends with the first separator after
-   * `prefix`. Keys without one are added up under `prefix` itself. The servers add up, some thousand keys at a time, so
-   * writes in between may count or not.
+   * Returns the memory usage of keys, grouped by prefix, largest first. Each group's prefix ends at the first separator
+   * after `prefix`; keys without a separator are counted under `prefix` itself. The servers sum a few thousand keys per
+   * request, so concurrent writes may or may not be included.
    *
-   * @example Where the room goes
+   * @example Finding the largest prefixes
    * ```ts
    * import { KvServer } from "@balsa/balsa";
    *
@@ -284,9 +289,9 @@ export abstract class KeyCalls {
   }
 
   /**
-   * Tries once to take the lock `name` for `leaseMs` of cluster time. Most programs use `Lock`, which repeats this until it
-   * succeeds, and renews the lease. If this fails with "unknown", the lock may be held under an unknown token until the
-   * lease expires.
+   * Tries once to acquire the lock `name` for `leaseMs` of cluster time. Most programs should use `Lock`, which retries
+   * until it succeeds and renews the lease. If this fails with "unknown", the lock may be held under an unknown token
+   * until the lease expires.
    */
   acquireLock(name: string, leaseMs: number, options: CallOptions = {}): Promise<AcquireResult> {
     return this.execute({ kind: "acquireLock", name, leaseMs }, options, acquireResult);
@@ -315,7 +320,7 @@ export abstract class KeyCalls {
     return this.getValue(key, options);
   }
 
-  /** Returns the text of a key, "" if it is missing. Fails with "wrongType" if the key holds bytes. */
+  /** Returns the string value of a key, or "" if it is missing. Fails with "wrongType" if the key holds bytes. */
   async get(key: string, options: GetOptions = {}): Promise<string> {
     const { value } = await this.getValue(key, options);
     if (typeof value === "string") return value;
@@ -330,7 +335,9 @@ export abstract class KeyCalls {
     return fromJson(key, await this.getValue(key, options));
   }
 
-  /** Returns the bytes of a key, none if it is missing. Fails with "wrongType" if the key holds text. */
+  /**
+   * Returns the bytes of a key, or an empty array if it is missing. Fails with "wrongType" if the key holds a string.
+   */
   async getBytes(key: string, options: GetOptions = {}): Promise<Uint8Array> {
     const { value, version } = await this.getValue(key, options);
     if (typeof value !== "string") return value;
@@ -338,17 +345,17 @@ export abstract class KeyCalls {
     throw new ClerkError("wrongType", `Cannot get ${JSON.stringify(key)} as bytes: it holds text; use get`);
   }
 
-  /** Returns the value of a key, text or bytes, and its version; "" and 0 if it is missing. */
+  /** Returns the value of a key, a string or bytes, and its version; "" and 0 if the key is missing. */
   getValue(key: string, options: GetOptions = {}): Promise<ReadResult> {
     return this.ask({ kind: "get", key }, options, readResult);
   }
 
   /**
-   * Watches a key, or all keys with a prefix: yields each change once, in the order of the log, without gaps, also when
-   * connections break or the leader changes. It requests more changes only when all have been consumed, so a slow consumer
-   * delays only itself. If the consumer is so slow that all servers have forgotten the next change, it gets a
-   * `CompactedError`, or a snapshot if the options ask for one. A server remembers 65,536 changes or 32 MiB, and none from
-   * before the last snapshot that it restored.
+   * Watches a key, or all keys with a prefix. Yields each change exactly once, in log order and without gaps, even if
+   * connections break or the leader changes. It requests more changes only after all received ones have been consumed,
+   * so a slow consumer delays only itself. If the consumer falls so far behind that all servers have discarded the next
+   * change, it gets a `CompactedError`, or a snapshot if the options request one. A server keeps 65,536 changes or 32
+   * MiB, and none from before the last snapshot that it restored.
    *
    * The iteration rejects with "aborted" when the signal is aborted, and with "closed" when the Clerk is closed. Changes
    * before `started` resolves may be missed.
@@ -383,9 +390,9 @@ export abstract class KeyCalls {
   }
 
   /**
-   * Follows a key: yields its value and version, then again after each change, in order and each once; "" and 0 while the
-   * key is missing. If a slow consumer falls so far behind that the servers have forgotten changes, it skips to the present
-   * value. To follow several keys, use {@link watch}.
+   * Follows a key: yields its value and version initially and then once after each change, in order. A missing key is
+   * "" with version 0. If a slow consumer falls so far behind that the servers have discarded changes, it skips to the
+   * current value. To follow several keys, use {@link watch}.
    *
    * The iteration rejects with "aborted" when the signal is aborted, and with "closed" when the Clerk is closed.
    *

@@ -1,12 +1,12 @@
 /**
- * A lock in the cluster: at most one holder at a time, each with a fencing token.
+ * A distributed lock: at most one holder at a time, each with a fencing token.
  *
- * The holder has a lease, which is renewed as long as the lock is held and the cluster answers. A holder that dies, hangs or
- * is partitioned loses the lock when the lease expires, so that others can take it. It may not notice at once: a process
- * that is paused just before a write resumes when another client holds the lock. The *token*, which grows with every
- * acquisition, protects a resource from such writes: the resource remembers the largest token it has seen and rejects
- * smaller ones (Kleppmann 2016, "How to do distributed locking"). If the resource is a set of keys in this store, compare
- * the token in a transaction.
+ * The holder has a lease, which is renewed as long as the lock is held and the cluster answers. A holder that crashes,
+ * hangs or is partitioned loses the lock when the lease expires, so that others can acquire it. The holder may not
+ * notice immediately: a process that is paused just before a write may resume after another client has acquired the
+ * lock. The *fencing token*, which increases with every acquisition, protects a resource from such writes: the resource
+ * remembers the largest token it has seen and rejects smaller ones (Kleppmann 2016, "How to do distributed locking").
+ * If the resource is a set of keys in this store, compare the token in a transaction.
  *
  * The lease runs in cluster time, which advances with the entries of the log. See `renewed_lease.ts` for how the holder
  * measures it.
@@ -32,10 +32,10 @@ export interface LockOptions {
 const defaultLeaseMs = 10_000;
 
 /**
- * A lock by name. Each {@link acquire} returns a {@link HeldLock}. Names have the limits of keys, but are separate from the
- * keys of the store.
+ * A named lock. Each {@link acquire} returns a {@link HeldLock}. Lock names have the same limits as keys, but a
+ * separate namespace.
  *
- * @example One at a time, with a token that a resource can check
+ * @example Mutual exclusion, with a fencing token that a resource can check
  * ```ts
  * import { Clerk, KvServer, Lock } from "@balsa/balsa";
  *
@@ -52,12 +52,12 @@ const defaultLeaseMs = 10_000;
  * ```
  */
 export class Lock {
-  /** The name. */
+  /** The name of the lock. */
   readonly name: string;
   readonly #clerk: LockClerk;
   readonly #leaseMs: number;
 
-  /** The lock `name` in the cluster of `clerk`. */
+  /** Refers to the lock `name` in the cluster of `clerk`. */
   constructor(clerk: LockClerk, name: string, options: LockOptions = {}) {
     this.#clerk = clerk;
     this.name = name;
@@ -65,9 +65,10 @@ export class Lock {
   }
 
   /**
-   * Waits until no other client holds the lock and takes it, without a time limit unless `timeoutMs` is given. Clients that
-   * wait get the lock in no particular order. Rejects with a {@link ClerkError}: "timeout", "aborted", "closed", or
-   * "unknown" if the lock may have been taken without a holder; it is then free again when the lease expires.
+   * Waits until the lock is free and acquires it, indefinitely unless `timeoutMs` is set. Waiting clients get the lock
+   * in no particular order. Rejects with a {@link ClerkError}: "timeout", "aborted", "closed", or "unknown" if the lock
+   * may have been acquired without this client learning the token. In that case the lock becomes free when its lease
+   * expires.
    */
   async acquire(options: CallOptions = {}): Promise<HeldLock> {
     const { clock } = this.#clerk;
@@ -75,8 +76,8 @@ export class Lock {
     let heldUntilMs = 0;
     const pollOptions = { ...options, attempt, obstacle: "another client holds it", nextMs: () => heldUntilMs };
     return await poll(this.#clerk, pollOptions, async (limits) => {
-      // A look is cheaper than an attempt. But cluster time may stand still until the next command, so once the lease should
-      // have expired, only an attempt shows whether it has.
+      // Reading the lock's state is cheaper than trying to acquire it. But cluster time advances only with commands, so
+      // once the lease should have expired, only an attempt reveals whether it has.
       const isHeld = clock.monotonicMs() < heldUntilMs && (await this.#clerk.lockState(this.name, limits)).token !== 0;
       const result = isHeld ? null : await this.#attempt(limits);
       if (result instanceof HeldLock) return result;
@@ -96,7 +97,7 @@ export class Lock {
     const { signal, ...limits } = options;
     this.#throwIfAborted(signal);
     const sentAtMs = clock.monotonicMs();
-    // Without the signal: the lock may be acquired after an abort, and must then be released.
+    // Do not pass the signal: the lock may be acquired after an abort, and must then be released.
     const scope = new ClusterScope();
     const acquiring = this.#clerk.acquireLock(this.name, this.#leaseMs, { ...limits, scope });
     const result = await this.#orAborted(acquiring, signal, scope);
@@ -110,8 +111,8 @@ export class Lock {
   }
 
   /**
-   * Returns the result of the attempt. Rejects at once when the signal is aborted, and then releases the lock in the
-   * background.
+   * Returns the result of the attempt. Rejects immediately when the signal is aborted, and then releases the lock in
+   * the background.
    */
   #orAborted(
     acquiring: Promise<AcquireResult>,
@@ -129,7 +130,7 @@ export class Lock {
     });
   }
 
-  /** Releases a lock that no caller will get. If that fails, the lease expires by itself. */
+  /** Releases a lock that no caller will receive. If that fails, the lease is left to expire. */
   #releaseUnused(result: AcquireResult, scope: ClusterScope): void {
     if (result.kind !== "acquired") return;
     this.#clerk.releaseLock(this.name, result.token, { timeoutMs: this.#leaseMs, scope }).catch(() => {});
@@ -149,10 +150,10 @@ export class Lock {
 export class HeldLock extends RenewedLease {
   /** The lock's name. */
   readonly name: string;
-  /** Fencing token; greater than all tokens of locks that this cluster has given before. */
+  /** The fencing token; greater than all tokens that this cluster has issued before, for any lock. */
   readonly token: number;
 
-  /** Made by {@link Lock}. `sentAtMs` is when the lock was requested, in monotonic milliseconds. */
+  /** Created by {@link Lock}. `sentAtMs` is when the lock was requested, in monotonic milliseconds. */
   constructor(clerk: LockClerk, name: string, token: number, leaseMs: number, sentAtMs: number, scope?: ClusterScope) {
     super({
       clock: clerk.clock,

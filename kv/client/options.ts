@@ -1,5 +1,5 @@
 /**
- * Options and results of a Clerk's calls, and the checks of their values.
+ * The options and results of a Clerk's calls, and their validation.
  *
  * @module
  */
@@ -25,14 +25,14 @@ export const defaultAttemptTimeoutMs = 2_000;
 export interface ClerkOptions {
   /** The cluster's name; the Clerk refuses servers of another cluster. Any cluster by default. */
   readonly clusterName?: string;
-  /** Default timeout of each call, in milliseconds: 10,000 unless given, Infinity for none. */
+  /** The default timeout of each call, in milliseconds; 10,000 by default, Infinity for none. */
   readonly timeoutMs?: number;
   /** Time that a server has to answer before the Clerk tries another, in milliseconds; 2000 by default. */
   readonly attemptTimeoutMs?: number;
   /**
-   * Whether writes use a session, so that each is executed exactly once; true by default. A Clerk without sessions leaves no
-   * state on the servers. It can only read and `putIfVersion`, which returns "maybe" if it was sent again and then found
-   * another version.
+   * Whether writes use a session, so that each is executed exactly once; true by default. A Clerk without sessions
+   * leaves no state on the servers. It can only read and call `putIfVersion`, which returns "maybe" if a retry finds a
+   * different version.
    */
   readonly sessions?: boolean;
   /** Closes the Clerk when aborted. */
@@ -53,7 +53,7 @@ export interface ClerkOptions {
   readonly connect?: Connect;
   /** Clock; the system's by default. */
   readonly clock?: Clock;
-  /** Random numbers, for pauses; the system's by default. */
+  /** The source of random numbers, for backoff jitter; the system's by default. */
   readonly random?: Random;
 }
 
@@ -70,7 +70,7 @@ export interface CallOptions {
    */
   readonly sinceMs?: number;
   /**
-   * Ties the call to the cluster that has answered earlier calls with this scope; it fails in another one.
+   * Binds the call to the cluster that answered earlier calls with this scope. The call fails on any other cluster.
    *
    * @internal
    */
@@ -80,13 +80,13 @@ export interface CallOptions {
 /** Settings of one put. */
 export interface PutOptions extends CallOptions {
   /**
-   * The id of a lease: the key is deleted when the lease ends. Without it the key is tied to no lease, even if it was
-   * before.
+   * The id of a lease. The key is deleted when the lease expires or is revoked. Without this option, the key is
+   * detached from any previous lease.
    */
   readonly lease?: number;
 }
 
-/** Default length of a lease, in milliseconds. */
+/** The default TTL of a lease, in milliseconds. */
 export const defaultTtlMs = 10_000;
 
 /** Settings of {@link StoreCalls.lease}. */
@@ -98,31 +98,31 @@ export interface LeaseOptions extends CallOptions {
 /** Settings of one read. */
 export interface GetOptions extends CallOptions {
   /**
-   * "linearizable" by default: the read sees every write that was answered before. "lease" gives the same guarantee as long
-   * as the servers' clocks stay within `clockDriftBound`, and saves a round of messages: the leader answers under its leader
-   * lease. "stale" may return an older state.
+   * "linearizable", the default, sees every write that was acknowledged before the read. "lease" gives the same
+   * guarantee as long as the servers' clocks stay within `clockDriftBound`, and saves a round trip because the leader
+   * answers under its leader lease. "stale" may return an older state.
    */
   readonly consistency?: Consistency;
 }
 
 /** The result of a `putIfVersion`. */
 export type PutIfVersionResult =
-  /** Done; `version` is the key's new version: the expected one plus 1, or that of a new key. */
+  /** Written. `version` is the key's new version: the expected version plus 1, or the first version of a new key. */
   | { readonly kind: "ok"; readonly version: number }
-  /** Not done: the key has this version, not the expected one; >= 1. */
+  /** Not written: the key has this version (>= 1) instead of the expected one. */
   | { readonly kind: "versionMismatch"; readonly version: number }
-  /** Not done: the key is missing, and a version >= 1 was expected. */
+  /** Not written: the key is missing, and a version >= 1 was expected. */
   | { readonly kind: "noKey" }
-  /** It cannot be known whether it was done. Read the key to see its present value. */
+  /** The outcome is unknown. Read the key to see its current value. */
   | { readonly kind: "maybe" };
 
 /** A selection of keys; all keys by default. */
 export interface KeyRange {
-  /** Keys that begin with this. */
+  /** The prefix that all keys must have. */
   readonly prefix?: string;
-  /** Keys from this one on. */
+  /** The inclusive lower bound. */
   readonly from?: string;
-  /** Keys before this one, exclusive. */
+  /** The exclusive upper bound. */
   readonly to?: string;
 }
 
@@ -131,27 +131,30 @@ export interface CountOptions extends KeyRange, GetOptions {}
 
 /** Settings of `Clerk.sizes`. */
 export interface SizesOptions extends GetOptions {
-  /** Only keys that begin with this; all by default. */
+  /** Counts only keys with this prefix; all keys by default. */
   readonly prefix?: string;
-  /** Characters that end a prefix: "/:" by default. */
+  /** The characters that terminate a group's prefix; "/:" by default. */
   readonly separators?: string;
 }
 
 /** Settings of `Clerk.snapshot`. */
 export interface SnapshotOptions extends Pick<CallOptions, "signal"> {
-  /** Only keys that begin with this. */
+  /** Returns only keys with this prefix. */
   readonly prefix?: string;
-  /** Called after the other keys with each one that was written through `Deno.openKv`. Those are left out without it. */
+  /**
+   * Called, after all other keys, for each key that was written through `Deno.openKv`. Without this option those keys
+   * are skipped.
+   */
   readonly onOpenKvEntry?: (entry: OpenKvEntry) => void;
 }
 
 /** Settings of a range. */
 export interface RangeOptions extends KeyRange, GetOptions {
-  /** Most keys in a page: 1 to 10,000; 1,000 by default. A page also ends at 4 MiB. */
+  /** The maximum number of keys in a page: 1 to 10,000; 1,000 by default. A page is also limited to 4 MiB. */
   readonly limit?: number;
-  /** Whether keys descend; false by default. */
+  /** Whether to return the keys in descending order; false by default. */
   readonly reverse?: boolean;
-  /** The `cursor` of the previous page. From the beginning by default. */
+  /** The `cursor` of the previous page; omit it for the first page. */
   readonly cursor?: string | null;
 }
 
@@ -163,13 +166,13 @@ export interface KeyAndVersion {
   readonly version: number;
 }
 
-/** A page of a range: the store at one moment. */
+/** A page of a range, read from a single state of the store. */
 export interface Page<Entry> {
   /** The entries, in order. */
   readonly entries: readonly Entry[];
-  /** Requests the next page; null if this is the last one. */
+  /** The cursor for the next page; null on the last page. */
   readonly cursor: string | null;
-  /** Number of commands that the store had executed: pages with equal indexes show the same moment. */
+  /** The number of commands that the store had executed. Pages with the same index show the same state. */
   readonly index: number;
 }
 
@@ -182,7 +185,7 @@ export type TransactionComparison =
   /** The key is missing. */
   | { readonly key: string; readonly absent: true };
 
-/** A transaction: comparisons, and the writes for either result. Together at most 128. */
+/** A transaction: comparisons, and the writes for each outcome. At most 128 comparisons and writes in total. */
 export interface Transaction {
   /** The conditions; none by default. */
   readonly compare?: readonly TransactionComparison[];
@@ -194,7 +197,7 @@ export interface Transaction {
 
 /** The result of an attempt to acquire a lock. */
 export type AcquireResult =
-  /** Acquired, under this token, which is greater than all before. */
+  /** Acquired. The fencing token is greater than all earlier ones. */
   | { readonly kind: "acquired"; readonly token: number }
   /** Another client holds it for `remainingMs` of cluster time, unless it renews the lease. */
   | { readonly kind: "held"; readonly remainingMs: number };
@@ -228,16 +231,18 @@ export function selectionOf({ prefix = "", from = "", to }: KeyRange): KeySelect
   return { prefix, from, to: to ?? null };
 }
 
-/** Returns a valid timeout; throws a {@link ClerkError} for any other value. */
+/** Returns the timeout if it is valid; otherwise throws a {@link ClerkError}. */
 export function checkedTimeout(timeoutMs: unknown): number {
   if (typeof timeoutMs === "number" && timeoutMs > 0) return timeoutMs;
   throw new ClerkError(
     "invalid",
-    `Cannot wait that long: timeoutMs is ${numberText(timeoutMs)}; give a positive number of milliseconds, or Infinity`,
+    `Cannot use the timeout: timeoutMs is ${
+      numberText(timeoutMs)
+    }; give a positive number of milliseconds, or Infinity`,
   );
 }
 
-/** Returns a signal that is aborted when either of the two is; the second may be undefined. */
+/** Returns a signal that is aborted when either argument is aborted. */
 export function anyOf(first: AbortSignal, second: AbortSignal | undefined): AbortSignal {
   return second === undefined ? first : AbortSignal.any([first, second]);
 }

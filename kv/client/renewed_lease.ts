@@ -1,8 +1,8 @@
 /**
- * A lease that is renewed in the background while it is held: that of a lock, or one that keys are tied to.
+ * A lease that is renewed in the background while it is held: either the lease of a lock, or a lease for keys.
  *
- * The holder measures the time from when it sent the last renewal that was answered, by its own clock. So its lease expires
- * for the holder before it expires for the cluster, as long as clocks run at about the same speed.
+ * The holder measures the lease with its own clock, starting from when it sent the last successful renewal. The lease
+ * therefore expires for the holder before it expires in the cluster, as long as the clocks run at about the same rate.
  *
  * @module
  */
@@ -11,22 +11,22 @@ import type { CallOptions } from "./options.ts";
 import type { Clock, Timer } from "../../raft/ports/clock.ts";
 import type { ClusterScope } from "../../raft/service/client/cluster_scope.ts";
 
-/** The lease is renewed when this share of it has passed; the rest is for retries. */
+/** The lease is renewed when this fraction of its duration has elapsed. The rest is left for retries. */
 const renewalShare = 1 / 3;
 
 interface RenewedLeaseOptions {
   readonly clock: Clock;
-  /** Length of the lease, in milliseconds; each renewal starts it again. */
+  /** The duration of the lease, in milliseconds. Each renewal restarts it. */
   readonly durationMs: number;
   /** When the request for the lease was sent, in monotonic milliseconds. */
   readonly sentAtMs: number;
-  /** The cluster that has granted it. In another one its id may be that of another client's lease. */
+  /** The cluster that granted the lease. In another cluster, the same id may belong to another client's lease. */
   readonly scope: ClusterScope | undefined;
-  /** Renews the lease; returns false if it has ended. */
+  /** Renews the lease; returns false if it is no longer alive. */
   readonly renew: (options: CallOptions) => Promise<boolean>;
-  /** Ends the lease; returns false if it had ended before. */
+  /** Releases the lease; returns false if it was no longer alive. */
   readonly end: (options: CallOptions) => Promise<boolean>;
-  /** Makes the error that {@link RenewedLease.signal} is aborted with. */
+  /** Creates the error that {@link RenewedLease.signal} is aborted with. */
   readonly lost: (reason: string) => ClerkError;
 }
 
@@ -35,40 +35,47 @@ export abstract class RenewedLease implements AsyncDisposable {
   readonly #options: RenewedLeaseOptions;
   readonly #lost = new AbortController();
   /** When the lease expires unless it is renewed, in monotonic milliseconds. */
-  #endsAtMs: number;
+  #expiresAtMs: number;
   #timer: Timer | null = null;
   #isReleased = false;
 
   /**
-   * Begins to renew it.
+   * Starts renewing the lease.
    *
    * @internal
    */
   constructor(options: RenewedLeaseOptions) {
     this.#options = options;
-    this.#endsAtMs = options.sentAtMs + options.durationMs;
-    this.#arm();
+    this.#expiresAtMs = options.sentAtMs + options.durationMs;
+    this.#scheduleRenewal();
   }
 
-  /** Whether it is still held, by this client's clock. */
+  /** Whether the lease is still held, according to this client's clock. */
   get isHeld(): boolean {
     return !this.#isReleased && !this.#lost.signal.aborted && this.remainingMs > 0;
   }
 
   /**
-   * Milliseconds after which it ends for others, unless it is renewed: another client may then get the lock, and the work that it
-   * protects must have ended. By this client's clock, also after it is lost or released.
+   * The milliseconds until the lease expires unless it is renewed, according to this client's clock. Another client may
+   * then acquire the lock, so the protected work must have finished by then. Keeps counting down after the lease is
+   * lost or released.
    */
   get remainingMs(): number {
-    return Math.max(0, this.#endsAtMs - this.#options.clock.monotonicMs());
+    return Math.max(0, this.#expiresAtMs - this.#options.clock.monotonicMs());
   }
 
-  /** Aborted when it is lost before {@link release}: work that it protects must stop, and keys that are tied to it are deleted. */
+  /**
+   * Aborted if the lease is lost before {@link release}. The protected work must then stop, and the attached keys are
+   * deleted.
+   */
   get signal(): AbortSignal {
     return this.#lost.signal;
   }
 
-  /** Releases it; returns false if it was lost or released before. Rejects if the cluster does not answer in time. */
+  /**
+   * Releases the lease. Returns false if it was already lost or released. Rejects if the cluster does not answer in
+   * time.
+   */
   async release(options: CallOptions = {}): Promise<boolean> {
     if (this.#isReleased || this.#lost.signal.aborted) return false;
     this.#isReleased = true;
@@ -84,7 +91,7 @@ export abstract class RenewedLease implements AsyncDisposable {
     }
   }
 
-  /** Releases it. If the cluster does not answer, the lease expires by itself; that is no error here. */
+  /** Releases the lease. If the cluster does not answer, the lease is left to expire and no error is thrown. */
   async [Symbol.asyncDispose](): Promise<void> {
     try {
       await this.release();
@@ -93,30 +100,30 @@ export abstract class RenewedLease implements AsyncDisposable {
     }
   }
 
-  #arm(): void {
+  #scheduleRenewal(): void {
     const { clock, durationMs } = this.#options;
-    const delayMs = Math.max(0, this.#endsAtMs - durationMs * (1 - renewalShare) - clock.monotonicMs());
+    const delayMs = Math.max(0, this.#expiresAtMs - durationMs * (1 - renewalShare) - clock.monotonicMs());
     this.#timer = clock.after(delayMs, () => void this.#renew());
   }
 
   async #renew(): Promise<void> {
     const { clock, durationMs, renew, scope } = this.#options;
     const sentAtMs = clock.monotonicMs();
-    const timeoutMs = this.#endsAtMs - sentAtMs;
+    const timeoutMs = this.#expiresAtMs - sentAtMs;
     if (timeoutMs <= 0) return this.#lose("its lease has expired");
     try {
       const isHeld = await renew({ timeoutMs, scope });
       if (this.#isReleased) return;
       if (!isHeld) {
-        this.#endsAtMs = -Infinity;
+        this.#expiresAtMs = -Infinity;
         return this.#lose("its lease had expired before it was renewed");
       }
-      this.#endsAtMs = sentAtMs + durationMs;
-      this.#arm();
+      this.#expiresAtMs = sentAtMs + durationMs;
+      this.#scheduleRenewal();
     } catch (error) {
-      // The new cluster may have given the lock to another client already.
-      if (scope?.isReplaced) this.#endsAtMs = -Infinity;
-      // The timeout of `renew` was all the time that was left, so there is none for another attempt.
+      // The new cluster may already have granted the lock to another client.
+      if (scope?.isReplaced) this.#expiresAtMs = -Infinity;
+      // The timeout of `renew` was all the remaining time, so there is no time to retry.
       if (!this.#isReleased) this.#lose(error instanceof Error ? error.message : String(error));
     }
   }
@@ -130,7 +137,7 @@ export abstract class RenewedLease implements AsyncDisposable {
 
 /** The part of a Clerk that a lease uses. */
 export interface LeaseClerk {
-  /** Time. */
+  /** The clock that measures the lease. */
   readonly clock: Clock;
   /** See `Clerk.keepLeaseAlive`. */
   keepLeaseAlive(lease: number, options?: CallOptions): Promise<void>;
@@ -145,15 +152,15 @@ export class HeldLease extends RenewedLease {
   /** How long it lasts without a renewal, in milliseconds. */
   readonly ttlMs: number;
 
-  /** Made by `Clerk.lease`. `sentAtMs` is when the lease was requested, in monotonic milliseconds. */
+  /** Created by `Clerk.lease`. `sentAtMs` is when the lease was requested, in monotonic milliseconds. */
   constructor(clerk: LeaseClerk, id: number, ttlMs: number, sentAtMs: number, scope?: ClusterScope) {
     super({
       clock: clerk.clock,
       durationMs: ttlMs,
       sentAtMs,
       scope,
-      renew: (options) => wasThere(clerk.keepLeaseAlive(id, options)),
-      end: (options) => wasThere(clerk.revokeLease(id, options)),
+      renew: (options) => wasAlive(clerk.keepLeaseAlive(id, options)),
+      end: (options) => wasAlive(clerk.revokeLease(id, options)),
       lost: (reason) => new ClerkError("leaseLost", `Lease ${id} is lost: ${reason}`),
     });
     this.id = id;
@@ -161,8 +168,8 @@ export class HeldLease extends RenewedLease {
   }
 }
 
-/** Whether a lease had not ended, as a call about it tells. */
-async function wasThere(call: Promise<unknown>): Promise<boolean> {
+/** Awaits a call on a lease. Returns false if it fails with "unknownLease". */
+async function wasAlive(call: Promise<unknown>): Promise<boolean> {
   try {
     await call;
     return true;

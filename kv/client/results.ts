@@ -9,7 +9,10 @@ import type { Outcome, ReadResult } from "../state/store.ts";
 import type { KvAnswer } from "../operations/answers.ts";
 import { type Operation, operationText } from "../operations/mod.ts";
 
-/** Converts an operation's outcome to the caller's result, or throws. `isRepeated` if it was sent more than once. */
+/**
+ * Converts an operation's outcome to the caller's result, or throws. `isRepeated` is true if it was resent without a
+ * session.
+ */
 export type ToResult<Result> = (outcome: Outcome, operation: Operation, isRepeated: boolean) => Result;
 
 /** For writes without a result. */
@@ -37,12 +40,12 @@ export function isOne(outcome: Outcome, operation: Operation): boolean {
   return numberOf(outcome, operation) === 1;
 }
 
-/** For writes that need an existing key: whether it existed. */
-export function isThere(outcome: Outcome, operation: Operation): boolean {
+/** For writes that need an existing key: returns whether the key existed. */
+export function keyExisted(outcome: Outcome, operation: Operation): boolean {
   return typeof outcome === "object" && outcome.kind === "noKey" ? false : numberOf(outcome, operation) > 0;
 }
 
-/** For writes by a lock's holder: whether it held the lock. */
+/** For writes by a lock's holder: returns whether it still held the lock. */
 export function isHeld(outcome: Outcome, operation: Operation): boolean {
   return typeof outcome === "object" && outcome.kind === "lockNotHeld" ? false : numberOf(outcome, operation) === 0;
 }
@@ -58,17 +61,17 @@ export function acquireResult(outcome: Outcome, operation: Operation): AcquireRe
 export function putIfVersionResult(outcome: Outcome, operation: Operation, isRepeated: boolean): PutIfVersionResult {
   if (typeof outcome === "number") return { kind: "ok", version: outcome };
   if (outcome.kind !== "versionMismatch" && outcome.kind !== "noKey") throw operationError(outcome, operation);
-  // The first request may have succeeded and this one have found the version that it made.
+  // The first attempt may have succeeded, and the retry may have found the version that it wrote.
   return isRepeated ? { kind: "maybe" } : outcome;
 }
 
 /** For reads of a key. */
 export function readResult(answer: KvAnswer): ReadResult {
   if (!("kind" in answer)) return answer;
-  throw new ClerkError("invalid", `Cannot get: the server answered with ${answer.kind}`);
+  throw new ClerkError("invalid", `Cannot get the key: the server sent an unexpected answer of kind ${answer.kind}`);
 }
 
-/** All answers except that to a get, which has no kind. */
+/** Every answer except the answer to a get, which has no `kind`. */
 type TaggedAnswer = Extract<KvAnswer, { readonly kind: string }>;
 
 /** Returns the answer if it is of this kind; throws a {@link ClerkError} otherwise. */
@@ -77,5 +80,8 @@ export function expectAnswer<Kind extends TaggedAnswer["kind"]>(
   answer: KvAnswer,
 ): Extract<TaggedAnswer, { readonly kind: Kind }> {
   if ("kind" in answer && answer.kind === kind) return answer as Extract<TaggedAnswer, { readonly kind: Kind }>;
-  throw new ClerkError("invalid", `Cannot read the answer: the server sent none of kind ${kind}`);
+  throw new ClerkError(
+    "invalid",
+    `Cannot read the answer: expected an answer of kind ${kind}, but the server sent another kind`,
+  );
 }

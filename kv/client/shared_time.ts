@@ -1,5 +1,5 @@
 /**
- * Calls that consist of several, or wait for other clients: all parts share one timeout.
+ * Timeouts and polling for calls that consist of several requests. All requests share one deadline.
  *
  * @module
  */
@@ -11,9 +11,9 @@ import { Backoff, type Clock, type Random, sleep } from "../../raft/ports/clock.
 export type SharedTime<Options extends CallOptions> = Options & Required<Pick<CallOptions, "timeoutMs" | "sinceMs">>;
 
 /**
- * Returns the options for the parts of a longer call, which share its timeout. An error then names the whole timeout, not
- * what was left of it for the last part. `defaultMs` applies without `timeoutMs`: Infinity where the call waits for other
- * clients, not for the cluster. Throws a {@link ClerkError} if the timeout is invalid.
+ * Returns options for the requests of a longer call, which share its deadline. A timeout error then reports the whole
+ * timeout, not the remainder that was left for the last request. `defaultMs` applies if `timeoutMs` is not set; it is
+ * Infinity for calls that wait for other clients. Throws a {@link ClerkError} if the timeout is invalid.
  */
 export function sharedTime<Options extends CallOptions>(
   options: Options,
@@ -24,25 +24,25 @@ export function sharedTime<Options extends CallOptions>(
   return { ...options, timeoutMs: checkedTimeout(timeoutMs), sinceMs };
 }
 
-/** Pauses of {@link poll}, in milliseconds. */
+/** The backoff range of {@link poll}, in milliseconds. */
 const minPauseMs = 10;
 const maxPauseMs = 250;
 
 /** Options of {@link poll}. */
 export interface PollOptions extends CallOptions {
-  /** What the caller attempts: completes "Cannot …" in errors. */
+  /** The attempted action, which completes "Cannot …" in error messages. */
   readonly attempt: string;
-  /** What is missing, for the error after a timeout. */
+  /** The reason to report if the call times out. */
   readonly obstacle: string;
-  /** Returns when to look again at the latest, in monotonic milliseconds. */
+  /** Returns the latest time for the next check, in monotonic milliseconds. */
   readonly nextMs?: () => number;
 }
 
-/** Calls `look` until it returns a value, with growing pauses. Rejects with "timeout" or "aborted". */
+/** Calls `check` with exponential backoff until it returns a value. Rejects with "timeout" or "aborted". */
 export async function poll<Found>(
   { clock, random }: { readonly clock: Clock; readonly random: Random },
   { attempt, obstacle, nextMs = () => Infinity, ...options }: PollOptions,
-  look: (limits: SharedTime<CallOptions>) => Promise<Found | undefined>,
+  check: (limits: SharedTime<CallOptions>) => Promise<Found | undefined>,
 ): Promise<Found> {
   const limits = sharedTime(options, clock);
   const { signal, sinceMs, timeoutMs } = limits;
@@ -52,11 +52,11 @@ export async function poll<Found>(
       throw new ClerkError("aborted", `Cannot ${attempt}: its signal was aborted`, { cause: signal.reason });
     }
     if (clock.monotonicMs() >= sinceMs + timeoutMs) throw new ClerkError("timeout", `Cannot ${attempt}: ${obstacle}`);
-    const found = await look(limits);
+    const found = await check(limits);
     if (found !== undefined) return found;
     const nowMs = clock.monotonicMs();
     const untilMs = Math.min(nowMs + pauses.next(), sinceMs + timeoutMs, nextMs());
-    // An abort ends the pause; the next round throws.
+    // An abort interrupts the sleep, and the next iteration throws.
     await sleep(clock, Math.max(0, untilMs - nowMs), signal).catch(() => {});
   }
 }

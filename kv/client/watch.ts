@@ -1,10 +1,10 @@
 /**
  * Watching keys: their changes as an async iterator.
  *
- * The state of a watch is a position in the log: all changes before it were delivered. The watch requests the changes after
- * it from any server, and only when the consumer has taken all earlier ones. So lost connections, new leaders and slow
- * consumers do no harm, unless a consumer falls so far behind that all servers have forgotten the next change. Then the
- * watch fails, or yields a snapshot of the keys, as the options say.
+ * The state of a watch is a position in the log: all changes before it have been delivered. The watch requests later
+ * changes from any server, and only after the consumer has taken all earlier ones. Lost connections, leader changes and
+ * slow consumers are therefore harmless, unless a consumer falls so far behind that all servers have discarded the next
+ * change. The watch then either fails or yields a snapshot of the keys, depending on its options.
  *
  * @module
  */
@@ -16,31 +16,32 @@ import type { RangeEntry } from "../operations/answers.ts";
 import { key as keyLimits, prefix as prefixLimits } from "../operations/operation.ts";
 import { integerProblem, maxCounter, textProblem, typeText, utf8Bytes } from "../../raft/encoding/fields.ts";
 
-/** Which keys to watch. */
+/** The keys to watch. */
 export type WatchTarget =
   /** One key. */
   | { readonly key: string }
-  /** All keys that begin with this; "" for all keys. */
+  /** All keys with this prefix; "" for all keys. */
   | { readonly prefix: string };
 
 /** Settings of a watch. */
 export interface WatchOptions {
-  /** The first log index whose changes are wanted, 1 or more. Changes from now on by default. */
+  /** The first log index to report changes from, 1 or more. By default, only future changes are reported. */
   readonly fromIndex?: number;
   /**
-   * When to yield all watched keys as a `snapshot` event. "never", the default: if the servers have forgotten the next
-   * change, the watch fails with a {@link CompactedError}. "ifCompacted": in that case it yields a snapshot and goes on from
-   * there. "first": it also starts with one. The whole snapshot is held in memory.
+   * When to yield all watched keys as a `snapshot` event. With "never", the default, the watch fails with a
+   * {@link CompactedError} if the servers have discarded the next change. With "ifCompacted", it yields a snapshot in
+   * that case and continues from there. With "first", it also starts with a snapshot. The whole snapshot is held in
+   * memory.
    */
   readonly snapshot?: "never" | "ifCompacted" | "first";
-  /** Ends the watch when aborted; the iteration rejects with "aborted". */
+  /** Cancels the watch when aborted; the iteration rejects with "aborted". */
   readonly signal?: AbortSignal;
 }
 
 /**
- * An event of a watch. Changes come in the order of the log, each once. A log entry may have several, from a transaction,
- * which changes each key at most once, or from writes that were sent together. They are yielded only when all of them have
- * arrived.
+ * An event of a watch. Each change is reported once, in log order. One log entry may have several changes: from a
+ * transaction, which changes each key at most once, or from writes that were sent together. The changes of an entry are
+ * yielded only after all of them have arrived.
  */
 export type WatchEvent =
   /** A key was written. */
@@ -64,57 +65,57 @@ export type WatchEvent =
     readonly key: string;
     /** Index of the log entry that deleted it. */
     readonly index: number;
-    /** See above. */
+    /** Whether this is the entry's last change, as for "put". */
     readonly isLast: boolean;
   }
-  /** All watched keys at one moment; replaces all events before. */
+  /** A consistent snapshot of all watched keys. It supersedes all earlier events. */
   | {
     readonly kind: "snapshot";
     /** The keys with values and versions, in order. */
     readonly entries: readonly RangeEntry[];
-    /** The keys after this log index; the next event has a larger one. */
+    /** The log index that the snapshot reflects. The next event has a greater index. */
     readonly index: number;
   };
 
-/** The position is of a cluster that was replaced by another one. */
+/** The position belongs to a cluster that has been replaced. */
 interface ReplacedReading {
   readonly kind: "compacted";
-  /** The position for changes from now on, in the new cluster. */
+  /** The current position in the new cluster. */
   readonly firstIndex: number;
   readonly isReplaced: true;
 }
 
-/** Where a {@link Watch} gets changes and snapshots from. */
+/** The source of changes and snapshots for a {@link Watch}. */
 export interface WatchSource {
-  /** Returns the changes from a position on. Index 0 returns none, and the position for changes from now on. */
+  /** Returns the changes starting at a position. Index 0 returns no changes, only the current position. */
   ask(from: WatchPosition, waitMs: number, signal: AbortSignal): Promise<WatchReading | ReplacedReading>;
-  /** Reads all watched keys as of one moment. */
+  /** Reads a consistent snapshot of all watched keys. */
   readAll(signal: AbortSignal): Promise<WatchedState>;
 }
 
-/** Asks for changes from now on. */
+/** The position that requests only future changes. */
 export const fromNow: WatchPosition = { index: 0, offset: 0 };
 
 /** See `KeyCalls.watch`. */
 export class Watch implements AsyncIterableIterator<WatchEvent>, AsyncDisposable {
-  /** Resolves when the watch has started, with the log index from which it misses no change. */
+  /** Resolves when the watch has started, with the first log index whose changes it reports. */
   readonly started: Promise<number>;
   readonly #source: WatchSource;
   readonly #snapshot: "never" | "ifCompacted" | "first";
-  readonly #ending = new AbortController();
+  readonly #closing = new AbortController();
   readonly #signal: AbortSignal;
   #position: WatchPosition = fromNow;
-  /** Changes of the last log entry, until the rest of them arrive. */
+  /** The changes received so far of an incomplete log entry. */
   #partial: readonly KeyChange[] = [];
-  /** Received events; those from `#at` on were not yielded yet. */
+  /** Received events; those from `#at` on have not been yielded yet. */
   #events: WatchEvent[] = [];
   #at = 0;
   /** Settles with the last call of {@link next}, so that calls run one at a time. */
-  #turn: Promise<unknown>;
-  #isOver = false;
+  #lastCall: Promise<unknown>;
+  #isDone = false;
 
   /**
-   * Made by `KeyCalls.watch`.
+   * Created by `KeyCalls.watch`.
    *
    * @internal
    */
@@ -125,65 +126,65 @@ export class Watch implements AsyncIterableIterator<WatchEvent>, AsyncDisposable
     const problem = problemOf(selection, fromIndex);
     if (problem !== null) throw new ClerkError("invalid", `Cannot watch: ${problem}`);
     this.#source = sourceOf(selection);
-    this.#signal = anyOf(this.#ending.signal, signal);
-    this.started = this.#begin(fromIndex);
+    this.#signal = anyOf(this.#closing.signal, signal);
+    this.started = this.#start(fromIndex);
     // A failure also rejects the first `next`, so it need not be handled here.
     this.started.catch(() => {});
-    this.#turn = this.started;
+    this.#lastCall = this.started;
   }
 
-  /** Returns the next event. Rejects with a {@link ClerkError}, which ends the watch. */
+  /** Returns the next event. Rejects with a {@link ClerkError}, after which the watch is closed. */
   next(): Promise<IteratorResult<WatchEvent, undefined>> {
-    const result = this.#turn.then(() => this.#next());
-    this.#turn = result.catch(() => {
-      this.#isOver = true;
+    const result = this.#lastCall.then(() => this.#next());
+    this.#lastCall = result.catch(() => {
+      this.#isDone = true;
     });
     return result;
   }
 
-  /** Ends the watch. */
+  /** Closes the watch. */
   return(): Promise<IteratorResult<WatchEvent, undefined>> {
-    this.#isOver = true;
-    this.#ending.abort();
+    this.#isDone = true;
+    this.#closing.abort();
     return Promise.resolve({ done: true, value: undefined });
   }
 
-  /** The watch itself. */
+  /** Returns the watch itself. */
   [Symbol.asyncIterator](): this {
     return this;
   }
 
-  /** Ends the watch. */
+  /** Closes the watch. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.return();
   }
 
-  async #begin(fromIndex: number | undefined): Promise<number> {
+  async #start(fromIndex: number | undefined): Promise<number> {
     if (this.#snapshot === "first") await this.#readSnapshot();
     else if (fromIndex !== undefined) this.#position = { index: fromIndex, offset: 0 };
-    else await this.#ask(0, fromNow);
+    else await this.#fetch(0, fromNow);
     return this.#position.index;
   }
 
   async #next(): Promise<IteratorResult<WatchEvent, undefined>> {
-    while (!this.#isOver) {
+    while (!this.#isDone) {
       const event = this.#events[this.#at];
       if (event !== undefined) {
         this.#at++;
         return { done: false, value: event };
       }
       try {
-        await this.#ask(clerkWatchWaitMs, this.#position);
+        await this.#fetch(clerkWatchWaitMs, this.#position);
       } catch (error) {
-        if (!this.#isOver) throw error;
+        if (!this.#isDone) throw error;
       }
     }
     return { done: true, value: undefined };
   }
 
-  async #ask(waitMs: number, from: WatchPosition): Promise<void> {
+  async #fetch(waitMs: number, from: WatchPosition): Promise<void> {
     const reply = await this.#source.ask(from, waitMs, this.#signal);
-    if (reply.kind === "changes") return this.#take(reply);
+    if (reply.kind === "changes") return this.#enqueue(reply);
     if (this.#snapshot === "never") {
       throw new CompactedError(this.#position.index, reply.firstIndex, "isReplaced" in reply);
     }
@@ -191,7 +192,7 @@ export class Watch implements AsyncIterableIterator<WatchEvent>, AsyncDisposable
   }
 
   /** Queues the changes of all log entries that have arrived completely. */
-  #take({ changes, index: nextIndex, offset }: Extract<WatchReading, { readonly kind: "changes" }>): void {
+  #enqueue({ changes, index: nextIndex, offset }: Extract<WatchReading, { readonly kind: "changes" }>): void {
     this.#position = { index: nextIndex, offset };
     const all = this.#partial.length === 0 ? changes : [...this.#partial, ...changes];
     const whole = offset === 0 ? all : all.filter(({ index }) => index < nextIndex);
@@ -226,23 +227,23 @@ function problemOf({ isPrefix, key }: WatchSelection, fromIndex: number | undefi
   return problem ?? textProblem(key, isPrefix ? prefixLimits : keyLimits);
 }
 
-/** Attempts, if the servers have forgotten changes from between two pages. */
+/** The number of attempts to read a snapshot if the servers discard the changes between two of its pages. */
 const maxAttempts = 5;
 
-/** All keys of a selection at one moment. */
+/** A consistent snapshot of the keys of a selection. */
 export interface WatchedState {
   /** The keys with values and versions, in order. */
   readonly entries: readonly RangeEntry[];
-  /** The last command that had been executed. */
+  /** The sequence number of the last command that the snapshot reflects. */
   readonly index: number;
 }
 
 /**
- * Reads all watched keys as of one moment, page by page; `ask` reads changes, `range` a page.
+ * Reads a consistent snapshot of the watched keys, page by page. `ask` reads changes, and `range` reads a page.
  *
- * Other clients may write between two pages, so pages may show different moments. To bring all to the moment of the last
- * one, read the changes in between from the history and apply them. A page may already contain some of them; that does no
- * harm, since the last change of each key wins.
+ * Other clients may write between two pages, so the pages may show different states. To bring them all up to the latest
+ * one, this replays the intervening changes from the history. A page may already contain some of those changes, which
+ * is harmless because the last change of each key wins.
  */
 export async function readWatched(
   ask: WatchSource["ask"],
@@ -264,7 +265,7 @@ async function readOnce(
   signal: AbortSignal,
 ): Promise<WatchedState | null> {
   // Send the prefix for a single key too: access tokens are checked against it.
-  // No other key begins with one of the maximum size, and a bound after it would be too long.
+  // A key of the maximum size is not a prefix of any other key, and an upper bound after it would be too long.
   const keys = { prefix: key, ...(isPrefix || utf8Bytes(key) === maxKeyBytes ? {} : { to: `${key}\0` }) };
   const pages: Page<RangeEntry>[] = [];
   for (let cursor: string | null = null;;) {
@@ -290,7 +291,7 @@ async function readOnce(
   return { entries: sorted, index };
 }
 
-/** Returns the changes of the commands `from` to `to`; null if the servers have forgotten some. */
+/** Returns the changes of the commands `from` to `to`; null if the servers have discarded some of them. */
 async function changesUpTo(
   ask: WatchSource["ask"],
   { from, to }: { readonly from: number; readonly to: number },

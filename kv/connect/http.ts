@@ -1,15 +1,16 @@
 /**
- * KV Connect: what `Deno.openKv("http://…")` calls, served from a cluster. First the limits of requests, then the calls from the
- * bytes of a request to those of its answer, then HTTP: version 1.1 for Node's client, 2 for Deno. `open_kv/messages.ts` has the messages.
+ * A gateway that serves KV Connect, the protocol of `Deno.openKv("http://…")`, from a cluster. This file has the
+ * request limits, the calls, and the HTTP handler (HTTP/1.1 for Node's client, HTTP/2 for Deno). The messages are
+ * defined in `kv/state/open_kv/messages.ts`.
  *
- * | status | when | what Deno does, found by experiment |
+ * | status | meaning | Deno's observed reaction |
  * |---|---|---|
- * | 200 | done, or a check has failed | goes on |
+ * | 200 | success, or a check failed | continues |
  * | 403 | the token of `balsa connect` does not allow the call | throws the message |
- * | 409 | it is not known whether a write was done | throws; after a 5xx it would send the write again |
- * | 422 | the request is invalid or impossible | throws the message |
+ * | 409 | the outcome of a write is unknown | throws; after a 5xx it would retry the write |
+ * | 422 | the request is invalid or was rejected | throws the message |
  * | 429 | too many watches on one connection | throws the message |
- * | 503 | not done, and never will be | sends it again every 250 ms, without end |
+ * | 503 | definitely not executed | retries every 250 ms, indefinitely |
  *
  * @module
  */
@@ -48,7 +49,8 @@ import { defineThresholds } from "../../raft/ports/thresholds.ts";
 import { ServiceClient } from "../../raft/service/client/client.ts";
 import type { ServiceClientOptions } from "../../raft/service/client/options.ts";
 
-// Those of Deno's client, with the messages of denokv. A write is checked before it enters the log; the table applies what is there.
+// The limits of Deno's client, with the error messages of denokv. A write is validated before it enters the log; the
+// table does not check these limits again.
 
 const maxKeyBytes = 2048;
 /** A range may end after the longest key. */
@@ -112,9 +114,9 @@ export interface ConnectStore {
 
 /** The answer to a call. */
 export interface Reply {
-  /** The HTTP status; see the module. */
+  /** The HTTP status; see the table at the top of this file. */
   readonly status: number;
-  /** A message in protobuf for status 200, otherwise a text for the user. */
+  /** A protobuf message for status 200, otherwise an error message for the user. */
   readonly body: Uint8Array | string;
 }
 
@@ -122,12 +124,12 @@ export interface Reply {
 export interface WatchStep {
   /** A frame for the client; null if nothing has changed. */
   readonly frame: Uint8Array | null;
-  /** The versions that the client has now; input of the next step. */
+  /** The versions that the client has now seen; the input of the next step. */
   readonly seen: readonly Check[];
 }
 
 const thresholds = defineThresholds("connectGateway", {
-  /** Keys whose values are read together; even the longest values fit into one answer. */
+  /** The number of keys whose values are fetched per query. Even values of the maximum size fit into one answer. */
   keysPerFetch: { normal: 32, tiny: 1 },
 });
 
@@ -153,11 +155,14 @@ export function readWatch(body: Uint8Array): Watch | Reply {
   }
 }
 
-/** Reads the watched keys once. `seen` is that of the last step, empty at first. Rejects with a {@link CallError}. */
+/**
+ * Reads the watched keys once. `seen` comes from the previous step, and is initially empty. Rejects with a
+ * {@link CallError}.
+ */
 export async function watchStep(store: ConnectStore, { keys }: Watch, seen: readonly Check[]): Promise<WatchStep> {
   const { ranges } = await store.read({ ranges: keys.map(({ key }) => rangeOf(key)), unless: seen });
   if (ranges.length === 0) return { frame: null, seen };
-  // Send all keys each time: Deno reports a key as missing if the message says that it has not changed.
+  // Send all keys each time: Deno reports a key as missing if the message marks it as unchanged.
   const outputs = ranges.map(({ values: [entry = null] }) => ({ changed: true, entry }));
   const message = watchOutput.encode({ status: readSuccess, keys: outputs });
   const frame = new Uint8Array(4 + message.length);
@@ -181,26 +186,26 @@ async function answerRead(store: ConnectStore, read: SnapshotRead): Promise<Repl
 }
 
 /**
- * Returns the entries of the ranges as of one moment. Values that do not fit into the first answer are read afterwards, some
- * at a time. If one of them was overwritten meanwhile, starts again with a later moment. This ends: the first answer
- * contains the values that were written last, so those that are missing change rarely.
+ * Returns a consistent snapshot of the ranges. Values that do not fit into the first answer are fetched afterwards, in
+ * batches. If one of them was overwritten in the meantime, the read restarts. It terminates in practice: the first
+ * answer contains the most recently written values, so the missing ones are those that rarely change.
  */
 async function readRanges(store: ConnectStore, ranges: readonly ReadRange[]): Promise<readonly ReadRangeOutput[]> {
   const known = new Map<string, KvEntry>();
-  const note = (found: readonly ReadRangeOutput[]): void => {
+  const remember = (found: readonly ReadRangeOutput[]): void => {
     for (const entry of entriesOf(found)) if (entry.encoding !== 0) known.set(idOf(entry), entry);
   };
   for (;;) {
     const { ranges: found } = await store.read({ ranges, unless: [] });
-    const cut = entriesOf(found).filter(({ encoding }) => encoding === 0);
-    if (cut.length === 0) return found;
-    note(found);
-    const unknown = cut.filter((entry) => !known.has(idOf(entry)));
+    const omitted = entriesOf(found).filter(({ encoding }) => encoding === 0);
+    if (omitted.length === 0) return found;
+    remember(found);
+    const unknown = omitted.filter((entry) => !known.has(idOf(entry)));
     for (let at = 0; at < unknown.length; at += thresholds.keysPerFetch) {
       const keys = unknown.slice(at, at + thresholds.keysPerFetch);
-      note((await store.read({ ranges: keys.map(({ key }) => rangeOf(key)), unless: [] })).ranges);
+      remember((await store.read({ ranges: keys.map(({ key }) => rangeOf(key)), unless: [] })).ranges);
     }
-    if (cut.every((entry) => known.has(idOf(entry)))) {
+    if (omitted.every((entry) => known.has(idOf(entry)))) {
       return found.map(({ values }) => ({ values: values.map((entry) => known.get(idOf(entry)) ?? entry) }));
     }
   }
@@ -214,7 +219,7 @@ function idOf({ key, version }: KvEntry): string {
   return `${version} ${key}`;
 }
 
-/** The range that holds one key. */
+/** Returns the range that contains exactly one key. */
 function rangeOf(key: string): ReadRange {
   return { start: key, end: `${key}\0`, limit: 1, reverse: false };
 }
@@ -233,33 +238,36 @@ function failure(error: unknown): Reply {
 
 /** Options of {@link connectHandler}. */
 export interface ConnectHandlerOptions {
-  /** The value that clients need in DENO_KV_ACCESS_TOKEN. If it is empty or not given, clients may use any value. */
+  /** The value that clients must set in DENO_KV_ACCESS_TOKEN. If it is empty or omitted, any value is accepted. */
   readonly accessToken?: string;
 }
 
-/** The only supported version, the newest. */
+/** The only supported protocol version, which is the newest. */
 const protocolVersion = 3;
 
-/** Path of the calls. Deno does not accept a slash at the end. */
+/** The path of the calls. Deno does not accept a trailing slash. */
 const endpoint = `/v${protocolVersion}`;
 
 /** The id of the only database; must be a UUID. */
 const databaseId = "00000000-0000-0000-0000-000000000000";
 
-/** How long a client may use the metadata, in milliseconds. Below 5 minutes, Node's client requests it before each call. */
+/**
+ * How long a client may cache the metadata, in milliseconds. Below 5 minutes, Node's client requests it before each
+ * call.
+ */
 const metadataMs = 3_600_000;
 
-/** Time between two reads of watched keys, and between two empty frames while nothing changes; in milliseconds. */
+/** The interval for polling watched keys, and the interval of empty keep-alive frames, in milliseconds. */
 const watchPollMs = 50;
 const watchPingMs = 5_000;
 
 /**
- * Most watches on one connection. A program has one connection for all its calls, and Deno serves 200 at a time on it: further ones
- * would wait without end.
+ * Maximum number of watches per connection. A program uses one connection for all its calls, and Deno serves 200
+ * concurrent streams on it; further calls would block forever.
  */
 const maxWatches = 150;
 
-/** Where a request comes from, as `Deno.serve` tells it. */
+/** The origin of a request, as reported by `Deno.serve`. */
 export interface RequestOrigin {
   /** The other end of the connection. */
   readonly remoteAddr: unknown;
@@ -274,7 +282,8 @@ export function connectHandler(
   return async (request, origin) => {
     const { pathname } = new URL(request.url);
     if (request.method !== "POST") return responseTo({ status: 405, body: "This is the address for Deno.openKv.\n" });
-    // Required even if any value is accepted: a web page of another site cannot send this header without permission.
+    // Required even if any value is accepted, because a cross-origin web page cannot send this header without
+    // permission.
     const token = /^Bearer (.+)$/i.exec(request.headers.get("authorization") ?? "")?.[1];
     if (token === undefined || (accessToken !== "" && token !== accessToken)) {
       return responseTo({ status: 401, body: "Invalid access token." });
@@ -285,12 +294,12 @@ export function connectHandler(
     if (call !== "watch") return responseTo(await answer(store, call, body));
     const watch = readWatch(body);
     if ("status" in watch) return responseTo(watch);
-    const leave = watches.enter(JSON.stringify(origin?.remoteAddr));
-    if (leave === null) {
+    const release = watches.acquire(JSON.stringify(origin?.remoteAddr));
+    if (release === null) {
       const reason = `A program can have ${maxWatches} watches: watch several keys in one call, or close some.`;
       return responseTo({ status: 429, body: reason });
     }
-    return new Response(ReadableStream.from(untilLeft(watchFrames(store, watch), leave)), {
+    return new Response(ReadableStream.from(untilCancelled(watchFrames(store, watch), release)), {
       headers: { "content-type": "application/octet-stream" },
     });
   };
@@ -301,7 +310,7 @@ function responseTo({ status, body }: Reply): Response {
   return new Response(body as BodyInit, { status, headers: { "content-type": type } });
 }
 
-/** Tells a client where to send its calls. Any status except 200 ends the client's program. */
+/** Returns the endpoint for a client's calls. Any status other than 200 terminates the client's program. */
 async function metadata(request: Request, token: string): Promise<Response> {
   const { supportedVersions } = await request.json().catch(() => null) ?? {};
   if (!Array.isArray(supportedVersions) || !supportedVersions.includes(protocolVersion)) {
@@ -319,19 +328,19 @@ async function metadata(request: Request, token: string): Promise<Response> {
   });
 }
 
-/** How many watches each connection has. */
+/** Counts the watches on each connection. */
 class WatchCounts {
   readonly #counts = new Map<string | undefined, number>();
 
-  /** Counts one more, and returns what ends it; null if there are too many. */
-  enter(connection: string | undefined): (() => void) | null {
+  /** Counts a new watch and returns a function that releases it; null if the connection has too many. */
+  acquire(connection: string | undefined): (() => void) | null {
     const count = this.#counts.get(connection) ?? 0;
     if (connection !== undefined && count >= maxWatches) return null;
     this.#counts.set(connection, count + 1);
-    let isOver = false;
+    let isReleased = false;
     return () => {
-      if (isOver) return;
-      isOver = true;
+      if (isReleased) return;
+      isReleased = true;
       const rest = (this.#counts.get(connection) ?? 1) - 1;
       if (rest > 0) this.#counts.set(connection, rest);
       else this.#counts.delete(connection);
@@ -339,19 +348,19 @@ class WatchCounts {
   }
 }
 
-/** Passes frames on, and calls `leave` as soon as the client wants no more. */
-function untilLeft(frames: AsyncGenerator<Uint8Array>, leave: () => void): AsyncIterable<Uint8Array> {
+/** Forwards frames, and calls `release` as soon as the client cancels the stream. */
+function untilCancelled(frames: AsyncGenerator<Uint8Array>, release: () => void): AsyncIterable<Uint8Array> {
   return {
     [Symbol.asyncIterator]: () => ({
       next() {
-        // Only an error ends them.
+        // The frames never end, except with an error.
         return frames.next().catch((error) => {
-          leave();
+          release();
           throw error;
         });
       },
       return() {
-        leave();
+        release();
         return frames.return(undefined);
       },
     }),
@@ -367,7 +376,7 @@ async function* watchFrames(store: ConnectStore, watch: Watch): AsyncGenerator<U
     try {
       ({ frame, seen } = await watchStep(store, watch, seen));
     } catch (error) {
-      // The cluster does not answer at present: try again.
+      // The cluster is currently unavailable, so try again.
       if (!(error instanceof CallError)) throw error;
     }
     if (frame === null && performance.now() - sentMs > watchPingMs) frame = new Uint8Array(4);
@@ -386,26 +395,26 @@ export type ConnectClientOptions = Partial<ServiceClientOptions>;
 export class ConnectClient implements ConnectStore, AsyncDisposable {
   readonly #client: ServiceClient<Operation, Outcome, KvQuery, KvAnswer>;
 
-  /** `servers` are nodes of the cluster, `HOST:PORT`: at least one. Connects at the first call. */
+  /** `servers` are nodes of the cluster, as `HOST:PORT`: at least one. Connects lazily, on the first call. */
   constructor(servers: readonly string[], options: ConnectClientOptions = {}) {
     this.#client = new ServiceClient(servers, kvProtocol, { network: realPlatform.network, ...options });
   }
 
-  /** Executes a write, without a timeout: after one it would not be known whether the write was done. */
+  /** Executes a write. There is no timeout, because a timeout would leave the outcome unknown. */
   write({ checks, mutations }: AtomicWrite): Promise<WriteResult> {
     return this.#client.execute({ kind: "connectWrite", checks, mutations }, { timeoutMs: Infinity }, resultOf);
   }
 
-  /** Reads the table. A watch's repeated reads use the leader lease, which saves a round of messages. */
+  /** Reads the table. The repeated reads of a watch use the leader lease, which saves a round trip. */
   read({ ranges, unless }: TableQuery): Promise<TableAnswer> {
     const consistency = unless.length === 0 ? "linearizable" : "lease";
     return this.#client.read({ kind: "connect", ranges, unless }, { consistency }, (answer) => {
       if ("kind" in answer && answer.kind === "connect") return answer;
-      throw new Error("the cluster has sent the answer to another query");
+      throw new Error("the cluster sent an answer of the wrong kind");
     });
   }
 
-  /** Ends all calls. */
+  /** Cancels all calls. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#client[Symbol.asyncDispose]();
   }
@@ -417,15 +426,15 @@ function resultOf(outcome: Outcome): WriteResult {
   return { status: 0, version: 0, problem: outcome.kind === "refused" ? outcome.message : outcome.kind };
 }
 
-/** Serves `Deno.openKv` from a cluster. */
+/** An HTTP gateway that serves `Deno.openKv` from a cluster. */
 export class ConnectDoor implements AsyncDisposable {
   /** The handler for `Deno.serve`. */
   readonly handle: (request: Request, origin?: RequestOrigin) => Promise<Response>;
   readonly #client: ConnectClient;
 
   /**
-   * `servers` are nodes of the cluster, `HOST:PORT`: at least one. Connects at once, so that `onWaiting` reports if none
-   * answers.
+   * `servers` are nodes of the cluster, as `HOST:PORT`: at least one. Connects immediately, so that `onWaiting` is
+   * called if no server answers.
    */
   constructor(servers: readonly string[], options: ConnectClientOptions & ConnectHandlerOptions = {}) {
     this.#client = new ConnectClient(servers, options);
@@ -433,7 +442,7 @@ export class ConnectDoor implements AsyncDisposable {
     this.#client.read({ ranges: [], unless: [] }).catch(() => {});
   }
 
-  /** Ends all calls. */
+  /** Cancels all calls. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#client[Symbol.asyncDispose]();
   }

@@ -26,19 +26,19 @@ import type { OpenKvEntry } from "../state/open_kv/table.ts";
 
 /** Settings of a {@link KvMachine}; only tests change the defaults. */
 export type KvMachineOptions = StoreOptions & LockTableOptions & LeaseTableOptions & WatchHistoryOptions & {
-  /** For the remaining time of leases in answers, and the timeouts of watches. */
+  /** Used for the remaining time of leases in answers, and for the timeouts of watches. */
   readonly clock?: Clock;
-  /** Bytes of keys that fit into this process. */
+  /** The bytes of keys and values that fit into the memory of this process. */
   readonly fitBytes?: number;
 };
 
 const thresholds = defineThresholds("kvScrub", {
   /**
-   * Keys that each checkpoint, every 256 entries, checks for memory errors: all keys of a store with up to 192 are checked
-   * within 1,000 entries.
+   * The number of keys checked for memory corruption at each checkpoint (every 256 entries). A store with up to 192
+   * keys is checked completely within 1,000 entries.
    */
   keys: { normal: 64, tiny: 1 },
-  /** Bytes of their values, so that a check takes 0.1 ms unless a single value is larger. */
+  /** The bytes of values checked at each checkpoint, so that a check takes 0.1 ms unless a single value is larger. */
   bytes: { normal: 64 * 1024, tiny: 16 },
 });
 
@@ -46,16 +46,16 @@ const thresholds = defineThresholds("kvScrub", {
 export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvAnswer> {
   /** See {@link kvProtocol}. */
   readonly protocol: typeof kvProtocol = kvProtocol;
-  /** The latest changes. Not part of the replicated state: other nodes may have more or fewer. */
+  /** The latest changes. Not part of the replicated state: other nodes may have a longer or shorter history. */
   readonly history: WatchHistory;
   /** The waiting watches. */
   readonly waiting: Waiting<KvQuery, KvAnswer>;
-  /** Called after each command and restore while there are leases or keys that expire. */
+  /** Called after each command and each restore, as long as there are leases or keys with an expiry time. */
   onLeases: (() => void) | null = null;
   readonly #options: KvMachineOptions;
   readonly #state: State;
 
-  /** An empty store. */
+  /** Creates an empty store. */
   constructor(options: KvMachineOptions = {}) {
     this.#options = options;
     this.history = new WatchHistory(options);
@@ -64,12 +64,12 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
     this.waiting = new WaitingWatches(this.history, this.#state.clock);
   }
 
-  /** Replaces the clock. A node's own may be wrong, so a running node sets its cluster's (`ClusterClock`). */
+  /** Replaces the clock. The local clock may be wrong, so a running node sets this to its `ClusterClock`. */
   set clock(clock: Clock) {
     this.#state.clock = clock;
   }
 
-  /** The state, for immediate reads. */
+  /** The current state, for local reads. */
   get state(): ReadableState {
     return this.#state;
   }
@@ -81,28 +81,29 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
     this.history.begin(context.sequence);
     const outcome = execute(state, operation, context);
     this.history.end();
-    this.#wakeKeeper();
+    this.#notifyExpirer();
     return outcome;
   }
 
-  /** Lets no watch go on: clients may have seen changes that were lost. */
+  /** Invalidates all watch positions, because clients may have seen changes that were lost. */
   skipped(sequence: number): void {
     this.history.restart(sequence);
   }
 
-  /** Lets no watch go on from a position of another cluster. */
+  /** Invalidates watch positions that were issued by another cluster. */
   bootstrapped(sequence: number): void {
     this.history.foreignUpTo = sequence;
   }
 
-  /** Answers a query from the present state. */
+  /** Answers a query from the current state. */
   query(query: KvQuery): KvAnswer {
     return answerOf(this.#state, query);
   }
 
   /**
-   * Returns a digest of keys, values, types and versions. Locks and leases are left out: a difference in them shows in the
-   * results of commands. Each call also checks some values for memory errors, and throws if it finds one.
+   * Returns a digest of keys, values, types and versions. Locks and leases are omitted, because a difference in them
+   * shows up in the results of commands. Each call also checks some values for memory corruption, and throws if it
+   * finds any.
    */
   digest(): number {
     const { store, table } = this.#state;
@@ -110,13 +111,16 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
     return table.size === 0 ? store.digest() : mixWord(store.digest(), table.digest);
   }
 
-  /** Returns a digest of the versions that new keys begin above; 0 before the store keeps versions. */
+  /** Returns a digest of the highest deleted version; 0 until monotonic key versions are enabled. */
   newerDigest(): number {
     const { keepsVersions, deletedVersion } = this.#state.store;
     return keepsVersions ? mixWord(1, deletedVersion) : 0;
   }
 
-  /** Figures for the node's status. `hash` is equal on replicas that have applied the same commands; see `Store.hash`. */
+  /**
+   * Returns statistics for the node's status. `hash` is equal on replicas that have applied the same commands; see
+   * `Store.hash`.
+   */
   figures(): {
     readonly keys: number;
     readonly storeBytes: number;
@@ -138,7 +142,10 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
     };
   }
 
-  /** Returns a snapshot of the present state without expired locks. Takes O(1) for the keys; the slices are made when read. */
+  /**
+   * Returns a snapshot of the current state, without expired locks. O(1) in the number of keys: the slices are encoded
+   * lazily.
+   */
   snapshot(): Iterable<Uint8Array> {
     const { store, locks, leases, table, clusterTimeMs } = this.#state;
     const slices = snapshotSlices({
@@ -154,7 +161,9 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
     return table.size === 0 ? slices : concatenated(slices, tableSlices(table));
   }
 
-  /** See {@link ServedMachine}. Of a range of keys; with the table of `Deno.openKv` if that has no bounds. */
+  /**
+   * See {@link ServedMachine}. Exports a range of keys. An unbounded range also includes the table of `Deno.openKv`.
+   */
   excerpt(query: KvQuery): Iterable<Uint8Array> | null {
     if (query.kind !== "range") return null;
     const { store, table } = this.#state;
@@ -174,20 +183,24 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
         const { index, ...restored } = reader.end();
         Object.assign(this.#state, restored, { table: tableReader?.end() ?? new ConnectTable() });
         restored.store.changes = this.history;
-        // If this is a restored backup, clients may have seen changes that no longer exist: let no watch go on across it.
+        // After a backup is restored, clients may have seen changes that no longer exist, so their watches must not
+        // resume.
         this.history.restart(sequence - index < skippedNumbers ? index : sequence);
-        this.#wakeKeeper();
+        this.#notifyExpirer();
       },
     };
   }
 
-  /** Returns the cluster time before which no lease and no key of the table expires; Infinity if there are none. */
+  /**
+   * Returns a lower bound on the cluster time at which a lease or a key of the table expires; Infinity if nothing
+   * expires.
+   */
   nextExpiryMs(nowMs: number): number {
     const { leases, table } = this.#state;
     return Math.min(leases.nextExpiryMs(nowMs), table.nextExpiryMs);
   }
 
-  #wakeKeeper(): void {
+  #notifyExpirer(): void {
     const { leases, table } = this.#state;
     if (leases.size > 0 || table.nextExpiryMs < Infinity) this.onLeases?.();
   }
@@ -197,7 +210,7 @@ function* concatenated(...parts: readonly Iterable<Uint8Array>[]): Iterable<Uint
   for (const part of parts) yield* part;
 }
 
-/** The state of operations and queries. */
+/** The state that operations and queries work on. */
 class State implements ReadableState {
   readonly history: WatchHistory;
   clock: Clock;
@@ -220,7 +233,7 @@ class State implements ReadableState {
   }
 }
 
-/** Lets watches wait, the only queries that do. */
+/** Holds watches until they have changes to report. Watches are the only queries that wait. */
 class WaitingWatches implements Waiting<KvQuery, KvAnswer> {
   readonly #history: WatchHistory;
   readonly #registry: WatchRegistry;
@@ -231,7 +244,7 @@ class WaitingWatches implements Waiting<KvQuery, KvAnswer> {
   }
 
   look(query: KvQuery): KvAnswer | null {
-    // Index 0 asks for the present position and never waits.
+    // Index 0 requests the current position and never waits.
     if (query.kind !== "watch" || query.index === 0) return null;
     const found = this.#history.read(query, query, query.maxBytes);
     return found.kind === "compacted" || found.changes.length > 0 ? found : null;
@@ -239,7 +252,7 @@ class WaitingWatches implements Waiting<KvQuery, KvAnswer> {
 
   wait(query: KvQuery, waiter: Waiter<KvAnswer>): boolean {
     if (query.kind !== "watch") return false;
-    // `look` has found no change up to now.
+    // The caller has already checked that there is no matching change so far.
     const from = { index: Math.max(query.index, this.#history.index + 1), offset: 0 };
     return this.#registry.wait({ ...waiter, selection: query, from, maxBytes: query.maxBytes });
   }
@@ -262,8 +275,8 @@ export interface BackupContents {
 }
 
 /**
- * Restores a backup as a node would, and returns its contents; null if it is of another state machine. Throws if it is
- * damaged.
+ * Restores a backup in memory, as a node would, and counts its contents. Returns null if it is a backup of a different
+ * state machine. Throws if it is corrupt.
  */
 export async function contentsOf({ chunks }: Backup): Promise<BackupContents | null> {
   const machine = new KvMachine();
@@ -278,9 +291,9 @@ export async function contentsOf({ chunks }: Backup): Promise<BackupContents | n
 }
 
 /**
- * Yields the keys of a backup that begin with `prefix`, in order, with their values, and keeps none of them in memory.
- * `onOpenKvEntry` gets those that were written through `Deno.openKv`, after the others. Throws if the backup is of another state
- * machine.
+ * Streams the keys of a backup that start with `prefix`, in order and with their values, without keeping them in
+ * memory. Afterwards, calls `onOpenKvEntry` for each key that was written through `Deno.openKv`. Throws if it is a
+ * backup of a different state machine.
  */
 export async function* entriesOf(
   { chunks }: Backup,

@@ -1,26 +1,28 @@
 /**
- * The encoding of a snapshot of the store. Equal states have equal bytes.
+ * The snapshot format of the store. Equal states produce identical bytes.
  *
  * A snapshot is a sequence of frames (`raft/encoding/snapshot_frames.ts`), each with one of these items, in this order:
  *
  * | frame | item |
  * |---|---|
- * | first, exactly one | `["balsa-kv", version]`, version being 4 |
+ * | first, exactly one | `["balsa-kv", version]`; the format version is 4 |
  * | entries, any number | `[1, [key, version, value, key, version, value, …]]`: keys ascending over the whole snapshot |
  * | locks, any number | `[4, [name, token, leaseMs, expiresAtMs, …]]`: names ascending over the whole snapshot |
  * | leases, any number | `[5, [lease, ttlMs, expiresAtMs, …]]`: ids ascending over the whole snapshot |
- * | ties, any number | `[6, [key, lease, …]]`: the keys that are tied to leases, ascending over the whole snapshot |
- * | last, exactly one | `[3, keys, hash, locks, index, clusterTimeMs, leases, ties, quota, deletedVersion]`: `keys`, `locks`, `leases` and `ties` are their numbers |
+ * | attachments, any number | `[6, [key, lease, …]]`: the keys that are attached to leases, ascending over the whole snapshot |
+ * | last, exactly one | `[3, keys, hash, locks, index, clusterTimeMs, leases, attachments, quota, deletedVersion]`: `keys`, `locks`, `leases` and `attachments` are counts |
  *
  * The table of `Deno.openKv` follows if it has keys (`kv/state/open_kv/table.ts`).
  *
- * A text value is a CBOR text, a value of bytes a byte string. `hash` is `Store.hash()`; `index` and `clusterTimeMs` are
- * those of the last command, 0 if there was none. `quota` is `Store.quotaBytes`; `deletedVersion` is there if the store keeps
- * versions, and if it does not, a quota of `maxStoreBytes` is omitted, too. Releases before cluster version 6 ignore
- * `deletedVersion`, so they can open new backups. Frames have about 64 KiB.
+ * A string value is a CBOR text string, and a binary value is a byte string. `hash` is `Store.hash()`. `index` and
+ * `clusterTimeMs` belong to the last command, and are 0 if there was none. `quota` is `Store.quotaBytes`.
+ * `deletedVersion` is present only if monotonic key versions are enabled; if it is absent, a quota of `maxStoreBytes`
+ * is omitted too. Releases before cluster version 6 ignore `deletedVersion`, so they can open new backups. Frames are
+ * about 64 KiB.
  *
- * The reader accepts the bytes in chunks of any size. It rejects everything that the writer would not have written, except
- * other frame sizes. The storage layer detects damaged bytes by checksums; the hash detects wrong contents in intact bytes.
+ * The reader accepts chunks of any size. It rejects anything that the writer would not have written, except for
+ * different frame sizes. The storage layer detects corrupt bytes with checksums; the hash detects wrong contents in
+ * intact bytes.
  *
  * @module
  */
@@ -53,11 +55,10 @@ const entriesFrame = 1;
 const lastFrame = 3;
 const locksFrame = 4;
 const leasesFrame = 5;
-const tiesFrame = 6;
+const attachmentsFrame = 6;
 
-/** The state to write into a snapshot, as of one moment. */
+/** A point-in-time view of the state to write into a snapshot. */
 interface FrozenState {
-  /** The entries. */
   readonly entries: OrderedMapView<StoreEntry>;
   /** See `LockTable.freeze`. */
   readonly locks: Iterable<LockEntry>;
@@ -67,9 +68,9 @@ interface FrozenState {
   readonly hash: string;
   /** See `Store.quotaBytes`. */
   readonly quotaBytes: number;
-  /** See `Store.deletedVersion`; null if the store does not keep versions. */
+  /** See `Store.deletedVersion`; null unless monotonic key versions are enabled. */
   readonly deletedVersion: number | null;
-  /** Number of the last command; 0 before the first. */
+  /** Sequence number of the last command; 0 before the first. */
   readonly index: number;
   /** Cluster time of the last command; 0 before the first. */
   readonly clusterTimeMs: number;
@@ -77,19 +78,16 @@ interface FrozenState {
 
 /** The state that was read from a snapshot. */
 interface RestoredState {
-  /** The keys and values. */
   readonly store: Store;
-  /** The locks. */
   readonly locks: LockTable;
-  /** The leases. */
   readonly leases: LeaseTable;
-  /** Number of the last command. */
+  /** Sequence number of the last command. */
   readonly index: number;
   /** Cluster time of the last command. */
   readonly clusterTimeMs: number;
 }
 
-/** Yields the frames of a snapshot; each takes about a millisecond to make. */
+/** Yields the frames of a snapshot. Each takes about a millisecond to encode. */
 export function* snapshotSlices(state: FrozenState): IterableIterator<Uint8Array> {
   const writer = new CborWriter(2 * thresholds.frameBytes);
   const frame = (item: CborValue): Uint8Array => frameOf(writer, () => writer.value(item));
@@ -113,11 +111,11 @@ export function* snapshotSlices(state: FrozenState): IterableIterator<Uint8Array
   yield endFrame;
 }
 
-/** Some entries of a store. */
-type SomeEntries = Pick<OrderedMapView<StoreEntry>, "size" | "range">;
+/** A subset of the entries of a store. */
+type EntrySubset = Pick<OrderedMapView<StoreEntry>, "size" | "range">;
 
-/** Yields the first frames of a snapshot, and as the last one `[3, keys]`: what {@link entriesIn} reads. */
-export function* excerptSlices(entries: SomeEntries): IterableIterator<Uint8Array> {
+/** Yields a partial snapshot for {@link entriesIn}: the header, the entry frames, and `[3, keys]` as the last frame. */
+export function* excerptSlices(entries: EntrySubset): IterableIterator<Uint8Array> {
   const writer = new CborWriter(2 * thresholds.frameBytes);
   yield frameOf(writer, () => writer.value([magic, formatVersion]));
   yield* entrySlices(writer, entries);
@@ -125,7 +123,7 @@ export function* excerptSlices(entries: SomeEntries): IterableIterator<Uint8Arra
   yield endFrame;
 }
 
-function* entrySlices(writer: CborWriter, entries: SomeEntries): IterableIterator<Uint8Array> {
+function* entrySlices(writer: CborWriter, entries: EntrySubset): IterableIterator<Uint8Array> {
   let batch: (readonly [string, StoreEntry])[] = [];
   let batchBytes = 0;
   const flush = (): Uint8Array => {
@@ -183,14 +181,14 @@ function* leaseSlices(frame: FrameOf, { numbers, byKey }: FrozenLeases): Iterabl
     fields.push(key, lease);
     bytes += key.length + 10;
     if (bytes < thresholds.frameBytes) continue;
-    yield frame([tiesFrame, fields]);
+    yield frame([attachmentsFrame, fields]);
     fields = [];
     bytes = 0;
   }
-  if (fields.length > 0) yield frame([tiesFrame, fields]);
+  if (fields.length > 0) yield frame([attachmentsFrame, fields]);
 }
 
-/** The snapshot is of another state machine. */
+/** The snapshot belongs to a different state machine. */
 export class ForeignStateError extends ShapeError {
   constructor() {
     super("this is not a snapshot of the key/value store");
@@ -198,8 +196,9 @@ export class ForeignStateError extends ShapeError {
 }
 
 /**
- * Yields the entries of a snapshot in the order of keys, as the bytes arrive, without building a store. `onOpenKvEntry` gets the
- * entries of the table behind them. Throws a {@link ForeignStateError} for another machine's.
+ * Streams the entries of a snapshot in key order, without building a store. Calls `onOpenKvEntry` for each entry of the
+ * `Deno.openKv` table, which follows them. Throws a {@link ForeignStateError} for a snapshot of a different state
+ * machine.
  */
 export async function* entriesIn(
   chunks: AsyncIterable<Uint8Array>,
@@ -235,8 +234,10 @@ export async function* entriesIn(
     [entries, openKvEntries] = [[], []];
   }
   if (isForeign) throw new ForeignStateError();
-  const { hasEnded: isTableWhole } = table ?? frames;
-  if (!frames.hasEnded || !isTableWhole || expectedCount !== count) throw new ShapeError("the snapshot is cut short");
+  const { hasEnded: isTableComplete } = table ?? frames;
+  if (!frames.hasEnded || !isTableComplete || expectedCount !== count) {
+    throw new ShapeError("the snapshot is cut short");
+  }
 }
 
 /** Reads a snapshot in chunks; throws a {@link ShapeError} or a CborError if it is invalid. */
@@ -250,12 +251,12 @@ export class SnapshotReader {
   #lastKey = "";
   #lastLock = "";
   #lastLease = 0;
-  #lastTiedKey = "";
+  #lastAttachedKey = "";
   #lockCount = 0;
   #index = 0;
   #clusterTimeMs = 0;
 
-  /** `onRest` gets the bytes after the snapshot. Only tests give `options`. */
+  /** `onRest` receives the bytes that follow the snapshot. Only tests pass `options`. */
   constructor(options: StoreOptions & LockTableOptions & LeaseTableOptions = {}, onRest?: (bytes: Uint8Array) => void) {
     this.#frames = new FrameReader((item) => this.#frame(item), onRest);
     this.#store = new Store(options);
@@ -283,7 +284,7 @@ export class SnapshotReader {
   #frame(item: CborValue): void {
     const [kind, ...fields] = arrayFrom(item, "a snapshot frame");
     if (this.#kind === 0) return this.#header(kind, fields[0]);
-    const order = [entriesFrame, locksFrame, leasesFrame, tiesFrame, lastFrame];
+    const order = [entriesFrame, locksFrame, leasesFrame, attachmentsFrame, lastFrame];
     const isInOrder = typeof kind === "number" && order.indexOf(kind) >= Math.max(0, order.indexOf(this.#kind));
     if (!isInOrder || this.#kind === lastFrame) {
       throw new ShapeError(`a snapshot frame of kind ${shown(kind)} is unknown or out of place`);
@@ -291,7 +292,7 @@ export class SnapshotReader {
     this.#kind = kind;
     if (kind === lastFrame) return this.#last(fields);
     const items = arrayFrom(fields[0], "a snapshot frame");
-    const width = kind === locksFrame ? 4 : kind === tiesFrame ? 2 : 3;
+    const width = kind === locksFrame ? 4 : kind === attachmentsFrame ? 2 : 3;
     if (items.length === 0 || items.length % width !== 0) {
       throw new ShapeError(`items of a snapshot frame of kind ${kind} must come in groups of ${width}`);
     }
@@ -299,7 +300,7 @@ export class SnapshotReader {
       if (kind === entriesFrame) this.#entry(items[at], items[at + 1], items[at + 2]);
       else if (kind === locksFrame) this.#lock(items.slice(at, at + width));
       else if (kind === leasesFrame) this.#lease(items[at], items[at + 1], items[at + 2]);
-      else this.#tie(items[at], items[at + 1]);
+      else this.#attachment(items[at], items[at + 1]);
     }
   }
 
@@ -336,13 +337,13 @@ export class SnapshotReader {
     this.#leases.load(this.#lastLease, counterFrom(ttlMs, 1, "ttlMs"), counterFrom(expiresAtMs, 1, "expiresAtMs"));
   }
 
-  #tie(keyField: CborValue | undefined, leaseField: CborValue | undefined): void {
-    const key = this.#ascending(keyField, keyLimits, this.#lastTiedKey);
+  #attachment(keyField: CborValue | undefined, leaseField: CborValue | undefined): void {
+    const key = this.#ascending(keyField, keyLimits, this.#lastAttachedKey);
     const lease = counterFrom(leaseField, 1, "a lease");
-    if (this.#store.entry(key) === undefined) throw new ShapeError("a key that is tied to a lease is missing");
-    if (!this.#leases.has(lease)) throw new ShapeError(`a key is tied to lease ${lease}, which is missing`);
-    this.#lastTiedKey = key;
-    this.#leases.tie(key, lease);
+    if (this.#store.entry(key) === undefined) throw new ShapeError("a key that is attached to a lease is missing");
+    if (!this.#leases.has(lease)) throw new ShapeError(`a key is attached to lease ${lease}, which is missing`);
+    this.#lastAttachedKey = key;
+    this.#leases.attach(key, lease);
   }
 
   #ascending(field: CborValue | undefined, limits: TextLimits, last: string): string {
@@ -353,14 +354,14 @@ export class SnapshotReader {
   }
 
   #last(fields: readonly CborValue[]): void {
-    const [keys, hash, locks, index, clusterTimeMs, leases, ties, quota, deletedVersion] = fields;
+    const [keys, hash, locks, index, clusterTimeMs, leases, attachments, quota, deletedVersion] = fields;
     const found = [this.#store.size, this.#store.hash(), this.#lockCount, this.#leases.size, this.#leases.keyCount];
-    const expected = [keys, hash, locks, leases, ties];
-    if (expected.some((figure, at) => figure !== found[at])) {
+    const expected = [keys, hash, locks, leases, attachments];
+    if (expected.some((count, at) => count !== found[at])) {
       throw new ShapeError(
-        `the snapshot should hold ${expected.map(shown).join(", ")} (keys, hash, locks, leases, ties), but it holds ${
-          found.map(shown).join(", ")
-        }`,
+        `the snapshot should hold ${
+          expected.map(shown).join(", ")
+        } (keys, hash, locks, leases, attachments), but it holds ${found.map(shown).join(", ")}`,
       );
     }
     if (quota !== undefined) this.#store.quotaBytes = integerFrom(quota, 1, maxStoreBytes, "the quota");

@@ -1,5 +1,5 @@
 /**
- * The answers of the store to queries.
+ * The store's answers to queries, and their encoding.
  *
  * @module
  */
@@ -22,11 +22,11 @@ export interface RangeEntry extends ReadResult {
 export interface RangeAnswer {
   /** Discriminates answers. */
   readonly kind: "range";
-  /** In order; with empty values if only keys were requested. */
+  /** The entries in order. Their values are empty if only keys were requested. */
   readonly entries: readonly RangeEntry[];
-  /** Requests the next page; null if this is the last one. */
+  /** The cursor for the next page; null on the last page. */
   readonly cursor: string | null;
-  /** Number of commands that the state had executed. */
+  /** The number of commands that the store had executed when it read the page. */
   readonly index: number;
 }
 
@@ -36,31 +36,31 @@ interface CountAnswer {
   readonly count: number;
 }
 
-/** The room that the keys with a prefix take. */
+/** The memory used by the keys with a prefix. */
 export interface PrefixSize {
   /** The prefix. */
   readonly prefix: string;
   /** Number of keys. */
   readonly keys: number;
-  /** Their bytes in memory, as the store's quota counts them. */
+  /** Their size in bytes, as counted towards the store's quota. */
   readonly bytes: number;
 }
 
-/** Sizes of some keys; those of the others follow. */
+/** The sizes of one page of keys. */
 interface SizesAnswer {
   readonly kind: "sizes";
   readonly sizes: readonly PrefixSize[];
-  /** Requests the next answer; null if this is the last one. */
+  /** The cursor for the next page; null on the last page. */
   readonly cursor: string | null;
 }
 
 /** The state of a lock. */
 export interface LockState {
-  /** The holder's token; 0 if the lock is free. */
+  /** The holder's fencing token; 0 if the lock is free. */
   readonly token: number;
   /**
-   * Time until it is free unless it is renewed, in milliseconds of cluster time; 0 if it is free. Cluster time stands still
-   * between commands, so this may be too much by the time since the last one.
+   * The time until the lock expires, in milliseconds of cluster time; 0 if it is free. Cluster time advances only with
+   * commands, so this may be too high by the time elapsed since the last command.
    */
   readonly remainingMs: number;
 }
@@ -72,36 +72,35 @@ interface LockAnswer extends LockState {
 
 /** The state of a lease. */
 export interface LeaseState {
-  /** Its id. */
+  /** The lease id. */
   readonly id: number;
-  /** Its length, in milliseconds. */
+  /** The time to live, in milliseconds. */
   readonly ttlMs: number;
-  /** Time until it expires unless it is renewed, in milliseconds. */
+  /** The time until the lease expires unless it is renewed, in milliseconds. */
   readonly remainingMs: number;
-  /** Number of keys that are tied to it. */
+  /** The number of keys attached to the lease. */
   readonly keys: number;
 }
 
-/** Leases by ascending id; fewer than requested if there are no more. */
+/** Leases in ascending order of id. A page with fewer than requested is the last one. */
 interface LeasesAnswer {
   readonly kind: "leases";
-  /** The state of each. */
   readonly leases: readonly LeaseState[];
 }
 
 /** Changes of keys, in order. */
 interface ChangesAnswer extends WatchPosition {
   readonly kind: "changes";
-  /** The changes; together with earlier answers these are all changes of the commands below `index`. */
+  /** Together with earlier answers, these include all changes made by commands below `index`. */
   readonly changes: readonly KeyChange[];
-  /** Whether there are no more at present. */
+  /** Whether the client has caught up with the server. */
   readonly isAll: boolean;
 }
 
-/** This server has forgotten the requested changes. */
+/** This server has already discarded the requested changes. */
 interface CompactedAnswer {
   readonly kind: "compacted";
-  /** The first command whose changes it still has. */
+  /** The first command whose changes the server still has. */
   readonly firstIndex: number;
 }
 
@@ -201,7 +200,7 @@ const compacted: Definition<CompactedAnswer> = {
 
 const all = { range, count, sizes, lock, leases, changes, compacted, connect: connectAnswer };
 
-/** All answers except that to a get, which has no kind. */
+/** Every answer except the answer to a get, which has no `kind`. */
 type TaggedAnswer = ItemOf<typeof all>;
 
 /** An answer of the store. */
@@ -225,7 +224,7 @@ export const answerShape: Shape<KvAnswer> = {
       from.rewind(begin);
       return tagged.read(from);
     }
-    if (fields !== 2) throw new ShapeError(`a value and its version are 2 fields, not ${fields}`);
+    if (fields !== 2) throw new ShapeError(`expected 2 fields for a value and its version, found ${fields}`);
     const found = from.isAtText() ? from.text() : from.bytes();
     return { value: found, version: from.unsigned() };
   },
@@ -249,7 +248,7 @@ export const answerShape: Shape<KvAnswer> = {
   },
 };
 
-/** Returns the sizes of all lists, each prefix once, largest first. */
+/** Merges lists of sizes by adding up equal prefixes. Returns the largest first. */
 export function mergedSizes(lists: Iterable<readonly PrefixSize[]>): PrefixSize[] {
   const merged = new Map<string, PrefixSize>();
   for (const list of lists) {
@@ -261,16 +260,16 @@ export function mergedSizes(lists: Iterable<readonly PrefixSize[]>): PrefixSize[
   return [...merged.values()].sort((left, right) => right.bytes - left.bytes);
 }
 
-/** Most bytes of the numbers in an entry, a change or a lease. */
+/** Upper bound on the encoded size of the numbers in an entry, a change or a lease. */
 const numbersBytes = 32;
 
 /**
- * A CBOR item counts as at least this many bytes. So the bytes after which a reply ends also bound its items: those of the
- * earlier answers and of the largest last one stay below 65,536, and a client can skip the reply to a cancelled call.
+ * The minimum size that is charged for a CBOR item. With it, the byte limit of a reply also limits the number of items:
+ * all answers in a reply together stay below 65,536 items, so a client can skip the reply to a cancelled call.
  */
 const itemBytes = 64;
 
-/** Returns the size of a list whose elements have `itemsEach` CBOR items. A character counts as one byte. */
+/** Estimates the size of a list whose elements have `itemsEach` CBOR items each. A character counts as one byte. */
 function sizeOf<Element>(list: readonly Element[], itemsEach: number, lengthOf: (element: Element) => number): number {
   let bytes = numbersBytes;
   for (const element of list) bytes += lengthOf(element) + numbersBytes;

@@ -1,5 +1,6 @@
 /**
- * The operation and the query behind `Deno.openKv`. They work on a table that is separate from the keys: see `kv/connect/`.
+ * The operation and the query behind `Deno.openKv` (see `kv/connect/`). They use a table that is separate from the
+ * store's keys.
  *
  * @module
  */
@@ -24,7 +25,7 @@ const number = (name: string, least = 0, most = Number.MAX_SAFE_INTEGER): Intege
 const bytes = (name: string, most: number): TextLimits => ({ name, least: 0, most });
 const list = (item: string, most: number): ListLimits => ({ name: `${item}s`, item, most });
 
-/** The longest key has 2,048 bytes; a range may end after it. */
+/** A key has at most 2,048 bytes. The exclusive end of a range may need one more. */
 const key = bytes("the key", 2_049);
 const value = bytes("the value", 64 * 1024);
 const version = number("the version", -1, maxCounter);
@@ -105,7 +106,7 @@ export const connectQuery: Definition<ConnectQuery> = {
   },
 };
 
-/** A write may append a versionstamp to the longest key. */
+/** A write may append a versionstamp to a key of the maximum length. */
 const storedKey = bytes("the key", key.most + keySuffixBytes);
 
 const entry = record<KvEntry>((io, it) => ({

@@ -19,7 +19,7 @@ export interface Put {
   readonly kind: "put";
   /** The key. */
   readonly key: string;
-  /** Its new value. */
+  /** The new value. */
   readonly value: Value;
 }
 
@@ -31,7 +31,7 @@ export const put: OperationDefinition<Put> = {
   scope: "keys",
   maxResultBytes: 0,
   fields: (io, it) => ({ kind: "put", key: io.text(it.key, key), value: io.value(it.value, value) }),
-  apply: (state, it) => tied(state, it.key, 0, state.store.put(it.key, it.value)),
+  apply: (state, it) => withLease(state, it.key, 0, state.store.put(it.key, it.value)),
 };
 
 /** Appends to a key's value; a missing key counts as empty. Returns its new version. */
@@ -40,7 +40,7 @@ export interface Append {
   readonly kind: "append";
   /** The key. */
   readonly key: string;
-  /** What to append. */
+  /** The value to append. */
   readonly value: Value;
 }
 
@@ -59,9 +59,8 @@ export const append: OperationDefinition<Append> = {
 interface PutIfVersion {
   readonly kind: "putIfVersion";
   readonly key: string;
-  /** Its new value. */
   readonly value: Value;
-  /** The version it must have. */
+  /** The expected version. */
   readonly version: number;
 }
 
@@ -78,7 +77,7 @@ export const putIfVersion: OperationDefinition<PutIfVersion> = {
     value: io.value(it.value, value),
     version: io.integer(it.version, version),
   }),
-  apply: (state, it) => tied(state, it.key, 0, state.store.putIfVersion(it.key, it.value, it.version)),
+  apply: (state, it) => withLease(state, it.key, 0, state.store.putIfVersion(it.key, it.value, it.version)),
 };
 
 /** Deletes a key. Returns 1 if it existed, otherwise 0. */
@@ -97,15 +96,14 @@ export const deleteKey: OperationDefinition<Delete> = {
   scope: "keys",
   maxResultBytes: 0,
   fields: (io, it) => ({ kind: "delete", key: io.text(it.key, key) }),
-  apply: (state, it) => tied(state, it.key, 0, state.store.delete(it.key)),
+  apply: (state, it) => withLease(state, it.key, 0, state.store.delete(it.key)),
 };
 
-/** Deletes the first keys that begin with a prefix. Returns their number. */
+/** Deletes the first `limit` keys that start with a prefix. Returns the number of deleted keys. */
 interface DeletePrefix {
   readonly kind: "deletePrefix";
-  /** The prefix. */
   readonly prefix: string;
-  /** Most keys to delete. */
+  /** The maximum number of keys to delete. */
   readonly limit: number;
 }
 
@@ -123,10 +121,10 @@ export const deletePrefix: OperationDefinition<DeletePrefix> = {
     prefix: io.text(it.prefix, prefix),
     limit: io.integer(it.limit, limit),
   }),
-  apply: ({ store, leases }, it) => store.deletePrefix(it.prefix, it.limit, (deleted) => leases.tie(deleted, 0)),
+  apply: ({ store, leases }, it) => store.deletePrefix(it.prefix, it.limit, (deleted) => leases.attach(deleted, 0)),
 };
 
-/** Adds to the whole number that a key holds in decimal digits; a missing key counts as 0. Returns the sum. */
+/** Adds to the decimal integer that a key holds; a missing key counts as 0. Returns the sum. */
 export interface Increment {
   /** Discriminates operations. */
   readonly kind: "increment";
@@ -147,13 +145,16 @@ export const increment: OperationDefinition<Increment> = {
   apply: ({ store }, it) => store.increment(it.key, it.by),
 };
 
-/** Replaces the value of a key, and ties the key to a lease: it is deleted when the lease ends. Returns its new version. */
+/**
+ * Replaces the value of a key and attaches the key to a lease, so that it is deleted when the lease expires or is
+ * revoked. Returns the key's new version.
+ */
 export interface PutWithLease {
   /** Discriminates operations. */
   readonly kind: "putWithLease";
   /** The key. */
   readonly key: string;
-  /** Its new value. */
+  /** The new value. */
   readonly value: Value;
   /** The id of the lease. */
   readonly lease: number;
@@ -174,18 +175,18 @@ export const putWithLease: OperationDefinition<PutWithLease> = {
     lease: io.integer(it.lease, lease),
   }),
   apply(state, it, { clusterTimeMs }) {
-    const check = state.leases.checkTie(it.lease, it.key, clusterTimeMs);
+    const check = state.leases.checkAttach(it.lease, it.key, clusterTimeMs);
     if (check !== "ok") return { kind: "failed", reason: check };
-    return tied(state, it.key, it.lease, state.store.put(it.key, it.value));
+    return withLease(state, it.key, it.lease, state.store.put(it.key, it.value));
   },
 };
 
-/** Moves a key's value to another key, and deletes the first one. Returns the other key's new version. */
+/** Moves a value to another key and deletes the source key. Returns the new version of the target key. */
 interface Rename {
   readonly kind: "rename";
-  /** The key that has the value. */
+  /** The source key. */
   readonly key: string;
-  /** The key that gets it. */
+  /** The target key. */
   readonly to: string;
 }
 
@@ -206,14 +207,14 @@ export const rename: OperationDefinition<Rename> = {
     if (typeof outcome !== "number") return outcome;
     const leaseId = leases.leaseOf(it.key);
     store.delete(it.key);
-    leases.tie(it.key, 0);
-    leases.tie(it.to, leaseId);
+    leases.attach(it.key, 0);
+    leases.attach(it.to, leaseId);
     return outcome;
   },
 };
 
-/** If the write succeeded, ties the key to a lease, 0 for none. Returns the write's outcome. */
-function tied({ leases }: KvState, written: string, leaseId: number, outcome: NumericOutcome): NumericOutcome {
-  if (typeof outcome === "number" && (leaseId !== 0 || leases.keyCount > 0)) leases.tie(written, leaseId);
+/** If the write succeeded, attaches the key to a lease, or detaches it if `leaseId` is 0. Returns `outcome`. */
+function withLease({ leases }: KvState, written: string, leaseId: number, outcome: NumericOutcome): NumericOutcome {
+  if (typeof outcome === "number" && (leaseId !== 0 || leases.keyCount > 0)) leases.attach(written, leaseId);
   return outcome;
 }

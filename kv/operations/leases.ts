@@ -15,7 +15,7 @@ const unknownLease: NumericOutcome = { kind: "failed", reason: "unknownLease" };
 /** Grants a lease. Returns its id. */
 interface GrantLease {
   readonly kind: "grantLease";
-  /** How long it lasts unless it is renewed, in milliseconds of cluster time. */
+  /** The time to live, in milliseconds of cluster time. */
   readonly ttlMs: number;
 }
 
@@ -51,7 +51,7 @@ export const keepLeaseAlive: OperationDefinition<KeepLeaseAlive> = {
   apply: ({ leases }, it, { clusterTimeMs }) => leases.keepAlive(it.lease, clusterTimeMs) ? 0 : unknownLease,
 };
 
-/** Ends a lease and deletes its keys. Returns their number. */
+/** Revokes a lease and deletes its keys. Returns the number of deleted keys. */
 interface RevokeLease {
   readonly kind: "revokeLease";
   readonly lease: number;
@@ -74,8 +74,9 @@ export const revokeLease: OperationDefinition<RevokeLease> = {
 };
 
 /**
- * Deletes the keys of expired leases, and expired keys of `Deno.openKv`. Returns their number. The leader proposes this when
- * the first of them expires. Proposing it too early or twice is harmless, since cluster time decides what has expired.
+ * Deletes the keys of expired leases and the expired keys of `Deno.openKv`. Returns the number of deleted keys. The
+ * leader proposes this when the earliest expiry is due. Proposing it too early or twice is harmless, since cluster time
+ * determines what has expired.
  */
 interface ExpireLeases {
   readonly kind: "expireLeases";

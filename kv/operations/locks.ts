@@ -9,7 +9,7 @@ import type { IntegerLimits } from "../../raft/encoding/fields.ts";
 
 const leaseMs: IntegerLimits = { name: "leaseMs", least: minLeaseMs, most: maxLeaseMs };
 
-/** Acquires a lock if it is free. Returns its token, which is greater than those of all locks before. */
+/** Acquires a lock if it is free. Returns a fencing token that is greater than all earlier tokens of any lock. */
 interface AcquireLock {
   readonly kind: "acquireLock";
   readonly name: string;
@@ -38,7 +38,7 @@ export const acquireLock: OperationDefinition<AcquireLock> = {
 interface RenewLock {
   readonly kind: "renewLock";
   readonly name: string;
-  /** Under which it is held. */
+  /** The holder's fencing token. */
   readonly token: number;
 }
 
@@ -63,7 +63,7 @@ export const renewLock: OperationDefinition<RenewLock> = {
 interface ReleaseLock {
   readonly kind: "releaseLock";
   readonly name: string;
-  /** Under which it is held. */
+  /** The holder's fencing token. */
   readonly token: number;
 }
 

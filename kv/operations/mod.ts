@@ -47,13 +47,13 @@ export type Operation = ItemOf<typeof all>;
 export const operationDefinitions = Object.values(all) as readonly OperationDefinition<Operation, Outcome>[];
 const byKind = new Map(operationDefinitions.map((definition) => [definition.kind, definition]));
 
-/** The encoding of operations, the checks of their arguments, and their keys. */
+/** Encodes and validates operations, and extracts their keys. */
 export const operations: OneOf<Operation> = new OneOf<Operation>("operation", operationDefinitions);
 
 /** Executes an operation; returns its outcome. */
 export function execute(state: KvState, operation: Operation, context: CommandContext): Outcome {
   const definition = byKind.get(operation.kind);
-  if (definition === undefined) throw new Error(`no operation is called ${operation.kind}`);
+  if (definition === undefined) throw new Error(`unknown operation ${operation.kind}`);
   return definition.apply(state, operation, context);
 }
 
@@ -71,7 +71,7 @@ export function returnsValue({ kind }: Operation): boolean {
   return returningValues.has(kind);
 }
 
-/** Returns why a client's request is refused; null if it is not. Clients must not do what leaders do by themselves. */
+/** Returns a reason to reject a client's request if it contains a leader-only operation; otherwise null. */
 export function rejectInternalOperation(request: ServiceRequest<Operation, unknown>): string | null {
   if (request.kind !== "execute" || request.command.kind === "open" || request.command.kind === "tokens") return null;
   const refused = request.command.commands.find((one) => one !== null && byKind.get(one.kind)?.leaderOnly);

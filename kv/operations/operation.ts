@@ -1,7 +1,7 @@
 /**
- * The definition of an operation, and fields that many operations share. Each operation is defined once: its type, its
- * fields with their limits, and its effect. Its encoding, the checks of its arguments and the keys that decide its shard
- * follow from that.
+ * The type of an operation's definition, and the limits of common fields. Each operation is defined in one place: its
+ * type, its fields with their limits, and its effect. The encoding, the validation of arguments and the keys that
+ * select its shard are derived from that definition.
  *
  * @module
  */
@@ -18,7 +18,7 @@ import type { CommandContext } from "../../raft/service/served_machine.ts";
 export interface KvState {
   /** The keys and their values. */
   readonly store: Store;
-  /** The leases, and the keys that are tied to them. */
+  /** The leases and their keys. */
   readonly leases: LeaseTable;
   /** The locks. */
   readonly locks: LockTable;
@@ -28,13 +28,13 @@ export interface KvState {
 
 /** Describes an operation or a query for messages that begin with "Cannot". */
 export interface Described {
-  /** What it does; its kind by default. */
+  /** A verb phrase for the action; the kind by default. */
   readonly verb?: string;
-  /** The property that names its object; "key" by default. */
+  /** The property that holds the object of the verb; "key" by default. */
   readonly names?: string;
 }
 
-/** Describes an operation or a query, also one with invalid arguments. */
+/** Describes an operation or a query, even if its arguments are invalid. */
 export function describe({ verb, names = "key" }: Described, item: { readonly kind: string }): string {
   const named: unknown = Reflect.get(item, names);
   const text = verb ?? String(item.kind);
@@ -66,27 +66,27 @@ export interface OperationDefinition<Item extends { readonly kind: string }, Res
   readonly leaderOnly?: true;
   /**
    * Executes the operation and returns its outcome. It must be deterministic, must not throw, and must change nothing if it
-   * fails. After deleting a key it must detach the key from its lease with `leases.tie(key, 0)`.
+   * fails. After deleting a key it must detach the key from its lease with `leases.attach(key, 0)`.
    */
   apply(state: KvState, item: Item, context: CommandContext): Result;
 }
 
-/** A key; decides the shard. */
+/** A key. It selects the shard. */
 export const key: TextLimits = { name: "the key", least: 1, most: maxKeyBytes, isKey: true };
-/** The name of a lock; decides the shard. */
+/** The name of a lock. It selects the shard. */
 export const lockName: TextLimits = { name: "the name", least: 1, most: maxKeyBytes, isKey: true };
-/** A prefix or a bound of keys; may be "". */
+/** A key prefix or a range bound; may be "". */
 export const prefix: TextLimits = { name: "the prefix", least: 0, most: maxKeyBytes };
 /** A value. */
 export const value: TextLimits = { name: "the value", least: 0, most: maxValueBytes, advice: ", or use putJson" };
-/** The version that a key must have. */
+/** The expected version of a key. */
 export const version: IntegerLimits = {
   name: "the version",
   least: 0,
   most: maxCounter,
   advice: "use 0 for a missing key, or the version that a read has returned",
 };
-/** The token of a lock. */
+/** The fencing token of a lock. */
 export const token: IntegerLimits = { name: "token", least: 1, most: maxCounter };
 /** The id of a lease. */
 export const lease: IntegerLimits = { name: "lease", least: 1, most: maxCounter };

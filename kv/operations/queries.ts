@@ -1,6 +1,6 @@
 /**
- * The queries of the store. Each is defined once, as operations are. To add one, define it, add it to the table `all`, and its
- * answer to `answers.ts`, unless there is one like it; then add a method to the Clerk.
+ * The queries of the store. Like an operation, each is defined in one place. To add a query, define it, add it to the
+ * table `all`, define its answer in `answers.ts` unless an existing one fits, and add a method to the Clerk.
  *
  * @module
  */
@@ -16,11 +16,11 @@ import { type IntegerLimits, maxCounter, utf8Bytes } from "../../raft/encoding/f
 import { defineThresholds } from "../../raft/ports/thresholds.ts";
 
 const thresholds = defineThresholds("kvQueries", {
-  /** Bytes of keys and values in a page of a range; only its first entry may exceed them. */
+  /** Maximum bytes of keys and values in a page of a range. A page always has at least one entry, whatever its size. */
   pageBytes: { normal: maxPageBytes, tiny: 32 },
-  /** Keys that one query of sizes visits. */
+  /** Maximum number of keys that one `sizes` query visits. */
   sizedKeys: { normal: maxSizedKeys, tiny: 1 },
-  /** Bytes of the prefixes after which an answer of sizes ends. */
+  /** A `sizes` answer is cut off once its prefixes exceed this many bytes. */
   sizedBytes: { normal: 1024 * 1024, tiny: 16 },
 });
 
@@ -30,7 +30,7 @@ export interface ReadableState extends KvState {
   readonly history: WatchHistory;
   /** Cluster time of the last command, in milliseconds. */
   readonly clusterTimeMs: number;
-  /** Cluster time by this node's clock, in milliseconds; for information only. */
+  /** The current cluster time as estimated with this node's clock, in milliseconds. Informational only. */
   readonly nowMs: number;
 }
 
@@ -54,28 +54,28 @@ const get: QueryDefinition<GetQuery> = {
 
 /** A selection of keys, ordered by their UTF-16 code units. */
 export interface KeySelection {
-  /** The keys begin with this. */
+  /** The prefix that all keys must have. */
   readonly prefix: string;
-  /** The keys are >= this. */
+  /** The inclusive lower bound. */
   readonly from: string;
-  /** The keys are < this; null for no upper bound. */
+  /** The exclusive upper bound; null for none. */
   readonly to: string | null;
 }
 
 const from = { ...prefix, name: "from" };
 const to = { ...prefix, name: "to" };
 
-/** Reads a page of a range, as of one moment. */
+/** Reads a page of a range from a single state of the store. */
 export interface RangeQuery extends KeySelection {
   /** Discriminates queries. */
   readonly kind: "range";
   /** The `cursor` of the previous page; null for the first page. */
   readonly cursor: string | null;
-  /** Most keys in the page. A page also ends at about `maxPageBytes`. */
+  /** The maximum number of keys in the page. A page is also limited to about `maxPageBytes`. */
   readonly limit: number;
-  /** Whether keys descend. */
+  /** Whether to return the keys in descending order. */
   readonly reverse: boolean;
-  /** Whether values are left out. */
+  /** Whether to omit the values. */
   readonly keysOnly: boolean;
 }
 
@@ -117,14 +117,14 @@ const count: QueryDefinition<CountQuery> = {
   answer: ({ store }, it) => ({ kind: "count", count: store.entries.count(...boundsOf(it)) }),
 };
 
-/** Adds up the room that keys take, by the part of the key up to the first separator after `prefix`. */
+/** Sums the sizes of keys, grouped by the part of the key up to the first separator after `prefix`. */
 interface SizesQuery {
   readonly kind: "sizes";
-  /** Only keys that begin with this. */
+  /** Only keys with this prefix are counted. */
   readonly prefix: string;
-  /** Each of these characters ends a group's prefix. Keys without one are in the group `prefix`. */
+  /** Each of these characters is a separator. Keys without a separator form the group `prefix`. */
   readonly separators: string;
-  /** The `cursor` of the answer before; null at first. */
+  /** The `cursor` of the previous answer; null in the first query. */
   readonly cursor: string | null;
 }
 
@@ -151,19 +151,19 @@ interface LockQuery {
 const lock: QueryDefinition<LockQuery> = {
   kind: "lock",
   code: 4,
-  verb: "look at lock",
+  verb: "get the state of lock",
   names: "name",
   fields: (io, it) => ({ kind: "lock", name: io.text(it.name, lockName) }),
   answer({ locks, clusterTimeMs }, it) {
     const held = locks.held(it.name, clusterTimeMs);
     if (held === null) return { kind: "lock", token: 0, remainingMs: 0 };
-    // After a restore from a snapshot without cluster time, clusterTimeMs may be from before the lock was acquired.
+    // After restoring a snapshot that has no cluster time, clusterTimeMs may predate the acquisition of the lock.
     const remainingMs = Math.min(held.leaseMs, held.expiresAtMs - clusterTimeMs);
     return { kind: "lock", token: held.token, remainingMs };
   },
 };
 
-/** Reads the state of a lease: a list of one, or of none if it is not alive. */
+/** Reads the state of a lease. The answer is a list with one lease, or an empty list if the lease is not alive. */
 interface LeaseQuery {
   readonly kind: "lease";
   readonly lease: number;
@@ -172,7 +172,7 @@ interface LeaseQuery {
 const lease: QueryDefinition<LeaseQuery> = {
   kind: "lease",
   code: 5,
-  verb: "look at lease",
+  verb: "get the state of lease",
   names: "lease",
   fields: (io, it) => ({ kind: "lease", lease: io.integer(it.lease, leaseId) }),
   answer({ leases, nowMs }, it) {
@@ -181,12 +181,12 @@ const lease: QueryDefinition<LeaseQuery> = {
   },
 };
 
-/** Reads a page of leases, by ascending id. */
+/** Reads a page of leases in ascending order of id. */
 interface LeasesQuery {
   readonly kind: "leases";
-  /** Only leases with greater ids. */
+  /** Only leases with a greater id are returned. */
   readonly after: number;
-  /** Most leases in the page. */
+  /** The maximum number of leases in the page. */
   readonly limit: number;
 }
 
@@ -210,14 +210,14 @@ const leases: QueryDefinition<LeasesQuery> = {
 };
 
 /**
- * Reads the changes of a key, or of all keys with a prefix, from a position on; index 0 returns the position for changes
- * from now on. A client sends this repeatedly, each time with the position of the last answer. So it gets no more than it
- * can consume, and can go on with any other node.
+ * Reads the changes of a key, or of all keys with a prefix, starting at a position. Index 0 only returns the current
+ * position. A client sends this query repeatedly, each time with the position from the previous answer. This provides
+ * backpressure, and lets the client resume on any other node.
  */
 export interface WatchQuery extends WatchSelection, WatchPosition {
   /** Discriminates queries. */
   readonly kind: "watch";
-  /** Most bytes in the answer, exceeded only by a single larger change. */
+  /** The maximum size of the answer in bytes. An answer with a single change may exceed it. */
   readonly maxBytes: number;
 }
 
@@ -254,13 +254,13 @@ export type KvQuery = ItemOf<typeof all>;
 const definitions = Object.values(all) as readonly QueryDefinition<KvQuery>[];
 const byKind = new Map(definitions.map((definition) => [definition.kind, definition]));
 
-/** The encoding of queries, the checks of their arguments, and their keys. */
+/** Encodes and validates queries, and extracts their keys. */
 export const queries: OneOf<KvQuery> = new OneOf<KvQuery>("query", definitions);
 
 /** Answers a query. */
 export function answerOf(state: ReadableState, query: KvQuery): KvAnswer {
   const definition = byKind.get(query.kind);
-  if (definition === undefined) throw new Error(`no query is called ${query.kind}`);
+  if (definition === undefined) throw new Error(`unknown query ${query.kind}`);
   return definition.answer(state, query);
 }
 
@@ -282,7 +282,7 @@ function pageOf({ store, history }: ReadableState, query: RangeQuery): KvAnswer 
   const { index } = history;
   let [from, until] = boundsOf(query);
   if (cursor !== null && reverse && (until === undefined || cursor < until)) until = cursor;
-  // The smallest text greater than a key is the key followed by NUL.
+  // The smallest string greater than a key is the key followed by NUL.
   if (cursor !== null && !reverse && cursor >= from) from = `${cursor}\0`;
   const entries: RangeEntry[] = [];
   let bytes = 0;
@@ -296,7 +296,9 @@ function pageOf({ store, history }: ReadableState, query: RangeQuery): KvAnswer 
   return { kind: "range", entries, cursor: null, index };
 }
 
-/** Returns the first key of a selection, and the first one behind it; undefined if there is none. */
+/**
+ * Returns the inclusive lower and exclusive upper bound of a selection. The upper bound is undefined if there is none.
+ */
 export function boundsOf({ prefix, from, to }: KeySelection): [from: string, until: string | undefined] {
   const end = endOfPrefix(prefix);
   const until = to === null ? end : end === undefined || to < end ? to : end;
@@ -307,7 +309,7 @@ function sizesOf({ store }: ReadableState, { prefix, separators, cursor }: Sizes
   const [first, until] = boundsOf({ prefix, from: "", to: null });
   const groups = new Map<string, { prefix: string; keys: number; bytes: number }>();
   let [seen, answerBytes, last] = [0, 0, cursor];
-  // Access is checked by the prefix, so a cursor must not lead outside it.
+  // Access tokens are checked against the prefix, so a cursor must not escape it.
   const from = cursor === null || cursor < first ? first : `${cursor}\0`;
   for (const [key, entry] of store.entries.range(from, until)) {
     if (seen++ === thresholds.sizedKeys || answerBytes > thresholds.sizedBytes) {

@@ -12,7 +12,7 @@ const bytes: IntegerLimits = { name: "bytes", least: 1, most: maxStoreBytes };
 /** Sets the store's quota. Returns 0. */
 interface SetQuota {
   readonly kind: "setQuota";
-  /** Most bytes of all keys and values. */
+  /** The maximum total size of all keys and values, in bytes. */
   readonly bytes: number;
 }
 
@@ -34,10 +34,10 @@ export const setQuota: OperationDefinition<SetQuota> = {
 
 const above: IntegerLimits = { name: "above", least: 0, most: maxCounter };
 
-/** From now on no key has the same version twice; see `Store.keepVersions`. Returns 0. */
+/** Enables monotonic key versions: no key has the same version twice. See `Store.keepVersions`. Returns 0. */
 interface KeepVersions {
   readonly kind: "keepVersions";
-  /** New keys begin above this version. */
+  /** New keys start above this version. */
   readonly above: number;
 }
 

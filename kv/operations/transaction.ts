@@ -1,5 +1,5 @@
 /**
- * Transactions: several writes at once, depending on comparisons.
+ * Transactions: several writes that are applied atomically, depending on comparisons.
  *
  * @module
  */
@@ -23,7 +23,7 @@ import { type Definition, type ListLimits, OneOf } from "../../raft/encoding/sha
 import { ShapeError } from "../../raft/encoding/fields.ts";
 import type { CommandContext } from "../../raft/service/served_machine.ts";
 
-/** A write to one key without conditions; transactions consist of these. */
+/** An unconditional write to one key, as used in transactions. */
 export type KeyWrite = Put | Append | Delete | Increment | PutWithLease;
 
 const keyWrites: readonly OperationDefinition<KeyWrite>[] = [put, append, deleteKey, increment, putWithLease];
@@ -60,13 +60,13 @@ const valueIs: Definition<ValueIs> = {
 const comparisonShape: OneOf<Comparison> = new OneOf<Comparison>("comparison", [versionIs, valueIs]);
 
 /**
- * Executes all of `then` if all comparisons hold, otherwise all of `else`; nothing if one of the writes fails. Returns 1 if
- * the comparisons held, otherwise 0.
+ * Executes the writes in `then` if all comparisons hold, otherwise those in `else`. Changes nothing if a write fails.
+ * Returns 1 if the comparisons held, otherwise 0.
  */
 export interface Transaction {
   /** Discriminates operations. */
   readonly kind: "transaction";
-  /** The conditions. Comparisons, `then` and `else` are at most `maxTransactionOperations` together. */
+  /** The conditions. `comparisons`, `then` and `else` have at most `maxTransactionOperations` items in total. */
   readonly comparisons: readonly Comparison[];
   /** Executed in this order if all comparisons hold. */
   readonly then: readonly KeyWrite[];
@@ -93,15 +93,16 @@ export const transaction: OperationDefinition<Transaction> = {
     const otherwise = io.list(it.else, keyWriteShape, elseLimits);
     const count = comparisons.length + then.length + otherwise.length;
     if (count > maxTransactionOperations) {
-      const most = maxTransactionOperations;
-      throw new ShapeError(`the transaction has ${count} comparisons and operations; use at most ${most}`);
+      throw new ShapeError(
+        `the transaction has ${count} comparisons and operations; use at most ${maxTransactionOperations}`,
+      );
     }
     return { kind: "transaction", comparisons, then, else: otherwise };
   },
   apply: transact,
 };
 
-/** If a write fails, undoes those before it in reverse order, so that the transaction changes nothing. */
+/** If a write fails, undoes the earlier writes in reverse order, so that the transaction changes nothing. */
 function transact(state: KvState, it: Transaction, context: CommandContext): NumericOutcome {
   const { store, leases } = state;
   const { deletedVersion } = store;
@@ -115,7 +116,7 @@ function transact(state: KvState, it: Transaction, context: CommandContext): Num
     if (typeof outcome === "object" && outcome.kind === "failed") {
       for (const step of undo.reverse()) {
         store.undo(step.key, step.entry);
-        leases.tie(step.key, step.lease);
+        leases.attach(step.key, step.lease);
       }
       store.deletedVersion = deletedVersion;
       store.changes?.rollBack(changesBefore);
@@ -127,7 +128,7 @@ function transact(state: KvState, it: Transaction, context: CommandContext): Num
   return holds ? 1 : 0;
 }
 
-/** Merges the changes of a key that was written more than once into one, or none if its entry is as before. */
+/** Reports a key that was written several times as a single change, or as no change if its entry is unchanged. */
 function mergeChanges(
   store: Store,
   changes: StoreChanges,

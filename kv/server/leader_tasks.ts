@@ -1,5 +1,5 @@
 /**
- * What a leader does without being asked: it ends leases, sets the quota and sees to it that versions are kept.
+ * The leader's background tasks: expiring leases, setting the quota, and enabling monotonic key versions.
  *
  * @module
  */
@@ -11,13 +11,13 @@ import { defaultUpgradeAfterMs, type VersionObstacle } from "../../raft/node/mem
 import type { Clock, Timer } from "../../raft/ports/clock.ts";
 
 /**
- * Longest time between two checks, since wall clocks jump, and the time between them once a lease has expired; in
- * milliseconds.
+ * The maximum interval between two checks, needed because wall clocks can jump, and the interval while a lease is
+ * overdue. Both in milliseconds.
  */
-const longestSleepMs = 1000;
-const duePauseMs = 50;
+const maxCheckIntervalMs = 1000;
+const overdueIntervalMs = 50;
 
-interface LeaseKeeperOptions {
+interface LeaseExpirerOptions {
   /** The state machine with the leases. */
   readonly machine: {
     onLeases: (() => void) | null;
@@ -27,32 +27,33 @@ interface LeaseKeeperOptions {
   readonly service: {
     readonly node: { readonly id: string; readonly leader: string | null; readonly state: string };
     readonly clusterTimeMs: number;
-    propose(operation: Operation, onEnded: () => void): void;
+    propose(operation: Operation, onSettled: () => void): void;
   };
   readonly clock: Clock;
 }
 
 /**
- * Deletes the keys of expired leases in time: when the first lease expires, the leader proposes `expireLeases`. Cluster time
- * decides which leases have expired when the command is executed. So a proposal that comes too early, twice, or from a
+ * Deletes the keys of expired leases promptly: when the earliest lease expires, the leader proposes `expireLeases`. The
+ * cluster time at execution determines which leases have expired, so a proposal that is early, duplicated or from a
  * former leader is harmless.
  *
- * The timer runs on every member, since any of them may be the leader by then; it stops while there are no leases.
+ * The timer runs on every member, since any of them may be the leader when it fires. It is stopped while there are no
+ * leases.
  */
 export class LeaseExpirer {
-  readonly #options: LeaseKeeperOptions;
+  readonly #options: LeaseExpirerOptions;
   #timer: Timer | null = null;
-  /** Whether a proposal of this member is in flight. */
+  /** Whether a proposal from this member is in flight. */
   #isProposing = false;
   #isClosed = false;
 
-  /** Starts at once. */
-  constructor(options: LeaseKeeperOptions) {
+  /** Starts immediately. */
+  constructor(options: LeaseExpirerOptions) {
     this.#options = options;
     this.#check();
   }
 
-  /** Stops. */
+  /** Stops the task. */
   close(): void {
     this.#isClosed = true;
     this.#options.machine.onLeases = null;
@@ -64,7 +65,7 @@ export class LeaseExpirer {
     this.#timer = null;
     if (this.#isClosed || this.#options.service.node.state !== "running") return;
     const { machine, service, clock } = this.#options;
-    // The cluster time that this member would give to an entry now.
+    // The cluster time that this member would assign to a new entry.
     const nowMs = Math.max(clock.wallMs(), service.clusterTimeMs);
     const expiryMs = machine.nextExpiryMs(nowMs);
     if (expiryMs === Infinity) {
@@ -75,7 +76,7 @@ export class LeaseExpirer {
       return;
     }
     if (nowMs >= expiryMs && service.node.leader === service.node.id) this.#propose();
-    const delayMs = nowMs >= expiryMs ? duePauseMs : Math.min(expiryMs - nowMs, longestSleepMs);
+    const delayMs = nowMs >= expiryMs ? overdueIntervalMs : Math.min(expiryMs - nowMs, maxCheckIntervalMs);
     this.#timer = clock.after(delayMs, () => this.#check());
   }
 
@@ -88,49 +89,53 @@ export class LeaseExpirer {
   }
 }
 
-// The store's quota. It is part of the replicated state, so that the same writes fail on all replicas. The leader sets it to
-// what fits into its own memory; all nodes should have the same amount.
+// The store's quota is part of the replicated state, so that the same writes fail on all replicas. The leader derives
+// it from its own memory limit, so all nodes should have the same amount of memory.
 
 type HeapLimit = Pick<Platform, "heapLimitBytes">;
 
 const mebibyte = 1024 * 1024;
 
-/** Default size of V8's space for new objects. It counts towards the heap limit; lasting objects must fit into the rest. */
-const newObjectsBytes = 96 * mebibyte;
+/**
+ * The default size of V8's young generation. It counts towards the heap limit, so long-lived objects must fit into the
+ * rest.
+ */
+const youngGenerationBytes = 96 * mebibyte;
 /** Memory that a node needs besides its keys. */
 const programBytes = 16 * mebibyte;
-/** Share of the memory for keys. The rest is for replaced values that are not collected yet or that a snapshot still uses. */
+/**
+ * The share of memory used for keys. The rest is for overwritten values that await garbage collection or that a
+ * snapshot still uses.
+ */
 const keysShare = 0.6;
 
-/** Time after which a leader proposes its quota again if it is not in force, in milliseconds. */
+/** The delay before a leader retries a proposal that has not taken effect, in milliseconds. */
 const retryMs = 1_000;
 
-/** Returns the bytes of keys that fit into a process with this heap limit (`--max-old-space-size`). */
+/** Returns the quota, in bytes, that fits into a process with this heap limit (`--max-old-space-size`). */
 export function quotaOn({ heapLimitBytes = getHeapStatistics().heap_size_limit }: HeapLimit = {}): number {
-  const lastingBytes = Math.max(heapLimitBytes - newObjectsBytes, heapLimitBytes / 3);
-  const fitting = Math.floor(keysShare * (lastingBytes - programBytes));
+  const oldGenerationBytes = Math.max(heapLimitBytes - youngGenerationBytes, heapLimitBytes / 3);
+  const fitting = Math.floor(keysShare * (oldGenerationBytes - programBytes));
   return Math.min(maxStoreBytes, Math.max(mebibyte, fitting));
 }
 
-interface QuotaKeeperOptions {
+interface QuotaUpdaterOptions {
   /** The quota that fits this node. */
   readonly quotaBytes: number;
-  /** Returns the quota in force. */
+  /** Returns the current quota. */
   readonly current: () => number;
-  /** Whether this node leads. */
   readonly isLeader: () => boolean;
-  /** Proposes an operation. */
-  readonly propose: (operation: Operation, onEnded: () => void) => void;
+  readonly propose: (operation: Operation, onSettled: () => void) => void;
   readonly clock: Clock;
 }
 
 /** Sets the quota while this node is the leader. */
 export class QuotaUpdater {
-  readonly #options: QuotaKeeperOptions;
+  readonly #options: QuotaUpdaterOptions;
   #timer: Timer | null = null;
 
-  /** Does nothing before {@link check}. */
-  constructor(options: QuotaKeeperOptions) {
+  /** Does nothing until {@link check} is called. */
+  constructor(options: QuotaUpdaterOptions) {
     this.#options = options;
   }
 
@@ -145,71 +150,70 @@ export class QuotaUpdater {
     propose({ kind: "setQuota", bytes }, () => {});
   }
 
-  /** Stops. */
+  /** Stops the task. */
   close(): void {
     this.#timer?.cancel();
   }
 }
 
-// The rule that no key has the same version twice. It needs a cluster version that members of older releases do not understand.
+// Monotonic key versions require a cluster version that older releases do not support.
 
-/** How often a leader looks whether it can begin with the rule, in milliseconds. */
-const askMs = 5_000;
+/** How often a leader checks whether it can enable monotonic key versions, in milliseconds. */
+const upgradeCheckMs = 5_000;
 
-interface VersionsKeeperOptions {
-  /** Returns what to call {@link propose} with; null if there is no need. See `Store.versionToKeep`. */
+interface VersionUpgraderOptions {
+  /** Returns the argument for {@link propose}; null if no proposal is needed. See `Store.versionToKeep`. */
   readonly due: () => number | null;
-  /** Whether this node leads. */
   readonly isLeader: () => boolean;
   /** See `ReplicatedStateMachine.raiseVersion`. */
   readonly raiseVersion: (version: number, understoodForMs: number) => Promise<VersionObstacle | null>;
-  /** Has all replicas call `Store.keepVersions`. */
-  readonly propose: (above: number, onEnded: () => void) => void;
+  /** Proposes a command that calls `Store.keepVersions` on all replicas. */
+  readonly propose: (above: number, onSettled: () => void) => void;
   readonly clock: Clock;
-  /** How long all members must have understood the rule; {@link defaultUpgradeAfterMs} by default. */
+  /** How long all members must have supported the cluster version; {@link defaultUpgradeAfterMs} by default. */
   readonly upgradeAfterMs?: number | undefined;
 }
 
 /**
- * Begins with the rule while this node is the leader. A new cluster has the version for it: there the leader's entry comes before
- * those of all clients.
+ * Enables monotonic key versions while this node is the leader. A new cluster already has the required cluster version,
+ * so the leader's entry precedes all client writes.
  */
 export class VersionUpgrader {
-  readonly #options: VersionsKeeperOptions;
+  readonly #options: VersionUpgraderOptions;
   #isBusy = false;
   #timer: Timer | null = null;
   #isClosed = false;
 
-  /** Does nothing before {@link check}. */
-  constructor(options: VersionsKeeperOptions) {
+  /** Does nothing until {@link check} is called. */
+  constructor(options: VersionUpgraderOptions) {
     this.#options = options;
   }
 
-  /** Begins with the rule if needed. Call it when this node may have become the leader. */
+  /** Enables monotonic key versions if needed. Call it when this node may have become the leader. */
   check(): void {
     const { due, isLeader, raiseVersion, propose, clock, upgradeAfterMs = defaultUpgradeAfterMs } = this.#options;
     if (this.#isBusy || this.#isClosed || !isLeader() || due() === null) return;
     this.#isBusy = true;
-    const again = (pauseMs: number): void => {
+    const retryAfter = (pauseMs: number): void => {
       if (this.#isClosed) return;
       this.#timer = clock.after(pauseMs, () => {
         this.#isBusy = false;
         this.check();
       });
     };
-    void raiseVersion(keepVersionsSince, upgradeAfterMs).then((obstacle) => {
-      // The next leader looks for itself.
-      if (obstacle === "notLeader") this.#isBusy = false;
-      else if (obstacle !== null) again(Math.min(askMs, Math.max(retryMs, upgradeAfterMs)));
+    void raiseVersion(keepVersionsSince, upgradeAfterMs).then((failure) => {
+      // The next leader runs its own check.
+      if (failure === "notLeader") this.#isBusy = false;
+      else if (failure !== null) retryAfter(Math.min(upgradeCheckMs, Math.max(retryMs, upgradeAfterMs)));
       else {
         const above = due() ?? 0;
-        // The entry may be lost. Or keys were deleted right before it, so that another one must follow at once.
-        propose(above, () => again(due() === above ? retryMs : 0));
+        // Retry later in case the entry is lost, or immediately if keys were deleted just before it.
+        propose(above, () => retryAfter(due() === above ? retryMs : 0));
       }
     });
   }
 
-  /** Stops. */
+  /** Stops the task. */
   close(): void {
     this.#isClosed = true;
     this.#timer?.cancel();

@@ -1,9 +1,10 @@
 /**
- * Scheduled backups. A backup is named after the cluster and the time when it was due, which is a multiple of the interval: the
- * same on all servers. So servers that share a directory save each of them once, and one that starts again saves none that there is.
+ * Scheduled backups. A backup is named after the cluster and its due time, which is a multiple of the interval and
+ * therefore the same on all servers. Servers that share a directory save each backup only once, and a restarted server
+ * skips a backup that already exists.
  *
- * Several clusters may share a directory, too. The cluster id in a file's head decides whose it is, never its name alone: no file
- * gets the name of one cluster with the state of another, and no file of another cluster is deleted.
+ * Several clusters may share a directory, too. The cluster id in a file's header determines its owner, never the file
+ * name alone: one cluster's state is never saved under another's name, and another cluster's files are never deleted.
  *
  * @module
  */
@@ -15,25 +16,30 @@ import type { Service, ServiceOptions } from "../../raft/service/server/server.t
 
 /** When and where a server saves backups. */
 export interface BackupSchedule {
-  /** Where they are saved; created if it is missing. Servers may share it. */
+  /** The directory for the backups; created if it is missing. Servers may share it. */
   readonly directory: string;
-  /** Time between two of them, in milliseconds; six hours unless given. */
+  /** The interval between backups, in milliseconds; six hours by default. */
   readonly everyMs?: number | undefined;
-  /** How many are kept; 14 unless given. */
+  /** The number of backups to keep; 14 by default. */
   readonly keep?: number | undefined;
 }
 
-/** What the keeper needs to know of its server. */
+/** The part of the server that the scheduler uses. */
 type SavingService = Pick<Service<unknown, unknown, unknown, unknown>, "address" | "status" | "tell" | "metrics">;
 
-/** Time after which a server that is in no cluster looks again, and most time to a new attempt, in milliseconds. */
-const [joiningMs, longestRetryMs] = [1_000, 60_000];
-/** Longest time by which a backup is late on purpose, in milliseconds. */
-const longestSpreadMs = 600_000;
-/** Longest time between two looks at the directory, whose files others may delete, in milliseconds. */
-const longestPauseMs = 3_600_000;
+/**
+ * The polling interval while the server has not joined a cluster, and the maximum delay before a retry, in
+ * milliseconds.
+ */
+const [joinPollMs, maxRetryMs] = [1_000, 60_000];
+/** The maximum jitter added to a backup's due time, in milliseconds. */
+const maxJitterMs = 600_000;
+/**
+ * The maximum interval between two checks of the directory, in milliseconds. Other programs may delete files from it.
+ */
+const maxCheckIntervalMs = 3_600_000;
 
-/** Saves backups as long as a server runs. A failure is told, and the backup tried again. */
+/** Saves backups while a server runs. Reports a failed backup as an event, and retries it. */
 export class BackupScheduler {
   readonly #schedule: BackupSchedule;
   readonly #options: ServiceOptions;
@@ -43,11 +49,11 @@ export class BackupScheduler {
   readonly #everyMs: number;
   readonly #closing = new AbortController();
   #timer: Timer | null = null;
-  #looking: Promise<void>;
-  /** The newest backup that is whole. */
+  #checking: Promise<void>;
+  /** The newest intact backup. */
   #newest: { readonly name: string; readonly savedMs: number } | null = null;
 
-  /** Saves one at once if it is due. */
+  /** Saves a backup immediately if one is due. */
   constructor(schedule: BackupSchedule, options: ServiceOptions, service: SavingService) {
     this.#schedule = schedule;
     this.#options = options;
@@ -58,18 +64,18 @@ export class BackupScheduler {
       backupTime.set((this.#newest?.savedMs ?? 0) / 1000);
       backupInterval.set(this.#everyMs / 1000);
     });
-    this.#looking = this.#look();
+    this.#checking = this.#check();
   }
 
-  /** Stops, and gives up what is being saved. Resolves when nothing is written any more. */
+  /** Stops the scheduler and aborts a backup in progress. Resolves when all writes have finished. */
   async close(): Promise<void> {
     this.#closing.abort();
     this.#timer?.cancel();
-    await this.#looking;
+    await this.#checking;
   }
 
-  async #look(): Promise<void> {
-    let pauseMs = Math.min(longestRetryMs, this.#everyMs / 4);
+  async #check(): Promise<void> {
+    let pauseMs = Math.min(maxRetryMs, this.#everyMs / 4);
     try {
       pauseMs = await this.#saveIfDue();
     } catch (error) {
@@ -77,18 +83,19 @@ export class BackupScheduler {
       const reason = error instanceof Error ? error.message : String(error);
       this.#service.tell?.("backupFailed", `${reason}. The next attempt is in ${Math.ceil(pauseMs / 1000)} s`);
     }
-    if (!this.#closing.signal.aborted) this.#timer = this.#clock.after(pauseMs, () => this.#looking = this.#look());
+    if (!this.#closing.signal.aborted) this.#timer = this.#clock.after(pauseMs, () => this.#checking = this.#check());
   }
 
-  /** Returns the milliseconds until the next look. */
+  /** Returns the milliseconds until the next check. */
   async #saveIfDue(): Promise<number> {
     const { directory } = this.#schedule;
     const cluster = this.#service.status().clusterId;
-    if (cluster === "") return joiningMs;
+    if (cluster === "") return joinPollMs;
     const clock = this.#clock;
     const dueMs = Math.floor(clock.wallMs() / this.#everyMs) * this.#everyMs;
     const due = backupName(cluster, dueMs);
-    // Backups from the future are of a clock that was wrong, and count as the oldest. One of the next may be another server's.
+    // Backups dated in the future come from a wrong clock and rank as the oldest. The exception is the next due backup,
+    // which another server may already have saved.
     const next = backupName(cluster, dueMs + this.#everyMs);
     const rank = (name: string): string => name > next ? "" : name;
     const newestFirst = (a: string, b: string): number => rank(a) < rank(b) ? 1 : rank(a) > rank(b) ? -1 : 0;
@@ -106,12 +113,13 @@ export class BackupScheduler {
       this.#service.tell?.("backupSaved", `saved ${directory}/${due}`);
       await this.#deleteOld([...new Set([due, ...found])].sort(newestFirst));
     }
-    // Of servers that share the directory, the first one saves the next backup, and mostly the others find it there.
-    const spreadMs = this.#random.next() * Math.min(longestSpreadMs, this.#everyMs / 10);
-    return Math.min(longestPauseMs, dueMs + this.#everyMs - clock.wallMs() + spreadMs);
+    // With jitter, one of the servers that share the directory saves the next backup first, and the others usually find
+    // it.
+    const jitterMs = this.#random.next() * Math.min(maxJitterMs, this.#everyMs / 10);
+    return Math.min(maxCheckIntervalMs, dueMs + this.#everyMs - clock.wallMs() + jitterMs);
   }
 
-  /** Saves a backup. The state comes from this server, or from another one while it leads. */
+  /** Saves a backup. The state comes from this server, or from a follower if this server is the leader. */
   async #save(path: string, cluster: string): Promise<void> {
     const { id, peers, clusterName = "balsa", tls, token } = this.#options;
     const { signal } = this.#closing;
@@ -127,7 +135,7 @@ export class BackupScheduler {
       );
     };
     await saveFrom([address]).catch(async (error) => {
-      // Its address may be one that only others can use.
+      // The server's own address may be reachable only from other machines.
       const others = this.#service.status().peers.map(({ address }) => address);
       if (signal.aborted || others.length === 0) throw error;
       await saveFrom(others);
@@ -135,8 +143,8 @@ export class BackupScheduler {
   }
 
   /**
-   * Returns the names of this cluster's backups. Earlier releases could save another cluster's state under such a name; that file
-   * is renamed, so that it neither counts nor is deleted or restored by mistake.
+   * Returns the names of this cluster's backups. Earlier releases could save another cluster's state under such a name.
+   * Such a file is renamed, so that it is not counted, deleted or restored by accident.
    */
   async #ownBackups(cluster: string): Promise<string[]> {
     const { directory } = this.#schedule;
@@ -156,7 +164,7 @@ export class BackupScheduler {
     return own;
   }
 
-  /** Finds the newest backup that is whole. It may be another server's. */
+  /** Finds the newest intact backup, which another server may have saved. */
   async #findNewest(names: readonly string[]): Promise<void> {
     const { directory } = this.#schedule;
     for (const name of names) {
@@ -172,24 +180,24 @@ export class BackupScheduler {
     this.#newest = null;
   }
 
-  /** Deletes all but the newest. Only called when one was saved, and so is whole. */
+  /** Deletes all but the newest `keep` backups. Called only after a successful save, so at least one is intact. */
   async #deleteOld(names: readonly string[]): Promise<void> {
     const { directory, keep = 14 } = this.#schedule;
     for (const name of names.slice(keep)) await rm(`${directory}/${name}`, { force: true });
   }
 }
 
-/** Throws a `NodeOptionsError` unless backups can be saved like that. */
+/** Throws a `NodeOptionsError` if the schedule is invalid. */
 export function validateSchedule({ directory, everyMs = 1_000, keep = 1 }: BackupSchedule): void {
   const fail = (text: string): never => {
     throw new NodeOptionsError(`Cannot save backups: ${text}`);
   };
-  if (directory === "") fail("`backups.directory` is empty; give one");
+  if (directory === "") fail("`backups.directory` is empty; set it to a path");
   if (!(everyMs >= 1_000 && everyMs < Infinity)) fail(`\`backups.everyMs\` is ${everyMs}; it must be 1000 or more`);
-  if (!(Number.isInteger(keep) && keep >= 1)) fail(`\`backups.keep\` is ${keep}; it must be a whole number from 1 on`);
+  if (!(Number.isInteger(keep) && keep >= 1)) fail(`\`backups.keep\` is ${keep}; it must be a positive integer`);
 }
 
-/** Deletes what an interrupted save to `path` has left of this cluster's state. */
+/** Deletes the files that an interrupted save to `path` left behind, if they belong to this cluster. */
 async function deletePartial(path: string, cluster: string): Promise<void> {
   for (const file of [path, `${path}.tmp`]) {
     if (await clusterIdOfBackup(file).catch(() => null) === cluster) await rm(file, { force: true });

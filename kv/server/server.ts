@@ -14,13 +14,13 @@ import type { Outcome, Store } from "../state/store.ts";
 import { LeaseExpirer, quotaOn, QuotaUpdater, VersionUpgrader } from "./leader_tasks.ts";
 import { type BackupSchedule, BackupScheduler, validateSchedule } from "./scheduled_backups.ts";
 
-/** One server of a cluster; see `NodeOptions` and `MachineOptions` for each. */
+/** The options of one server; see `NodeOptions` and `MachineOptions` for details. */
 export type KvServerOptions = ServiceOptions & {
-  /** Saves backups again and again; none unless given. */
+  /** Saves backups periodically; off by default. */
   readonly backups?: BackupSchedule | undefined;
   /**
-   * After an upgrade from a release in which a key could have the same version twice: how long all members must have run
-   * this one before that ends, in milliseconds; 10 minutes by default. Until then they can go back.
+   * After an upgrade from a release without monotonic key versions, the leader enables them once all members have run
+   * the new release for this long, in milliseconds; 10 minutes by default. Until then, members can be downgraded.
    */
   readonly upgradeAfterMs?: number | undefined;
 };
@@ -28,15 +28,15 @@ export type KvServerOptions = ServiceOptions & {
 /** The replicated service of the store. */
 export type KvService = Service<Operation, Outcome, KvQuery, KvAnswer>;
 
-/** Runs until it is closed, before the service stops. */
+/** A task that runs until it is closed, which happens before the service stops. */
 export interface BackgroundTask {
   close(): void | Promise<void>;
 }
 
-/** What a background task uses to write while this node leads. */
+/** Lets a background task propose operations while this node is the leader. */
 export interface LeaderContext {
   readonly isLeader: () => boolean;
-  readonly propose: (operation: Operation, onEnded: () => void) => void;
+  readonly propose: (operation: Operation, onSettled: () => void) => void;
   readonly clock: Clock;
 }
 
@@ -50,7 +50,7 @@ export interface RoleContext {
 
 /** Specializes a server for one use of the store. */
 export interface ServerRole {
-  /** Replace the store's rules for which requests are accepted. */
+  /** These replace the store's rules for accepting requests. */
   readonly rules: ServiceRules<Operation, KvQuery>;
   /** Starts the role's own background tasks. */
   startTasks(leader: LeaderContext): BackgroundTask[];
@@ -84,14 +84,14 @@ export async function startKvService(
   const { clock } = service;
   machine.clock = clock;
   const isLeader = (): boolean => service.node.leader === service.node.id;
-  const propose = (operation: Operation, onEnded: () => void): void => service.propose(operation, onEnded);
+  const propose = (operation: Operation, onSettled: () => void): void => service.propose(operation, onSettled);
   const versions = new VersionUpgrader({
     isLeader,
     clock,
     upgradeAfterMs,
     due: () => machine.state.store.versionToKeep,
     raiseVersion: (version, forMs) => service.raiseVersion(version, forMs),
-    propose: (above, onEnded) => propose({ kind: "keepVersions", above }, onEnded),
+    propose: (above, onSettled) => propose({ kind: "keepVersions", above }, onSettled),
   });
   const current = (): number => machine.state.store.quotaBytes;
   const quota = new QuotaUpdater({ isLeader, propose, clock, quotaBytes: fitBytes, current });

@@ -1,13 +1,13 @@
 /**
- * Leases that keys can be tied to. When a lease expires or is revoked, its keys are deleted.
+ * Leases that keys can be attached to. When a lease expires or is revoked, its keys are deleted.
  *
- * Everything here is a function of the log. A lease's id is the number of the command that granted it. A lease expires in
- * cluster time and cannot be renewed afterwards. Its keys are deleted by a command that the leader then proposes
- * (`expireLeases`, see `kv/server/leader_tasks.ts`). A command deletes at most `maxDeletedKeys` keys. A lease has no more than that,
- * so all its keys are deleted at once.
+ * The table is a deterministic function of the log. A lease's id is the sequence number of the command that granted it.
+ * A lease expires in cluster time and cannot be renewed afterwards. The leader then proposes `expireLeases` to delete
+ * its keys (see `kv/server/leader_tasks.ts`). One command deletes at most `maxDeletedKeys` keys. A lease cannot have
+ * more than that, so its keys are deleted atomically.
  *
- * A key is tied to at most one lease. Deleting the key unties it, and so does a put or putIfVersion without a lease; append
- * and increment do not.
+ * A key is attached to at most one lease. Deleting the key detaches it, and so does a put or putIfVersion without a
+ * lease; append and increment do not.
  *
  * @module
  */
@@ -16,27 +16,27 @@ import { OrderedMap, type OrderedMapView } from "../../raft/collections/ordered_
 import { defineThresholds } from "../../raft/ports/thresholds.ts";
 
 const thresholds = defineThresholds("kvLeases", {
-  /** Leases and keys that one command expires; only the first lease may exceed this. Replicated. */
+  /** Maximum number of leases plus keys that one command expires; a single lease may exceed it. Replicated. */
   expiryBatch: { normal: maxDeletedKeys, tiny: 1 },
 });
 
 /** Settings of a {@link LeaseTable}; only tests change the defaults. */
 export interface LeaseTableOptions {
-  /** See limits. */
+  /** See `kv/limits.ts`. */
   readonly maxLeases?: number;
-  /** Most keys of one lease, and most keys that one command deletes. */
+  /** Maximum number of keys per lease, and of keys that one command deletes. */
   readonly maxKeysPerLease?: number;
 }
 
 /** A lease. */
 export interface Lease {
-  /** The number of the command that granted it. */
+  /** The sequence number of the command that granted it. */
   readonly id: number;
-  /** Its length, in milliseconds of cluster time. */
+  /** The time to live, in milliseconds of cluster time. */
   readonly ttlMs: number;
-  /** When it expires: it is alive while cluster time < expiresAtMs. */
+  /** The lease is alive while cluster time < expiresAtMs. */
   readonly expiresAtMs: number;
-  /** Number of keys that are tied to it. */
+  /** Number of keys that are attached to it. */
   readonly keyCount: number;
 }
 
@@ -59,21 +59,21 @@ class TimedLease implements Lease {
 
 /** An immutable view of a {@link LeaseTable}. */
 export interface FrozenLeases {
-  /** For each lease, by ascending id: id, ttlMs, expiresAtMs. */
+  /** Three numbers per lease, in ascending order of id: id, ttlMs, expiresAtMs. */
   readonly numbers: Float64Array;
-  /** The lease's id for each key that is tied to one. */
+  /** Maps each attached key to its lease id. */
   readonly byKey: OrderedMapView<number>;
 }
 
-/** The leases, with the keys that are tied to each. */
+/** The leases and their keys. */
 export class LeaseTable {
   readonly #maxLeases: number;
   readonly #maxKeys: number;
-  /** By ascending id, since ids only grow. */
+  /** Insertion order is ascending order of id, since ids only increase. */
   readonly #leases = new Map<number, TimedLease>();
-  /** The lease's id for each key that is tied to one. */
+  /** Maps each attached key to its lease id. */
   readonly #byKey = new OrderedMap<number>();
-  /** No lease expires before this cluster time; a lower bound. */
+  /** A lower bound on the earliest expiry, in cluster time. */
   #firstExpiryMs = Infinity;
 
   constructor(options: LeaseTableOptions = {}) {
@@ -86,7 +86,7 @@ export class LeaseTable {
     return this.#leases.size;
   }
 
-  /** Number of keys that are tied to a lease. */
+  /** Number of keys that are attached to a lease. */
   get keyCount(): number {
     return this.#byKey.size;
   }
@@ -96,14 +96,14 @@ export class LeaseTable {
     return this.#alive(id, nowMs);
   }
 
-  /** Yields the leases that are alive at this cluster time and have an id > `after`, by ascending id. */
+  /** Yields the leases that are alive at this cluster time and have an id > `after`, in ascending order of id. */
   *list(after: number, nowMs: number): IterableIterator<Lease> {
     for (const lease of this.#leases.values()) {
       if (lease.id > after && nowMs < lease.expiresAtMs) yield lease;
     }
   }
 
-  /** Grants a lease; returns false if there are too many. `id` must be greater than all before. */
+  /** Grants a lease; returns false if there are too many. `id` must be greater than all earlier ids. */
   grant(id: number, ttlMs: number, nowMs: number): boolean {
     if (this.#leases.size >= this.#maxLeases) return false;
     this.load(id, ttlMs, nowMs + ttlMs);
@@ -118,20 +118,20 @@ export class LeaseTable {
     return true;
   }
 
-  /** Returns whether a key can be tied to the lease, or why not. */
-  checkTie(id: number, key: string, nowMs: number): "ok" | "unknownLease" | "leaseFull" {
+  /** Returns "ok" if the key can be attached to the lease, otherwise the reason. */
+  checkAttach(id: number, key: string, nowMs: number): "ok" | "unknownLease" | "leaseFull" {
     const lease = this.#alive(id, nowMs);
     if (lease === null) return "unknownLease";
     return lease.keys.size < this.#maxKeys || lease.keys.has(key) ? "ok" : "leaseFull";
   }
 
-  /** Returns the id of the lease that a key is tied to; 0 for none. */
+  /** Returns the id of the lease that a key is attached to; 0 for none. */
   leaseOf(key: string): number {
     return this.#byKey.size === 0 ? 0 : this.#byKey.get(key) ?? 0;
   }
 
-  /** Ties a key to a lease instead of the one it was tied to; id 0 only unties it. */
-  tie(key: string, id: number): void {
+  /** Attaches a key to a lease, detaching it from its previous one. With id 0, only detaches it. */
+  attach(key: string, id: number): void {
     const before = this.leaseOf(key);
     if (before === id) return;
     if (before !== 0) this.#leases.get(before)?.keys.delete(key);
@@ -143,15 +143,15 @@ export class LeaseTable {
     }
   }
 
-  /** Removes a lease and returns its keys, in order; null if it is not alive. */
+  /** Removes a lease and returns its keys, sorted; null if it is not alive. */
   revoke(id: number, nowMs: number): readonly string[] | null {
     const lease = this.#alive(id, nowMs);
     return lease === null ? null : this.#remove(lease);
   }
 
   /**
-   * Removes expired leases, the earliest first, and returns their keys, each lease's in order. Stops before the leases and
-   * keys exceed what one command deletes.
+   * Removes expired leases, earliest first, and returns their keys, sorted within each lease. Stops before exceeding
+   * the limit for one command.
    */
   expire(nowMs: number): readonly string[] {
     if (nowMs < this.#firstExpiryMs) return [];
@@ -167,7 +167,7 @@ export class LeaseTable {
     return keys;
   }
 
-  /** Returns a cluster time before which no lease expires; Infinity if there is no lease. */
+  /** Returns a lower bound on the cluster time at which the next lease expires; Infinity if there are no leases. */
   nextExpiryMs(nowMs: number): number {
     if (nowMs >= this.#firstExpiryMs) {
       this.#firstExpiryMs = Infinity;
@@ -178,7 +178,7 @@ export class LeaseTable {
     return this.#firstExpiryMs;
   }
 
-  /** Returns an immutable view. Takes a few milliseconds for 100,000 leases, independent of their keys. */
+  /** Returns an immutable view. Takes a few milliseconds for 100,000 leases, regardless of the number of keys. */
   freeze(): FrozenLeases {
     const numbers = new Float64Array(3 * this.#leases.size);
     let at = 0;
@@ -190,7 +190,7 @@ export class LeaseTable {
     return { numbers, byKey: this.#byKey.snapshotView() };
   }
 
-  /** Adds a lease from a snapshot. `id` must be greater than all before. */
+  /** Adds a lease from a snapshot. `id` must be greater than all earlier ids. */
   load(id: number, ttlMs: number, expiresAtMs: number): void {
     this.#leases.set(id, new TimedLease(id, ttlMs, expiresAtMs));
     this.#firstExpiryMs = Math.min(this.#firstExpiryMs, expiresAtMs);

@@ -1,12 +1,12 @@
 /**
  * The lock table: the holder of each lock, and when its lease expires.
  *
- * A lock is held under a token, the number of the command that acquired it. So tokens only grow, over all locks, and a
- * resource that remembers the largest token it has seen can reject all former holders.
+ * A lock is held under a fencing token: the sequence number of the command that acquired it. Tokens therefore increase
+ * across all locks, and a resource that remembers the largest token it has seen can reject all former holders.
  *
- * Everything here is a function of the log. A lock's lease expires in cluster time, which advances with the entries of the
- * log and stands still between them; the lock is then free. An attempt to acquire it is an entry too, so waiting clients
- * advance the time themselves. Expired locks stay in the table until the next sweep, but no command or query sees them.
+ * The table is a deterministic function of the log. A lock is released when its lease expires in cluster time, which
+ * advances only with log entries. An attempt to acquire a lock is a log entry too, so waiting clients advance the time
+ * themselves. Expired locks stay in the table until the next sweep, but are invisible to commands and queries.
  *
  * @module
  */
@@ -16,25 +16,25 @@ import { OrderedMap, type OrderedMapView } from "../../raft/collections/ordered_
 import { defineThresholds } from "../../raft/ports/thresholds.ts";
 
 const thresholds = defineThresholds("kvLocks", {
-  /** Expired locks are removed when the table has this many more than twice the locks that the last sweep left. */
+  /** The next sweep runs when the table reaches twice its size after the last sweep, plus this number. */
   sweepSlack: { normal: 64, tiny: 1 },
 });
 
 /** Settings of a {@link LockTable}; only tests change the defaults. */
 export interface LockTableOptions {
-  /** See limits. */
+  /** See `kv/limits.ts`. */
   readonly maxLocks?: number;
 }
 
 /** A held lock. Immutable, so that snapshots may share it. */
 export interface LockEntry {
-  /** Its name. */
+  /** The name of the lock. */
   readonly name: string;
-  /** The number of the command that acquired it. */
+  /** The fencing token: the sequence number of the command that acquired the lock. */
   readonly token: number;
-  /** Length of its lease, in milliseconds of cluster time. */
+  /** The lease duration, in milliseconds of cluster time. */
   readonly leaseMs: number;
-  /** When its lease expires: the lock is held while cluster time < expiresAtMs. */
+  /** The lock is held while cluster time < expiresAtMs. */
   readonly expiresAtMs: number;
 }
 
@@ -65,12 +65,12 @@ export class LockTable {
     return lock !== undefined && nowMs < lock.expiresAtMs ? lock : null;
   }
 
-  /** Acquires the lock if it is free. `token` must be greater than all before. */
+  /** Acquires the lock if it is free. `token` must be greater than all earlier tokens. */
   acquire(name: string, leaseMs: number, token: number, nowMs: number): NumericOutcome {
     const holder = this.held(name, nowMs);
     if (holder !== null) return { kind: "lockHeld", remainingMs: holder.expiresAtMs - nowMs };
-    const isCrowded = this.#locks.size >= Math.min(this.#sweepAt, this.#maxLocks);
-    if (isCrowded && nowMs >= this.#firstExpiryMs) this.#sweep(nowMs);
+    const isSweepDue = this.#locks.size >= Math.min(this.#sweepAt, this.#maxLocks);
+    if (isSweepDue && nowMs >= this.#firstExpiryMs) this.#sweep(nowMs);
     if (this.#locks.size >= this.#maxLocks) return full;
     this.load({ name, token, leaseMs, expiresAtMs: nowMs + leaseMs });
     return token;
@@ -91,7 +91,7 @@ export class LockTable {
     return 0;
   }
 
-  /** Returns the locks held at this cluster time, ordered by name; later changes do not show in it. O(1) until it is read. */
+  /** Returns an immutable view of the locks held at this cluster time, ordered by name. O(1) until it is iterated. */
   freeze(nowMs: number): Iterable<LockEntry> {
     const view = this.#locks.snapshotView();
     return { [Symbol.iterator]: () => heldIn(view, nowMs) };

@@ -1,18 +1,19 @@
 /**
  * The keys and their values, without sessions, time or I/O.
  *
- * A missing key reads as "" at version 0, and an append starts from there. Every write to a key raises its version by 1.
- * Appending text to bytes, or bytes to text, fails.
+ * A missing key reads as "" at version 0, and an append treats it as empty. Every write to a key increments its
+ * version. Appending a string to bytes, or bytes to a string, fails.
  *
- * **No key has the same version twice**: a client that has read a key, and replaces it only at that version, must not hit a
- * later key of the same name. A key that is made anew begins above the highest version that any deleted key had. So the store
- * keeps one number, not one for each deleted key, and counts from 1 as long as nothing was deleted. Stores of cluster versions
- * before 6 count each new key from 1; {@link Store.keepVersions} ends that, at the same entry on all replicas.
+ * **Key versions are monotonic**: no key has the same version twice. Otherwise a conditional write could overwrite a
+ * key that was deleted and recreated after the client read it (the ABA problem). A new key starts above the highest
+ * version of any deleted key. The store therefore needs one number instead of a tombstone per key, and versions start
+ * at 1 until something is deleted. Before cluster version 6, every new key starts at 1; {@link Store.keepVersions}
+ * switches to the new rule at the same log entry on all replicas.
  *
- * The cost of an append depends on what is appended, not on the length of the value. Text relies on the engine's ropes; the
- * length in UTF-8 and the hash are continued, never recomputed. Bytes grow in a buffer with spare capacity: an entry is a
- * view of the buffer's beginning, and the next entry may be a longer view of the same buffer, because written bytes never
- * change.
+ * The cost of an append depends on the length of the suffix, not of the value. Strings rely on the engine's ropes, and
+ * the UTF-8 length and the hash are updated incrementally. Byte values grow in a buffer with spare capacity: an entry
+ * is a view of a prefix of the buffer, and the next entry may be a longer view of the same buffer, because written
+ * bytes never change.
  *
  * @module
  */
@@ -24,39 +25,39 @@ import { type Definition, OneOf, type Shape } from "../../raft/encoding/shape.ts
 import { type IntegerLimits, maxCounter, utf8Bytes } from "../../raft/encoding/fields.ts";
 import { defineThresholds } from "../../raft/ports/thresholds.ts";
 
-// The outcome of an operation: a number if it was done, a failure if not. It is sent to the client, and kept in the client's
-// session in case the client sends the operation again.
+// The outcome of an operation is a number, a value or a failure. It is sent to the client, and cached in the client's
+// session to deduplicate retries.
 
-/** The reasons why a write to one key is impossible. Their positions are their numbers on the wire: append only. */
+/** The reasons why a write to one key can fail. The index is the code on the wire, so only append to this list. */
 const writeFailures = [
-  /** Text was appended to bytes, or bytes to text. */
+  /** A string was appended to bytes, or bytes to a string. */
   "wrongType",
   /** The value would exceed `maxValueBytes`. */
   "valueTooLarge",
   /** The keys and values would exceed the quota, or there are `maxLocks` locks or `maxLeases` leases. */
   "storeFull",
-  /** The value to increment is not a whole number in decimal digits. */
+  /** The value to increment is not a decimal integer. */
   "notANumber",
   /** The number would exceed plus or minus 2^48. */
   "outOfRange",
-  /** The lease does not exist or has ended. */
+  /** The lease does not exist, has expired or was revoked. */
   "unknownLease",
-  /** The lease has as many keys as a lease can have. */
+  /** The lease already has the maximum number of keys. */
   "leaseFull",
 ] as const;
 
-/** Why a write to one key is impossible. */
+/** Why a write to one key failed. */
 export type WriteFailure = typeof writeFailures[number];
 
-/** Why an operation was not done; it has changed nothing. */
+/** Why an operation failed. A failed operation changes nothing. */
 export type OperationFailure =
-  /** The write is impossible. */
+  /** The write failed. */
   | { readonly kind: "failed"; readonly reason: WriteFailure }
-  /** The transaction's write at this position, counted from 0, is impossible. */
+  /** The transaction's write at this zero-based position failed. */
   | { readonly kind: "operationFailed"; readonly position: number; readonly reason: WriteFailure }
-  /** The key has this version, not the one that was expected; >= 1. */
+  /** The key has this version (>= 1) instead of the expected one. */
   | { readonly kind: "versionMismatch"; readonly version: number }
-  /** The key is missing, and the operation needs it. */
+  /** The operation requires a key that does not exist. */
   | { readonly kind: "noKey" }
   /** The lock is held for `remainingMs` of cluster time, >= 1, unless it is renewed. */
   | { readonly kind: "lockHeld"; readonly remainingMs: number }
@@ -64,7 +65,7 @@ export type OperationFailure =
   | { readonly kind: "lockNotHeld" }
   /** A check of an atomic write for `Deno.openKv` did not hold. */
   | { readonly kind: "checkFailed" }
-  /** An atomic write for `Deno.openKv` is impossible; the message is for the program. */
+  /** An atomic write for `Deno.openKv` was rejected. The message is passed to the calling program. */
   | { readonly kind: "refused"; readonly message: string };
 
 /** A number if the operation succeeded; each operation documents its meaning. */
@@ -89,11 +90,11 @@ export function valueResult({ value, version }: ReadResult): ValueResult {
 
 /** A key's value. Immutable, so that views of the store may share it. */
 export interface StoreEntry {
-  /** The value. Bytes must not be written to. */
+  /** The value. Do not mutate the bytes. */
   readonly value: string | Uint8Array;
-  /** Rises by 1 with each write; >= 1, and above all versions that an earlier key of this name had. */
+  /** Incremented by each write; >= 1, and greater than all versions of deleted keys with this name. */
   readonly version: number;
-  /** Bytes of the value, text as UTF-8; <= maxValueBytes. */
+  /** The size of the value in bytes (UTF-8 for a string); <= maxValueBytes. */
   readonly bytes: number;
   /** {@link continueHash} over the value. */
   readonly hash: number;
@@ -101,7 +102,7 @@ export interface StoreEntry {
 
 /** Records the changes of a {@link Store}. */
 export interface StoreChanges {
-  /** Called when a key has this new entry; undefined if it was deleted. */
+  /** Called with the new entry of a key, or with undefined if the key was deleted. */
   changed(key: string, entry: StoreEntry | undefined): void;
   /** Number of changes so far. */
   readonly count: number;
@@ -111,7 +112,7 @@ export interface StoreChanges {
 
 /** The result of a read. */
 export interface ReadResult {
-  /** The value; "" when the key is missing. Bytes must not be written to. */
+  /** The value; "" if the key is missing. Do not mutate the bytes. */
   readonly value: string | Uint8Array;
   /** The key's version; 0 when the key is missing. */
   readonly version: number;
@@ -129,15 +130,17 @@ function failure(reason: WriteFailure): NumericOutcome {
   return { kind: "failed", reason };
 }
 
-/** A whole number as {@link Store.increment} accepts it; with more digits it would be out of range anyway. */
-const wholeNumber = /^-?\d{1,40}$/;
+/** The integers that {@link Store.increment} accepts. One with more digits would be out of range anyway. */
+const decimalInteger = /^-?\d{1,40}$/;
 
 const thresholds = defineThresholds("kvStore", {
   /** A string's rope is flattened after this number of appends. */
   ropeAppends: { normal: 1024, tiny: 1 },
 });
 
-/** Keeps the character that is read to flatten a rope. If it were dropped, the optimizer would remove the read. */
+/**
+ * Stores the character that is read to flatten a rope. If the result were unused, the optimizer would remove the read.
+ */
 const lastRead = { codeUnit: 0 };
 
 /** Settings of a {@link Store}; only tests change the defaults. */
@@ -155,22 +158,22 @@ export class Store {
   #hashHigh = 0;
   /** The key at which the next {@link scrub} starts. */
   #scrubFrom = "";
-  /** Bytes of values that {@link scrub} may still check; <= maxBytes + maxValueBytes. */
-  #scrubCredit = 0;
+  /** The bytes of values that {@link scrub} may still check; <= maxBytes + maxValueBytes. */
+  #scrubBudget = 0;
 
   /** Writes that would raise {@link bytes} above this fail. */
   quotaBytes: number;
 
-  /** Records every change except those by {@link load}. */
+  /** Receives every change, except those made by {@link load}. */
   changes: StoreChanges | null = null;
 
   /**
-   * The highest version that any deleted key had. Replicated while {@link keepsVersions}; before that, each replica knows only what
-   * it has deleted itself since it started.
+   * The highest version of any deleted key. It is replicated once {@link keepsVersions} is true; until then, it
+   * reflects only the deletions that this replica has applied since it started.
    */
   deletedVersion = 0;
   #keepsVersions = false;
-  /** What {@link deletedVersion} was when the replicas began to agree on it. */
+  /** The local value of {@link deletedVersion} just before it became replicated. */
   #formerDeletedVersion = 0;
 
   constructor(options: StoreOptions = {}) {
@@ -182,33 +185,36 @@ export class Store {
     return this.#entries.size;
   }
 
-  /** Bytes of all keys and values, text as UTF-8, plus `keyOverheadBytes` for each key: about their size in memory. */
+  /**
+   * The approximate memory usage: the bytes of all keys and values (UTF-8 for strings), plus `keyOverheadBytes` per
+   * key.
+   */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** Whether a key that is made anew begins above {@link deletedVersion}. */
+  /** Whether key versions are monotonic, that is, whether new keys start above {@link deletedVersion}. */
   get keepsVersions(): boolean {
     return this.#keepsVersions;
   }
 
-  /** From now on a key that is made anew begins above `above`, and above the versions of all keys that are deleted. */
+  /** Enables monotonic key versions: new keys start above `above`, and above the version of every key deleted later. */
   keepVersions(above: number): void {
     if (this.#keepsVersions) this.deletedVersion = Math.max(this.deletedVersion, above);
     else {
-      // The other replicas may have seen more deletions, or fewer: only `above` is the same on all.
+      // Other replicas may have seen more or fewer deletions. Only `above` is the same on all of them.
       this.#formerDeletedVersion = this.deletedVersion;
       this.deletedVersion = above;
       this.#keepsVersions = true;
     }
   }
 
-  /** From now on each new key counts from 1. */
+  /** Disables monotonic key versions: every new key starts at 1. */
   forgetVersions(): void {
     this.#keepsVersions = false;
   }
 
-  /** The number with which a leader should have all replicas call {@link keepVersions}; null if it need not. */
+  /** The argument for {@link keepVersions} that a leader should propose; null if no proposal is needed. */
   get versionToKeep(): number | null {
     const known = Math.max(this.deletedVersion, this.#formerDeletedVersion);
     return this.#keepsVersions && known === this.deletedVersion ? null : known;
@@ -259,11 +265,13 @@ export class Store {
     return this.#replace(key, previous, grown, previous.bytes + added, continueHash(previous.hash, suffix));
   }
 
-  /** Adds to the number that a key holds as text; a missing key and an empty text count as 0. Returns the sum. */
+  /**
+   * Adds to the integer that a key holds as a string; a missing key and an empty string count as 0. Returns the sum.
+   */
   increment(key: string, by: number): NumericOutcome {
     const previous = this.#entries.get(key);
     const text = previous === undefined || previous.value === "" ? "0" : previous.value;
-    if (typeof text !== "string" || !wholeNumber.test(text)) return notANumber;
+    if (typeof text !== "string" || !decimalInteger.test(text)) return notANumber;
     const number = Number(text) + by;
     if (Math.abs(number) > largestNumber) return outOfRange;
     const outcome = this.put(key, String(number));
@@ -281,7 +289,7 @@ export class Store {
     return 1;
   }
 
-  /** Deletes the first keys that begin with `prefix`, at most `limit`, and calls back for each. Returns their number. */
+  /** Deletes the first `limit` keys that start with `prefix`, and calls `onDeleted` for each. Returns their number. */
   deletePrefix(prefix: string, limit: number, onDeleted: (key: string) => void = () => {}): NumericOutcome {
     const keys: string[] = [];
     for (const [key] of this.#entries.range(prefix, endOfPrefix(prefix))) {
@@ -325,8 +333,8 @@ export class Store {
 
   /**
    * Returns a hash of all keys, values, types and versions, as 16 hexadecimal digits. Equal stores have equal hashes;
-   * different stores have equal ones with a probability of about 2^-32. Each write updates it, so this call is free. It
-   * detects replicas that have diverged, but does not resist deliberate collisions.
+   * different stores collide with a probability of about 2^-32. Each write updates the hash, so this call is O(1). It
+   * detects diverged replicas, but is not resistant to deliberate collisions.
    */
   hash(): string {
     const hex = (word: number): string => (word >>> 0).toString(16).padStart(8, "0");
@@ -334,24 +342,25 @@ export class Store {
   }
 
   /**
-   * Checks that the next entries, in the order of keys and at most `maxEntries`, still are what was written. A bit flip in
-   * memory would not show in {@link hash}, which is only updated, never recomputed. Each call checks about `maxBytes` of
-   * values; a larger value has to wait until enough calls have added up. Throws an error that names the damaged key.
+   * Verifies the next `maxEntries` entries, in key order, against their hashes. A bit flip in memory would not show up
+   * in {@link hash}, which is updated incrementally and never recomputed. Each call checks about `maxBytes` of values;
+   * a larger value is checked once enough budget has accumulated over several calls. Throws an error that names the
+   * corrupt key.
    */
   scrub(maxEntries: number, maxBytes: number): void {
-    this.#scrubCredit = Math.min(this.#scrubCredit + maxBytes, maxBytes + maxValueBytes);
-    let looked = 0;
+    this.#scrubBudget = Math.min(this.#scrubBudget + maxBytes, maxBytes + maxValueBytes);
+    let checked = 0;
     for (const [key, entry] of this.#entries.range(this.#scrubFrom)) {
-      if (looked === maxEntries || entry.bytes > this.#scrubCredit) {
+      if (checked === maxEntries || entry.bytes > this.#scrubBudget) {
         this.#scrubFrom = key;
         return;
       }
-      looked++;
-      this.#scrubCredit -= entry.bytes;
+      checked++;
+      this.#scrubBudget -= entry.bytes;
       const { bytes, hash } = measure(emptyHash, entry.value);
       if (hash === entry.hash && bytes === entry.bytes) continue;
       throw new Error(
-        `Cannot go on: the value of ${JSON.stringify(key)} in memory is not what was written; check the memory`,
+        `Cannot continue: the value of ${JSON.stringify(key)} in memory is not what was written; check the memory`,
       );
     }
     this.#scrubFrom = "";
@@ -395,7 +404,7 @@ function mix(first: number, second: number, third: number, fourth: number): numb
   return finishMix(mixWord(mixWord(mixWord(mixWord(0x2545f491, first), second), third), fourth));
 }
 
-/** Returns the bytes of `value` followed by those of `suffix`, in the same buffer if it has room. */
+/** Returns `value` followed by `suffix`, in the same buffer if it has enough capacity. */
 function extendBytes(value: Uint8Array, suffix: Uint8Array): Uint8Array {
   const length = value.length + suffix.length;
   // Only the latest entry of a key is ever extended, so the rest of its buffer is free.

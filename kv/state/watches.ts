@@ -1,14 +1,15 @@
 /**
- * The latest changes of the keys, in order, for watches.
+ * The history of recent key changes, and the registry of watches that wait for changes.
  *
- * The history is not part of the replicated state. Each node keeps its own, as long as the limits allow. Snapshots do not
- * contain it, so a node that restores one has no earlier changes. The changes that nodes have in common are equal. A request
- * for older changes is answered with "compacted".
+ * The history is not part of the replicated state. Each node keeps as much as its limits allow, and where the histories
+ * of two nodes overlap, they are identical. Snapshots do not contain the history, so a node that restores one has no
+ * earlier changes. A request for older changes is answered with "compacted".
  *
- * A transaction changes a key at most once, even if it writes it several times. Every write adds a change, watched or not,
- * so that must be cheap: it takes one place in a ring, which refers to a key and an entry that exist anyway. Old values are
- * not free, though: many of them cost the garbage collector a tenth of the time of a put, and large ones take memory. So a
- * node keeps a small history until it serves its first watch.
+ * A transaction reports at most one change per key, even if it writes the key several times. Every write adds a change,
+ * watched or not, so recording must be cheap: a change takes one slot in a ring buffer, and refers to a key and an
+ * entry that already exist. Retaining old values has a cost, though: many of them add a tenth to the time of a put in
+ * garbage collection, and large ones take memory. A node therefore keeps only a small history until it serves its first
+ * watch.
  *
  * @module
  */
@@ -21,20 +22,20 @@ import { defineThresholds } from "../../raft/ports/thresholds.ts";
 
 /** Not replicated: nodes may differ. */
 const thresholds = defineThresholds("kvWatches", {
-  /** Changes that a node keeps; the ring rounds this up to a power of two. */
+  /** Maximum number of changes that a node keeps; the ring buffer rounds it up to a power of two. */
   historyChanges: { normal: 65_536, tiny: 4 },
-  /** Bytes of those changes, whole values included. */
+  /** Maximum bytes of those changes, including their full values. */
   historyBytes: { normal: 32 * 1024 * 1024, tiny: 512 },
-  /** The same two on a node that has not served a watch yet. */
+  /** The same two limits for a node that has not served a watch yet. */
   idleChanges: { normal: 1_024, tiny: 1 },
   idleBytes: { normal: 1024 * 1024, tiny: 128 },
-  /** Changes that the ring holds before it first grows. */
+  /** The initial capacity of the ring buffer. */
   firstCapacity: { normal: 256, tiny: 1 },
-  /** Changes in one answer. */
+  /** Maximum number of changes in one answer. */
   answerChanges: { normal: maxAnswerChanges, tiny: 1 },
 });
 
-/** The keys of a watch: one, or all that begin with a prefix. */
+/** The keys of a watch: a single key, or all keys with a prefix. */
 export interface WatchSelection {
   /** Whether `key` is a prefix. */
   readonly isPrefix: boolean;
@@ -42,29 +43,29 @@ export interface WatchSelection {
   readonly key: string;
 }
 
-/** The position after the last change that was read. Means the same on all nodes. */
+/** The position after the last change that was read. It is valid on every node. */
 export interface WatchPosition {
-  /** The command to go on with; all earlier ones were read. */
+  /** The command to resume from; the changes of all earlier commands have been read. */
   readonly index: number;
-  /** Number of changes of that command that were read, including those of other keys. */
+  /** The number of changes of that command to skip, including changes to other keys. */
   readonly offset: number;
 }
 
-/** A key after a command has changed it. */
+/** The state of a key after a command changed it. */
 export interface KeyChange {
-  /** The number of the command. */
+  /** The sequence number of the command. */
   readonly index: number;
   /** The key. */
   readonly key: string;
-  /** Its version; 0 if it was deleted. */
+  /** The new version; 0 if the key was deleted. */
   readonly version: number;
-  /** Its value; "" if it was deleted. Bytes must not be written to. */
+  /** The new value; "" if the key was deleted. Do not mutate the bytes. */
   readonly value: Value;
 }
 
 /** The result of reading the history. */
 export type WatchReading =
-  /** Changes in order, and the next position. `isAll` if there are no more at present. */
+  /** Changes in order, and the next position. `isAll` is true if the reader has caught up. */
   | { readonly kind: "changes"; readonly changes: readonly KeyChange[]; readonly isAll: boolean } & WatchPosition
   /** The history no longer has the changes before `firstIndex`. */
   | { readonly kind: "compacted"; readonly firstIndex: number };
@@ -79,49 +80,49 @@ interface WatchListener {
 
 /** Settings of a {@link WatchHistory}; only tests change the defaults. */
 export interface WatchHistoryOptions {
-  /** Changes that the history keeps; a power of two. */
+  /** Maximum number of changes in the history; a power of two. */
   readonly maxEvents?: number;
-  /** Bytes of those changes. */
+  /** Maximum bytes of those changes. */
   readonly maxHistoryBytes?: number;
 }
 
-/** Bytes that a change counts in addition to its key and value. */
+/** The overhead charged per change, in addition to its key and value. */
 const changeOverheadBytes = 64;
 
-/** The latest changes. */
+/** A ring buffer of the latest changes. */
 export class WatchHistory implements StoreChanges {
   /** Notified after each command; null while no watch waits. */
   listener: WatchListener | null = null;
-  /** Positions up to this index are those of other clusters, except 1, which means "from the beginning". */
+  /** Positions up to this index were issued by other clusters. The exception is 1, which means "from the beginning". */
   foreignUpTo = 0;
   readonly #maxEvents: number;
-  /** Present limit of the ring's capacity; <= #maxEvents. */
-  #mostEvents: number;
+  /** The current limit on the capacity; <= #maxEvents. */
+  #limitEvents: number;
   readonly #maxBytes: number;
-  /** Present limit of the changes' bytes; <= #maxBytes. */
+  /** The current limit on the bytes of all changes; <= #maxBytes. */
   #limitBytes: number;
-  /** The ring's capacity, a power of two. A change with place p is stored at p modulo the capacity. */
+  /** A power of two. Changes are numbered consecutively, and change number p is stored at p modulo the capacity. */
   #capacity: number;
   #indexes: Float64Array;
   #keys: string[];
   #entries: (StoreEntry | undefined)[];
-  /** Places of the oldest change and of the next one; #first <= #next <= #first + #capacity. */
+  /** The numbers of the oldest change and of the next one; #first <= #next <= #first + #capacity. */
   #first = 0;
   #next = 0;
   /** Bytes of all changes in the ring; <= #limitBytes. */
   #bytes = 0;
-  /** The ring has all changes after this index; those up to it may be incomplete. */
+  /** The buffer has all changes after this index; those up to it may be incomplete. */
   #floor = 0;
-  /** Number of the present command, or of the last one. */
+  /** Sequence number of the current or last command. */
   #index = 0;
-  /** Place of that command's first change. */
+  /** The number of that command's first change. */
   #mark = 0;
 
-  /** An empty history. */
+  /** Creates an empty history. */
   constructor(options: WatchHistoryOptions = {}) {
     this.#maxEvents = options.maxEvents ?? thresholds.historyChanges;
     this.#maxBytes = options.maxHistoryBytes ?? thresholds.historyBytes;
-    this.#mostEvents = Math.min(thresholds.idleChanges, this.#maxEvents);
+    this.#limitEvents = Math.min(thresholds.idleChanges, this.#maxEvents);
     this.#limitBytes = Math.min(thresholds.idleBytes, this.#maxBytes);
     this.#capacity = 1;
     while (this.#capacity < Math.min(thresholds.firstCapacity, this.#maxEvents)) this.#capacity *= 2;
@@ -130,12 +131,12 @@ export class WatchHistory implements StoreChanges {
     this.#entries = new Array(this.#capacity).fill(undefined);
   }
 
-  /** Number of the last command; 0 before the first. */
+  /** Sequence number of the last command; 0 before the first. */
   get index(): number {
     return this.#index;
   }
 
-  /** Clears the history. It then has the changes after `index`. */
+  /** Clears the history, which then covers only the commands after `index`. */
   restart(index: number): void {
     while (this.#first < this.#next) this.#drop();
     this.#index = this.#floor = index;
@@ -160,11 +161,11 @@ export class WatchHistory implements StoreChanges {
 
   /** See {@link StoreChanges}. */
   changed(key: string, entry: StoreEntry | undefined): void {
-    if (this.#next - this.#first === this.#capacity) this.#makeRoom();
-    const place = this.#next++ & (this.#capacity - 1);
-    this.#indexes[place] = this.#index;
-    this.#keys[place] = key;
-    this.#entries[place] = entry;
+    if (this.#next - this.#first === this.#capacity) this.#growOrDrop();
+    const slot = this.#next++ & (this.#capacity - 1);
+    this.#indexes[slot] = this.#index;
+    this.#keys[slot] = key;
+    this.#entries[slot] = entry;
     this.#bytes += changeBytes(key, entry);
     while (this.#bytes > this.#limitBytes) this.#drop();
   }
@@ -177,15 +178,18 @@ export class WatchHistory implements StoreChanges {
   /** See {@link StoreChanges}. */
   rollBack(count: number): void {
     while (this.#next > count && this.#next > this.#first) {
-      const place = --this.#next & (this.#capacity - 1);
-      this.#bytes -= changeBytes(this.#keys[place] ?? "", this.#entries[place]);
-      this.#forget(place);
+      const slot = --this.#next & (this.#capacity - 1);
+      this.#bytes -= changeBytes(this.#keys[slot] ?? "", this.#entries[slot]);
+      this.#clear(slot);
     }
   }
 
-  /** Reads the changes from a position on, up to `maxBytes`; only a single larger change exceeds that. */
+  /**
+   * Reads up to `maxBytes` of changes, starting at a position. Returns at least one change if there is any, whatever
+   * its size.
+   */
   read(selection: WatchSelection, from: WatchPosition, maxBytes: number): WatchReading {
-    this.#mostEvents = this.#maxEvents;
+    this.#limitEvents = this.#maxEvents;
     this.#limitBytes = this.#maxBytes;
     if (from.index <= this.#floor) return { kind: "compacted", firstIndex: this.#floor + 1 };
     if (from.index > 1 && from.index <= this.foreignUpTo) {
@@ -194,11 +198,11 @@ export class WatchHistory implements StoreChanges {
     const changes: KeyChange[] = [];
     let bytes = 0;
     for (let at = this.#firstOf(from.index) + from.offset; at < this.#next; at++) {
-      const place = at & (this.#capacity - 1);
-      const key = this.#keys[place] ?? "";
+      const slot = at & (this.#capacity - 1);
+      const key = this.#keys[slot] ?? "";
       if (selection.isPrefix ? !key.startsWith(selection.key) : key !== selection.key) continue;
-      const index = this.#indexes[place] ?? 0;
-      const entry = this.#entries[place];
+      const index = this.#indexes[slot] ?? 0;
+      const entry = this.#entries[slot];
       bytes += utf8Bytes(key) + (entry?.bytes ?? 0) + changeOverheadBytes;
       if (changes.length === thresholds.answerChanges || (bytes > maxBytes && changes.length > 0)) {
         return { kind: "changes", changes, index, offset: at - this.#firstOf(index), isAll: false };
@@ -208,7 +212,7 @@ export class WatchHistory implements StoreChanges {
     return { kind: "changes", changes, index: Math.max(from.index, this.#index + 1), offset: 0, isAll: true };
   }
 
-  /** Returns the place of the first change of the command `index` or a later one. */
+  /** Returns the number of the first change whose command is `index` or later. */
   #firstOf(index: number): number {
     let low = this.#first;
     let high = this.#next;
@@ -222,22 +226,22 @@ export class WatchHistory implements StoreChanges {
 
   /** Drops the oldest change; the changes of its command are then incomplete. */
   #drop(): void {
-    const isOfPresentCommand = this.#first >= this.#mark;
-    const place = this.#first++ & (this.#capacity - 1);
-    // A command may change more than the history holds. `end` no longer sees this key, and its watches would miss the change.
-    if (isOfPresentCommand) this.listener?.changed(this.#keys[place] ?? "", this.#index);
-    this.#floor = this.#indexes[place] ?? 0;
-    this.#bytes -= changeBytes(this.#keys[place] ?? "", this.#entries[place]);
-    this.#forget(place);
+    const isFromCurrentCommand = this.#first >= this.#mark;
+    const slot = this.#first++ & (this.#capacity - 1);
+    // A command may make more changes than the history holds. `end` will not see this key, so notify its watches now.
+    if (isFromCurrentCommand) this.listener?.changed(this.#keys[slot] ?? "", this.#index);
+    this.#floor = this.#indexes[slot] ?? 0;
+    this.#bytes -= changeBytes(this.#keys[slot] ?? "", this.#entries[slot]);
+    this.#clear(slot);
   }
 
-  #forget(place: number): void {
-    this.#keys[place] = "";
-    this.#entries[place] = undefined;
+  #clear(slot: number): void {
+    this.#keys[slot] = "";
+    this.#entries[slot] = undefined;
   }
 
-  #makeRoom(): void {
-    if (this.#capacity >= this.#mostEvents) return this.#drop();
+  #growOrDrop(): void {
+    if (this.#capacity >= this.#limitEvents) return this.#drop();
     const [indexes, keys, entries] = [this.#indexes, this.#keys, this.#entries];
     const mask = this.#capacity - 1;
     this.#capacity *= 2;
@@ -245,28 +249,28 @@ export class WatchHistory implements StoreChanges {
     this.#keys = new Array(this.#capacity).fill("");
     this.#entries = new Array(this.#capacity).fill(undefined);
     for (let at = this.#first; at < this.#next; at++) {
-      const place = at & (this.#capacity - 1);
-      this.#indexes[place] = indexes[at & mask] ?? 0;
-      this.#keys[place] = keys[at & mask] ?? "";
-      this.#entries[place] = entries[at & mask];
+      const slot = at & (this.#capacity - 1);
+      this.#indexes[slot] = indexes[at & mask] ?? 0;
+      this.#keys[slot] = keys[at & mask] ?? "";
+      this.#entries[slot] = entries[at & mask];
     }
   }
 }
 
-/** Returns the bytes that a change counts in the history. A key counts its UTF-16 units, whose number is known without a pass over it. */
+/** Returns the size charged for a change. The key is measured in UTF-16 code units, which avoids a pass over it. */
 function changeBytes(key: string, entry: StoreEntry | undefined): number {
   return key.length + (entry?.bytes ?? 0) + changeOverheadBytes;
 }
 
-/** A watch that waits. */
+/** A watch that waits for changes. */
 export interface WaitingWatch {
-  /** Which keys. */
+  /** The watched keys. */
   readonly selection: WatchSelection;
   /** The first position that the client has not seen. */
   readonly from: WatchPosition;
-  /** How long it may wait, in milliseconds. */
+  /** The long-poll timeout, in milliseconds. */
   readonly waitMs: number;
-  /** Bytes of changes in an answer, exceeded only by a single larger change. */
+  /** Maximum bytes of changes in the answer. An answer with a single change may exceed it. */
   readonly maxBytes: number;
   /** Called once, with the changes. */
   readonly answer: (answer: WatchReading) => void;
@@ -275,10 +279,9 @@ export interface WaitingWatch {
 }
 
 interface WatchRegistryOptions {
-  /** The changes. */
   readonly history: WatchHistory;
   readonly clock: Clock;
-  /** See `maxWaitingWatches` in limits. */
+  /** See `maxWaitingWatches` in `kv/limits.ts`. */
   readonly maxWaiting?: number;
 }
 
@@ -290,21 +293,21 @@ interface Waiter {
 }
 
 /**
- * The watches that wait on a server until one of their keys changes, their time is up, or the server stops.
+ * Holds watches on a server until one of their keys changes, they time out, or the server stops.
  *
- * A change costs nothing for watches of other keys: watches are looked up by the changed key, and by its prefixes of those
- * lengths that are watched. All changes of one turn of the event loop are sent together. A waiting watch costs a timer and
- * some hundred bytes; their number is limited.
+ * A change costs nothing for watches of other keys: watches are looked up by the changed key, and by its prefix of each
+ * length that is being watched. All changes from one turn of the event loop are sent together. A waiting watch costs a
+ * timer and a few hundred bytes, so the number of watches is limited.
  */
 export class WatchRegistry implements WatchListener {
   readonly #history: WatchHistory;
   readonly #clock: Clock;
   readonly #maxWaiting: number;
   readonly #waiters = new Set<Waiter>();
-  /** Watches of one key by key, and watches of a prefix by prefix. No set is empty. */
+  /** The waiters, indexed by watched key and by watched prefix. No set is empty. */
   readonly #byKey = new Map<string, Set<Waiter>>();
   readonly #byPrefix = new Map<string, Set<Waiter>>();
-  /** Number of different watched prefixes by their length. */
+  /** The number of distinct watched prefixes of each length. */
   readonly #prefixLengths = new Map<number, number>();
   /** Watches whose keys have changed in this turn of the event loop. */
   #affected = new Set<Waiter>();
@@ -320,11 +323,11 @@ export class WatchRegistry implements WatchListener {
     return this.#waiters.size;
   }
 
-  /** Adds a watch whose client has seen all changes up to now; returns false if there are too many. */
+  /** Adds a watch whose client has seen all changes so far; returns false if there are too many watches. */
   wait(watch: WaitingWatch): boolean {
-    if (this.#waiters.size >= this.#maxWaiting) this.#forgetUnwanted();
+    if (this.#waiters.size >= this.#maxWaiting) this.#removeAbandoned();
     if (this.#waiters.size >= this.#maxWaiting) return false;
-    const timer = this.#clock.after(watch.waitMs, () => this.#timeIsUp(waiter));
+    const timer = this.#clock.after(watch.waitMs, () => this.#timeOut(waiter));
     const waiter: Waiter = { watch, timer, from: watch.from };
     this.#waiters.add(waiter);
     const { isPrefix, key } = watch.selection;
@@ -353,11 +356,11 @@ export class WatchRegistry implements WatchListener {
   }
 
   /**
-   * Answers all waiting watches, since the server stops. The answer contains the present position, so the client can go on
-   * without a gap on a server that has only later changes.
+   * Answers all waiting watches when the server stops. Each answer contains the current position, so the client can
+   * resume without a gap on a server that has only later changes.
    */
   close(): void {
-    for (const waiter of [...this.#waiters]) this.#timeIsUp(waiter);
+    for (const waiter of [...this.#waiters]) this.#timeOut(waiter);
   }
 
   #affect(group: Set<Waiter> | undefined, index: number): void {
@@ -389,7 +392,7 @@ export class WatchRegistry implements WatchListener {
     }
   }
 
-  #timeIsUp(waiter: Waiter): void {
+  #timeOut(waiter: Waiter): void {
     const { watch, from } = waiter;
     this.#remove(waiter);
     if (this.#affected.delete(waiter)) {
@@ -399,7 +402,7 @@ export class WatchRegistry implements WatchListener {
     watch.answer({ kind: "changes", changes: [], index, offset: 0, isAll: true });
   }
 
-  #forgetUnwanted(): void {
+  #removeAbandoned(): void {
     for (const waiter of [...this.#waiters]) {
       if (!waiter.watch.isWanted()) this.#remove(waiter);
     }

@@ -1,9 +1,10 @@
 /**
- * The messages of KV Connect, version 3, with the numbers of `datapath.proto` in denoland/denokv; and the queries and
- * answers of the table, which have the same parts.
+ * The messages of KV Connect version 3, with the field numbers of `datapath.proto` in denoland/denokv. Also defines the
+ * queries and answers of the table, which reuse these types.
  *
- * A key is a string with one character per byte, which takes no more memory than the bytes and sorts like them. A version is
- * a number >= 1; on the wire it is a versionstamp of 10 bytes, the number in the first 8, big-endian.
+ * A key is a string with one character per byte, which takes no more memory than the bytes and sorts in the same order.
+ * A version is a number >= 1. On the wire it is a 10-byte versionstamp, with the number in the first 8 bytes,
+ * big-endian.
  *
  * @module
  */
@@ -26,7 +27,7 @@ export const readSuccess = 1;
 export interface Check {
   /** The key. */
   readonly key: string;
-  /** The version; 0 if the key must be missing, -1 for a versionstamp that Balsa never makes. */
+  /** The version; 0 if the key must be missing, -1 for a versionstamp that Balsa never generates. */
   readonly version: number;
 }
 
@@ -38,32 +39,32 @@ export interface KvValue {
   readonly encoding: number;
 }
 
-/** A change of a key. */
+/** A change to a key. */
 export interface Mutation {
   /** The key. */
   readonly key: string;
-  /** The value to set, or the operand of a calculation. */
+  /** The value to set, or the operand of `sum`, `min` or `max`. */
   readonly value: KvValue | null;
   /** One of {@link mutationTypes}. */
   readonly type: number;
   /** When the key expires, in milliseconds since the Unix epoch by the caller's clock; 0 for never. */
   readonly expireAtMs: number;
-  /** The smallest allowed sum, a number as serialized by V8; empty for no limit. */
+  /** The minimum allowed sum, as a V8-serialized number; empty for no limit. */
   readonly sumMin: Uint8Array;
-  /** The largest allowed sum. */
+  /** The maximum allowed sum, in the same form. */
   readonly sumMax: Uint8Array;
-  /** Whether a sum beyond the limits is replaced by the nearest limit instead of failing. */
+  /** Whether an out-of-range sum is clamped instead of failing. */
   readonly sumClamp: boolean;
 }
 
 /** A message for a queue; KV Connect does not support queues. */
 export type Enqueue = Record<never, never>;
 
-/** Mutations that are applied together if all checks hold. */
+/** Mutations that are applied atomically if all checks hold. */
 export interface AtomicWrite {
   /** The conditions. */
   readonly checks: readonly Check[];
-  /** The mutations, in this order. */
+  /** The mutations, in the order of execution. */
   readonly mutations: readonly Mutation[];
   /** Must be empty. */
   readonly enqueues: readonly Enqueue[];
@@ -71,9 +72,9 @@ export interface AtomicWrite {
 
 /** The result of an {@link AtomicWrite}. */
 export interface AtomicWriteOutput {
-  /** One of {@link writeStatuses}; 0 if the write is impossible. */
+  /** One of {@link writeStatuses}; 0 if the write was rejected. */
   readonly status: number;
-  /** The version of all keys that it has written; 0 if it was not done. */
+  /** The version of all keys that it wrote; 0 if it was not applied. */
   readonly version: number;
 }
 
@@ -83,13 +84,13 @@ export interface ReadRange {
   readonly start: string;
   /** The end, exclusive. */
   readonly end: string;
-  /** Most entries to return. */
+  /** The maximum number of entries to return. */
   readonly limit: number;
-  /** Whether keys descend. */
+  /** Whether to return the keys in descending order. */
   readonly reverse: boolean;
 }
 
-/** Reads ranges as of one moment. */
+/** Reads several ranges from a single state of the table. */
 export interface SnapshotRead {
   /** The ranges. */
   readonly ranges: readonly ReadRange[];
@@ -129,7 +130,7 @@ export interface WatchKey {
   readonly key: string;
 }
 
-/** Reads keys now, and again after each change. */
+/** Requests the current entries of keys, and an update after each change. */
 export interface Watch {
   /** The keys. */
   readonly keys: readonly WatchKey[];
@@ -143,7 +144,7 @@ export interface WatchKeyOutput {
   readonly entry: KvEntry | null;
 }
 
-/** The watched keys as of one moment. */
+/** The state of all watched keys at one point in time. */
 export interface WatchOutput {
   /** {@link readSuccess}. */
   readonly status: number;
@@ -153,21 +154,24 @@ export interface WatchOutput {
 
 /** The table's result of an {@link AtomicWrite}. */
 export interface WriteResult extends AtomicWriteOutput {
-  /** Why the write is impossible, in the words of denokv; empty if it is not. */
+  /** Why the write was rejected, worded as in denokv; empty if it was not rejected. */
   readonly problem: string;
 }
 
 /** Reads ranges of the table. */
 export interface TableQuery extends SnapshotRead {
-  /** The versions that a watch has seen: if there are any and all still hold, the answer has no ranges. */
+  /**
+   * The versions that a watch has already seen. If the list is not empty and no key has changed, the answer has no
+   * ranges.
+   */
   readonly unless: readonly Check[];
 }
 
 /** The table's answer to a {@link TableQuery}. */
 export interface TableAnswer {
   /**
-   * One for each requested range; none if nothing has changed since {@link TableQuery.unless}. If the values are too long
-   * for one answer, it has those that were written last; the others are empty and have the encoding 0.
+   * One for each requested range; empty if nothing has changed since {@link TableQuery.unless}. If the values do not
+   * fit into one answer, only the most recently written are included; the others are empty and have encoding 0.
    */
   readonly ranges: readonly ReadRangeOutput[];
 }
@@ -183,7 +187,7 @@ function versionOf(stamp: Uint8Array): number {
   if (stamp.length === 0) return 0;
   if (stamp.length !== 10) throw new ShapeError(`a versionstamp has ${stamp.length} bytes`);
   const version = stamp.subarray(0, 8).reduce((sum, byte) => sum * 256 + byte, 0);
-  // Clients of npm up to 0.8.1 write zeros for a key that must be missing.
+  // The npm client, up to version 0.8.1, sends zeros for a key that must be missing.
   return stamp[8] !== 0 || stamp[9] !== 0 ? -1 : version;
 }
 

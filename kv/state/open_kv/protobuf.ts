@@ -1,7 +1,7 @@
 /**
- * The part of Protocol Buffers that KV Connect needs: messages of integers, byte strings and other messages. A message
- * defines its fields once, as a `.proto` file does; the same definition decodes and encodes it. Default values are not
- * written, and unknown fields are skipped.
+ * The subset of Protocol Buffers that KV Connect needs: messages of integers, byte strings and nested messages. As in a
+ * `.proto` file, a message declares its fields once, and that declaration drives both encoding and decoding. Default
+ * values are not written, and unknown fields are skipped.
  *
  * @module
  */
@@ -12,9 +12,11 @@ import { ShapeError } from "../../../raft/encoding/fields.ts";
 export interface Field<Value> {
   /** Its number in the `.proto` file. */
   readonly number: number;
-  /** Returns the value if the field is missing. */
+  /** Returns the default value, used if the field is absent. */
   initial(): Value;
-  /** Reads one occurrence of the field; returns the new value. `before` is the value after the earlier occurrences. */
+  /**
+   * Decodes one occurrence of the field and returns the new value. `before` is the value after the earlier occurrences.
+   */
   take(before: Value, content: number | Uint8Array): Value;
   /** Writes the field with its number; writes nothing for the default value. */
   write(writer: Writer, value: Value): void;
@@ -42,7 +44,7 @@ export function flag(number: number): Field<boolean> {
   };
 }
 
-/** A byte string; a decoded one is a view of the message. */
+/** A byte string. Decoding returns a view into the message, not a copy. */
 export function bytes(number: number): Field<Uint8Array> {
   return {
     number,
@@ -93,7 +95,7 @@ export function many<Item extends object>(number: number, message: Message<Item>
     initial: () => [],
     take(before, content) {
       if (typeof content === "number") return wrongType(number);
-      // `initial` has made this array for this message, so change it in place.
+      // `initial` created this array for this message, so it is safe to mutate.
       (before as Item[]).push(message.decode(content));
       return before;
     },
@@ -105,7 +107,7 @@ export function many<Item extends object>(number: number, message: Message<Item>
 
 type NamedField = readonly [name: string, field: Field<unknown>];
 
-/** A kind of message, with the fields of `Item`. */
+/** A message type with the fields of `Item`. */
 export class Message<Item extends object> {
   readonly #fields: readonly NamedField[];
   readonly #backwards: readonly NamedField[];
@@ -145,7 +147,10 @@ export class Message<Item extends object> {
   }
 }
 
-/** Writes from the last byte to the first, so that the length of a message is known when it has to be written. */
+/**
+ * Writes backwards, from the last byte to the first, so that the length of a message is known before its prefix is
+ * written.
+ */
 export class Writer {
   #bytes = new Uint8Array(256);
   /** Start of the written bytes. */
@@ -159,7 +164,7 @@ export class Writer {
 
   /** Writes a field that is a byte string. */
   bytes(number: number, value: Uint8Array): void {
-    this.#makeRoom(value.length);
+    this.#reserve(value.length);
     this.#at -= value.length;
     this.#bytes.set(value, this.#at);
     this.#varint(value.length);
@@ -168,7 +173,7 @@ export class Writer {
 
   /** Writes a field that is a byte string, from a string with one character per byte. */
   binary(number: number, value: string): void {
-    this.#makeRoom(value.length);
+    this.#reserve(value.length);
     this.#at -= value.length;
     for (let at = 0; at < value.length; at++) this.#bytes[this.#at + at] = value.charCodeAt(at);
     this.#varint(value.length);
@@ -191,7 +196,7 @@ export class Writer {
   #varint(value: number): void {
     let length = 1;
     for (let rest = value; rest >= 128; rest = Math.floor(rest / 128)) length++;
-    this.#makeRoom(length);
+    this.#reserve(length);
     this.#at -= length;
     const last = this.#at + length - 1;
     let rest = value;
@@ -199,7 +204,7 @@ export class Writer {
     this.#bytes[last] = rest;
   }
 
-  #makeRoom(length: number): void {
+  #reserve(length: number): void {
     if (length <= this.#at) return;
     const written = this.#bytes.subarray(this.#at);
     const larger = new Uint8Array(2 * (written.length + length));
@@ -221,7 +226,7 @@ class Reader {
     return this.#at === this.#bytes.length;
   }
 
-  /** Reads an integer of up to 64 bits. Only a negative one has ten bytes; it is in two's complement. */
+  /** Reads an integer of up to 64 bits. Only negative integers take ten bytes; they use two's complement. */
   varint(): number {
     let value = 0;
     let complement = 0;
@@ -267,5 +272,5 @@ class Reader {
 }
 
 function wrongType(number: number): never {
-  throw new ShapeError(`field ${number} has another type than it should have`);
+  throw new ShapeError(`field ${number} has the wrong wire type`);
 }

@@ -1,14 +1,15 @@
 /**
- * The keys and values of Deno KV, as a deterministic table: the same writes in the same order make the same table on every
- * node.
+ * The keys and values of Deno KV as a deterministic table: the same writes in the same order produce the same table on
+ * every node.
  *
- * The version of a write is its number among all commands, so versions only grow. All keys that a write sets get its
- * version. A key that is deleted and set again never has an earlier version again.
+ * The version of a write is the sequence number of its command, and all keys that it sets get that version. Versions
+ * therefore only increase, even when a key is deleted and set again.
  *
- * The next write deletes expired keys, by cluster time. Until then reads still return them, since reads use no clock. So a
- * write is needed at {@link ConnectTable.nextExpiryMs}, even an empty one.
+ * Each write first deletes the keys that have expired in cluster time. Until then, reads still return them, since reads
+ * do not use a clock. The leader must therefore propose a write, even an empty one, at
+ * {@link ConnectTable.nextExpiryMs}.
  *
- * After the table come what a mutation makes of a value, numbers as V8 writes them, and the table's snapshot.
+ * This file also implements the mutations, V8's serialization of numbers, and the table's snapshot format.
  *
  * @module
  */
@@ -47,35 +48,46 @@ export interface TableEntry extends KvValue {
 }
 
 const thresholds = defineThresholds("connectTable", {
-  /** Expired keys that one write deletes at most, so that it does not take long. Replicated. */
+  /** Maximum number of expired keys that one write deletes, to bound its duration. Replicated. */
   expiredKeys: { normal: 1000, tiny: 1 },
-  /** Bytes of values in one answer; may be exceeded by one value, or by the first {@link maxWatchedKeys}. */
+  /**
+   * Maximum bytes of values in one answer. It may be exceeded by one value, or by the first {@link maxWatchedKeys}
+   * values.
+   */
   answerBytes: { normal: 2 * 1024 * 1024, tiny: 16 },
 });
 
-/** Keys of one watch. An answer always has this many values, so a watch needs a single query. */
+/**
+ * Maximum number of keys per watch. An answer always includes at least this many values, so a watch needs only one
+ * query.
+ */
 export const maxWatchedKeys = 10;
 
-/** Entries that one query may request, over all its ranges. Bounds the keys and the CBOR items of an answer. */
+/**
+ * Maximum number of entries that one query may request across all its ranges. Bounds the keys and CBOR items of an
+ * answer.
+ */
 export const maxQueryEntries = 1000;
 
 /** Bytes that a versionstamp adds to a key. */
 export const keySuffixBytes = 22;
 
-/** Bytes of all entries; writes that would exceed it fail. Replicated: all nodes must have the same value. */
+/**
+ * Maximum total size of the entries; writes that would exceed it fail. Replicated: all nodes must use the same value.
+ */
 const maxTableBytes = 2 * 1024 ** 3;
 
-/** Bytes that an entry takes in addition to its key and value. */
+/** Memory overhead per entry, in addition to its key and value. */
 const entryBytes = 300;
 
-/** Digits of the time, in milliseconds, in the keys of `#ending`. */
+/** Width of the zero-padded timestamp, in milliseconds, that prefixes the keys of `#byExpiry`. */
 const timeDigits = 16;
 
-/** The table. */
+/** The table behind `Deno.openKv`. */
 export class ConnectTable {
   readonly #entries = new OrderedMap<TableEntry>();
-  /** The keys that expire, ordered by their time: time and key together are the key here. */
-  readonly #ending = new OrderedMap<string>();
+  /** An index of the keys that expire, keyed by the expiry time followed by the key. */
+  readonly #byExpiry = new OrderedMap<string>();
   #digest = 0;
   /** Bytes of all entries; <= maxTableBytes. */
   #bytes = 0;
@@ -85,19 +97,19 @@ export class ConnectTable {
     return this.#entries.size;
   }
 
-  /** A digest of 32 bits; equal for equal tables. */
+  /** A 32-bit digest of the contents. */
   get digest(): number {
     return this.#digest;
   }
 
   /** Cluster time at which the first key expires; Infinity if none does. */
   get nextExpiryMs(): number {
-    if (this.#ending.size === 0) return Infinity;
-    const [[timed] = [""]] = this.#ending.range();
+    if (this.#byExpiry.size === 0) return Infinity;
+    const [[timed] = [""]] = this.#byExpiry.range();
     return Number(timed.slice(0, timeDigits));
   }
 
-  /** Applies all mutations, or none. */
+  /** Applies the mutations atomically. */
   write(
     { checks, mutations }: Pick<AtomicWrite, "checks" | "mutations">,
     { sequence, clusterTimeMs }: CommandContext,
@@ -114,7 +126,7 @@ export class ConnectTable {
       const before = changed === undefined ? this.#entries.get(key) ?? null : changed;
       const value = mutate(mutation, before);
       if (typeof value === "string") return { status: 0, version: 0, problem: value };
-      const entry = value && { ...copyOf(value), version: sequence, expiresAtMs: endOf(mutation) };
+      const entry = value && { ...copyOf(value), version: sequence, expiresAtMs: expiryOf(mutation) };
       changes.set(key, entry);
       added += sizeOf(key, entry) - sizeOf(key, before);
     }
@@ -125,13 +137,15 @@ export class ConnectTable {
     return { status: writeStatuses.success, version: sequence, problem: "" };
   }
 
-  /** Returns the present entries of ranges. */
+  /** Returns the current entries in the ranges. */
   read({ ranges, unless }: TableQuery): TableAnswer {
     if (unless.length > 0 && unless.every((check) => this.#holds(check))) return { ranges: [] };
     const found = ranges.map((range) => this.#find(range));
     const fitting = newestThatFit(found.flat());
     return {
-      ranges: found.map((values) => ({ values: values.map((entry) => fitting.has(entry) ? entry : cut(entry)) })),
+      ranges: found.map((values) => ({
+        values: values.map((entry) => fitting.has(entry) ? entry : withoutValue(entry)),
+      })),
     };
   }
 
@@ -145,20 +159,20 @@ export class ConnectTable {
     const before = (entry === null ? this.#entries.delete(key) : this.#entries.set(key, entry)) ?? null;
     this.#bytes += sizeOf(key, entry) - sizeOf(key, before);
     this.#digest = (this.#digest + digestOf(key, entry) - digestOf(key, before)) | 0;
-    if (before !== null && before.expiresAtMs !== 0) this.#ending.delete(timeText(before.expiresAtMs) + key);
-    if (entry !== null && entry.expiresAtMs !== 0) this.#ending.set(timeText(entry.expiresAtMs) + key, key);
+    if (before !== null && before.expiresAtMs !== 0) this.#byExpiry.delete(timeText(before.expiresAtMs) + key);
+    if (entry !== null && entry.expiresAtMs !== 0) this.#byExpiry.set(timeText(entry.expiresAtMs) + key, key);
   }
 
   #holds({ key, version }: Check): boolean {
     return (this.#entries.get(key)?.version ?? 0) === version;
   }
 
-  /** Deletes expired keys, a batch at most, and returns their number. */
+  /** Deletes at most one batch of expired keys, and returns their number. */
   deleteExpired(nowMs: number): number {
     if (this.nextExpiryMs > nowMs) return 0;
-    const ended = Iterator.from(this.#ending.range("", timeText(nowMs + 1))).take(thresholds.expiredKeys).toArray();
-    for (const [, key] of ended) this.set(key, null);
-    return ended.length;
+    const expired = Iterator.from(this.#byExpiry.range("", timeText(nowMs + 1))).take(thresholds.expiredKeys).toArray();
+    for (const [, key] of expired) this.set(key, null);
+    return expired.length;
   }
 
   #find({ start, end, limit, reverse }: ReadRange): KvEntry[] {
@@ -170,12 +184,12 @@ export class ConnectTable {
 
 function keyOf({ key, type }: Mutation, version: number): string {
   if (type !== mutationTypes.setVersionstampedKey) return key;
-  // The versionstamp is one more part of the key, a string.
+  // The versionstamp is appended as an additional key part of type string.
   return `${key}\x02${Buffer.from(versionstampOf(version)).toString("hex")}\0`;
 }
 
-/** Only keys that are set expire, not those that are calculated. */
-function endOf({ type, expireAtMs }: Mutation): number {
+/** Only set mutations can give a key an expiry time; sum, min and max cannot. */
+function expiryOf({ type, expireAtMs }: Mutation): number {
   const isSet = type === mutationTypes.set || type === mutationTypes.setVersionstampedKey;
   return isSet ? expireAtMs : 0;
 }
@@ -203,8 +217,8 @@ function digestOf(key: string, entry: TableEntry | null): number {
 }
 
 /**
- * Returns the entries whose values fit into one answer: all, or those that were written last. The others change rarely, so
- * the client can read them afterwards.
+ * Returns the entries whose values fit into one answer, preferring the most recently written. The others probably
+ * change less often, so the client can fetch them afterwards.
  */
 function newestThatFit(entries: readonly KvEntry[]): ReadonlySet<KvEntry> {
   const fitting = new Set<KvEntry>();
@@ -218,14 +232,14 @@ function newestThatFit(entries: readonly KvEntry[]): ReadonlySet<KvEntry> {
 }
 
 /** Returns an entry without its value. */
-function cut(entry: KvEntry): KvEntry {
+function withoutValue(entry: KvEntry): KvEntry {
   return { ...entry, value: new Uint8Array(0), encoding: 0 };
 }
 
-/** Why a mutation is impossible, for the calling program: in the same cases and with the same messages as denokv. */
+/** Why a mutation is rejected, as reported to the calling program. The cases and messages match those of denokv. */
 export type MutationProblem = string;
 
-/** Returns the key's value after a mutation, null for none, or why the mutation is impossible. */
+/** Returns the key's value after a mutation, null if it is deleted, or the reason why the mutation is rejected. */
 export function mutate(mutation: Mutation, before: KvValue | null): KvValue | null | MutationProblem {
   const { type, value, sumMin, sumMax, sumClamp } = mutation;
   if (type === mutationTypes.delete) return null;
@@ -278,18 +292,18 @@ interface SumLimits {
 /** Adds a number or bigint that V8 has serialized. */
 function sum(operand: KvValue, before: KvValue | null, { min, max, isClamped }: SumLimits): KvValue | MutationProblem {
   const added = operand.encoding === encodings.v8 ? decodeV8Number(operand.data) : null;
-  const least = min.length === 0 ? undefined : decodeV8Number(min);
-  const most = max.length === 0 ? undefined : decodeV8Number(max);
-  if (added === null || least === null || most === null) {
+  const lowerLimit = min.length === 0 ? undefined : decodeV8Number(min);
+  const upperLimit = max.length === 0 ? undefined : decodeV8Number(max);
+  if (added === null || lowerLimit === null || upperLimit === null) {
     return "Some of the parameters are not valid V8 values";
   }
-  if ([least, most].some((limit) => limit !== undefined && typeof limit !== typeof added)) {
+  if ([lowerLimit, upperLimit].some((limit) => limit !== undefined && typeof limit !== typeof added)) {
     return "Min/max parameters have different types than the operand";
   }
   if (before === null) return v8Value(added);
   if (before.encoding === encodings.le64) {
     const isU64 = typeof added === "bigint" && BigInt.asUintN(64, added) === added;
-    if (isU64 && least === undefined && most === undefined && !isClamped) {
+    if (isU64 && lowerLimit === undefined && upperLimit === undefined && !isClamped) {
       return u64Value(BigInt.asUintN(64, u64Of(before) + added));
     }
     return `Cannot sum KvU64 with ${nameOf(added)}`;
@@ -299,10 +313,10 @@ function sum(operand: KvValue, before: KvValue | null, { min, max, isClamped }: 
   if (typeof old !== typeof added) return `Cannot sum ${nameOf(old)} with ${nameOf(added)}`;
   // Both are numbers, or both bigints.
   const total = (old as number) + (added as number);
-  const isBelow = least !== undefined && total < least;
-  const isAbove = most !== undefined && total > most;
+  const isBelow = lowerLimit !== undefined && total < lowerLimit;
+  const isAbove = upperLimit !== undefined && total > upperLimit;
   if ((isBelow || isAbove) && !isClamped) return "The result of a Sum operation would exceed its range limit";
-  return v8Value(isBelow ? least : isAbove ? most : total);
+  return v8Value(isBelow ? lowerLimit : isAbove ? upperLimit : total);
 }
 
 function nameOf(value: number | bigint): string {
@@ -323,8 +337,8 @@ function u64Value(value: bigint): KvValue {
   return { data, encoding: encodings.le64 };
 }
 
-// Numbers and bigints as V8 serializes them: the operands of `sum`. The bytes depend only on the value, so that all nodes
-// write the same ones.
+// V8's serialization of numbers and bigints, the operands of `sum`. The bytes depend only on the value, so all nodes
+// write identical bytes.
 //
 // ```text
 // 0xff, format version, 0x00 …, then one of
@@ -336,10 +350,10 @@ function u64Value(value: bigint): KvValue {
 const formatVersion = 15;
 const tags = { int32: 0x49, uint32: 0x55, double: 0x4e, bigint: 0x5a } as const;
 
-/** Bytes of the longest bigint that is accepted. A write with 1,000 sums of longer ones would block all nodes for seconds. */
+/** Maximum size of a bigint in bytes. A write with 1,000 sums of larger ones would block all nodes for seconds. */
 const maxBigintBytes = 1024;
 
-/** Decodes a number; returns null if the bytes are another value, invalid, or too long. */
+/** Decodes a number. Returns null if the bytes hold another type, are invalid, or are too long. */
 export function decodeV8Number(bytes: Uint8Array): number | bigint | null {
   if (bytes[0] !== 0xff) return null;
   const start = bytes.findIndex((byte, at) => at > 1 && byte !== 0);
@@ -387,7 +401,7 @@ export function encodeV8Number(value: number | bigint): Uint8Array {
 // | entries, any number | `[key, data, encoding, version, expiresAtMs, key, …]`: keys ascending over the whole snapshot, as bytes |
 // | last, exactly one | `{ keys, digest }`: the number of keys, and `ConnectTable.digest` |
 
-/** Returns a snapshot of the present table. Its slices are made when they are read; later writes do not show in them. */
+/** Returns a point-in-time snapshot of the table. Its slices are encoded lazily; later writes do not affect them. */
 export function tableSlices(table: ConnectTable): IterableIterator<Uint8Array> {
   const view = table.view();
   const end = { keys: table.size, digest: table.digest };
@@ -415,13 +429,13 @@ export interface OpenKvEntry {
   readonly key: string;
   /** The value's bytes. */
   readonly data: Uint8Array;
-  /** What the bytes are: any value as V8 serializes it, the number of a `Deno.KvU64`, or a `Uint8Array`. */
+  /** The format of `data`: any V8-serialized value, the number in a `Deno.KvU64`, or a raw `Uint8Array`. */
   readonly encoding: "v8" | "le64" | "bytes";
   /** When the key expires, in milliseconds since the Unix epoch; 0 for never. */
   readonly expiresAtMs: number;
 }
 
-/** Returns the mutation that sets a key again. */
+/** Returns the mutation that recreates an entry. */
 export function settingOf({ key, data, encoding, expiresAtMs }: OpenKvEntry): Mutation {
   const nothing = new Uint8Array(0);
   const value = { data, encoding: encodings[encoding] };
@@ -436,11 +450,11 @@ export function settingOf({ key, data, encoding, expiresAtMs }: OpenKvEntry): Mu
   };
 }
 
-/** Reads the entries of a snapshot of the table as its bytes arrive, without building a table. */
+/** Streams the entries of a table snapshot, without building a table. */
 export class OpenKvEntryReader {
   readonly #frames: FrameReader;
 
-  /** `onEntry` gets each entry. */
+  /** Calls `onEntry` for each entry. */
   constructor(onEntry: (entry: OpenKvEntry) => void) {
     const names = Object.fromEntries(Object.entries(encodings).map(([name, number]) => [number, name]));
     this.#frames = new FrameReader((item) => {
@@ -451,7 +465,7 @@ export class OpenKvEntryReader {
     });
   }
 
-  /** Whether there was all of the table. */
+  /** Whether the end of the snapshot has been reached. */
   get hasEnded(): boolean {
     return this.#frames.hasEnded;
   }
@@ -481,7 +495,7 @@ function* entriesOf(item: readonly CborValue[]): Generator<[key: string, entry: 
 export class TableReader {
   readonly #table = new ConnectTable();
   readonly #frames = new FrameReader((item) => this.#frame(item));
-  #isWhole = false;
+  #isComplete = false;
 
   /** Reads the next bytes. Throws a {@link ShapeError} or a `CborError`. */
   push(bytes: Uint8Array): void {
@@ -490,16 +504,18 @@ export class TableReader {
 
   /** Returns the table. Throws a {@link ShapeError} if the snapshot is incomplete. */
   end(): ConnectTable {
-    if (!this.#isWhole || !this.#frames.hasEnded) throw new ShapeError("the snapshot of a table is cut short");
+    if (!this.#isComplete || !this.#frames.hasEnded) {
+      throw new ShapeError("the snapshot of a table is cut short");
+    }
     return this.#table;
   }
 
   #frame(item: CborValue): void {
-    if (this.#isWhole) throw new ShapeError("the snapshot of a table has bytes after its end");
+    if (this.#isComplete) throw new ShapeError("the snapshot of a table has bytes after its end");
     if (!Array.isArray(item)) {
       const { keys, digest } = item as { readonly keys?: CborValue; readonly digest?: CborValue };
-      this.#isWhole = keys === this.#table.size && digest === this.#table.digest;
-      if (!this.#isWhole) throw new ShapeError("the snapshot of a table does not hold what was written");
+      this.#isComplete = keys === this.#table.size && digest === this.#table.digest;
+      if (!this.#isComplete) throw new ShapeError("the snapshot of a table does not hold what was written");
       return;
     }
     for (const [key, entry] of entriesOf(item)) this.#table.set(key, entry);

@@ -135,7 +135,7 @@ Deno.test("Clerk: the messages for invalid arguments", async () => {
       'Cannot putIfVersion "k": the version is a string; use 0 for a missing key, or the version that a read has returned',
       "Cannot read the range: limit is -1; use a whole number from 1 to 10000",
       "Cannot delete the keys with prefix: the prefix is undefined; give a string",
-      'Cannot look at lock "": the name is empty; use at least one character',
+      'Cannot get the state of lock "": the name is empty; use at least one character',
       'Cannot get "k": timeoutMs is a string; give a positive number of milliseconds, or Infinity',
     ],
   );

@@ -115,7 +115,7 @@ Deno.test("operations: outcomes fit their declared size, failures change nothing
       }
       const { store, leases } = machine.state;
       for (const [key] of leases.freeze().byKey.range()) {
-        assert(store.entry(key) !== undefined, `${kind} left a deleted key in its lease; call leases.tie(key, 0)`);
+        assert(store.entry(key) !== undefined, `${kind} left a deleted key in its lease; call leases.attach(key, 0)`);
       }
       const restoring = new KvMachine().restoring();
       for (const slice of machine.snapshot()) restoring.push(slice);

@@ -48,7 +48,7 @@ export const leaseMutants: readonly Mutant[] = [
     name: "put-leaves-the-lease",
     origin: "etcd: a put without a lease takes the key from the one it had",
     file: "kv/operations/keys.ts",
-    find: "apply: (state, it) => tied(state, it.key, 0, state.store.put(it.key, it.value)),",
+    find: "apply: (state, it) => withLease(state, it.key, 0, state.store.put(it.key, it.value)),",
     replace: "apply: ({ store }, it) => store.put(it.key, it.value),",
     whyItMatters: "a key that was made permanent goes with a lease that it no longer has",
   },

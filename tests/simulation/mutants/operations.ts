@@ -56,7 +56,7 @@ const mutants: readonly Mutant[] = [
     name: "dropped-change-not-reported",
     origin: "a watch has no gaps; a former bug of Balsa",
     file: watches,
-    find: '    if (isOfPresentCommand) this.listener?.changed(this.#keys[place] ?? "", this.#index);\n',
+    find: '    if (isFromCurrentCommand) this.listener?.changed(this.#keys[slot] ?? "", this.#index);\n',
     replace: "",
     whyItMatters: "a waiting watch silently misses the changes of a command that exceeds the history",
   },
