@@ -1,21 +1,21 @@
 /**
- * A key/value cluster under simulation, with a client that appends while everything breaks. Run as a program, it prints the
- * trace hash of the seed given, so that two processes can be compared.
+ * A simulated key/value cluster, with a client that appends under faults. When run as a program, it prints the trace
+ * hash of the given seed, so that two processes can be compared.
  *
  * @module
  */
 import { courseUnreliable, Simulation, type SimulationOptions } from "../../../raft/testing/mod.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
 
-/** What a run came to. */
+/** The result of a run. */
 export interface ClusterRun {
-  /** Hash of all that happened. */
+  /** The trace hash. */
   readonly hash: string;
-  /** The value at the end, as the servers have it. */
+  /** The final value on each server. */
   readonly values: readonly string[];
-  /** What the client was told is done, in order. */
+  /** The acknowledged appends, concatenated in order. */
   readonly expected: string;
-  /** The simulation, at its end. */
+  /** The finished simulation. */
   readonly simulation: Simulation;
 }
 

@@ -8,7 +8,7 @@ import { Simulation } from "../../../raft/testing/mod.ts";
 import { runCluster } from "./cluster_scenario.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
 
-Deno.test("a cluster whose leaders are killed, cut off and half heard loses and repeats nothing", async () => {
+Deno.test("a cluster loses and duplicates nothing under leader kills, partitions and an unreliable network", async () => {
   for (let seed = 1; seed <= 5; seed++) {
     const { values, expected, simulation } = await runCluster(seed);
     for (const value of values) assertEquals(value, expected, `seed ${seed}`);
@@ -20,7 +20,7 @@ Deno.test("a cluster whose leaders are killed, cut off and half heard loses and 
   }
 });
 
-Deno.test("the same seed gives the same trace, recorded or not, and other seeds give others", async () => {
+Deno.test("the same seed gives the same trace with or without recording, and another seed gives a different one", async () => {
   const first = await runCluster(11);
   const second = await runCluster(11, { record: true });
   assertEquals(second.hash, first.hash);
@@ -36,7 +36,7 @@ Deno.test("the same seed gives the same trace in another process", async () => {
   assertEquals(new TextDecoder().decode(output.stdout).trim(), hash, new TextDecoder().decode(output.stderr));
 });
 
-Deno.test("five idle nodes simulate much faster than they run", async () => {
+Deno.test("five idle nodes simulate much faster than real time", async () => {
   const simulation = new Simulation({ seed: 1 });
   const cluster = new KvCluster(simulation, { size: 5, maxRaftState: 20_000 });
   await simulation.run(() => cluster.startAll());
@@ -44,7 +44,7 @@ Deno.test("five idle nodes simulate much faster than they run", async () => {
   const startedMs = performance.now();
   await simulation.runFor(60_000);
   const ratio = 60_000 / (performance.now() - startedMs);
-  // 500 and more on an idle machine; the bound leaves room for a busy one.
+  // The ratio exceeds 500 on an idle machine; the bound allows for a busy one.
   assert(ratio > 20, `only ${ratio.toFixed(0)} times real time`);
   assert(cluster.leader() !== null);
 });

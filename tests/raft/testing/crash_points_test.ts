@@ -1,6 +1,6 @@
 /**
- * A node killed before and after every single disk operation of a short life, by SIGKILL and by power failure: whatever it
- * had acknowledged is there when it is started again.
+ * Kills a node before and after every disk operation of a short run, by SIGKILL and by power failure. Every
+ * acknowledged write must survive the restart.
  *
  * @module
  */
@@ -10,17 +10,22 @@ import { KvCluster } from "../../support/simulated_cluster.ts";
 
 const appends = 12;
 
-interface Life {
-  /** Appends acknowledged before the death. */
+interface CrashRun {
+  /** Appends acknowledged before the crash. */
   readonly acknowledged: number;
-  /** Disk operations up to the death, or to the end. */
+  /** Disk operations up to the crash, or in the whole run if there was none. */
   readonly operations: number;
-  /** What the second life reads. */
+  /** The value read after the restart. */
   readonly found: string;
 }
 
-/** Lives until the `killAt`th disk operation, dies as told, and lives again. */
-async function liveTwice(seed: string, killAt: number, phase: "before" | "after", kill: KillOptions): Promise<Life> {
+/** Runs a node until disk operation number `killAt`, kills it, and restarts it. */
+async function crashAndRestart(
+  seed: string,
+  killAt: number,
+  phase: "before" | "after",
+  kill: KillOptions,
+): Promise<CrashRun> {
   using simulation = new Simulation({ seed, disk: instantDiskProfile });
   const process = simulation.process("n1");
   // The log limit is small enough for one or two snapshots.
@@ -39,7 +44,7 @@ async function liveTwice(seed: string, killAt: number, phase: "before" | "after"
         acknowledged++;
       }
     })();
-    await Promise.race([work, died(simulation, () => !process.isAlive)]);
+    await Promise.race([work, pollUntil(simulation, () => !process.isAlive)]);
     const result = { acknowledged, operations: process.disk.operations };
     process.disk.observer = null;
     if (process.isAlive) process.kill(kill);
@@ -50,26 +55,26 @@ async function liveTwice(seed: string, killAt: number, phase: "before" | "after"
 }
 
 /** Resolves soon after the condition holds. */
-async function died(simulation: Simulation, condition: () => boolean): Promise<void> {
+async function pollUntil(simulation: Simulation, condition: () => boolean): Promise<void> {
   while (!condition()) await simulation.sleep(1);
 }
 
 const expected = Array.from({ length: appends }, (_, count) => `${count} `).join("");
 
 for (const disk of ["none", "all", "prefix", "random", "kept"] as const) {
-  Deno.test(`killed at every disk operation (${disk}), a node comes back with all that it acknowledged`, async () => {
+  Deno.test(`killed at every disk operation (${disk}), a node recovers every acknowledged write`, async () => {
     const kill: KillOptions = disk === "kept"
       ? { kind: "process" }
       : { kind: "power", disk: disk satisfies CrashPolicy };
-    const { operations } = await liveTwice(disk, Infinity, "after", kill);
+    const { operations } = await crashAndRestart(disk, Infinity, "after", kill);
     assert(operations > 40, `only ${operations} operations`);
     for (let killAt = 1; killAt <= operations; killAt++) {
       for (const phase of ["before", "after"] as const) {
-        const life = await liveTwice(`${disk} ${killAt}`, killAt, phase, kill);
+        const run = await crashAndRestart(`${disk} ${killAt}`, killAt, phase, kill);
         assertEquals(
-          life.found,
+          run.found,
           expected,
-          `killed ${phase} operation ${killAt} with ${life.acknowledged} acknowledged`,
+          `killed ${phase} operation ${killAt} with ${run.acknowledged} acknowledged`,
         );
       }
     }
