@@ -178,6 +178,7 @@ function anchorOf(heading: string): string {
 export async function buildSite(directory: string): Promise<void> {
   const site = new Site(directory);
   await site.writeGuide("README.md", "index.html");
+  for (const name of ["CONTRIBUTING", "CHANGELOG"]) await site.writeGuide(`${name}.md`, `${name}.html`);
   for await (const { name } of Deno.readDir(new URL("docs/", root))) {
     if (name.endsWith(".md")) await site.writeGuide(`docs/${name}`, `docs/${name.replace(/md$/, "html")}`);
   }
