@@ -60,7 +60,7 @@ export class Barrier {
     const problem = textProblem(name, { ...keyLimits, name: "the name" });
     if (problem !== null) throw new ClerkError("invalid", `Cannot create a barrier: ${problem}`);
     if (!Number.isSafeInteger(participants) || participants < 1) {
-      const text = `Cannot create a barrier for ${participants} participants: pass a positive integer`;
+      const text = `Cannot create a barrier for ${participants} participants: use a positive integer`;
       throw new ClerkError("invalid", text);
     }
     this.#clerk = clerk;

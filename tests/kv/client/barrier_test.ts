@@ -99,7 +99,7 @@ Deno.test("Barrier: the others wait for a dead participant until the barrier is 
 Deno.test("Barrier: invalid calls fail", async () => {
   await withClerks(1, async (_cluster, [clerk]) => {
     assert(clerk !== undefined);
-    assertThrows(() => new Barrier(clerk, "b", 0), ClerkError, "give a whole number of at least 1");
+    assertThrows(() => new Barrier(clerk, "b", 0), ClerkError, "use a positive integer");
     await assertCode(new Barrier(clerk, "b", 1).leave(), "invalid");
     // A valid name, but too long with the rest of the key.
     await assertCode(new Barrier(clerk, "x".repeat(4_090), 1).enter(), "invalid");
