@@ -13,12 +13,12 @@ export interface Ended {
   readonly stderr: string;
 }
 
-/** Runs `deno task mapreduce` with these arguments until it ends. */
+/** Runs `deno task mapreduce` with these arguments until it exits. */
 export function mapreduce(...words: string[]): Promise<Ended> {
   return run(Deno.execPath(), ["task", "--quiet", "mapreduce", ...words]);
 }
 
-/** The same, with this directory as a mount point that no other process sees. */
+/** Like {@link mapreduce}, with `directory` as a mount point in a private mount namespace. */
 export function mapreduceWithMount(directory: string, ...words: string[]): Promise<Ended> {
   const script = 'mount -t tmpfs none "$0" && exec "$@"';
   const command = [Deno.execPath(), "task", "--quiet", "mapreduce", ...words];

@@ -12,7 +12,7 @@ import { JobDirectory, sequentialLines } from "./job_runs.ts";
 const root = new URL("../../", import.meta.url);
 const wordCountPath = "mapreduce/samples/word_count.ts";
 
-Deno.test("mapreduce command: the README's line writes the output, and a second run refuses to overwrite it", async () => {
+Deno.test("mapreduce command: the README's command writes the output, and a second run refuses to overwrite it", async () => {
   await using directory = await JobDirectory.create();
   const books = await directory.writeBooks(3, 500);
   const words = ["run", "--job", wordCountPath, "--input", `${directory.path}/books/*.txt`, "--reduces", "3"];
@@ -32,7 +32,10 @@ Deno.test("mapreduce command: coordinators, a worker and a job, each started sep
   await using directory = await JobDirectory.create();
   const books = await directory.writeBooks(3, 500);
   await using server = await CoordinatorServer.start({
-    ...{ id: "c1", listen: "127.0.0.1:0", peers: { c1: "127.0.0.1:0" }, clusterName: "balsa-mapreduce" },
+    id: "c1",
+    listen: "127.0.0.1:0",
+    peers: { c1: "127.0.0.1:0" },
+    clusterName: "balsa-mapreduce",
     dataDir: `${directory.path}/c1`,
   });
   const servers = ["--servers", server.address];
@@ -57,7 +60,7 @@ Deno.test("mapreduce command: coordinators, a worker and a job, each started sep
   assertEquals([jobs[0].phase, jobs[0].mapsDone], ["done", 3]);
 });
 
-Deno.test("mapreduce command: what is impossible is reported, with an exit code other than zero", async () => {
+Deno.test("mapreduce command: errors are reported with a non-zero exit code", async () => {
   await using directory = await JobDirectory.create();
   await directory.writeBooks(1, 10);
   const [port = 0] = freePorts(1);

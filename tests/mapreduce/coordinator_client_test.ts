@@ -1,10 +1,10 @@
-/** What a coordinator's client does beyond a service's client. */
+/** The behaviour that the coordinator client adds to the generic service client. */
 import { assertEquals } from "@std/assert";
 import { CoordinatorServer } from "../../mapreduce/coordinator.ts";
 import { CoordinatorClient } from "../../mapreduce/coordinator_client.ts";
 import { Simulation } from "../../raft/testing/mod.ts";
 
-Deno.test("mapreduce: a claim is repeated when the cluster does not know whether it was executed", async () => {
+Deno.test("mapreduce: a claim is retried when its session has expired and its outcome is unknown", async () => {
   using simulation = new Simulation({ seed: 1 });
   await simulation.run(async () => {
     const listen = "10.0.0.1:7001";

@@ -1,5 +1,5 @@
 /**
- * The coordinator's state machine, command by command, with the test's own clock.
+ * The coordinator's state machine, command by command, on a manual clock.
  */
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import type { Counters } from "../../mapreduce/context.ts";
@@ -12,7 +12,7 @@ import { Simulation } from "../../raft/testing/mod.ts";
 
 const leaseMs = 10_000;
 
-/** A machine and the time of its commands. */
+/** A coordinator machine and its cluster time. */
 class World {
   machine = new CoordinatorMachine();
   nowMs = 1_000_000;
@@ -126,7 +126,7 @@ Deno.test("coordinator: a stuck attempt leaves its task to another worker, and m
   assertEquals(world.status().lost, 1);
 });
 
-Deno.test("coordinator: the task of a worker that has ended is free at once", () => {
+Deno.test("coordinator: the task of a worker that has exited is released immediately", () => {
   const world = started();
   const [lost, kept] = [world.task("w1"), world.task("w2")];
   world.do({ kind: "gone", worker: "w1", message: "it ran out of memory" });
@@ -177,7 +177,7 @@ Deno.test("coordinator: code that throws three times fails the job; a repeated r
   for (let attempt = 1; attempt <= 3; attempt++) {
     const id = world.task("w1");
     assertEquals([id.index, id.attempt], [0, attempt]);
-    for (let told = 0; told < 2; told++) world.do({ kind: "fail", id, message: `stack ${attempt}` });
+    for (let report = 0; report < 2; report++) world.do({ kind: "fail", id, message: `stack ${attempt}` });
   }
   const { phase, message, failed } = world.status();
   assertEquals([phase, failed], ["failed", 3]);
@@ -196,7 +196,7 @@ Deno.test("coordinator: a task that keeps killing its workers fails the job", ()
   assertStringIncludes(world.status().message, `lost ${maxLosses} times`);
 });
 
-Deno.test("coordinator: a map task whose files are gone is done again, and once only", () => {
+Deno.test("coordinator: a map task whose files are missing is executed again, but only once", () => {
   const world = started();
   world.work(3);
   const [reader, other] = [world.task("w1"), world.task("w2")];
@@ -210,7 +210,7 @@ Deno.test("coordinator: a map task whose files are gone is done again, and once 
   assertEquals(reduce.kind === "task" ? reduce.grant.sources : null, [1, 2, 1]);
 });
 
-Deno.test("coordinator: jobs run in order; submitting again changes nothing; a cancelled job has ended", () => {
+Deno.test("coordinator: jobs run in order; submitting is idempotent; a cancelled job counts as failed", () => {
   const world = started();
   world.work(1);
   assertEquals(world.submit(), { kind: "submitted" });
@@ -222,7 +222,7 @@ Deno.test("coordinator: jobs run in order; submitting again changes nothing; a c
   assertEquals(world.status("j1").phase, "failed");
 });
 
-Deno.test("coordinator: a worker for one job waits until it is submitted, and is told when it has ended", () => {
+Deno.test("coordinator: a worker for one job waits until it is submitted, and learns when it has finished", () => {
   const world = started();
   assertEquals(world.claim("w1", "j2"), "wait");
   world.submit({ job: "j2" });
@@ -232,7 +232,7 @@ Deno.test("coordinator: a worker for one job waits until it is submitted, and is
   assertEquals(world.claim("w1", "j2"), "noJob");
 });
 
-Deno.test("coordinator: the number of running jobs is limited, and ended ones make room", () => {
+Deno.test("coordinator: the number of jobs is limited, and finished jobs are evicted", () => {
   const world = new World();
   for (let job = 0; job < 16; job++) world.submit({ job: `j${job}` });
   assertEquals(world.submit({ job: "more" }).kind, "refused");
@@ -257,7 +257,7 @@ Deno.test("coordinator: a snapshot at any moment restores the whole state", () =
   for (let step = 0; step < 8; step++) {
     const copy = new CoordinatorMachine();
     const restoring = copy.restoring();
-    for (const piece of inPieces(world.machine.snapshot(), 7 + step)) restoring.push(piece);
+    for (const chunk of rechunked(world.machine.snapshot(), 7 + step)) restoring.push(chunk);
     restoring.end();
     assertEquals(copy.query({ job: null }), world.machine.query({ job: null }));
     // The copy continues in place of the original.
@@ -271,7 +271,7 @@ Deno.test("coordinator: a snapshot at any moment restores the whole state", () =
 });
 
 /** Returns the same bytes, split differently. */
-function* inPieces(chunks: Iterable<Uint8Array>, size: number): Generator<Uint8Array> {
+function* rechunked(chunks: Iterable<Uint8Array>, size: number): Generator<Uint8Array> {
   for (const chunk of chunks) {
     for (let start = 0; start < chunk.length; start += size) yield chunk.slice(start, start + size);
   }
@@ -288,7 +288,7 @@ function assertEncodable({ machine }: World): void {
   assertEquals(copy.query({ job: null }), status);
 }
 
-Deno.test("coordinator: a message of emoji is cut between two of them, whatever its alignment", () => {
+Deno.test("coordinator: a message of emoji is truncated between code points, whatever its alignment", () => {
   const message = "😀".repeat(maxMessageCharacters / 2);
   for (const worker of ["w", "ww"]) {
     for (const kind of ["fail", "gone"] as const) {

@@ -33,7 +33,7 @@ Deno.test("input: a file of UTF-16 has the same words as one of UTF-8", async ()
   }
 });
 
-Deno.test("input: UTF-16 that is cut short fails the job, with the file's problem", async () => {
+Deno.test("input: a UTF-32 file fails the job with the reason", async () => {
   await withFile(new Uint8Array([0xff, 0xfe, 0, 0, 1, 2]), async (path) => {
     const run = () => runSequential(jobFromModule(wordCount, "wc"), [path]);
     assertEquals(
@@ -53,7 +53,7 @@ Deno.test("samples: words keep their marks and joiners", async () => {
   });
 });
 
-Deno.test("input: a gzip file has the text of all its members, and ends where other bytes follow", async () => {
+Deno.test("input: a gzip file yields all its members, and trailing bytes are ignored", async () => {
   const words = Array.from({ length: 30_000 }, (_, at) => `word${at}`).join("\n");
   const parts = [gzipSync(`${words}\n`), gzipSync(""), gzipSync("last\n")];
   const whole = Buffer.concat(parts);
@@ -62,7 +62,7 @@ Deno.test("input: a gzip file has the text of all its members, and ends where ot
     head[3] = 8;
     return Buffer.concat([head, Buffer.from(`${name}\0`), rest]);
   };
-  // With this name the first member's text ends where a block of the file does.
+  // With this file name, the first member's compressed data ends exactly at a block boundary.
   const aligned = "n".repeat(2 * inputBlockBytes - ((parts[0]?.length ?? 0) - 8 + 1) % inputBlockBytes);
   const read = async (bytes: Uint8Array): Promise<string> => {
     let text = "";
@@ -71,12 +71,12 @@ Deno.test("input: a gzip file has the text of all its members, and ends where ot
     });
     return text;
   };
-  for (const behind of ["", "\0\0\0", "x", "\x1f", "more than a few other bytes".repeat(9_000)]) {
+  for (const trailing of ["", "\0\0\0", "x", "\x1f", "more than a few other bytes".repeat(9_000)]) {
     for (const file of [whole, named("a.txt"), named(aligned), named(`${aligned}n`)]) {
       assertEquals(
-        await read(Buffer.concat([file, Buffer.from(behind)])) === `${words}\nlast\n`,
+        await read(Buffer.concat([file, Buffer.from(trailing)])) === `${words}\nlast\n`,
         true,
-        behind.slice(0, 9),
+        trailing.slice(0, 9),
       );
     }
   }

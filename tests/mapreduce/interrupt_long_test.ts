@@ -1,5 +1,5 @@
 /**
- * An interrupted run ends soon, also while the job's code is busy, and leaves neither output nor processes.
+ * An interrupted run exits promptly, even while the job's code is busy, and leaves neither output nor processes.
  */
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { eachLine } from "../../raft/encoding/text.ts";
@@ -30,23 +30,27 @@ async function interrupted(directory: JobDirectory, body: string, signal: Deno.S
   const args = ["run", "--quiet", ...options, "-A", main, "mapreduce", "run", "--job", job];
   const process = new Deno.Command(Deno.execPath(), {
     args: [...args, "--input", `${directory.path}/books/*.txt`, "--output", directory.output],
-    ...{ cwd: root, stdin: "null", stdout: "null", stderr: "piped", env: { NO_COLOR: "1" } },
+    cwd: root,
+    stdin: "null",
+    stdout: "null",
+    stderr: "piped",
+    env: { NO_COLOR: "1" },
   }).spawn();
   const lines: string[] = [];
-  const told = (async () => {
+  const stderrRead = (async () => {
     for await (const line of eachLine(process.stderr)) lines.push(line);
   })();
   await until("a map task", () => Deno.stat(begun).then(() => true, () => false));
   process.kill(signal);
   const { code } = await process.status;
-  await told;
+  await stderrRead;
   return { code, lastLine: lines.at(-1) ?? "" };
 }
 
 const cases = [
-  { signal: "SIGINT", code: 130, what: "waits for ever", body: "await new Promise(() => {});" },
-  { signal: "SIGTERM", code: 143, what: "holds the thread", body: "for (;;);" },
-  { signal: "SIGHUP", code: 129, what: "waits for ever", body: "await new Promise(() => {});" },
+  { signal: "SIGINT", code: 130, what: "waits forever", body: "await new Promise(() => {});" },
+  { signal: "SIGTERM", code: 143, what: "blocks the thread", body: "for (;;);" },
+  { signal: "SIGHUP", code: 129, what: "waits forever", body: "await new Promise(() => {});" },
 ] as const;
 
 for (const { signal, code, what, body } of cases) {

@@ -26,7 +26,7 @@ export class JobDirectory implements AsyncDisposable {
     return new JobDirectory(await Deno.makeTempDir({ prefix: "balsa-mapreduce-" }));
   }
 
-  /** Writes `count` texts of about `words` words each, the same ones every time. */
+  /** Writes `count` deterministic text files of about `wordsEach` words each. */
   async writeBooks(count: number, wordsEach: number): Promise<string[]> {
     await Deno.mkdir(`${this.path}/books`, { recursive: true });
     const paths: string[] = [];
@@ -97,7 +97,7 @@ export async function sequentialLines(
   return linesOf(await runSequential(job, inputs, { parameters })).sort();
 }
 
-/** Returns the lines of a text. */
+/** Returns the non-empty lines of a string. */
 function linesOf(text: string): string[] {
   return text.split("\n").filter((line) => line !== "");
 }

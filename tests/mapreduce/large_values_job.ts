@@ -1,11 +1,11 @@
 /**
- * A job whose map tasks make 16 MiB each of values that cannot be combined, with a thousand keys.
+ * A job whose map tasks each emit 16 MiB of values that cannot be combined, under a thousand keys.
  *
  * @module
  */
 import type { KeyValue } from "../../mapreduce/mod.ts";
 
-/** Characters that a map task makes. */
+/** The size of the values that one map task emits, in MiB. */
 export const mebibytesPerMap = 16;
 
 /** Values of 1 KiB. */

@@ -1,6 +1,6 @@
 /**
- * A job whose coordinators' leader is killed at a random moment: the run that a test makes a few times, and a command many
- * times:
+ * Runs a job and kills the coordinators' leader at a random moment. A test does this a few times; this command does it
+ * many times:
  *
  * ```sh
  * deno run -A tests/mapreduce/leader_kill.ts 50
@@ -32,7 +32,7 @@ export interface LeaderKillRun {
   readonly attempts: number;
   /** Number of repeated attempts. */
   readonly repeated: number;
-  /** Duration in milliseconds. */
+  /** Duration in seconds. */
   readonly seconds: number;
 }
 
@@ -90,7 +90,7 @@ if (import.meta.main) {
   const runs = Number(Deno.args[0] ?? 50);
   const totals = { killed: 0, equal: 0, attempts: 0, repeated: 0 };
   for (let run = 1; run <= runs; run++) {
-    // By time and by progress in turn, because each finds moments that the other does not.
+    // Alternate between time and progress, because each reaches moments that the other misses.
     const moment = run % 2 === 0
       ? { afterMs: Math.round(Math.random() * usualMs) }
       : { mapsDone: Math.floor(Math.random() * mapCount) };

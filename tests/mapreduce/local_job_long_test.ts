@@ -18,12 +18,13 @@ const samples = [
 ] as const;
 
 for (const { name, module, parameters, reduces } of samples) {
-  Deno.test(`mapreduce: the sample ${name} gives what it gives in one process`, async () => {
+  Deno.test(`mapreduce: the sample ${name} matches its sequential output`, async () => {
     await using directory = await JobDirectory.create();
     const books = await directory.writeBooks(5, 3000);
     const status = await runJob(
       directory.options(moduleOf(`../../mapreduce/samples/${name}.ts`), {
-        ...{ reduces, parameters: Object.entries(parameters) },
+        reduces,
+        parameters: Object.entries(parameters),
       }),
     );
     assertEquals([status.mapsDone, status.reducesDone, status.repeated], [5, reduces, 0]);
@@ -60,21 +61,24 @@ const fineReduce = "export const reduce = () => 'x';";
 const badJobs: readonly [what: string, source: string, ...expected: string[]][] = [
   ["without map", fineReduce, "it does not export a function map"],
   ["without reduce", fineMap, "it does not export a function reduce"],
-  ["whose combine is no function", `${fineMap}${fineReduce} export const combine = 1;`, "combine is of type number"],
-  ["that is no program", "export function map( {", "Cannot load the job"],
+  ["whose combine is not a function", `${fineMap}${fineReduce} export const combine = 1;`, "combine is of type number"],
+  ["with a syntax error", "export function map( {", "Cannot load the job"],
   [
     "whose map throws",
     // With a single file, because either of two could be the first to fail three times.
     `export function map(name) { if (name.endsWith("00.txt")) throw new Error("no luck"); return []; } ${fineReduce}`,
-    ...["map task 0 has failed three times", "book-00.txt: Error: no luck", "job.ts:1:"],
+    "map task 0 has failed three times",
+    "book-00.txt: Error: no luck",
+    "job.ts:1:",
   ],
   [
     "whose reduce throws",
     `${fineMap} export function reduce() { throw new Error("no luck"); }`,
-    ...["has failed three times", "no luck"],
+    "has failed three times",
+    "no luck",
   ],
   ["whose map returns no pairs", `export const map = () => 7; ${fineReduce}`, "it is of type number"],
-  ["whose pairs are not texts", `export const map = () => [{ key: 1, value: 2 }]; ${fineReduce}`, "both strings"],
+  ["whose pairs are not strings", `export const map = () => [{ key: 1, value: 2 }]; ${fineReduce}`, "both strings"],
   ["whose reduce returns a number", `${fineMap} export const reduce = () => 7;`, "it must return a string"],
   [
     "whose partition is out of range",
@@ -82,9 +86,10 @@ const badJobs: readonly [what: string, source: string, ...expected: string[]][] 
     "an integer from 0 to 1",
   ],
   [
-    "that reads what it may not",
+    "that reads a file without permission",
     `export const map = () => Deno.readTextFileSync("/etc/passwd"); ${fineReduce}`,
-    ...["NotCapable", "run again with --read for it"],
+    "NotCapable",
+    "run again with --read for it",
   ],
 ];
 
@@ -111,7 +116,8 @@ Deno.test("mapreduce: a job that cannot run is refused before any process starts
   await Deno.writeTextFile(`${directory.path}/huge`, "");
   await Deno.truncate(`${directory.path}/huge`, maxTextBytes + 1); // A sparse file, which takes no space.
   await refused("split it into several files, or export mapLine", {
-    ...{ inputs: [`${directory.path}/huge`], module: moduleOf("../../mapreduce/samples/top_k.ts") },
+    inputs: [`${directory.path}/huge`],
+    module: moduleOf("../../mapreduce/samples/top_k.ts"),
   });
   await refused("there is no such file", { module: `${directory.path}/nothing.ts` });
   await Deno.mkdir(`${directory.output}.working`);

@@ -16,7 +16,7 @@ Deno.test("memory: a reduce task reads twice a worker's limit, and the worker st
   assertLess(workerBytes, workerMemoryLimitBytes);
 });
 
-Deno.test("memory: the heap has room for the largest input as a text with two bytes per character, and for the buffer", () => {
+Deno.test("memory: the heap fits the largest input at two bytes per character, plus the buffer", () => {
   const usual = heapMebibytesFor({ largestTextBytes: 8 * mebibyte, bufferBytes: 32 * mebibyte });
   assertEquals(usual, 136);
   // With code and stacks (about 80 MiB) and three semi-spaces of 8 MiB, this stays below the limit by construction.
@@ -29,10 +29,10 @@ Deno.test("memory: a buffer reuses its bytes, but keeps no huge ones", () => {
   const buffer = new ByteBuffer();
   const first = buffer.take(1000);
   assertEquals(first.length, 1000);
-  assert(buffer.take(30_000).buffer === first.buffer, "there was room for it");
+  assert(buffer.take(30_000).buffer === first.buffer, "it fits into the first allocation");
   const larger = buffer.take(100_000);
   assertEquals(larger.length, 100_000);
   const huge = buffer.take(10 * mebibyte);
   assertEquals(huge.length, 10 * mebibyte);
-  assert(buffer.take(100_000).buffer === larger.buffer, "the huge one was for the occasion");
+  assert(buffer.take(100_000).buffer === larger.buffer, "the huge allocation was not kept");
 });

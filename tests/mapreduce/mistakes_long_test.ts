@@ -11,7 +11,7 @@ import { JobDirectory } from "./job_runs.ts";
 const root = new URL("../../", import.meta.url);
 const count = "export const reduce = (_key, values) => String([...values].length);";
 
-/** Writes a job that counts lines by the result of `keyOf`, and returns its path. */
+/** Writes a job from `source` and a reduce function that counts values, and returns its path. */
 async function writeJob(directory: JobDirectory, source: string): Promise<string> {
   const path = `${directory.path}/job.ts`;
   await Deno.writeTextFile(path, `${source}\n${count}`);
@@ -21,7 +21,11 @@ async function writeJob(directory: JobDirectory, source: string): Promise<string
 /** A process that runs until the end of its scope. */
 function start(...words: string[]): AsyncDisposable {
   const process = new Deno.Command(Deno.execPath(), {
-    ...{ args: ["task", "--quiet", "mapreduce", ...words], cwd: root, stdin: "null", stdout: "null", stderr: "null" },
+    args: ["task", "--quiet", "mapreduce", ...words],
+    cwd: root,
+    stdin: "null",
+    stdout: "null",
+    stderr: "null",
   }).spawn();
   return {
     async [Symbol.asyncDispose]() {
@@ -60,7 +64,7 @@ Deno.test("mistakes: a job that was edited gives the new result, from the worker
   }
 });
 
-Deno.test("mistakes: a map that never ends is reported and repeated, and its worker does other work", async () => {
+Deno.test("mistakes: a map that hangs is reported and retried, and its worker continues with other tasks", async () => {
   await using directory = await JobDirectory.create();
   await directory.writeBooks(3, 10);
   // Only the first attempt hangs, because the directory exists for the others.
@@ -110,7 +114,7 @@ Deno.test("mistakes: 10,000 small gzip files are one job with few tasks", async 
 });
 
 Deno.test({
-  name: "mistakes: an output directory that is a mount point is refused before the work",
+  name: "mistakes: an output directory that is a mount point is refused before the job starts",
   ignore: Deno.build.os !== "linux",
   async fn() {
     await using directory = await JobDirectory.create();
@@ -147,19 +151,34 @@ Deno.test("mistakes: a job without workers is reported", async () => {
   const servers = `127.0.0.1:${port}`;
   const data = `${directory.path}/c1`;
   await using _coordinator = start(
-    ...["coordinator", "--id", "c1", "--listen", servers, "--peers", `c1=${servers}`, "--data", data],
+    "coordinator",
+    "--id",
+    "c1",
+    "--listen",
+    servers,
+    "--peers",
+    `c1=${servers}`,
+    "--data",
+    data,
   );
   await directory.writeBooks(1, 10);
   const job = await writeJob(directory, "export const map = () => [];");
   const words = ["--job", job, "--input", `${directory.path}/books/*`, "--output", directory.output];
   const run = new Deno.Command(Deno.execPath(), {
-    ...{ args: ["task", "--quiet", "mapreduce", "run", ...words, "--servers", servers], cwd: root },
-    ...{ stdin: "null", stdout: "null", stderr: "piped" },
+    args: ["task", "--quiet", "mapreduce", "run", ...words, "--servers", servers],
+    cwd: root,
+    stdin: "null",
+    stdout: "null",
+    stderr: "piped",
   }).spawn();
-  // Stop reading after the line; the run would never end by itself.
+  const expected = "the job waits for workers: none has asked for work";
+  let stderr = "";
+  // Stop reading at the expected line, because the run would wait forever.
   for await (const line of eachLine(run.stderr)) {
-    if (line.includes("the job waits for workers: none has asked for work")) break;
+    stderr += `${line}\n`;
+    if (line.includes(expected)) break;
   }
+  assertStringIncludes(stderr, expected);
   run.kill("SIGTERM");
   await run.status;
 });

@@ -26,7 +26,7 @@ Deno.test("partition: a key always has the same reduce task, and keys are spread
   }
   for (const count of counts) assert(count > 800 && count < 1200, `${counts}`);
   assertEquals(hashPartition("anything", 1), 0);
-  // FNV-1a of the bytes 61 00, computed by hand. A change would move keys during a running job.
+  // FNV-1a of the bytes 61 00, computed independently. A change would move keys during a running job.
   assertEquals(hashPartition("a", 2 ** 32), 0x2b24d044);
 });
 

@@ -12,7 +12,7 @@ Deno.test("publish: a missing output file fails the job, and nothing is publishe
   const { path } = site.directory;
   await site.submit(countingJob);
   await site.work("w1", (text) => {
-    // What a power failure leaves of a rename that was not durable.
+    // Simulate a power failure that undoes a rename that was not durable.
     const output = `${path}/work/reduce-1.1/mr-out-1`;
     if (text.startsWith("reduce task 1") && text.endsWith("complete")) Deno.renameSync(output, `${output}.part`);
   });

@@ -14,11 +14,11 @@ export interface ReduceMemoryRun {
   readonly reduceBytes: number;
   /** The largest resident memory of a worker, in bytes. */
   readonly workerBytes: number;
-  /** Duration in milliseconds. */
+  /** Duration in seconds. */
   readonly seconds: number;
 }
 
-/** Runs a job with two workers whose only reduce task reads this many bytes. */
+/** Runs a job with two workers whose only reduce task reads `mebibytes` MiB. */
 export async function runLargeReduce(mebibytes: number): Promise<ReduceMemoryRun> {
   await using directory = await JobDirectory.create();
   await directory.writeBooks(Math.ceil(mebibytes / mebibytesPerMap), 1);
@@ -27,7 +27,7 @@ export async function runLargeReduce(mebibytes: number): Promise<ReduceMemoryRun
   {
     await using job = await LocalJob.start(directory.options(moduleOf("large_values_job.ts"), {
       reduces: 1,
-      onStatus: () => memory.look(job.workerPids),
+      onStatus: () => memory.sample(job.workerPids),
     }));
     await job.finished();
   }

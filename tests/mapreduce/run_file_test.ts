@@ -1,5 +1,5 @@
 /**
- * Sorted runs: what is written can be read, damage is detected, and merging keeps the order.
+ * Sorted runs: round trips, detection of damage, and the order of merges.
  */
 import { assertEquals, assertLess, assertThrows } from "@std/assert";
 import { Progress, StoppedError } from "../../mapreduce/context.ts";
@@ -30,16 +30,16 @@ function flat(pairs: Pairs): string[] {
 }
 
 const cases: readonly [what: string, pairs: Pairs][] = [
-  ["nothing", []],
+  ["zero pairs", []],
   ["an empty key and an empty value", [["", [""]]]],
-  ["texts beyond ASCII, line feeds and byte order marks", [["a\n\t", ["\ufeffß", "😀", "\0"]], ["日本", ["語"]]]],
+  ["non-ASCII strings, line feeds and byte order marks", [["a\n\t", ["\ufeffß", "😀", "\0"]], ["日本", ["語"]]]],
   ["many values of one key", [["k", Array.from({ length: 50_000 }, (_, index) => String(index))]]],
   ["values larger than a block", [["a", ["x".repeat(200_000)]], ["b", ["y", "z".repeat(300_000)]]]],
   ["many keys", Array.from({ length: 30_000 }, (_, index) => [String(index).padStart(6, "0"), ["1"]] as const)],
 ];
 
 for (const [what, pairs] of cases) {
-  Deno.test(`runs: ${what} come back as they were`, async () => {
+  Deno.test(`runs: ${what} survive a round trip`, async () => {
     await using directory = await JobDirectory.create();
     const path = `${directory.path}/run`;
     write(path, pairs);
@@ -94,7 +94,7 @@ Deno.test("runs: a merge has all pairs by key, and equal keys in the order of th
   }
 });
 
-Deno.test("runs: a repeated value in a row takes no more space than one", async () => {
+Deno.test("runs: consecutive equal values are run-length encoded", async () => {
   await using directory = await JobDirectory.create();
   const path = `${directory.path}/run`;
   {
@@ -107,7 +107,7 @@ Deno.test("runs: a repeated value in a row takes no more space than one", async 
   assertEquals([values.length, values.at(-4), values.at(-3), values.at(-1)], [1_000_003, "a=1", "a=2", "a=1"]);
 });
 
-Deno.test("runs: a merge of a task that was asked to stop ends at its next step", async () => {
+Deno.test("runs: a merge stops at its next step when the task is asked to stop", async () => {
   await using directory = await JobDirectory.create();
   const paths = Array.from({ length: maxMergeFiles + 1 }, (_, run) => `${directory.path}/run-${run}`);
   for (const path of paths) write(path, [["a", ["1"]]]);

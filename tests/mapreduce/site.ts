@@ -29,7 +29,9 @@ export class Site implements AsyncDisposable {
   static async open(): Promise<Site> {
     const directory = await JobDirectory.create();
     const server = await CoordinatorServer.start({
-      ...{ id: "c1", listen: "127.0.0.1:0", peers: { c1: "127.0.0.1:0" } },
+      id: "c1",
+      listen: "127.0.0.1:0",
+      peers: { c1: "127.0.0.1:0" },
       dataDir: `${directory.path}/c1`,
     });
     return new Site(directory, server, new CoordinatorClient([server.address]));
@@ -39,14 +41,15 @@ export class Site implements AsyncDisposable {
     const { path } = this.directory;
     await Deno.writeTextFile(`${path}/job.ts`, source);
     const spec = {
-      ...{
-        job: "j1",
-        module: `file://${path}/job.ts`,
-        inputDirectory: path,
-        inputs: [["a.txt"], ["b.txt"]],
-        reduces: 2,
-      },
-      ...{ workDirectory: `${path}/work`, outputDirectory: `${path}/out`, parameters: [], leaseMs: 30_000 },
+      job: "j1",
+      module: `file://${path}/job.ts`,
+      inputDirectory: path,
+      inputs: [["a.txt"], ["b.txt"]],
+      reduces: 2,
+      workDirectory: `${path}/work`,
+      outputDirectory: `${path}/out`,
+      parameters: [],
+      leaseMs: 30_000,
       ...changes,
     };
     await Deno.writeTextFile(`${path}/a.txt`, "one two two");
@@ -54,7 +57,7 @@ export class Site implements AsyncDisposable {
     await submitJob(this.client, spec);
   }
 
-  /** Runs a worker that ends when there is no task. */
+  /** Runs a worker that returns when no job is running. */
   work(worker: string, onEvent: (text: string) => void = () => {}): Promise<void> {
     return runWorker({ servers: [this.server.address], worker, exitWhenIdle: true, onEvent });
   }

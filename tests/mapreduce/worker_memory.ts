@@ -12,7 +12,7 @@ export class PeakMemory {
   bytes = 0;
 
   /** Reads the processes' memory. The system keeps each peak, so a few calls are enough. */
-  look(pids: readonly number[]): void {
+  sample(pids: readonly number[]): void {
     for (const pid of pids) this.bytes = Math.max(this.bytes, peakMemory(pid));
   }
 }
@@ -22,6 +22,6 @@ function peakMemory(pid: number): number {
     const [, kilobytes = "0"] = /VmHWM:\s+(\d+) kB/.exec(Deno.readTextFileSync(`/proc/${pid}/status`)) ?? [];
     return 1024 * Number(kilobytes);
   } catch {
-    return 0; // The process has ended.
+    return 0; // The process has exited.
   }
 }

@@ -20,7 +20,7 @@ Deno.test("worker: one worker does a whole job", async () => {
   assertEquals(await site.directory.outputLines(), counts);
 });
 
-Deno.test("worker: a missing or damaged file of a map task is made again", async () => {
+Deno.test("worker: a missing or damaged map output is regenerated", async () => {
   for (const harm of ["gone", "damaged"]) {
     await using site = await Site.open();
     await site.submit(countingJob);
@@ -39,9 +39,9 @@ Deno.test("worker: a missing or damaged file of a map task is made again", async
   }
 });
 
-Deno.test("worker: code that hangs loses its task, and its worker continues; code that is only slow does not", async () => {
+Deno.test("worker: code that hangs loses its task while its worker continues; slow code keeps its task", async () => {
   await using site = await Site.open();
-  // The first call never ends. Others take longer than two leases, and make progress.
+  // The first call never returns. The others take longer than two leases, but make progress.
   await site.submit(
     `
     export async function* map(name) {
@@ -65,7 +65,7 @@ Deno.test("worker: code that hangs loses its task, and its worker continues; cod
   assertEquals(events.filter((text) => /unwanted|stuck/.test(text)).length, 1);
 });
 
-Deno.test("worker: code that ends its process, or has an unhandled rejection, costs an attempt and not the worker", async () => {
+Deno.test("worker: Deno.exit or an unhandled rejection in the job fails the attempt, not the worker", async () => {
   await using site = await Site.open();
   await site.submit(
     `
@@ -98,15 +98,15 @@ Deno.test("worker: a job whose code changes while it runs fails, instead of mixi
   assertStringIncludes(status?.message ?? "", "it has changed since it was submitted; run it again");
 });
 
-Deno.test("worker: an unreachable cluster ends the worker, with the addresses in the message", async () => {
+Deno.test("worker: an unreachable cluster stops the worker, with the addresses in the message", async () => {
   const servers = freePorts(2).map((port) => `127.0.0.1:${port}`);
-  const hurried: Clock = {
+  const fastClock: Clock = {
     ...realClock,
     monotonicMs: () => 20 * performance.now(),
     after: (delayMs, callback) => realClock.after(delayMs / 20, callback),
   };
   const events: string[] = [];
-  const run = () => runWorker({ servers, worker: "w1", clock: hurried, onEvent: (text) => events.push(text) });
+  const run = () => runWorker({ servers, worker: "w1", clock: fastClock, onEvent: (text) => events.push(text) });
   const { message } = await assertRejects(run, CoordinatorUnreachableError);
   for (const address of servers) assertStringIncludes(message, address);
   assertEquals(events.length, 1, "it reports once that no coordinator has answered yet");
@@ -133,16 +133,26 @@ Deno.test("coordinator: invalid requests are refused and harmless", async () => 
   await using client = new ServiceClient([site.server.address], protocol, realPlatform);
   const id = { job: "j", task: "map", index: 0, attempt: 1, worker: "w" };
   const requests = [
-    ...[7, "claim", [], {}, { kind: "erase" }, { kind: "claim" }, { kind: "claim", worker: 1, job: null }],
-    ...[{ kind: "claim", worker: "x".repeat(65) }, { kind: "submit" }, { kind: "submit", spec: { maps: 1 } }],
-    ...[{ kind: "complete", id: { ...id, attempt: 0 } }, { kind: "complete", id: { ...id, task: "other" } }],
-    ...[{ kind: "complete", id: { ...id, index: -1 } }, { kind: "fail", id, message: "x".repeat(5000) }],
+    7,
+    "claim",
+    [],
+    {},
+    { kind: "erase" },
+    { kind: "claim" },
+    { kind: "claim", worker: 1, job: null },
+    { kind: "claim", worker: "x".repeat(65), job: null },
+    { kind: "submit" },
+    { kind: "submit", spec: { maps: 1 } },
+    { kind: "complete", id: { ...id, attempt: 0 }, counters: [] },
+    { kind: "complete", id: { ...id, task: "other" }, counters: [] },
+    { kind: "complete", id: { ...id, index: -1 }, counters: [] },
+    { kind: "fail", id, message: "x".repeat(5000) },
   ];
   for (const request of requests) {
     const error = await assertRejects(() => client.execute(request), CallError);
     assertEquals([error.outcome, error.reason], ["notDone", "invalid"], JSON.stringify(request));
   }
-  await assertRejects(() => client.read("all"), CallError, "a question must be a map");
+  await assertRejects(() => client.read("all"), CallError, "a query must be a map");
   const tooMany = Array.from({ length: 5000 }, (_, index) => [String(index)]);
   await assertRejects(() => site.submit(countingJob, { inputs: tooMany }), JobError, "an integer from 1 to 4096");
   await site.submit(countingJob);
@@ -150,7 +160,7 @@ Deno.test("coordinator: invalid requests are refused and harmless", async () => 
   assertEquals(await site.directory.outputLines(), counts);
 });
 
-Deno.test("coordinator: a job's description may have the maximum of characters, also long ones", async () => {
+Deno.test("coordinator: a job's description may have the maximum length, even in multi-byte characters", async () => {
   await using site = await Site.open();
   const text = "\u6587".repeat(maxSpecCharacters - 1000);
   await site.submit(countingJob, { parameters: [["text", text]] });

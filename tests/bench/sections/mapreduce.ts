@@ -64,7 +64,7 @@ async function countPlainly(directory: JobDirectory, paths: readonly string[]): 
 async function countDistributed(directory: JobDirectory, memory: PeakMemory): Promise<void> {
   await using job = await LocalJob.start(directory.options(moduleOf("../../mapreduce/samples/word_count.ts"), {
     ...{ workers, coordinators: 3 },
-    onStatus: () => memory.look(job.workerPids),
+    onStatus: () => memory.sample(job.workerPids),
   }));
   await job.finished();
 }

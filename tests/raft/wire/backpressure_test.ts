@@ -1,6 +1,5 @@
-/** A server's memory is bounded: by requests under way, and by replies that are not read. */
+/** Backpressure bounds the memory that a server uses for requests in flight and for unread replies. */
 import { assert, assertEquals, assertGreaterOrEqual, assertLess, assertLessOrEqual } from "@std/assert";
-import type { CborValue } from "../../../raft/encoding/cbor.ts";
 import { realClock } from "../../../raft/ports/clock.ts";
 import { DenoNetwork } from "../../../raft/ports/real_network.ts";
 import { ManualClock } from "../../support/manual_clock.ts";
@@ -12,10 +11,10 @@ import { until } from "../../support/until.ts";
 
 const clientHello = encodeHello({ ...anonymousHello, clusterName: "balsa" });
 
-/** Requests that fit into one read of the server, at most. */
+/** The maximum bytes of one read by the server. */
 const readBufferBytes = 64 * 1024;
 
-Deno.test("backpressure: beyond the requests under way the server reads no more, and goes on when they are answered", async () => {
+Deno.test("backpressure: the server stops reading at the limit of requests in flight, and resumes when they are answered", async () => {
   const waiting: (() => void)[] = [];
   const maxInflightRequests = 50;
   await using server = await EchoServer.start({
@@ -35,17 +34,17 @@ Deno.test("backpressure: beyond the requests under way the server reads no more,
   for (let call = 0; call < total; call++) client.call("x".repeat(requestBytes), () => answered++);
   await until(() => waiting.length >= maxInflightRequests);
   for (let call = 0; call < 20; call++) await server.expectHonestService();
-  const most = maxInflightRequests + 2 * readBufferBytes / requestBytes;
-  assertLessOrEqual(waiting.length, most);
+  const maxWaiting = maxInflightRequests + 2 * readBufferBytes / requestBytes;
+  assertLessOrEqual(waiting.length, maxWaiting);
   while (answered < total) {
-    assertLessOrEqual(waiting.length, most);
+    assertLessOrEqual(waiting.length, maxWaiting);
     for (const answer of waiting.splice(0)) answer();
     await until(() => waiting.length > 0 || answered === total);
   }
   client.close();
 });
 
-Deno.test("backpressure: the bytes of requests under way count too", async () => {
+Deno.test("backpressure: the bytes of requests in flight are limited too", async () => {
   let received = 0;
   const waiting: (() => void)[] = [];
   await using server = await EchoServer.start({
@@ -72,7 +71,7 @@ Deno.test("backpressure: the bytes of requests under way count too", async () =>
   client.close();
 });
 
-/** A server whose clock the test moves, and whose reply to any text is 100 kB of one and the same string. */
+/** Starts a server on a manual clock that answers any string with the same 100 kB string. */
 async function serverOfLargeReplies(clock: ManualClock): Promise<{ server: EchoServer; served: () => number }> {
   let served = 0;
   const large = "y".repeat(100_000);
@@ -89,7 +88,7 @@ async function serverOfLargeReplies(clock: ManualClock): Promise<{ server: EchoS
   return { server, served: () => served };
 }
 
-/** Writes as much as the other side takes; resolves when it takes no more, or is gone. */
+/** Writes all bytes as fast as the other side accepts them. Also resolves if it disconnects. */
 async function floodWith(raw: Deno.TcpConn, bytes: Uint8Array): Promise<void> {
   try {
     for (let written = 0; written < bytes.length;) written += await raw.write(bytes.subarray(written));
@@ -98,7 +97,7 @@ async function floodWith(raw: Deno.TcpConn, bytes: Uint8Array): Promise<void> {
   }
 }
 
-Deno.test("backpressure: a client that never reads costs little, and is disconnected at last", async () => {
+Deno.test("backpressure: a client that never reads uses little memory, and is eventually disconnected", async () => {
   const clock = new ManualClock();
   const { server: running, served } = await serverOfLargeReplies(clock);
   await using server = running;
@@ -117,7 +116,8 @@ Deno.test("backpressure: a client that never reads costs little, and is disconne
     previous = served();
     return steadyPolls >= 50;
   });
-  // 5 GB were asked for. The kernel's buffers hold some megabytes of them, the server one, and then it stopped reading.
+  // 5 GB of replies were requested. The kernel buffers a few megabytes and the server one more, then the server stops
+  // reading.
   assertLess(served(), 1_000);
   const after = Deno.memoryUsage();
   assertLess(after.rss - before.rss, 200 * 2 ** 20);
@@ -132,7 +132,7 @@ Deno.test("backpressure: a client that never reads costs little, and is disconne
   raw.close();
 });
 
-Deno.test("backpressure: a client that reads late gets everything", async () => {
+Deno.test("backpressure: a client that reads late receives all replies", async () => {
   const clock = new ManualClock();
   const { server: running, served } = await serverOfLargeReplies(clock);
   await using server = running;
@@ -142,7 +142,7 @@ Deno.test("backpressure: a client that reads late gets everything", async () => 
   for (let id = 1; id <= requests; id++) await raw.write(encodeCall(id, "x".repeat(500)));
   await until(() => served() > 20);
   let isReading = true;
-  // Time passes while it reads, at the pace of the event loop.
+  // Advance the clock on each turn of the event loop while the client reads.
   const ticking = until(() => {
     clock.advanceNow(5);
     return !isReading;
@@ -160,7 +160,7 @@ Deno.test("backpressure: a client that reads late gets everything", async () => 
   raw.close();
 });
 
-Deno.test("backpressure: a reply longer than any may be ends the connection", async () => {
+Deno.test("backpressure: an oversized reply closes the connection", async () => {
   await using server = await EchoServer.start({
     handler: (request, respond) => respond(request === "large" ? new Uint8Array(9 * 2 ** 20) : request),
   });
@@ -169,7 +169,5 @@ Deno.test("backpressure: a reply longer than any may be ends the connection", as
   await raw.write(encodeCall(1, "large"));
   assertLess((await readToEnd(raw)).length, 100);
   raw.close();
-  const body: CborValue = ["still", "there"];
   await server.expectHonestService();
-  assertEquals(body.length, 2);
 });

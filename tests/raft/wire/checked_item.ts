@@ -7,12 +7,12 @@ import { crc32 } from "node:zlib";
 import type { CborValue } from "../../../raft/encoding/cbor.ts";
 import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
 
-/** Returns the item of these fields, with a right checksum behind them. */
+/** Returns the item of these fields, followed by a correct checksum. */
 export function itemOf(fields: readonly CborValue[]): Uint8Array {
   return withChecksum(uncheckedItemOf(fields));
 }
 
-/** Returns the same without the checksum; the array's head says `count`, which is right by default. */
+/** Returns the item without its checksum. The array header declares `count` elements, by default the correct number. */
 export function uncheckedItemOf(fields: readonly CborValue[], count: number = fields.length + 1): Uint8Array {
   const writer = new CborWriter();
   writer.array(count);
@@ -20,7 +20,7 @@ export function uncheckedItemOf(fields: readonly CborValue[], count: number = fi
   return writer.finish();
 }
 
-/** Returns bytes with their checksum as the last element behind them. */
+/** Appends the checksum of `bytes` as the last element. */
 export function withChecksum(bytes: Uint8Array): Uint8Array {
   const writer = new CborWriter();
   writer.raw(bytes);

@@ -1,4 +1,4 @@
-/** A connection's times: handshake, pings, silence, idleness, slow frames; on a clock that the test moves. */
+/** The timeouts of a connection (handshake, pings, silence, idleness, slow frames), on a manual clock. */
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { CborError } from "../../../raft/encoding/cbor.ts";
 import { ManualClock } from "../../support/manual_clock.ts";
@@ -28,7 +28,7 @@ class Fixture {
     this.connection = new Connection(this.socket, clock, wireLimits, this.#handler("hello"));
   }
 
-  /** Past the handshake. */
+  /** Completes the handshake. */
   open(overrides: Partial<typeof terms> = {}): this {
     this.connection.open({ ...terms, ...overrides }, this.#handler("open"));
     return this;
@@ -47,7 +47,7 @@ class Fixture {
 
 const frame = Uint8Array.fromHex("0000000142");
 
-Deno.test("connection: the handshake has five seconds, however many bytes come", async () => {
+Deno.test("connection: the handshake times out after five seconds, even if bytes keep arriving", async () => {
   const fixture = new Fixture();
   for (const byte of [0, 0, 1, 0]) {
     fixture.clock.advanceNow(1_000);
@@ -68,7 +68,7 @@ Deno.test("connection: a first frame is at most 4 KiB long", () => {
   assertEquals(fixture.socket.closeReason, "it sent a frame of 4097 bytes: 4096 is the limit");
 });
 
-Deno.test("connection: frames of one chunk go to the handler in charge when they come", () => {
+Deno.test("connection: a frame goes to the handler that is current when it arrives", () => {
   const fixture = new Fixture();
   fixture.socket.receive(frame);
   fixture.open();
@@ -76,7 +76,7 @@ Deno.test("connection: frames of one chunk go to the handler in charge when they
   assertEquals(fixture.items, ["hello 42", "open 42"]);
 });
 
-Deno.test("connection: a ping after 20 s without sending, and none while there is something to say", () => {
+Deno.test("connection: a ping is sent after 20 s without sending, and never while other frames are sent", () => {
   const { clock, socket, connection } = new Fixture().open();
   for (let second = 0; second < 60; second++) {
     clock.advanceNow(1_000);
@@ -92,14 +92,14 @@ Deno.test("connection: a ping after 20 s without sending, and none while there i
   assertEquals(socket.written, [pingFrame, pingFrame, pingFrame]);
 });
 
-Deno.test("connection: no ping is added to what the other side does not take", () => {
+Deno.test("connection: no ping is sent while the send queue is not empty", () => {
   const { clock, socket } = new Fixture().open();
   socket.queuedBytes = 100;
   clock.advanceNow(25_000);
   assertEquals(socket.written, []);
 });
 
-Deno.test("connection: closed after 40 s of silence, not before; pings are sound, and are not shown", async () => {
+Deno.test("connection: closed after 40 s of silence, not before; pings count as traffic and are not delivered", async () => {
   const fixture = new Fixture().open();
   const { clock, socket } = fixture;
   for (let ping = 0; ping < 20; ping++) {
@@ -116,7 +116,7 @@ Deno.test("connection: closed after 40 s of silence, not before; pings are sound
   assertEquals(clock.pendingTimers, 0);
 });
 
-Deno.test("connection: silence is not held against a side that is not being read", () => {
+Deno.test("connection: the silence timeout does not run while reading is paused", () => {
   const { clock, socket, connection } = new Fixture().open();
   connection.setPaused(true);
   assert(socket.isPaused);
@@ -146,7 +146,7 @@ Deno.test("connection: closed after ten minutes of nothing but pings", () => {
   assertMatch(socket.closeReason ?? "", /^idle for 6\d\d000 ms$/);
 });
 
-Deno.test("connection: a frame may take 30 s, however its bytes trickle in", () => {
+Deno.test("connection: a frame times out after 30 s, even if its bytes keep trickling in", () => {
   const { clock, socket } = new Fixture().open();
   socket.receive(Uint8Array.fromHex("00000064"));
   for (let second = 0; second < 29; second++) {
@@ -161,7 +161,7 @@ Deno.test("connection: a frame may take 30 s, however its bytes trickle in", () 
   assertEquals(socket.closeReason, "a frame took more than 30000 ms");
 });
 
-Deno.test("connection: many frames, each begun before the last look and ended before the next, are not slow", () => {
+Deno.test("connection: no timeout if each check finds a different incomplete frame", () => {
   const { clock, socket } = new Fixture().open();
   socket.receive(Uint8Array.fromHex("000000"));
   for (let second = 0; second < 120; second++) {
@@ -171,14 +171,14 @@ Deno.test("connection: many frames, each begun before the last look and ended be
   assertEquals(socket.closeReason, null);
 });
 
-Deno.test("connection: a frame that its handler cannot understand ends it, and the rest of the chunk with it", () => {
+Deno.test("connection: an undecodable frame closes it, and the rest of the chunk is dropped", () => {
   const fixture = new Fixture().open();
   fixture.socket.receive(Uint8Array.fromHex("00000001ff0000000142"));
   assertMatch(fixture.socket.closeReason ?? "", /it sent an invalid frame: Cannot decode a message: it is nonsense/);
   assertEquals(fixture.items, []);
 });
 
-Deno.test("connection: frames of length 0 and beyond the limit end it", () => {
+Deno.test("connection: an empty or oversized frame closes it", () => {
   for (const [bytes, reason] of [["00000000", /a frame of length 0/], ["000003e9", /a frame of 1001 bytes/]] as const) {
     const { socket } = new Fixture().open();
     socket.receive(Uint8Array.fromHex(bytes));
@@ -186,7 +186,7 @@ Deno.test("connection: frames of length 0 and beyond the limit end it", () => {
   }
 });
 
-Deno.test("connection: once closed it neither sends nor receives, and its owner hears of it once", async () => {
+Deno.test("connection: once closed it neither sends nor receives, and its owner is notified once", async () => {
   const fixture = new Fixture().open();
   fixture.connection.close("enough", { flush: true });
   assert(!fixture.connection.isOpen);
@@ -201,7 +201,7 @@ Deno.test("connection: once closed it neither sends nor receives, and its owner 
   assertEquals(fixture.clock.pendingTimers, 0);
 });
 
-Deno.test("connection: an end between the handshake and its opening is told to the new owner", async () => {
+Deno.test("connection: a close between the handshake and open() is reported to the new owner", async () => {
   const fixture = new Fixture();
   fixture.socket.hangUp();
   await microtasks();
@@ -212,7 +212,7 @@ Deno.test("connection: an end between the handshake and its opening is told to t
   assertEquals(fixture.clock.pendingTimers, 0);
 });
 
-Deno.test("connection: all wake the process together, and an open one counts its own time", () => {
+Deno.test("connection: all connections share one timer, and each tracks its own timeouts", () => {
   const clock = new ManualClock();
   const [first, second] = [new Fixture(clock).open(), new Fixture(clock)];
   clock.advanceNow(4_000);

@@ -16,13 +16,13 @@ import { type RpcHandler, RpcServer } from "../../../raft/wire/rpc_server.ts";
 import { TcpTransport } from "../../../raft/wire/tcp_transport.ts";
 import { until } from "../../support/until.ts";
 
-/** What may differ from a plain echo server. */
+/** Options of an {@link EchoServer}. */
 export interface EchoServerOptions {
-  /** The server's and its client's clock; the machine's by default. */
+  /** The clock of the server and its client; the real clock by default. */
   readonly clock?: Clock;
-  /** Where they differ from the usual ones. */
+  /** Limits that differ from the defaults. */
   readonly limits?: Partial<WireLimits>;
-  /** What answers; the echo by default. */
+  /** The request handler; echoes by default. */
   readonly handler?: RpcHandler;
 }
 
@@ -50,7 +50,10 @@ export class EchoServer implements AsyncDisposable {
     const problems: string[] = [];
     const server = new RpcServer(handler, readAnyBody, { clock });
     const transport = new TcpTransport({
-      ...{ id: "n1", network, clock, limits },
+      id: "n1",
+      network,
+      clock,
+      limits,
       random: { next: () => 0.5 },
       hello: () => anonymousHello,
       // It only listens.
@@ -81,7 +84,7 @@ export class EchoServer implements AsyncDisposable {
     assertEquals(await callOnce(this.client, body), { kind: "reply", body });
   }
 
-  /** Closes everything and sees it closed. */
+  /** Closes everything and waits until all connections are closed. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.client.close();
     this.listener.close();
@@ -95,7 +98,7 @@ export function callOnce(client: RpcClient, body: CborValue): Promise<RpcOutcome
   return new Promise((resolve) => client.call(body, resolve));
 }
 
-/** Everything that arrives until the other side closes, or resets the connection. */
+/** Reads everything that arrives until the other side closes or resets the connection. */
 export async function readToEnd(raw: Deno.TcpConn): Promise<Uint8Array> {
   const parts: number[] = [];
   const buffer = new Uint8Array(64 * 1024);

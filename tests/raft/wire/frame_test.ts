@@ -1,4 +1,4 @@
-/** Cutting a byte stream into frames. */
+/** Splitting a byte stream into frames. */
 import { assert, assertEquals, assertLessOrEqual, assertStrictEquals } from "@std/assert";
 import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
 import { SeededRandom } from "../../../raft/testing/seeded_random.ts";
@@ -27,7 +27,7 @@ function concatenate(...parts: readonly Uint8Array[]): Uint8Array {
   return Uint8Array.from(parts.flatMap((part) => [...part]));
 }
 
-/** The item of one text. */
+/** Encodes a string as an item. */
 function itemOf(text: string): Uint8Array {
   const writer = new CborWriter();
   writer.text(text);
@@ -62,7 +62,7 @@ Deno.test("frame: several in one chunk", () => {
   assert(!assembler.isInFrame);
 });
 
-Deno.test("frame: byte by byte, and in every other way of cutting", () => {
+Deno.test("frame: reassembled from chunks of any size", () => {
   const stream = Uint8Array.fromHex("00000001aa00000005bbccddeeff00000002" + "0102");
   for (let size = 1; size <= stream.length; size++) {
     const { assembler, items } = collect(10);
@@ -84,7 +84,7 @@ Deno.test("frame: random frames in random chunks", () => {
     const { assembler, items } = collect(20_000);
     for (let at = 0; at < stream.length;) {
       const size = 1 + random.integer(random.chance(0.5) ? 10 : 9_000);
-      // A read buffer is used again: what was not copied is lost.
+      // A read buffer is reused, so bytes that were not copied are lost.
       const chunk = stream.slice(at, at + size);
       assertEquals(assembler.push(chunk), null);
       chunk.fill(0);
@@ -116,7 +116,7 @@ Deno.test("frame: lengths of 0, beyond the limit, and absurd ones", () => {
   }
 });
 
-Deno.test("frame: nothing is received behind a problem", () => {
+Deno.test("frame: nothing is delivered after an invalid length", () => {
   const { assembler, items } = collect(10);
   assertEquals(assembler.push(Uint8Array.fromHex("00000001aa0000000000000001bb")), { kind: "emptyFrame" });
   assembler.push(Uint8Array.fromHex("00000001cc"));
@@ -152,7 +152,7 @@ Deno.test("frame: an item within a chunk is not copied, one across chunks is own
   assert(seen[1]?.item.buffer !== chunk.buffer);
 });
 
-Deno.test("frame: memory grows with what arrives, not with what is declared", () => {
+Deno.test("frame: memory grows with the bytes received, not with the declared length", () => {
   const declared = 256 * 2 ** 20;
   const before = Deno.memoryUsage().external;
   const assemblers = Array.from({ length: 64 }, () => {
@@ -161,7 +161,7 @@ Deno.test("frame: memory grows with what arrives, not with what is declared", ()
     assembler.push(new Uint8Array(1_000));
     return assembler;
   });
-  // 16 GiB were declared; each has kept the first part of its buffer.
+  // 16 GiB were declared in total; each assembler has allocated only its initial buffer.
   assertLessOrEqual(Deno.memoryUsage().external - before, 8 * 2 ** 20);
   assert(assemblers.every((assembler) => assembler.isInFrame));
 });

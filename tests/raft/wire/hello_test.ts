@@ -1,4 +1,4 @@
-/** The handshake's two frames: their exact bytes, and what is refused. */
+/** The two frames of the handshake: their exact bytes, and their validation. */
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { type CborValue, encodeCbor } from "../../../raft/encoding/cbor.ts";
 import { SeededRandom } from "../../../raft/testing/seeded_random.ts";
@@ -35,12 +35,12 @@ const reply: HelloReply = {
   addresses: ["a:1", "b:2"],
 };
 
-/** The fields of {@link peer} behind magic and version. */
+/** The fields of {@link peer} after magic and version. */
 const peerFields: readonly CborValue[] = ["balsa", "peer", "n1#k3", "n2#x9", "7f", 2 ** 48 - 1, "a:1"];
-/** The fields of {@link reply} behind magic and version. */
+/** The fields of {@link reply} after magic and version. */
 const replyFields: readonly CborValue[] = ["balsa", "n2#x9", "", "", "7f", ["a:1", "b:2"]];
 
-Deno.test("hello: comes back as it went", () => {
+Deno.test("hello: survives a round trip", () => {
   const hellos: Hello[] = [
     peer,
     anonymousHello,
@@ -62,7 +62,7 @@ Deno.test("hello: comes back as it went", () => {
   }
 });
 
-Deno.test("hello: the bytes are those of the format", () => {
+Deno.test("hello: the bytes match the documented format", () => {
   const item = encodeCbor(["balsa", 3, ...peerFields]);
   assertEquals(encodeHello(peer).toHex(), `000000${item.length.toString(16)}${item.toHex()}`);
   assertEquals(
@@ -88,7 +88,7 @@ Deno.test("hello: another protocol is distinguished from a version that is too o
   assertEquals(decodeHello(encodeCbor(["balsa", 1, "c", "peer", "n1", "n2"])), { kind: "version", version: 1 });
 });
 
-Deno.test("hello: what a later version has added is passed over", () => {
+Deno.test("hello: fields added by a later version are skipped", () => {
   const hello = { ...peer, version: currentVersion + 1, token: "" };
   assertEquals(decodeHello(encodeCbor(["balsa", currentVersion + 1, ...peerFields, "", { new: [1] }, 5])), {
     kind: "ok",
@@ -100,7 +100,7 @@ Deno.test("hello: what a later version has added is passed over", () => {
   assertEquals(decodeHello(encodeCbor(["balsa", 4])).kind, "malformed");
 });
 
-Deno.test("hello: fields that make no sense are refused", () => {
+Deno.test("hello: invalid fields are rejected", () => {
   const cases: readonly (readonly [fields: readonly CborValue[], because: string])[] = [
     [peerFields.slice(0, -1), "9 or 10 fields expected, found 8"],
     [[...peerFields, "", ""], "9 or 10 fields expected, found 11"],
@@ -127,7 +127,7 @@ Deno.test("hello: fields that make no sense are refused", () => {
   assertEquals(decodeHello(trailing).kind, "malformed");
 });
 
-Deno.test("hello: a reply's fields that make no sense are refused", () => {
+Deno.test("hello: invalid fields in a reply are rejected", () => {
   const cases: readonly (readonly [fields: readonly CborValue[], because: string])[] = [
     [replyFields.slice(0, -1), "8 or 9 fields expected, found 7"],
     [replyFields.with(1, ""), "not a member id"],
@@ -144,7 +144,7 @@ Deno.test("hello: a reply's fields that make no sense are refused", () => {
   }
 });
 
-Deno.test("hello fuzz: damaged hellos are an outcome, never an error", () => {
+Deno.test("hello fuzz: decoding a damaged hello never throws", () => {
   const random = new SeededRandom("hello");
   const kinds = new Set<string>();
   for (let round = 0; round < 50_000; round++) {

@@ -1,8 +1,8 @@
 /**
- * Hostile clients on live sockets: each is disconnected, told why where that makes sense, and an honest client beside it
- * goes on being served.
+ * Hostile clients on live sockets: each is disconnected, with a reason where that is useful, while an honest client
+ * continues to be served.
  */
-import { assert, assertEquals, assertLess } from "@std/assert";
+import { assertEquals, assertLess } from "@std/assert";
 import { type CborValue, encodeCbor } from "../../../raft/encoding/cbor.ts";
 import { SeededRandom } from "../../../raft/testing/seeded_random.ts";
 import { ManualClock } from "../../support/manual_clock.ts";
@@ -28,7 +28,7 @@ function frameOf(value: CborValue): Uint8Array {
   return encodeFrame(encodeCbor(value));
 }
 
-/** Sends bytes, reads until the server hangs up, and returns what it said. */
+/** Sends bytes, reads until the server hangs up, and returns its response. */
 async function attack(server: EchoServer, bytes: Uint8Array): Promise<Uint8Array> {
   const raw = await server.connectRaw();
   try {
@@ -39,10 +39,10 @@ async function attack(server: EchoServer, bytes: Uint8Array): Promise<Uint8Array
   }
 }
 
-/** The error code in the one frame that was said; "none" when nothing was. */
-function errorCodeIn(said: Uint8Array): string {
-  if (said.length === 0) return "none";
-  const answer = decodeHelloReply(said.subarray(4, 4 + new DataView(said.buffer).getUint32(0)));
+/** Returns the error code in a response of one frame; "none" for an empty response. */
+function errorCodeIn(response: Uint8Array): string {
+  if (response.length === 0) return "none";
+  const answer = decodeHelloReply(response.subarray(4, 4 + new DataView(response.buffer).getUint32(0)));
   return answer.kind === "ok" ? answer.hello.errorCode : answer.kind;
 }
 
@@ -81,7 +81,7 @@ const laterFrames: Record<string, Uint8Array> = {
   "a huge length": concatenate(clientHello, Uint8Array.fromHex("ffffffff"), new Uint8Array(1_000)),
   "length 0": concatenate(clientHello, Uint8Array.fromHex("00000000")),
   "no CBOR": concatenate(clientHello, encodeFrame(Uint8Array.fromHex("ff"))),
-  "bytes behind the item": concatenate(clientHello, encodeFrame(concatenate(encodeCall(1, 1).subarray(4), tail))),
+  "bytes after the item": concatenate(clientHello, encodeFrame(concatenate(encodeCall(1, 1).subarray(4), tail))),
   "several items in one frame": concatenate(
     clientHello,
     encodeFrame(concatenate(encodeCall(1, 1).subarray(4), encodeCall(2, 2).subarray(4))),
@@ -89,7 +89,7 @@ const laterFrames: Record<string, Uint8Array> = {
   "an array bomb": concatenate(clientHello, encodeFrame(Uint8Array.fromHex("8301" + "9a00ffffff".repeat(8)))),
   "nesting": concatenate(clientHello, encodeFrame(Uint8Array.fromHex("8301" + "81".repeat(100_000) + "00"))),
   "an indefinite length": concatenate(clientHello, encodeFrame(Uint8Array.fromHex("8301" + "9f" + "ff" + "00"))),
-  "a map with one key twice": concatenate(clientHello, encodeFrame(Uint8Array.fromHex("8301a26161016161020000"))),
+  "a map with a duplicate key": concatenate(clientHello, encodeFrame(Uint8Array.fromHex("8301a26161016161020000"))),
   "bad UTF-8": concatenate(clientHello, encodeFrame(Uint8Array.fromHex("830162c0af00"))),
   "a wrong checksum": concatenate(clientHello, encodeFrame(encodeCbor([1, "x", 12345]))),
   "a negative correlation id": concatenate(clientHello, frameOf([-1, "x", 0])),
@@ -99,11 +99,11 @@ const laterFrames: Record<string, Uint8Array> = {
   ),
   "a second hello": concatenate(clientHello, clientHello),
   "a request from a peer": concatenate(peerHello, encodeCall(1, "x")),
-  "another sender than the connection's": concatenate(
+  "a message from the wrong sender": concatenate(
     peerHello,
     encodeMessageFrame({ type: "TimeoutNow", from: "n3", to: "n1", term: 7 }),
   ),
-  "another receiver than the node": concatenate(
+  "a message to the wrong receiver": concatenate(
     peerHello,
     encodeMessageFrame({ type: "TimeoutNow", from: "n2", to: "n3", term: 7 }),
   ),
@@ -122,14 +122,14 @@ for (const [title, bytes] of Object.entries(laterFrames)) {
     await raw.write(bytes.subarray(hello.length));
     assertEquals(await readToEnd(raw), new Uint8Array(0));
     raw.close();
-    // And once more in one piece.
+    // Repeat with all bytes in one write.
     await attack(server, bytes);
     await server.expectHonestService();
     await until(() => server.listener.connectionCount === 1);
   });
 }
 
-Deno.test("hostile: frames cut anywhere, then the end", async () => {
+Deno.test("hostile: a connection closed in the middle of a frame", async () => {
   await using server = await EchoServer.start();
   const whole = concatenate(clientHello, encodeCall(1, ["get", "x"]));
   for (let cut = 0; cut < whole.length; cut++) {
@@ -141,7 +141,7 @@ Deno.test("hostile: frames cut anywhere, then the end", async () => {
   await server.expectHonestService();
 });
 
-Deno.test("hostile: garbage, mutants of honest bytes, and honest bytes byte by byte", async () => {
+Deno.test("hostile: random bytes and mutated valid frames, sent whole or byte by byte", async () => {
   await using server = await EchoServer.start();
   const random = new SeededRandom("garbage");
   const honest = [concatenate(clientHello, encodeCall(1, ["put", "k", "v"]))];
@@ -164,7 +164,7 @@ Deno.test("hostile: garbage, mutants of honest bytes, and honest bytes byte by b
   await server.expectHonestService();
 });
 
-Deno.test("hostile: a connection that trickles or says nothing is disconnected after five seconds", async () => {
+Deno.test("hostile: a slow or silent handshake is disconnected after five seconds", async () => {
   const clock = new ManualClock();
   await using server = await EchoServer.start({ clock });
   const silent = await server.connectRaw();
@@ -179,7 +179,7 @@ Deno.test("hostile: a connection that trickles or says nothing is disconnected a
   assertEquals(await readToEnd(silent), new Uint8Array(0));
   assertEquals(await readToEnd(trickling), new Uint8Array(0));
   await until(() => server.listener.connectionCount === 1);
-  assert(server.problems.every((problem) => problem.endsWith("no handshake within 5000 ms")));
+  assertEquals(server.problems.map((problem) => problem.endsWith("no handshake within 5000 ms")), [true, true]);
   await server.expectHonestService();
   for (const raw of [silent, trickling]) raw.close();
 });
@@ -191,7 +191,7 @@ Deno.test("hostile: a thousand slow connections do not starve an honest one", as
   await until(() => server.listener.connectionCount === 1_001);
   const start = performance.now();
   for (let call = 0; call < 100; call++) await server.expectHonestService();
-  // 100 round trips of some 50 µs, with all the room that a busy machine may need.
+  // 100 round trips take about 50 µs each; the limit leaves a wide margin for a busy machine.
   assertLess(performance.now() - start, 5_000);
   for (const raw of slow) raw.close();
 });

@@ -1,4 +1,4 @@
-/** The relations between the limits of the wire, and between them and what must fit. */
+/** The relations among the wire limits, and between them and the payloads that must fit. */
 import { assert, assertLess, assertLessOrEqual } from "@std/assert";
 import { maxItems } from "../../../raft/encoding/cbor.ts";
 import { chunkBytes } from "../../../raft/node/snapshots.ts";
@@ -7,7 +7,7 @@ import { wireLimits } from "../../../raft/wire/limits.ts";
 const limits = wireLimits;
 const mebibyte = 2 ** 20;
 
-Deno.test("limits: frames hold what they are for", () => {
+Deno.test("limits: frames are large enough for their payloads", () => {
   assertLess(limits.maxHelloFrameBytes, limits.maxClientFrameBytes);
   assertLess(limits.maxClientFrameBytes, limits.maxPeerFrameBytes);
   assertLessOrEqual(limits.maxClientFrameBytes, limits.maxReplyFrameBytes);
@@ -27,7 +27,7 @@ Deno.test("limits: queues hold more than one frame", () => {
   assertLess(chunkBytes, limits.maxQueuedReplyBytes);
 });
 
-Deno.test("limits: times are in order", () => {
+Deno.test("limits: timeouts are consistent", () => {
   assertLess(limits.peerKeepaliveMs, limits.keepaliveMs);
   assertLess(limits.peerFrameTimeoutMs, limits.frameTimeoutMs);
   assertLess(2 * limits.keepaliveMs, limits.idleTimeoutMs);

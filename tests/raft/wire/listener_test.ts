@@ -1,4 +1,4 @@
-/** What is let in: limits by address, and what a hello says; with the test as the network. */
+/** Admission of connections: connection limits and hello checks, on a scripted network. */
 import { assert, assertEquals } from "@std/assert";
 import { currentVersion } from "../../../raft/core/version.ts";
 import { NodeMetrics } from "../../../raft/monitoring/metrics.ts";
@@ -14,51 +14,52 @@ import {
 import { WireListener, type WireListenerOptions } from "../../../raft/wire/listener.ts";
 import { microtasks, ScriptedNetwork, type ScriptedSocket } from "./scripted_network.ts";
 
-/** Some frame, which is no ping. */
+/** An arbitrary frame that is not a ping. */
 const frame = encodeHello(anonymousHello);
 
-const deaf = { frame: () => {}, closed: () => {} };
+const ignoreAll = { frame: () => {}, closed: () => {} };
 
 const peer: Hello = { ...anonymousHello, clusterName: "c", role: "peer", nodeId: "n2#b", targetNodeId: "n1#a" };
 
-/** A listener that is given its sockets by hand. */
-interface ListenerByHand {
+/** A listener on a scripted network. */
+interface ScriptedListener {
   readonly listener: WireListener;
   /** Connects from an address. */
-  come(from: string): ScriptedSocket;
-  /** Connects, says hello, and returns what is answered. */
+  connectFrom(from: string): ScriptedSocket;
+  /** Connects, sends a hello, and returns the reply. */
   greet(hello: Partial<Hello>): { readonly socket: ScriptedSocket; readonly reply: HelloReply };
 }
 
-async function listenByHand(options: Partial<WireListenerOptions> = {}): Promise<ListenerByHand> {
+async function listenScripted(options: Partial<WireListenerOptions> = {}): Promise<ScriptedListener> {
   const network = new ScriptedNetwork();
   const listener = await WireListener.listen(network, "n1:1", {
     clusterName: "c",
     nodeId: "n1#a",
     clock: new ManualClock(),
-    onPeer: (accepted) => accepted.start(deaf),
-    onClient: (accepted) => accepted.start(deaf),
+    onPeer: (accepted) => accepted.start(ignoreAll),
+    onClient: (accepted) => accepted.start(ignoreAll),
     ...options,
   });
-  const greet: ListenerByHand["greet"] = (hello) => {
+  const greet: ScriptedListener["greet"] = (hello) => {
     const socket = network.dial("127.0.0.1:9");
     socket.receive(encodeHello({ ...anonymousHello, ...hello }));
     const answer = decodeHelloReply(socket.written[0]?.subarray(4) ?? new Uint8Array(0));
     assert(answer.kind === "ok" && socket.written.length === 1);
     return { socket, reply: answer.hello };
   };
-  return { listener, come: (from) => network.dial(from), greet };
+  return { listener, connectFrom: (from) => network.dial(from), greet };
 }
 
 /** The reason with which the listener closes a replaced connection. */
 const displaced = "it was idle, and a new connection needed its slot";
 
-Deno.test("listener: a client too many takes the place of the one that is idle the longest and waits for no answer", async () => {
+Deno.test("listener: at the limit, a new client replaces the longest-idle client that has no request in flight", async () => {
   const busy = new Set<Connection>();
   const metrics = new NodeMetrics();
-  const { listener, greet } = await listenByHand({
-    ...{ limits: { maxConnections: 3 }, metrics },
-    onClient: (accepted) => accepted.start(deaf, () => busy.has(accepted.connection)),
+  const { listener, greet } = await listenScripted({
+    limits: { maxConnections: 3 },
+    metrics,
+    onClient: (accepted) => accepted.start(ignoreAll, () => busy.has(accepted.connection)),
     addresses: () => [],
   });
   const clients = [1, 2, 3].map(() => greet({}).socket);
@@ -75,10 +76,10 @@ Deno.test("listener: a client too many takes the place of the one that is idle t
   assertEquals(metrics.instruments.displacedClients.value, 3);
 });
 
-Deno.test("listener: where all clients wait for an answer, one more is refused, and told why", async () => {
-  const { greet } = await listenByHand({
+Deno.test("listener: if all clients have requests in flight, a new one is refused with a reason", async () => {
+  const { greet } = await listenScripted({
     limits: { maxConnections: 2 },
-    onClient: (accepted) => accepted.start(deaf, () => true),
+    onClient: (accepted) => accepted.start(ignoreAll, () => true),
   });
   greet({});
   const last = greet({}).socket;
@@ -93,33 +94,33 @@ Deno.test("listener: where all clients wait for an answer, one more is refused, 
   assertEquals(greet({}).reply.errorCode, "");
 });
 
-Deno.test("listener: members and operators have slots of their own, and silence holds none for long", async () => {
-  const { come, greet } = await listenByHand({
+Deno.test("listener: members and operators have reserved slots, and a silent connection loses its slot", async () => {
+  const { connectFrom, greet } = await listenScripted({
     limits: { maxConnections: 2, reservedConnections: 1 },
-    onMember: (accepted) => accepted.start(deaf),
-    onClient: (accepted) => accepted.start(deaf, () => true),
+    onMember: (accepted) => accepted.start(ignoreAll),
+    onClient: (accepted) => accepted.start(ignoreAll, () => true),
   });
-  const silent = ["127.0.0.1:1", "127.0.0.1:2"].map(come);
+  const silent = ["127.0.0.1:1", "127.0.0.1:2"].map(connectFrom);
   const clients = [greet({}), greet({}), greet({})];
   assertEquals(clients.map(({ reply }) => reply.errorCode), ["", "", "tooManyConnections"]);
   assertEquals([greet(peer), greet({ role: "member" })].map(({ reply }) => reply.errorCode), ["", ""]);
   assertEquals(silent.map(({ closeReason }) => closeReason), [displaced, null]);
 });
 
-Deno.test("listener: another machine has its own limit, and gives way only to itself", async () => {
-  const { listener, come } = await listenByHand({ limits: { connectionsPerAddress: 2, maxConnections: 5 } });
-  const sockets = ["10.0.0.1:1", "10.0.0.1:2", "10.0.0.2:1", "127.0.0.1:1", "10.0.0.1:3"].map(come);
+Deno.test("listener: a remote host has its own limit, at which it displaces only its own connections", async () => {
+  const { listener, connectFrom } = await listenScripted({ limits: { connectionsPerAddress: 2, maxConnections: 5 } });
+  const sockets = ["10.0.0.1:1", "10.0.0.1:2", "10.0.0.2:1", "127.0.0.1:1", "10.0.0.1:3"].map(connectFrom);
   assertEquals(sockets.map(({ closeReason }) => closeReason), [displaced, null, null, null, null]);
-  const local = ["127.0.0.1:2", "127.0.0.1:3"].map(come);
+  const local = ["127.0.0.1:2", "127.0.0.1:3"].map(connectFrom);
   assertEquals([...sockets.slice(1), ...local].filter(({ closeReason }) => closeReason === null).length, 5);
   listener.close();
   await microtasks();
   assertEquals(listener.connectionCount, 0);
-  assertEquals(come("10.0.0.9:1").closeReason, "the node is stopping");
+  assertEquals(connectFrom("10.0.0.9:1").closeReason, "the node is stopping");
 });
 
-Deno.test("listener: a hello must mean this very directory, by name of the cluster and by member id", async () => {
-  const { greet } = await listenByHand();
+Deno.test("listener: a hello must match the node's cluster name and member id", async () => {
+  const { greet } = await listenScripted();
   const refusals: readonly (readonly [hello: Partial<Hello>, errorCode: string, message: string])[] = [
     [{ ...peer, clusterName: "d" }, "wrongCluster", 'this is cluster "c", not "d"'],
     [{ clusterName: "d" }, "wrongCluster", 'this is cluster "c", not "d"'],
@@ -143,21 +144,21 @@ Deno.test("listener: a hello must mean this very directory, by name of the clust
   assertEquals([greet(peer), greet({})].map(({ reply }) => reply.errorCode), ["", ""]);
 });
 
-Deno.test("listener: what the judge refuses is told why, and reaches no handler", async () => {
+Deno.test("listener: an unauthorized hello is refused with a reason, and reaches no handler", async () => {
   const heard: string[] = [];
-  const { greet } = await listenByHand({
+  const { greet } = await listenScripted({
     judge: ({ run }) => run === 1 ? { errorCode: "runsTwice", message: "n2 runs twice" } : null,
     onPeer: (accepted, { run }) => {
       heard.push(`peer ${run}`);
-      accepted.start(deaf);
+      accepted.start(ignoreAll);
     },
     onMember: (accepted, { run }) => {
       heard.push(`member ${run}`);
-      accepted.start(deaf);
+      accepted.start(ignoreAll);
     },
     onClient: (accepted) => {
       heard.push("client");
-      accepted.start(deaf);
+      accepted.start(ignoreAll);
     },
   });
   const hellos = [peer, { ...peer, role: "member" }, {}] as const;
@@ -166,20 +167,24 @@ Deno.test("listener: what the judge refuses is told why, and reaches no handler"
     assertEquals([reply.errorCode, reply.message], ["runsTwice", "n2 runs twice"]);
     assertEquals([socket.closeReason, socket.isFlushed], ["n2 runs twice", true]);
   }
-  assertEquals(greet({ ...peer, targetNodeId: "n1#b", run: 1 }).reply.errorCode, "runsTwice", "it comes first");
+  assertEquals(
+    greet({ ...peer, targetNodeId: "n1#b", run: 1 }).reply.errorCode,
+    "runsTwice",
+    "authorization precedes the check of the target",
+  );
   assertEquals(greet({ ...peer, clusterName: "d", run: 1 }).reply.errorCode, "wrongCluster");
   assertEquals(heard, []);
   for (const hello of hellos) assertEquals(greet({ ...hello, run: 2 }).socket.closeReason, null);
   assertEquals(heard, ["peer 2", "member 2", "client"]);
 });
 
-Deno.test("listener: a reply has the id of the cluster as it is now, and for a client the members' addresses", async () => {
+Deno.test("listener: a reply has the current cluster id, and for a client the members' addresses", async () => {
   let clusterId = "";
-  const { greet } = await listenByHand({
+  const { greet } = await listenScripted({
     clusterId: () => clusterId,
     addresses: () => clusterId === "" ? [] : ["a:1", "b:2"],
     judge: ({ run }) => run === 1 ? { errorCode: "repairing", message: "wait" } : null,
-    onMember: (accepted) => accepted.start(deaf),
+    onMember: (accepted) => accepted.start(ignoreAll),
   });
   assertEquals([greet({}).reply.clusterId, greet({}).reply.addresses], ["", []]);
   clusterId = "7f";
@@ -192,7 +197,7 @@ Deno.test("listener: a reply has the id of the cluster as it is now, and for a c
   ]);
 });
 
-Deno.test("listener: questions are refused where none are answered", async () => {
-  const { greet } = await listenByHand();
+Deno.test("listener: a member connection is closed if the node has no handler for it", async () => {
+  const { greet } = await listenScripted();
   assertEquals(greet({ role: "member" }).socket.closeReason, "this node does not serve membership requests");
 });

@@ -1,4 +1,4 @@
-/** Messages between peers: their exact bytes, and what no honest peer would send. */
+/** Messages between peers: their exact bytes, and the rejection of invalid ones. */
 import { assert, assertEquals, assertStrictEquals, assertThrows } from "@std/assert";
 import { crc32 } from "node:zlib";
 import { CborError, type CborValue } from "../../../raft/encoding/cbor.ts";
@@ -12,7 +12,7 @@ function refuse(fields: readonly CborValue[], because: string): void {
   assertThrows(() => decodeMessage(itemOf(fields)), CborError, because);
 }
 
-Deno.test("message codec: every message comes back as it went", () => {
+Deno.test("message codec: every message survives a round trip", () => {
   for (const [message] of sampleMessages) assertEquals(decodeMessage(encodeMessage(message)), message);
 });
 
@@ -20,7 +20,7 @@ Deno.test("message codec: every type is sampled", () => {
   assertEquals(new Set(sampleMessages.map(([message]) => message.type)).size, 13);
 });
 
-Deno.test("message codec: the bytes are those of the format", () => {
+Deno.test("message codec: the bytes match the documented format", () => {
   for (const [message, fields] of sampleMessages) {
     const item = encodeMessage(message);
     assertEquals(item.toHex(), itemOf(fields).toHex());
@@ -47,7 +47,7 @@ Deno.test("message codec: commands are views of the frame", () => {
   assertStrictEquals(message.entries[0].data.buffer, item.buffer);
 });
 
-Deno.test("message codec: what is kept of a message outlives the buffer that it was read from", () => {
+Deno.test("message codec: a copied message outlives the buffer that it was read from", () => {
   for (const [message] of sampleMessages) {
     const item = encodeMessage(message);
     const decoded = decodeMessage(item);
@@ -58,7 +58,7 @@ Deno.test("message codec: what is kept of a message outlives the buffer that it 
   }
 });
 
-Deno.test("message codec: any flipped bit is noticed", () => {
+Deno.test("message codec: any flipped bit is detected", () => {
   for (const [message] of sampleMessages) {
     const item = encodeMessage(message);
     for (let bit = 0; bit < item.length * 8; bit++) {
@@ -69,7 +69,7 @@ Deno.test("message codec: any flipped bit is noticed", () => {
   }
 });
 
-Deno.test("message codec: another number of fields is refused", () => {
+Deno.test("message codec: a wrong number of fields is refused", () => {
   for (const [, fields] of sampleMessages) {
     assertThrows(() => decodeMessage(itemOf(fields.slice(0, -1))), CborError);
     assertThrows(() => decodeMessage(itemOf([...fields, 0])), CborError);
@@ -81,7 +81,7 @@ Deno.test("message codec: unknown types are refused", () => {
   refuse(["5", "n1", "n2", 7], "an unsigned integer expected");
 });
 
-Deno.test("message codec: unknown types that may be passed over are, if they are well-formed and undamaged", () => {
+Deno.test("message codec: unknown optional types are skipped if they are well-formed and undamaged", () => {
   for (const code of [130, 255, 2 ** 40]) {
     for (const fields of [[], [1, "two", [3, [null]]]]) {
       const item = itemOf([code, "n1", "n2", 7, ...fields]);
@@ -92,7 +92,7 @@ Deno.test("message codec: unknown types that may be passed over are, if they are
   }
 });
 
-Deno.test("message codec: terms and indexes end at 2^52", () => {
+Deno.test("message codec: terms and indexes are limited to 2^52", () => {
   const beyond = 2 ** 52 + 1;
   refuse([9, "n1", "n2", beyond], "2^52 is the limit");
   refuse([9, "n1", "n2", 2 ** 53 - 1], "2^52 is the limit");
@@ -128,7 +128,7 @@ Deno.test("message codec: entries that do not continue the log are refused", () 
   refuse(append([4, 8]), "prevLog of term 8 in a message of term 7");
 });
 
-Deno.test("message codec: snapshot chunks that make no sense are refused", () => {
+Deno.test("message codec: invalid snapshot chunks are refused", () => {
   const snapshot: CborValue = [[100, 6], [[["n1", "a:1", 1]], []]];
   const data = Uint8Array.of(1);
   refuse([7, "n1", "n2", 7, snapshot, -1, data, 0, false], "an unsigned integer expected");
@@ -138,7 +138,7 @@ Deno.test("message codec: snapshot chunks that make no sense are refused", () =>
   refuse([7, "n1", "n2", 7, [[100, 6], [[], []]], 0, data, 0, false], "it has no voters");
 });
 
-Deno.test("message codec fuzz: damaged fields under a right checksum are refused or mean what they say", () => {
+Deno.test("message codec fuzz: damaged fields with a correct checksum are refused or re-encode to the same bytes", () => {
   const random = new SeededRandom("messages");
   let accepted = 0;
   for (let round = 0; round < 100_000; round++) {

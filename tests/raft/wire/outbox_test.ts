@@ -1,4 +1,4 @@
-/** What goes ahead and what waits, on lines of any speed. The line is in the test: it answers pings in its own time. */
+/** Which messages overtake and which are queued, on simulated links of various speeds. */
 import { assert, assertEquals, assertLess, assertThrows } from "@std/assert";
 import type { AppendEntries, InstallSnapshot, PeerMessage } from "../../../raft/core/message.ts";
 import { CborError } from "../../../raft/encoding/cbor.ts";
@@ -9,13 +9,13 @@ import { ManualClock } from "../../support/manual_clock.ts";
 
 const maxBytes = 4 * 1024 * 1024;
 
-/** A line with so many bytes a millisecond; the way back takes no time. */
-class Line {
+/** A simulated link with a given rate in bytes per millisecond. Ping replies take no time. */
+class Link {
   readonly clock = new ManualClock();
   readonly outbox: Outbox;
   /** Messages with the time at which they arrived. */
   readonly arrived: { readonly atMs: number; readonly message: PeerMessage }[] = [];
-  /** Frames on the way. */
+  /** Frames in flight. */
   readonly #frames: { readonly atMs: number; readonly item: Uint8Array }[] = [];
   readonly #parts = new PartAssembler(maxBytes);
   #busyUntilMs = 0;
@@ -55,101 +55,102 @@ const header = { from: "n1", to: "n2", term: 2 } as const;
 function append(index: number, bytes: number): AppendEntries {
   const entry = { kind: "command", index, term: 2, clusterTimeMs: 0, data: new Uint8Array(bytes).fill(index) } as const;
   return {
-    ...{ type: "AppendEntries", ...header, prevLog: { index: index - 1, term: 2 }, leaderCommit: 1, readRound: 4 },
-    ...{ usesLease: false, entries: bytes === 0 ? [] : [entry] },
+    type: "AppendEntries",
+    ...header,
+    prevLog: { index: index - 1, term: 2 },
+    leaderCommit: 1,
+    readRound: 4,
+    usesLease: false,
+    entries: bytes === 0 ? [] : [entry],
   };
 }
 
 function chunk(offset: number): InstallSnapshot {
   const configuration = {
-    ...{
-      voters: ["n1"],
-      outgoing: [],
-      learners: [],
-      addresses: new Map([["n1", ""]]),
-      formerAddresses: [],
-      version: 3,
-    },
+    voters: ["n1"],
+    outgoing: [],
+    learners: [],
+    addresses: new Map([["n1", ""]]),
+    formerAddresses: [],
+    version: 3,
   };
   const snapshot = { last: { index: 5, term: 1 }, clusterTimeMs: 0, configuration };
   return {
-    ...{
-      type: "InstallSnapshot",
-      ...header,
-      snapshot,
-      offset,
-      data: new Uint8Array(500_000),
-      checksum: 0,
-      done: false,
-    },
+    type: "InstallSnapshot",
+    ...header,
+    snapshot,
+    offset,
+    data: new Uint8Array(500_000),
+    checksum: 0,
+    done: false,
   } as InstallSnapshot;
 }
 
-Deno.test("outbox: heartbeats come on time while a value of 1 MB is on its way, and it arrives whole and in order", async () => {
+Deno.test("outbox: heartbeats arrive on time while a 1 MB value is in flight, and the value arrives intact and in order", async () => {
   for (const bytesPerMs of [250, 2_000, 100_000]) {
-    const line = new Line(bytesPerMs);
-    await line.pass(10);
-    const startMs = line.clock.monotonicMs();
+    const link = new Link(bytesPerMs);
+    await link.pass(10);
+    const startMs = link.clock.monotonicMs();
     const value = append(7, 1_000_000);
-    line.send(value);
+    link.send(value);
     for (let beat = 0; beat < 100; beat++) {
-      line.send(append(8, 0));
-      await line.pass(50);
+      link.send(append(8, 0));
+      await link.pass(50);
     }
-    const times = line.arrived.map(({ atMs }) => atMs);
+    const times = link.arrived.map(({ atMs }) => atMs);
     const gaps = times.map((atMs, at) => atMs - (times[at - 1] ?? startMs));
     assertLess(Math.max(...gaps), 200, `${bytesPerMs} bytes/ms`);
-    const ofTheLog = line.arrived.filter(({ message }) =>
+    const withLogPosition = link.arrived.filter(({ message }) =>
       message.type === "AppendEntries" && message.prevLog.index > 0
     );
-    assertEquals(ofTheLog[0]?.message, value, "what went ahead says nothing of the log");
-    assertEquals(ofTheLog[1]?.message, append(8, 0));
-    const tookMs = (ofTheLog[0]?.atMs ?? Infinity) - startMs;
-    assertLess(tookMs, 1.1 * 1_000_000 / bytesPerMs + 10, "the line was busy all the time");
+    assertEquals(withLogPosition[0]?.message, value, "heartbeats that overtook the value have no log position");
+    assertEquals(withLogPosition[1]?.message, append(8, 0));
+    const tookMs = (withLogPosition[0]?.atMs ?? Infinity) - startMs;
+    assertLess(tookMs, 1.1 * 1_000_000 / bytesPerMs + 10, "the link was busy all the time");
   }
 });
 
-Deno.test("outbox: a chunk that still waits is not sent twice, and nothing of an earlier term is sent", async () => {
-  const line = new Line(250);
-  for (const offset of [0, 500_000, 0, 500_000]) line.send(chunk(offset));
-  await line.pass(5_000);
-  assertEquals(line.arrived.map(({ message }) => message.type === "InstallSnapshot" && message.offset), [0, 500_000]);
-  line.send(append(7, 1_000_000));
-  line.send({ type: "RequestVoteReply", ...header, term: 3, voteGranted: true });
-  assertEquals(line.outbox.queuedBytes, 0);
-  line.send({ ...append(9, 1_000), term: 3 });
-  await line.pass(1_000);
-  assertEquals(line.arrived.slice(2).map(({ message }) => message.term), [3, 3]);
+Deno.test("outbox: a queued chunk is deduplicated, and messages of an earlier term are dropped", async () => {
+  const link = new Link(250);
+  for (const offset of [0, 500_000, 0, 500_000]) link.send(chunk(offset));
+  await link.pass(5_000);
+  assertEquals(link.arrived.map(({ message }) => message.type === "InstallSnapshot" && message.offset), [0, 500_000]);
+  link.send(append(7, 1_000_000));
+  link.send({ type: "RequestVoteReply", ...header, term: 3, voteGranted: true });
+  assertEquals(link.outbox.queuedBytes, 0);
+  link.send({ ...append(9, 1_000), term: 3 });
+  await link.pass(1_000);
+  assertEquals(link.arrived.slice(2).map(({ message }) => message.term), [3, 3]);
 });
 
-Deno.test("outbox: a heartbeat that goes ahead keeps its round and its request for a lease", async () => {
+Deno.test("outbox: a heartbeat that overtakes entries keeps its read round and its lease flag", async () => {
   for (const usesLease of [true, false]) {
-    const line = new Line(250);
+    const link = new Link(250);
     const heartbeat = { ...append(8, 0), usesLease };
-    line.send(append(7, 1_000_000));
-    line.send(heartbeat);
-    await line.pass(200);
-    const ahead = { ...heartbeat, prevLog: { index: 0, term: 0 }, leaderCommit: 0 };
-    assertEquals(line.arrived.map(({ message }) => message), [ahead]);
+    link.send(append(7, 1_000_000));
+    link.send(heartbeat);
+    await link.pass(200);
+    const overtaking = { ...heartbeat, prevLog: { index: 0, term: 0 }, leaderCommit: 0 };
+    assertEquals(link.arrived.map(({ message }) => message), [overtaking]);
   }
 });
 
 Deno.test("outbox: after lost frames the next heartbeat opens the window, also during a snapshot", async () => {
   for (const heartbeat of [append(8, 0), { ...append(8, 0), prevLog: { index: 0, term: 0 } }]) {
-    const line = new Line(100_000);
-    line.isCut = true;
-    line.send(chunk(0));
-    line.isCut = false;
-    line.send(chunk(500_000));
-    await line.pass(100);
-    assertEquals(line.arrived, []);
-    line.send(heartbeat);
-    await line.pass(100);
-    assert(line.arrived.some(({ message }) => message.type === "InstallSnapshot" && message.offset === 500_000));
+    const link = new Link(100_000);
+    link.isCut = true;
+    link.send(chunk(0));
+    link.isCut = false;
+    link.send(chunk(500_000));
+    await link.pass(100);
+    assertEquals(link.arrived, []);
+    link.send(heartbeat);
+    await link.pass(100);
+    assert(link.arrived.some(({ message }) => message.type === "InstallSnapshot" && message.offset === 500_000));
   }
 });
 
-Deno.test("parts: a message of which a part is missing, repeated or damaged does not arrive; the next one does", () => {
+Deno.test("parts: a message with a missing, duplicate or damaged part is dropped; the next message arrives", () => {
   const item = encodeMessageFrame(append(3, 100)).subarray(frameHeaderBytes);
   const parts = [0, 50, 100].map((at) => encodePart(item, at, Math.min(item.length, at + 50)).slice(frameHeaderBytes));
   const join = (order: readonly number[]): (Uint8Array | null)[] => {
@@ -166,7 +167,7 @@ Deno.test("parts: a message of which a part is missing, repeated or damaged does
   assert(isPart(parts[0] ?? item) && !isPart(item));
 });
 
-Deno.test("outbox: on a long link, a heartbeat during a snapshot releases the next burst", () => {
+Deno.test("outbox: on a high-latency link, a heartbeat during a snapshot releases the next burst", () => {
   const roundTripMs = 400;
   const clock = new ManualClock();
   let lastPing = 0;

@@ -1,4 +1,4 @@
-/** The way to one peer, with the test as the network and the clock. */
+/** The link to one peer, on a scripted network and a manual clock. */
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import type { Message } from "../../../raft/core/message.ts";
 import { ManualClock } from "../../support/manual_clock.ts";
@@ -22,7 +22,7 @@ function messageNumber(n: number): Message {
 /** The hello of n1. */
 const hello: Hello = { ...anonymousHello, clusterName: "c", role: "peer", nodeId: "n1", clusterId: "7f", run: 5 };
 
-/** What n2 answers. */
+/** The hello reply of n2. */
 const welcome: HelloReply = {
   version: 3,
   clusterName: "c",
@@ -38,9 +38,9 @@ class Fixture {
   readonly clock = new ManualClock();
   readonly network = new ScriptedNetwork();
   readonly problems: string[] = [];
-  /** What answered in place of n2, or refused n1. */
+  /** Replies from nodes that were not n2, or that refused n1. */
   readonly refusals: HelloReply[] = [];
-  /** Where nothing listened, as it was told. */
+  /** The addresses reported as closed ports. */
   readonly closedPorts: (string | null)[] = [];
   random = 1;
   readonly link: PeerLink;
@@ -65,12 +65,12 @@ class Fixture {
     this.link.send(messageNumber(n));
   }
 
-  /** Lets the latest dial succeed, handshake and all. */
+  /** Completes the latest dial, including the handshake. */
   async connect(): Promise<ScriptedSocket> {
     return await this.answer(welcome);
   }
 
-  /** Lets the latest dial reach a node that answers so. */
+  /** Connects the latest dial to a node that sends `reply`. */
   async answer(reply: HelloReply): Promise<ScriptedSocket> {
     const socket = this.network.dials.at(-1)?.succeed();
     assert(socket !== undefined);
@@ -80,19 +80,19 @@ class Fixture {
     return socket;
   }
 
-  /** Lets the latest dial fail. */
+  /** Makes the latest dial fail. */
   async fail(reason = "nothing there"): Promise<void> {
     this.network.dials.at(-1)?.fail(reason);
     await microtasks();
   }
 }
 
-/** The terms of the messages behind the hello. */
+/** Returns the terms of the messages sent after the hello. */
 function termsSent(socket: ScriptedSocket): number[] {
   return socket.written.slice(1).map((frame) => decodeMessage(frame.subarray(4))?.term ?? -1);
 }
 
-Deno.test("peer link: dials when there is something to say, and says it in order", async () => {
+Deno.test("peer link: dials on the first message, and sends messages in order", async () => {
   const fixture = new Fixture();
   assertEquals(fixture.network.dials.length, 0);
   for (const n of [1, 2, 3]) fixture.send(n);
@@ -109,21 +109,21 @@ Deno.test("peer link: dials when there is something to say, and says it in order
   fixture.link.stop();
 });
 
-Deno.test("peer link: while dialling the oldest messages make room", async () => {
+Deno.test("peer link: while dialling, the oldest messages are dropped at the message limit", async () => {
   const fixture = new Fixture({ maxQueuedPeerMessages: 3 });
   for (const n of [1, 2, 3, 4, 5]) fixture.send(n);
   assertEquals(termsSent(await fixture.connect()), [3, 4, 5]);
   fixture.link.stop();
 });
 
-Deno.test("peer link: while dialling bytes count too", async () => {
+Deno.test("peer link: while dialling, the oldest messages are dropped at the byte limit", async () => {
   const fixture = new Fixture({ maxQueuedPeerBytes: 40 });
   for (const n of [1, 2, 3, 4, 5]) fixture.send(n);
   assertEquals(termsSent(await fixture.connect()), [4, 5]);
   fixture.link.stop();
 });
 
-Deno.test("peer link: once connected new messages are dropped when too much is queued", async () => {
+Deno.test("peer link: once connected, new messages are dropped at the byte limit", async () => {
   const fixture = new Fixture({ maxQueuedPeerBytes: 1_000 });
   fixture.send(1);
   const socket = await fixture.connect();
@@ -135,7 +135,7 @@ Deno.test("peer link: once connected new messages are dropped when too much is q
   fixture.link.stop();
 });
 
-Deno.test("peer link: a message longer than a frame may be is dropped and reported", async () => {
+Deno.test("peer link: an oversized message is dropped and reported", async () => {
   const fixture = new Fixture({ maxPeerFrameBytes: 20 });
   fixture.send(1);
   const socket = await fixture.connect();
@@ -149,7 +149,7 @@ Deno.test("peer link: a message longer than a frame may be is dropped and report
   fixture.link.stop();
 });
 
-Deno.test("peer link: pauses double up to a second, and what is said meanwhile is lost", async () => {
+Deno.test("peer link: the backoff doubles up to a second, and messages sent meanwhile are dropped", async () => {
   const fixture = new Fixture();
   for (const [at, pauseMs] of [50, 100, 200, 400, 800, 1_000, 1_000].entries()) {
     fixture.send(at);
@@ -165,7 +165,7 @@ Deno.test("peer link: pauses double up to a second, and what is said meanwhile i
   fixture.link.stop();
 });
 
-Deno.test("peer link: the pause is drawn from the upper half", async () => {
+Deno.test("peer link: jitter shortens the backoff by at most half", async () => {
   const fixture = new Fixture();
   fixture.random = 0;
   fixture.send(1);
@@ -179,29 +179,29 @@ Deno.test("peer link: the pause is drawn from the upper half", async () => {
   fixture.link.stop();
 });
 
-Deno.test("peer link: an attempt that gets no answer is begun anew when the peer comes to us", async () => {
+Deno.test("peer link: an unanswered dial is restarted when the peer connects to us", async () => {
   const fixture = new Fixture();
   fixture.send(1);
   fixture.clock.advanceNow(200);
   fixture.link.noteAlive();
-  assertEquals(fixture.network.dials.length, 1, "the attempt is young");
+  assertEquals(fixture.network.dials.length, 1, "the dial is not stale yet");
   fixture.clock.advanceNow(1);
   fixture.link.noteAlive();
   fixture.send(2);
   await microtasks();
   assertEquals(fixture.network.dials.map(({ isAborted }) => isAborted), [true, false]);
   assertEquals(fixture.problems, []);
-  assertEquals(termsSent(await fixture.connect()), [1, 2], "what waited goes out on the new connection");
+  assertEquals(termsSent(await fixture.connect()), [1, 2], "queued messages are sent on the new connection");
   fixture.link.stop();
   await microtasks();
   assertEquals(fixture.clock.pendingTimers, 0);
 });
 
-Deno.test("peer link: attempts that need longer than the peer takes to come are not begun anew for ever", async () => {
+Deno.test("peer link: each restart doubles the staleness threshold, so a slow dial is not restarted forever", async () => {
   const fixture = new Fixture();
   fixture.send(1);
-  /** How long an attempt lasts at the least before it is begun anew. */
-  const patienceMs = async (): Promise<number> => {
+  /** Measures how long a dial lasts before it is restarted. */
+  const restartAfterMs = async (): Promise<number> => {
     const { length } = fixture.network.dials;
     for (let waitedMs = 0;; waitedMs += 100) {
       fixture.link.noteAlive();
@@ -210,16 +210,16 @@ Deno.test("peer link: attempts that need longer than the peer takes to come are 
       fixture.clock.advanceNow(100);
     }
   };
-  assertEquals([await patienceMs(), await patienceMs(), await patienceMs()], [300, 500, 900]);
+  assertEquals([await restartAfterMs(), await restartAfterMs(), await restartAfterMs()], [300, 500, 900]);
   const socket = await fixture.connect();
   socket.hangUp();
   await microtasks();
   fixture.link.noteAlive();
-  assertEquals(await patienceMs(), 300, "what was once connected is begun anew as soon as ever");
+  assertEquals(await restartAfterMs(), 300, "a connection resets the threshold");
   fixture.link.stop();
 });
 
-Deno.test("peer link: an attempt begun anew within its handshake ends without a trace", async () => {
+Deno.test("peer link: a dial restarted during its handshake is closed without a report", async () => {
   const fixture = new Fixture();
   fixture.send(1);
   const silent = fixture.network.dials[0]?.succeed();
@@ -234,10 +234,10 @@ Deno.test("peer link: an attempt begun anew within its handshake ends without a 
   fixture.link.stop();
 });
 
-Deno.test("peer link: a peer that comes to us is dialled at once", async () => {
+Deno.test("peer link: a peer that connects to us is dialled immediately", async () => {
   const fixture = new Fixture();
   fixture.link.noteAlive();
-  assertEquals(fixture.network.dials.length, 0, "there was nothing to say");
+  assertEquals(fixture.network.dials.length, 0, "there was nothing to send");
   fixture.send(1);
   await fixture.fail();
   fixture.link.noteAlive();
@@ -250,7 +250,7 @@ Deno.test("peer link: a peer that comes to us is dialled at once", async () => {
   assertEquals(fixture.clock.pendingTimers, 0);
 });
 
-Deno.test("peer link: while the peer's messages arrive, pauses stay short", async () => {
+Deno.test("peer link: while the peer's messages arrive, the backoff stays short", async () => {
   const fixture = new Fixture();
   fixture.send(1);
   for (let dials = 1; dials <= 6; dials++) {
@@ -258,16 +258,16 @@ Deno.test("peer link: while the peer's messages arrive, pauses stay short", asyn
     await fixture.fail();
     fixture.clock.advanceNow(49);
     fixture.link.noteHeard();
-    if (dials > 1) assertEquals(fixture.network.dials.length, dials, "it still pauses");
+    if (dials > 1) assertEquals(fixture.network.dials.length, dials, "it is still backing off");
     fixture.clock.advanceNow(1);
     fixture.link.noteHeard();
-    // The first pause has ended by itself.
+    // The first backoff has already expired.
     if (dials === 1) fixture.send(2);
   }
   fixture.link.stop();
 });
 
-Deno.test("peer link: each obstacle is reported once", async () => {
+Deno.test("peer link: each failure is reported once", async () => {
   const fixture = new Fixture();
   for (const reason of ["nothing there", "nothing there", "no route", "no route"]) {
     fixture.send(1);
@@ -279,7 +279,7 @@ Deno.test("peer link: each obstacle is reported once", async () => {
   fixture.link.stop();
 });
 
-Deno.test("peer link: an obstacle that comes again after a connection is reported again", async () => {
+Deno.test("peer link: a failure that recurs after a successful connection is reported again", async () => {
   const fixture = new Fixture();
   for (let attempt = 0; attempt < 2; attempt++) {
     fixture.send(1);
@@ -292,7 +292,7 @@ Deno.test("peer link: an obstacle that comes again after a connection is reporte
   fixture.link.stop();
 });
 
-Deno.test("peer link: an obstacle at each of two addresses is reported once for each", async () => {
+Deno.test("peer link: failures at two addresses are reported once per address", async () => {
   const fixture = new Fixture({}, ["b:1", "b:2"]);
   for (let attempt = 0; attempt < 6; attempt++) {
     fixture.send(1);
@@ -319,7 +319,7 @@ Deno.test("peer link: a peer that accepts and hangs up is not dialled in a tight
   fixture.link.stop();
 });
 
-Deno.test("peer link: after a connection that lasted it dials at once, a few times, and the pause is short again", async () => {
+Deno.test("peer link: after a long-lived connection it redials immediately a few times, and the backoff is reset", async () => {
   const fixture = new Fixture();
   for (let attempt = 0; attempt < 6; attempt++) {
     fixture.send(1);
@@ -340,14 +340,14 @@ Deno.test("peer link: after a connection that lasted it dials at once, a few tim
   fixture.link.stop();
 });
 
-Deno.test("peer link: tells where nothing listens, as long as it waits; a dial that was accepted first is repeated", async () => {
+Deno.test("peer link: reports a closed port during the backoff; a dial that is accepted and then reset is retried", async () => {
   const fixture = new Fixture({}, ["b:2", "c:3"]);
   fixture.send(1);
   const socket = await fixture.connect();
   fixture.clock.advanceNow(1_400);
   socket.hangUp();
   await microtasks();
-  // The process is ending: its port is open for a moment longer than its connections.
+  // The process is exiting: its port stays open a moment longer than its connections.
   await fixture.fail("connection reset");
   assertEquals(fixture.closedPorts, []);
   fixture.network.dials.at(-1)?.refuse();
@@ -357,12 +357,12 @@ Deno.test("peer link: tells where nothing listens, as long as it waits; a dial t
   assertEquals(fixture.link.closedPort, null);
   fixture.send(2);
   await fixture.fail();
-  assertEquals(fixture.closedPorts, ["b:2"], "no answer is another thing");
+  assertEquals(fixture.closedPorts, ["b:2"], "an unanswered dial is not a closed port");
   fixture.link.stop();
 });
 
-Deno.test("peer link: another node at the peer's address is sent nothing, and what it says is told", async () => {
-  const cases: readonly (readonly [reply: HelloReply, problem: string, isTold: boolean])[] = [
+Deno.test("peer link: a foreign node at the peer's address gets no messages, and its reply is reported", async () => {
+  const cases: readonly (readonly [reply: HelloReply, problem: string, isReported: boolean])[] = [
     [{ ...welcome, nodeId: "n3" }, "b:2 is node n3, not n2", true],
     [{ ...welcome, nodeId: "n2#x", clusterId: "" }, "b:2 is node n2#x, not n2", true],
     [
@@ -373,20 +373,20 @@ Deno.test("peer link: another node at the peer's address is sent nothing, and wh
     [{ ...welcome, errorCode: "runsTwice", message: "n1 runs twice" }, "b:2 refused: n1 runs twice", true],
     [{ ...welcome, clusterName: "d" }, 'b:2 belongs to cluster "d", not "c"', false],
   ];
-  for (const [reply, problem, isTold] of cases) {
+  for (const [reply, problem, isReported] of cases) {
     const fixture = new Fixture();
     fixture.send(1);
     const socket = await fixture.answer(reply);
     assert(!fixture.link.isConnected);
-    assertEquals(socket.written.length, 1, "no message may reach a stranger");
+    assertEquals(socket.written.length, 1, "no message may reach a foreign node");
     assert(socket.closeReason !== null);
     assertEquals(fixture.problems, [`Cannot send to peer n2: ${problem}`]);
-    assertEquals(fixture.refusals, isTold ? [reply] : []);
+    assertEquals(fixture.refusals, isReported ? [reply] : []);
     fixture.link.stop();
   }
 });
 
-Deno.test("peer link: where nothing answers, nothing is told of an answer", async () => {
+Deno.test("peer link: a failed or dropped dial is not reported as a refusal", async () => {
   const fixture = new Fixture();
   fixture.send(1);
   await fixture.fail();
@@ -423,14 +423,14 @@ Deno.test("peer link: the addresses are dialled in turn until the peer answers a
   socket.hangUp();
   await microtasks();
   nextDial();
-  assertEquals(dialled().slice(5), ["b:2"], "the peer was there last");
+  assertEquals(dialled().slice(5), ["b:2"], "the last working address is tried first");
   await fixture.fail();
   nextDial();
   assertEquals(dialled().slice(6), ["b:3"]);
   fixture.link.stop();
 });
 
-Deno.test("peer link: a peer may only send pings there", async () => {
+Deno.test("peer link: the peer may send only pings on this node's connection", async () => {
   const fixture = new Fixture();
   fixture.send(1);
   const socket = await fixture.connect();

@@ -1,4 +1,4 @@
-/** How a server deals with a client that reads slowly, with the test as the network and the clock. */
+/** The RPC server's backpressure, deduplication and failure replies, on a scripted socket and a manual clock. */
 import { assert, assertEquals } from "@std/assert";
 import type { CborValue } from "../../../raft/encoding/cbor.ts";
 import { ManualClock } from "../../support/manual_clock.ts";
@@ -44,7 +44,7 @@ function bodies(socket: ScriptedSocket): CborValue[] {
   return socket.written.map((frame) => decodeCall(frame.subarray(4), true, () => readAnyBody).body);
 }
 
-Deno.test("rpc server: replies wait while too much is queued, and nothing more is read", () => {
+Deno.test("rpc server: while the send queue is full, replies wait and reading is paused", () => {
   const { clock, socket, answers } = serve();
   for (const id of [1, 2, 3]) socket.receive(encodeCall(id, null));
   answers[0]?.("first");
@@ -62,7 +62,7 @@ Deno.test("rpc server: replies wait while too much is queued, and nothing more i
   assert(!socket.isPaused);
 });
 
-Deno.test("rpc server: a client that reads a little now and then is kept, one that does not is not", async () => {
+Deno.test("rpc server: a slow reader stays connected, and a stalled one is disconnected", async () => {
   const { clock, socket, answers } = serve();
   socket.receive(encodeCall(1, null));
   socket.queuedBytes = 100 * 2 ** 20;
@@ -87,19 +87,19 @@ Deno.test("rpc server: a second answer to a request is not sent", () => {
   assertEquals(bodies(socket), ["first"]);
 });
 
-Deno.test("rpc server: a copy of a request that was made on the way is neither executed nor answered", () => {
+Deno.test("rpc server: a duplicate request is neither executed nor answered", () => {
   const { socket, answers } = serve();
   socket.receive(encodeCall(1, null));
   socket.receive(encodeCall(1, null));
-  assertEquals(answers.length, 1, "while the first is under way");
+  assertEquals(answers.length, 1, "while the first is in flight");
   answers[0]?.("first");
   for (let id = 2; id <= 5_000; id++) socket.receive(encodeCall(id, null));
   assertEquals(answers.length, 5_000);
   socket.receive(encodeCall(4_800, null));
-  assertEquals(answers.length, 5_000, "when it has long been answered");
+  assertEquals(answers.length, 5_000, "for an earlier request");
 });
 
-Deno.test("rpc server: requests may have their ids in any order, and a copy of any of the last 256 is dropped", () => {
+Deno.test("rpc server: ids may arrive in any order, and a duplicate of any of the last 256 is dropped", () => {
   const { socket, answers } = serve();
   const ids = Array.from({ length: 300 }, (_, at) => at * 7 % 300);
   for (const id of ids) socket.receive(encodeCall(id, null));

@@ -1,4 +1,4 @@
-/** Requests and replies: their exact bytes, calls over live sockets, and the three fates of a call. */
+/** Requests and replies: their exact bytes, calls over live sockets, and the three outcomes of a call. */
 import { assert, assertEquals, assertMatch, assertRejects, assertStrictEquals } from "@std/assert";
 import { crc32 } from "node:zlib";
 import { type CborValue, encodeCbor } from "../../../raft/encoding/cbor.ts";
@@ -14,7 +14,7 @@ import { until } from "../../support/until.ts";
 
 const options = { clock: realClock, timeoutMs: 5_000 };
 
-Deno.test("rpc codec: the bytes are those of the format", () => {
+Deno.test("rpc codec: the bytes match the documented format", () => {
   const frame = encodeCall(300, ["get", "color"]);
   assertEquals(frame.subarray(0, 4).toHex(), `000000${(frame.length - 4).toString(16).padStart(2, "0")}`);
   const head = `8319012c${encodeCbor(["get", "color"]).toHex()}`;
@@ -22,7 +22,7 @@ Deno.test("rpc codec: the bytes are those of the format", () => {
   assertEquals(frame.subarray(4).toHex(), head + checksum);
 });
 
-Deno.test("rpc codec: byte strings are copied from items that will not last", () => {
+Deno.test("rpc codec: byte strings are copied unless the item is owned", () => {
   const item = encodeCall(1, Uint8Array.of(1, 2)).subarray(4);
   const kept = decodeCall(item, true, () => readAnyBody).body;
   const copied = decodeCall(item, false, () => readAnyBody).body;
@@ -32,7 +32,7 @@ Deno.test("rpc codec: byte strings are copied from items that will not last", ()
   assertEquals(copied, Uint8Array.of(1, 2));
 });
 
-Deno.test("rpc: values of every kind and size come back", async () => {
+Deno.test("rpc: values of every kind and size survive a round trip", async () => {
   await using server = await EchoServer.start();
   const bodies: CborValue[] = [
     null,
@@ -48,7 +48,7 @@ Deno.test("rpc: values of every kind and size come back", async () => {
   assertEquals([nodeId, clusterName], ["n1", "balsa"]);
 });
 
-Deno.test("rpc: many calls at a time, answered in any order, each get their own reply", async () => {
+Deno.test("rpc: concurrent calls that are answered out of order each get their own reply", async () => {
   const waiting: (() => void)[] = [];
   await using server = await EchoServer.start({
     handler: (request, respond) => {
@@ -61,7 +61,7 @@ Deno.test("rpc: many calls at a time, answered in any order, each get their own 
   assertEquals(server.client.pendingCalls, 0);
 });
 
-Deno.test("rpc: answering twice, or after the client has gone, does nothing", async () => {
+Deno.test("rpc: responding twice, or after the client has disconnected, does nothing", async () => {
   const answers: ((reply: CborValue) => void)[] = [];
   await using server = await EchoServer.start({
     handler: (request, respond) => {
@@ -83,7 +83,7 @@ Deno.test("rpc: answering twice, or after the client has gone, does nothing", as
   assertEquals(await callOnce(server.client, "twice"), { kind: "reply", body: 1 });
 });
 
-Deno.test("rpc: a call given up is not told, and its late reply harms nothing", async () => {
+Deno.test("rpc: the callback of a cancelled call is not called, and its late reply is harmless", async () => {
   let answer = (_reply: CborValue): void => {};
   await using server = await EchoServer.start({
     handler: (request, respond) => {
@@ -91,24 +91,24 @@ Deno.test("rpc: a call given up is not told, and its late reply harms nothing", 
       else respond(request);
     },
   });
-  let isTold = false;
-  const giveUp = server.client.call("slow", () => isTold = true);
+  let wasCalled = false;
+  const cancel = server.client.call("slow", () => wasCalled = true);
   await server.expectHonestService();
-  giveUp();
+  cancel();
   assertEquals(server.client.pendingCalls, 0);
   answer("late");
   await server.expectHonestService();
-  assert(!isTold);
+  assert(!wasCalled);
 });
 
-Deno.test("rpc: a request that cannot be sent was not sent", async () => {
+Deno.test("rpc: a request that cannot be sent has the outcome notSent", async () => {
   await using server = await EchoServer.start();
   const { client } = server;
   const outcomes: RpcOutcome[] = [];
   client.call("x".repeat(1.5 * 2 ** 20), (outcome) => outcomes.push(outcome));
   client.call("\ud800", (outcome) => outcomes.push(outcome));
-  assertEquals(outcomes, [], "told before call() has returned");
-  client.call("\ud800", () => outcomes.push({ kind: "notSent", reason: "told after it was given up" }))();
+  assertEquals(outcomes, [], "no callback runs before call() returns");
+  client.call("\ud800", () => outcomes.push({ kind: "notSent", reason: "called after cancellation" }))();
   await server.expectHonestService();
   client.close("bored");
   client.call("after the end", (outcome) => outcomes.push(outcome));
@@ -120,7 +120,7 @@ Deno.test("rpc: a request that cannot be sent was not sent", async () => {
   assertMatch(reasons[2] ?? "", /^the connection to n1 has ended: bored$/);
 });
 
-Deno.test("rpc: when the server goes, calls are lost, and then the end is told", async () => {
+Deno.test("rpc: when the server closes, calls are reported as lost before onClosed is called", async () => {
   await using server = await EchoServer.start({ handler: () => {} });
   const log: string[] = [];
   const onClosed = (): number => log.push("closed");
@@ -133,7 +133,7 @@ Deno.test("rpc: when the server goes, calls are lost, and then the end is told",
   assert(!client.isOpen);
 });
 
-Deno.test("rpc: connecting to a dead address, or to the wrong cluster, says which", async () => {
+Deno.test("rpc: a connect error distinguishes a dead address from the wrong cluster", async () => {
   await using server = await EchoServer.start();
   const network = new DenoNetwork();
   const { address } = server.listener;
@@ -155,7 +155,7 @@ Deno.test("rpc: connecting to a dead address, or to the wrong cluster, says whic
   assertEquals(dead.kind, "unreachable");
 });
 
-Deno.test("rpc: connecting gives up when no answer comes in time, or when it is aborted", async () => {
+Deno.test("rpc: connecting fails on a timeout or an abort", async () => {
   using silent = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   const address = `127.0.0.1:${silent.addr.port}`;
   const clock = new ManualClock();
@@ -179,7 +179,7 @@ Deno.test("rpc: connecting gives up when no answer comes in time, or when it is 
   assertEquals(clock.pendingTimers, 0);
 });
 
-/** A client whose server is the test. */
+/** Returns a client whose server is scripted by the test. */
 async function scriptedClient(): Promise<{ client: RpcClient; socket: ScriptedSocket }> {
   const network = new ScriptedNetwork();
   const attempt = RpcClient.connect(network, "n1:1", { clock: new ManualClock(), timeoutMs: 1_000 });
@@ -199,7 +199,7 @@ async function scriptedClient(): Promise<{ client: RpcClient; socket: ScriptedSo
   return { client: await attempt, socket };
 }
 
-Deno.test("rpc: a server that answers what was never asked is left", async () => {
+Deno.test("rpc: a reply to a request that was never sent closes the connection", async () => {
   const { client, socket } = await scriptedClient();
   const outcome = callOnce(client, "x");
   socket.receive(encodeCall(2, "y"));
@@ -207,16 +207,17 @@ Deno.test("rpc: a server that answers what was never asked is left", async () =>
   assertEquals((await outcome).kind, "lost");
 });
 
-Deno.test("rpc: a server that answers twice is heard once", async () => {
+Deno.test("rpc: a duplicate reply is ignored", async () => {
   const { client, socket } = await scriptedClient();
-  const outcome = callOnce(client, "x");
+  const outcomes: RpcOutcome[] = [];
+  client.call("x", (outcome) => outcomes.push(outcome));
   socket.receive(encodeCall(1, "y"));
   socket.receive(encodeCall(1, "z"));
-  assertEquals(await outcome, { kind: "reply", body: "y" });
+  assertEquals(outcomes, [{ kind: "reply", body: "y" }]);
   assert(client.isOpen);
 });
 
-Deno.test("rpc: a reply that is damaged or longer than any may be ends the connection", async () => {
+Deno.test("rpc: a damaged or oversized reply closes the connection", async () => {
   for (const hex of ["0000000483010200", "00800001"]) {
     const { client, socket } = await scriptedClient();
     socket.receive(Uint8Array.fromHex(hex));

@@ -1,5 +1,5 @@
 /**
- * One message of each type and then some, with the array each is on the wire, less the checksum.
+ * At least one message of each type, with its array on the wire (without the checksum).
  *
  * @module
  */
@@ -16,7 +16,7 @@ const configuration: Configuration = {
   formerAddresses: ["e:5"],
   version: 3,
 };
-/** The array that {@link configuration} is. */
+/** The encoding of {@link configuration}. */
 const configurationFields: CborValue = [
   [["n1", "a:1", 3], ["n2", "b:2", 1], ["n3", "c:3", 1], ["n4", "d:4", 0]],
   ["e:5"],

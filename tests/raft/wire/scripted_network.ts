@@ -1,5 +1,5 @@
 /**
- * A network whose other side is the test itself.
+ * A network whose other side is scripted by the test.
  *
  * @module
  */
@@ -11,7 +11,7 @@ import {
   type SocketHandler,
 } from "../../../raft/ports/network.ts";
 
-/** A socket that records what is written and lets the test speak. */
+/** A socket that records its writes, and receives bytes from the test. */
 export class ScriptedSocket implements Socket {
   readonly remoteAddress: string;
   /** What {@link Socket.queuedBytes} reports. */
@@ -54,7 +54,7 @@ export class ScriptedSocket implements Socket {
     queueMicrotask(() => this.#handler?.closed(reason));
   }
 
-  /** The other side says something. The bytes are destroyed afterwards, as a read buffer's would be. */
+  /** Delivers bytes from the other side. They are overwritten afterwards, like a reused read buffer. */
   receive(bytes: Uint8Array): void {
     const view = bytes.slice();
     this.#handler?.data(view);
@@ -67,17 +67,17 @@ export class ScriptedSocket implements Socket {
   }
 }
 
-/** A dial that the test decides. */
+/** A dial whose outcome the test decides. */
 export interface ScriptedDial {
-  /** Where to. */
+  /** The dialled address. */
   readonly address: string;
-  /** Whether the side that dialled has given up. */
+  /** Whether the dialling side has aborted it. */
   readonly isAborted: boolean;
-  /** Lets it succeed. */
+  /** Makes it succeed. */
   succeed(): ScriptedSocket;
-  /** Lets it fail. */
+  /** Makes it fail. */
   fail(reason: string): void;
-  /** Lets the machine there answer that nothing listens. */
+  /** Makes it fail with "connection refused". */
   refuse(): void;
 }
 

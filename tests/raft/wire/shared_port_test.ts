@@ -1,4 +1,4 @@
-/** One port for several clusters: each connection comes to the node that it names, and to no other. */
+/** One port for several clusters: each connection reaches the node of the cluster that it names. */
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { Clerk } from "../../../kv/client/clerk.ts";
 import { KvServer } from "../../../kv/kv_server.ts";
@@ -15,7 +15,7 @@ const hosts = ["m1", "m2", "m3"];
 const addressOf = (host: string): string => `127.0.0.1:${7001 + hosts.indexOf(host)}`;
 const peers = Object.fromEntries(hosts.map((host) => [host, addressOf(host)]));
 
-/** A machine with a port that clusters share, and what a node of one of them is started with. */
+/** Starts a machine with a shared port. `nodeOf` returns the options for its node of a cluster. */
 async function machine(simulation: Simulation, host: string) {
   const platform = simulation.process(host).start();
   const port = await SharedPort.open(addressOf(host), platform);
@@ -26,7 +26,7 @@ async function machine(simulation: Simulation, host: string) {
   return { port, nodeOf };
 }
 
-Deno.test("shared port: two clusters and their clients do not meet", async () => {
+Deno.test("shared port: two clusters and their clients stay separate", async () => {
   using simulation = new Simulation({ seed: 1 });
   await simulation.run(async () => {
     for (const host of hosts) {
@@ -42,13 +42,13 @@ Deno.test("shared port: two clusters and their clients do not meet", async () =>
     assertEquals([await red.get("color"), await blue.get("color")], ["red", "blue"]);
     const connect = (clusterName: string) =>
       RpcClient.connect(network, addressOf("m1"), { clock, clusterName, timeoutMs: 1_000 });
-    const stranger = await assertRejects(() => connect("green"), Error);
-    assertStringIncludes(stranger.message, 'not "green"');
+    const refusal = await assertRejects(() => connect("green"), Error);
+    assertStringIncludes(refusal.message, 'not "green"');
     await assertRejects(() => connect(""), Error);
   });
 });
 
-Deno.test("shared port: one node of a cluster, at the port's own address; a connection that says nothing is sent away", async () => {
+Deno.test("shared port: allows one node per cluster, only at its own address, and closes a silent connection", async () => {
   using simulation = new Simulation({ seed: 1 });
   await simulation.run(async () => {
     const { port, nodeOf } = await machine(simulation, "m1");

@@ -15,26 +15,26 @@ import { encodeFrame } from "./encode_frame.ts";
 import { until } from "../../support/until.ts";
 import { freeAddress } from "../../support/free_ports.ts";
 
-/** What may differ from a plain {@link TalkingNode}. */
+/** Options of a {@link TalkingNode}. */
 interface TalkingNodeOptions {
-  /** The machine's by default. */
+  /** The real clock by default. */
   readonly clock?: Clock;
-  /** Where they differ from the usual ones. */
+  /** Limits that differ from the defaults. */
   readonly limits?: Partial<WireLimits>;
-  /** Tells its process from others; 0 by default. */
+  /** Distinguishes processes with the same member id; 0 by default. */
   readonly run?: number;
 }
 
-/** A member that only talks. It dials others where it was told, and then where they say that they are. */
+/** A member that consists only of a transport. It dials the configured address first, then the announced one. */
 class TalkingNode implements AsyncDisposable {
   readonly transport: TcpTransport;
   readonly received: PeerMessage[] = [];
   readonly problems: string[] = [];
-  /** What answered in place of a member, with the member and the address. */
+  /** The refusals received, each with the dialled member and address. */
   readonly refusals: (readonly [peerId: string, address: string, reply: HelloReply])[] = [];
-  /** Members whose process has ended, as it was told. */
+  /** The members that the transport has reported dead. */
   readonly gone: string[] = [];
-  /** Where it was told that others are. */
+  /** The configured addresses of other members. */
   readonly addresses = new Map<string, string>();
   readonly id: string;
   readonly #clock: Clock;
@@ -58,7 +58,7 @@ class TalkingNode implements AsyncDisposable {
     this.transport.start((message) => this.received.push(message), (peer) => this.gone.push(peer));
   }
 
-  /** Where it listens; empty while it does not. */
+  /** The address on which it listens; empty before {@link listen}. */
   get address(): string {
     return this.#listener?.address ?? "";
   }
@@ -75,7 +75,7 @@ class TalkingNode implements AsyncDisposable {
     return this.#listener.address;
   }
 
-  /** Closes the port, and the connections that others have opened; those that it has opened itself stay. */
+  /** Closes the port and the inbound connections. Outbound connections stay open. */
   stopListening(): void {
     this.#listener?.close();
   }
@@ -167,7 +167,7 @@ Deno.test("tcp transport: entries received in one chunk are not overwritten by t
   }
 });
 
-Deno.test("tcp transport: what is meant for a member without a known address is dropped", async () => {
+Deno.test("tcp transport: a message to a member without a known address is dropped", async () => {
   const { a, b } = await pair();
   await using _a = a;
   await using _b = b;
@@ -178,7 +178,7 @@ Deno.test("tcp transport: what is meant for a member without a known address is 
   assertEquals([b.terms, a.problems], [[2], []]);
 });
 
-Deno.test("tcp transport: finds a peer that starts later, or again, on the same port", async () => {
+Deno.test("tcp transport: reconnects to a peer that restarts on the same port", async () => {
   const { a, b, addressOfB } = await pair();
   await using _a = a;
   a.say("b", 1);
@@ -197,7 +197,7 @@ Deno.test("tcp transport: finds a peer that starts later, or again, on the same 
   assertEquals(a.transport.reachedAt("b"), addressOfB);
 });
 
-/** Speaks to a node as peer "a", byte by byte. */
+/** Opens a raw connection to a node, and completes the handshake as peer "a". */
 async function connectAsA(address: string): Promise<Deno.TcpConn> {
   const raw = await Deno.connect({ hostname: "127.0.0.1", port: Number(address.split(":")[1]) });
   await raw.write(encodeHello(helloOf({ nodeId: "a", targetNodeId: "b" })));
@@ -206,19 +206,19 @@ async function connectAsA(address: string): Promise<Deno.TcpConn> {
   return raw;
 }
 
-Deno.test("tcp transport: a peer that speaks for another, to another or in riddles is cut off; the honest one is heard", async () => {
+Deno.test("tcp transport: a wrong sender, wrong receiver or invalid frame closes the connection; an honest peer still works", async () => {
   const { a, b, addressOfB } = await pair();
   await using _a = a;
   await using _b = b;
-  const riddles = [
+  const invalidFrames = [
     encodeMessageFrame({ type: "TimeoutNow", from: "c", to: "b", term: 7 }),
     encodeMessageFrame({ type: "TimeoutNow", from: "a", to: "c", term: 7 }),
     encodeFrame(Uint8Array.of(0xf6)),
     Uint8Array.fromHex("00000000"),
   ];
-  for (const riddle of riddles) {
+  for (const frame of invalidFrames) {
     const raw = await connectAsA(addressOfB);
-    await raw.write(riddle);
+    await raw.write(frame);
     assertEquals(await readToEnd(raw), new Uint8Array(0));
     raw.close();
   }
@@ -237,11 +237,11 @@ Deno.test("tcp transport: a newer connection from a peer replaces the older one"
   assertEquals(await readToEnd(older), new Uint8Array(0));
   await newer.write(encodeMessageFrame({ type: "TimeoutNow", from: "a", to: "b", term: 5 }));
   await until(() => b.received.length === 1);
-  assertEquals(b.problems, [], "the end of the older one is nothing to report");
+  assertEquals(b.problems, [], "closing the older one is not reported");
   for (const raw of [older, newer]) raw.close();
 });
 
-Deno.test("tcp transport: a member that it has never heard of is answered where that member says that it is", async () => {
+Deno.test("tcp transport: an unknown member is answered at its announced address", async () => {
   await using a = new TalkingNode("a");
   await using b = new TalkingNode("b");
   const addressOfB = await b.listen();
@@ -256,7 +256,7 @@ Deno.test("tcp transport: a member that it has never heard of is answered where 
   assertEquals([b.terms, a.transport.reachedAt("b")], [[3], addressOfB]);
 });
 
-Deno.test("tcp transport: a member that comes from a new address is answered there", async () => {
+Deno.test("tcp transport: a member that announces a new address is answered there", async () => {
   await using a = new TalkingNode("a");
   await using b = new TalkingNode("b");
   a.addresses.set("b", freeAddress());
@@ -273,7 +273,7 @@ Deno.test("tcp transport: a member that comes from a new address is answered the
   assertEquals(a.transport.reachedAt("b"), addressOfB);
 });
 
-Deno.test("tcp transport: refreshed it lets go of links that lead elsewhere, and of no others", async () => {
+Deno.test("tcp transport: refresh drops only the links whose address has changed", async () => {
   const { a, b, addressOfB } = await pair();
   await using _a = a;
   await using _b = b;
@@ -293,7 +293,7 @@ Deno.test("tcp transport: refreshed it lets go of links that lead elsewhere, and
   assertEquals([b.terms, moved.terms], [[1], [2]]);
 });
 
-Deno.test("tcp transport: refreshed it lets go of a former member once that has gone, too", async () => {
+Deno.test("tcp transport: refresh drops the link to a former member once that member has disconnected", async () => {
   const { a, b, addressOfB } = await pair();
   await using _a = a;
   await using _b = b;
@@ -301,7 +301,7 @@ Deno.test("tcp transport: refreshed it lets go of a former member once that has 
   b.say("a", 2);
   await until(() => a.received.length === 1 && b.received.length === 1);
   a.transport.refresh(["a"]);
-  assertEquals(a.transport.reachedAt("b"), addressOfB, "it must be able to hear that it was left out");
+  assertEquals(a.transport.reachedAt("b"), addressOfB, "it must be able to learn that it was removed");
   b.addresses.set("a", freeAddress());
   b.transport.refresh(["a"]);
   await until(() => a.transport.connected("b") === undefined);
@@ -309,7 +309,7 @@ Deno.test("tcp transport: refreshed it lets go of a former member once that has 
   assertEquals(a.transport.reachedAt("b"), null);
 });
 
-Deno.test("tcp transport: knows when a member was last heard", async () => {
+Deno.test("tcp transport: records when a member was last heard from", async () => {
   const clock = new ManualClock();
   const startMs = clock.monotonicMs();
   await using a = new TalkingNode("a", { clock });
@@ -325,10 +325,10 @@ Deno.test("tcp transport: knows when a member was last heard", async () => {
   assertEquals(a.transport.connected("b")?.heardMs, startMs + 200);
 });
 
-Deno.test("tcp transport: tells what answers in place of a member, and where", async () => {
+Deno.test("tcp transport: reports a foreign node that answers at a member's address", async () => {
   await using a = new TalkingNode("a");
-  await using stranger = new TalkingNode("b#new");
-  const address = await stranger.listen();
+  await using foreignNode = new TalkingNode("b#new");
+  const address = await foreignNode.listen();
   a.addresses.set("b#old", address);
   a.say("b#old", 1);
   await until(() => a.refusals.length === 1);
@@ -341,10 +341,10 @@ Deno.test("tcp transport: tells what answers in place of a member, and where", a
     clusterId: "",
     addresses: [],
   }]]);
-  assertEquals([stranger.terms, a.transport.reachedAt("b#old")], [[], null]);
+  assertEquals([foreignNode.terms, a.transport.reachedAt("b#old")], [[], null]);
 });
 
-Deno.test("tcp transport: a peer that shows up is answered at once, however long the pause was to be", async () => {
+Deno.test("tcp transport: a peer that connects is dialled immediately, however long the backoff", async () => {
   const pauseMs = 3_600_000;
   await using a = new TalkingNode("a", { limits: { minReconnectMs: pauseMs, maxReconnectMs: pauseMs } });
   await using b = new TalkingNode("b");
@@ -362,7 +362,7 @@ Deno.test("tcp transport: a peer that shows up is answered at once, however long
   assertEquals(b.terms, [3]);
 });
 
-Deno.test("tcp transport: disposed it is silent and deaf", async () => {
+Deno.test("tcp transport: after disposal it neither sends nor receives", async () => {
   const { a, b } = await pair();
   await using _b = b;
   a.say("b", 1);
@@ -375,12 +375,12 @@ Deno.test("tcp transport: disposed it is silent and deaf", async () => {
   assertEquals(a.terms, []);
 });
 
-/** Node `a` with a clock of the test's, and what it needs to hear of `b` as long as b runs. */
-class Watch implements AsyncDisposable {
+/** Node `a` on a manual clock, observing successive processes of member `b`. */
+class DeathObserver implements AsyncDisposable {
   readonly #clock = new ManualClock();
   readonly a = new TalkingNode("a", { clock: this.#clock });
 
-  /** Lets a process of b talk with a for a while. */
+  /** Starts a process of b, and exchanges messages with it until the connections count as long-lived. */
   async meet(run: number, address?: string): Promise<TalkingNode> {
     const b = new TalkingNode("b", { run });
     if (this.a.address === "") await this.a.listen();
@@ -403,10 +403,10 @@ class Watch implements AsyncDisposable {
   }
 }
 
-Deno.test("tcp transport: a process has ended that has finished its connection and whose port is closed; each alone says nothing", async () => {
-  await using watch = new Watch();
-  const { a } = watch;
-  const b = await watch.meet(1);
+Deno.test("tcp transport: a process is assumed dead only after both a clean close and a closed port", async () => {
+  await using observer = new DeathObserver();
+  const { a } = observer;
+  const b = await observer.meet(1);
   b.stopListening();
   await until(() => a.problems.some((problem) => problem.includes("connection refused")));
   assertEquals(a.gone, [], "its own connection is open");
@@ -414,7 +414,7 @@ Deno.test("tcp transport: a process has ended that has finished its connection a
   await until(() => a.gone.length > 0);
   assertEquals(a.gone, ["b"]);
 
-  await using other = new Watch();
+  await using other = new DeathObserver();
   const c = await other.meet(1);
   await c.transport[Symbol.asyncDispose]();
   await until(() => other.a.problems.some((problem) => problem.startsWith("Lost the connection from b")));
@@ -423,31 +423,31 @@ Deno.test("tcp transport: a process has ended that has finished its connection a
   c.stopListening();
 });
 
-Deno.test("tcp transport: a process that comes back is never taken for dead again; the next one of that member is", async () => {
-  await using watch = new Watch();
-  const { a } = watch;
+Deno.test("tcp transport: a process that comes back is never assumed dead again, but its successor can be", async () => {
+  await using observer = new DeathObserver();
+  const { a } = observer;
   const address = freeAddress();
-  const told: number[] = [];
+  const goneCounts: number[] = [];
   for (const run of [1, 1, 2]) {
-    const b = await watch.meet(run, address);
+    const b = await observer.meet(run, address);
     const before = a.problems.length;
     await b[Symbol.asyncDispose]();
     await until(() => {
       const problems = a.problems.slice(before).join("\n");
       return problems.includes("connection refused") && problems.includes("Lost the connection from b");
     });
-    told.push(a.gone.length);
+    goneCounts.push(a.gone.length);
   }
-  assertEquals(told, [1, 1, 2]);
+  assertEquals(goneCounts, [1, 1, 2]);
 });
 
-Deno.test("tcp transport: a port that refuses says nothing of a process that says it is elsewhere", async () => {
-  await using watch = new Watch();
-  const { a } = watch;
+Deno.test("tcp transport: a closed port is ignored unless it is the process's announced address", async () => {
+  await using observer = new DeathObserver();
+  const { a } = observer;
   const address = freeAddress();
-  // As it would be with a proxy in between, which has ended.
+  // This imitates a proxy in between that has exited.
   a.addresses.set("b", address.replace("127.0.0.1", "localhost"));
-  const b = await watch.meet(1, address);
+  const b = await observer.meet(1, address);
   await b[Symbol.asyncDispose]();
   await until(() => a.problems.some((problem) => problem.includes("connection refused")));
   assertEquals(a.gone, []);
