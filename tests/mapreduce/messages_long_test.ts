@@ -1,15 +1,15 @@
 /** Whatever strings a job's code throws or counts, they fail at most the job: workers and coordinators keep running. */
 import { assertEquals, assertStringIncludes } from "@std/assert";
-import { countingJob, Site } from "./site.ts";
+import { countingJob, InProcessCluster } from "./in_process_cluster.ts";
 
 /** Runs a job whose `map` has this body until it fails; returns the job's message. */
 async function failureOf(body: string): Promise<string> {
-  await using site = await Site.open();
-  await site.submit(
+  await using cluster = await InProcessCluster.open();
+  await cluster.submit(
     `export function map(_name, _text, context) { ${body}; return []; } export const reduce = () => "";`,
   );
-  await site.work("w1");
-  const { jobs: [status] } = await site.client.status("j1");
+  await cluster.work("w1");
+  const { jobs: [status] } = await cluster.client.status("j1");
   assertEquals(status?.phase, "failed");
   return status?.message ?? "";
 }
@@ -29,10 +29,10 @@ Deno.test("a counter named with half a surrogate pair fails the job", async () =
 });
 
 Deno.test("the report of a lost worker may have any message", async () => {
-  await using site = await Site.open();
-  await site.submit(countingJob);
-  await site.client.command({ kind: "claim", worker: "w1", job: null });
-  await site.client.command({ kind: "gone", worker: "w1", message: `\ud83d ${"😀".repeat(5_000)}` });
-  const { jobs: [status] } = await site.client.status("j1");
+  await using cluster = await InProcessCluster.open();
+  await cluster.submit(countingJob);
+  await cluster.client.command({ kind: "claim", worker: "w1", job: null });
+  await cluster.client.command({ kind: "gone", worker: "w1", message: `\ud83d ${"😀".repeat(5_000)}` });
+  const { jobs: [status] } = await cluster.client.status("j1");
   assertStringIncludes(status?.problem ?? "", "by w1: \ufffd 😀😀");
 });

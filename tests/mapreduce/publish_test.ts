@@ -5,18 +5,18 @@ import type { TaskGrant } from "../../mapreduce/protocol.ts";
 import { runPublishTask } from "../../mapreduce/publish_task.ts";
 import { runReduceTask } from "../../mapreduce/reduce_task.ts";
 import { JobDirectory } from "./job_runs.ts";
-import { countingJob, Site } from "./site.ts";
+import { countingJob, InProcessCluster } from "./in_process_cluster.ts";
 
 Deno.test("publish: a missing output file fails the job, and nothing is published", async () => {
-  await using site = await Site.open();
-  const { path } = site.directory;
-  await site.submit(countingJob);
-  await site.work("w1", (text) => {
+  await using cluster = await InProcessCluster.open();
+  const { path } = cluster.directory;
+  await cluster.submit(countingJob);
+  await cluster.work("w1", (text) => {
     // Simulate a power failure that undoes a rename that was not durable.
     const output = `${path}/work/reduce-1.1/mr-out-1`;
     if (text.startsWith("reduce task 1") && text.endsWith("complete")) Deno.renameSync(output, `${output}.part`);
   });
-  const { jobs: [status] } = await site.client.status("j1");
+  const { jobs: [status] } = await cluster.client.status("j1");
   assertEquals(status?.phase, "failed");
   assertStringIncludes(status?.message ?? "", "mr-out-1 is missing");
   await assertRejects(() => Deno.stat(`${path}/out`), Deno.errors.NotFound);

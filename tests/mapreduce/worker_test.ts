@@ -11,42 +11,42 @@ import { realPlatform } from "../../raft/embed/open.ts";
 import { CallError } from "../../raft/service/client/call_error.ts";
 import { ServiceClient } from "../../raft/service/client/client.ts";
 import { freePorts } from "../support/free_ports.ts";
-import { countingJob, counts, Site } from "./site.ts";
+import { countingJob, counts, InProcessCluster } from "./in_process_cluster.ts";
 
 Deno.test("worker: one worker does a whole job", async () => {
-  await using site = await Site.open();
-  await site.submit(countingJob);
-  await site.work("w1");
-  assertEquals(await site.directory.outputLines(), counts);
+  await using cluster = await InProcessCluster.open();
+  await cluster.submit(countingJob);
+  await cluster.work("w1");
+  assertEquals(await cluster.directory.outputLines(), counts);
 });
 
 Deno.test("worker: a missing or damaged map output is regenerated", async () => {
   for (const harm of ["gone", "damaged"]) {
-    await using site = await Site.open();
-    await site.submit(countingJob);
+    await using cluster = await InProcessCluster.open();
+    await cluster.submit(countingJob);
     let isHarmed = false;
-    await site.work("w1", (text) => {
+    await cluster.work("w1", (text) => {
       if (isHarmed || !text.startsWith("map task 1") || !text.endsWith("complete")) return;
       isHarmed = true;
-      const path = `${site.directory.path}/work/map-1.1/reduce-0`;
+      const path = `${cluster.directory.path}/work/map-1.1/reduce-0`;
       if (harm === "gone") Deno.removeSync(path);
       else Deno.truncateSync(path, 5);
     });
     assert(isHarmed);
-    assertEquals(await site.directory.outputLines(), counts);
-    const { jobs: [status] } = await site.client.status("j1");
+    assertEquals(await cluster.directory.outputLines(), counts);
+    const { jobs: [status] } = await cluster.client.status("j1");
     assertEquals([status?.phase, status?.repeated, status?.failed], ["done", 2, 0]);
   }
 });
 
 Deno.test("worker: code that hangs loses its task while its worker continues; slow code keeps its task", async () => {
-  await using site = await Site.open();
+  await using cluster = await InProcessCluster.open();
   // The first call never returns. The others take longer than two leases, but make progress.
-  await site.submit(
+  await cluster.submit(
     `
     export async function* map(name) {
       if (name === "a.txt") {
-        try { Deno.mkdirSync("${site.directory.path}/mark"); await new Promise(() => {}); } catch { /* It is there. */ }
+        try { Deno.mkdirSync("${cluster.directory.path}/mark"); await new Promise(() => {}); } catch { /* It is there. */ }
       }
       for (let step = 0; step < 25; step++) {
         await new Promise((resolve) => setTimeout(resolve, 200));
@@ -58,18 +58,18 @@ Deno.test("worker: code that hangs loses its task while its worker continues; sl
     { leaseMs: 2000 },
   );
   const events: string[] = [];
-  await Promise.all(["w1", "w2"].map((worker) => site.work(worker, (text) => events.push(text))));
-  assertEquals(await site.directory.outputLines(), ["a.txt\t25", "b.txt\t25"]);
-  const { jobs: [status] } = await site.client.status("j1");
+  await Promise.all(["w1", "w2"].map((worker) => cluster.work(worker, (text) => events.push(text))));
+  assertEquals(await cluster.directory.outputLines(), ["a.txt\t25", "b.txt\t25"]);
+  const { jobs: [status] } = await cluster.client.status("j1");
   assertEquals([status?.phase, status?.lost, status?.repeated], ["done", 1, 1]);
   assertEquals(events.filter((text) => /unwanted|stuck/.test(text)).length, 1);
 });
 
 Deno.test("worker: Deno.exit or an unhandled rejection in the job fails the attempt, not the worker", async () => {
-  await using site = await Site.open();
-  await site.submit(
+  await using cluster = await InProcessCluster.open();
+  await cluster.submit(
     `
-    const first = (name) => { try { Deno.mkdirSync("${site.directory.path}/" + name); return true; } catch { return false; } };
+    const first = (name) => { try { Deno.mkdirSync("${cluster.directory.path}/" + name); return true; } catch { return false; } };
     export async function map(name) {
       if (name === "a.txt" && first("exit")) Deno.exit(1);
       if (name === "b.txt" && first("rejection")) { Promise.reject(new Error("loose")); await new Promise(() => {}); }
@@ -80,20 +80,20 @@ Deno.test("worker: Deno.exit or an unhandled rejection in the job fails the atte
     { leaseMs: 1000 },
   );
   const events: string[] = [];
-  await site.work("w1", (text) => events.push(text));
-  assertEquals(await site.directory.outputLines(), ["a.txt\t1", "b.txt\t1"]);
-  const { jobs: [status] } = await site.client.status("j1");
+  await cluster.work("w1", (text) => events.push(text));
+  assertEquals(await cluster.directory.outputLines(), ["a.txt\t1", "b.txt\t1"]);
+  const { jobs: [status] } = await cluster.client.status("j1");
   assertEquals([status?.phase, status?.lost, status?.failed, status?.repeated], ["done", 1, 1, 2]);
   assert(events.some((text) => text.includes("the job's code has called Deno.exit(1)")), events.join("\n"));
   assert(events.some((text) => text.includes("Error: loose")), events.join("\n"));
 });
 
 Deno.test("worker: a job whose code changes while it runs fails, instead of mixing old and new", async () => {
-  await using site = await Site.open();
-  await site.submit(countingJob);
-  await Deno.writeTextFile(`${site.directory.path}/job.ts`, countingJob.replace("length", "length + 1"));
-  await site.work("w1");
-  const { jobs: [status] } = await site.client.status("j1");
+  await using cluster = await InProcessCluster.open();
+  await cluster.submit(countingJob);
+  await Deno.writeTextFile(`${cluster.directory.path}/job.ts`, countingJob.replace("length", "length + 1"));
+  await cluster.work("w1");
+  const { jobs: [status] } = await cluster.client.status("j1");
   assertEquals(status?.phase, "failed");
   assertStringIncludes(status?.message ?? "", "it has changed since it was submitted; run it again");
 });
@@ -117,20 +117,20 @@ Deno.test("worker: an unreachable cluster stops the worker, with the addresses i
 });
 
 Deno.test("worker: an input file that cannot be read fails the job with its name", async () => {
-  await using site = await Site.open();
-  await site.submit(countingJob, { inputs: [["a.txt", "nothing.txt"]] });
-  await site.work("w1");
-  const { jobs: [status] } = await site.client.status("j1");
+  await using cluster = await InProcessCluster.open();
+  await cluster.submit(countingJob, { inputs: [["a.txt", "nothing.txt"]] });
+  await cluster.work("w1");
+  const { jobs: [status] } = await cluster.client.status("j1");
   assertEquals(status?.phase, "failed");
   assertStringIncludes(status?.message ?? "", "in nothing.txt: Cannot read the input file: No such file");
-  await assertRejects(() => Deno.stat(`${site.directory.path}/out`), Deno.errors.NotFound);
+  await assertRejects(() => Deno.stat(`${cluster.directory.path}/out`), Deno.errors.NotFound);
 });
 
 Deno.test("coordinator: invalid requests are refused and harmless", async () => {
-  await using site = await Site.open();
+  await using cluster = await InProcessCluster.open();
   const anything = valueShape<CborValue>((item) => item, (value) => value);
   const protocol = { command: anything, result: anything, query: anything, answer: anything };
-  await using client = new ServiceClient([site.server.address], protocol, realPlatform);
+  await using client = new ServiceClient([cluster.server.address], protocol, realPlatform);
   const id = { job: "j", task: "map", index: 0, attempt: 1, worker: "w" };
   const requests = [
     7,
@@ -154,16 +154,16 @@ Deno.test("coordinator: invalid requests are refused and harmless", async () => 
   }
   await assertRejects(() => client.read("all"), CallError, "a query must be a map");
   const tooMany = Array.from({ length: 5000 }, (_, index) => [String(index)]);
-  await assertRejects(() => site.submit(countingJob, { inputs: tooMany }), JobError, "an integer from 1 to 4096");
-  await site.submit(countingJob);
-  await site.work("w1");
-  assertEquals(await site.directory.outputLines(), counts);
+  await assertRejects(() => cluster.submit(countingJob, { inputs: tooMany }), JobError, "an integer from 1 to 4096");
+  await cluster.submit(countingJob);
+  await cluster.work("w1");
+  assertEquals(await cluster.directory.outputLines(), counts);
 });
 
 Deno.test("coordinator: a job's description may have the maximum length, even in multi-byte characters", async () => {
-  await using site = await Site.open();
+  await using cluster = await InProcessCluster.open();
   const text = "\u6587".repeat(maxSpecCharacters - 1000);
-  await site.submit(countingJob, { parameters: [["text", text]] });
-  const result = await site.client.command({ kind: "claim", worker: "w1", job: null });
+  await cluster.submit(countingJob, { parameters: [["text", text]] });
+  const result = await cluster.client.command({ kind: "claim", worker: "w1", job: null });
   assertEquals(result.kind === "task" && result.grant.settings.parameters[0]?.[1] === text, true);
 });

@@ -19,14 +19,14 @@ export const countingJob = `
 `;
 
 /** A directory with a coordinator, a job and a client. */
-export class Site implements AsyncDisposable {
+export class InProcessCluster implements AsyncDisposable {
   private constructor(
     readonly directory: JobDirectory,
     readonly server: CoordinatorServer,
     readonly client: CoordinatorClient,
   ) {}
 
-  static async open(): Promise<Site> {
+  static async open(): Promise<InProcessCluster> {
     const directory = await JobDirectory.create();
     const server = await CoordinatorServer.start({
       id: "c1",
@@ -34,7 +34,7 @@ export class Site implements AsyncDisposable {
       peers: { c1: "127.0.0.1:0" },
       dataDir: `${directory.path}/c1`,
     });
-    return new Site(directory, server, new CoordinatorClient([server.address]));
+    return new InProcessCluster(directory, server, new CoordinatorClient([server.address]));
   }
 
   async submit(source: string, changes: Partial<JobDescription> = {}): Promise<void> {
