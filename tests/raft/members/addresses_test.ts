@@ -1,6 +1,6 @@
 /**
- * Members that are reached at other addresses than before (rule 11 of the members protocol): they prove themselves by their ids,
- * and the leader notes where they are. No operator is needed, and no quorum changes.
+ * Members that move to new addresses: they identify themselves by their ids, and the leader records the new addresses.
+ * No operator is needed, and the quorum does not change.
  *
  * @module
  */
@@ -27,7 +27,7 @@ async function moveAll(world: MembersWorld, addresses: Readonly<Record<string, s
   await Promise.all(world.names.map((id) => world.start(id, world.flagsWith(id, addresses))));
 }
 
-/** Where the first nodes are after `moves` moves. */
+/** Returns the addresses of the initial nodes after `moves` moves. */
 function addressesAfter(moves: number): Readonly<Record<string, string>> {
   return { n1: at(7001 + 10 * moves), n2: at(7002 + 10 * moves), n3: at(7003 + 10 * moves) };
 }
@@ -36,7 +36,7 @@ Deno.test("all nodes restart at other addresses, and later at the first ones aga
   for (let seed = 1; seed <= 5; seed++) {
     const world = new MembersWorld(seed);
     await world.simulation.run(async () => {
-      await world.found();
+      await world.bootstrap();
       let expected = await world.append(0, 5);
       const members = world.configuration("n1").voters;
       for (const [round, moves] of [1, 0, 2, 1, 0].entries()) {
@@ -47,23 +47,23 @@ Deno.test("all nodes restart at other addresses, and later at the first ones aga
         await untilAt(world, addresses, `all have moved, round ${round} of seed ${seed}`);
         assertEquals(await world.values("log"), world.names.map(() => expected));
       }
-      assertEquals(world.configuration("n1").voters, members, "no quorum changes");
+      assertEquals(world.configuration("n1").voters, members, "the voters are unchanged");
     });
   }
 });
 
-Deno.test("nodes that take each other's addresses find each other", async () => {
+Deno.test("nodes that swap addresses find each other", async () => {
   const world = new MembersWorld(1);
   await world.simulation.run(async () => {
-    await world.found();
+    await world.bootstrap();
     let expected = await world.append(0, 5);
     const { n1 = "", n2 = "", n3 = "" } = world.peers;
-    const turned = { n1: n2, n2: n3, n3: n1 };
-    await moveAll(world, turned);
+    const rotated = { n1: n2, n2: n3, n3: n1 };
+    await moveAll(world, rotated);
     await world.until("a leader", () => world.leader() !== null, 10_000);
     expected += await world.append(10, 3);
     assertEquals(await world.values("log"), world.names.map(() => expected));
-    await untilAt(world, turned, "all have moved");
+    await untilAt(world, rotated, "all have moved");
   });
 });
 
@@ -72,7 +72,7 @@ for (const victimLeads of [false, true]) {
     for (let seed = 1; seed <= 5; seed++) {
       const world = new MembersWorld(seed);
       await world.simulation.run(async () => {
-        await world.found();
+        await world.bootstrap();
         let expected = await world.append(0, 5);
         const leader = world.leader() ?? "";
         const victim = victimLeads ? leader : world.names.find((id) => id !== leader) ?? "";
@@ -82,13 +82,13 @@ for (const victimLeads of [false, true]) {
         const addresses = { ...world.peers, [victim]: at(7009) };
         await untilAt(world, addresses, `${victim} has moved, seed ${seed}`);
         expected += await world.append(10, 3);
-        // Old flags after a restart do not lead back to the old address.
+        // Restarting with old flags does not bring back the old address.
         for (const id of others) world.kill(id);
         await Promise.all(others.map((id) => world.start(id)));
         expected += await world.append(20, 3);
-        // Clients that know only the others find it when it leads.
+        // Clients that know only the other nodes find the moved node when it is the leader.
         let answer = await world.change(world.leader() ?? "", "lead", victim);
-        // A leader that has just been elected has not heard from all.
+        // A newly elected leader has not heard from all members yet.
         while (answer.kind === "busy") {
           await world.simulation.sleep(50);
           answer = await world.change(world.leader() ?? "", "lead", victim);
@@ -103,10 +103,10 @@ for (const victimLeads of [false, true]) {
   });
 }
 
-Deno.test("all but one move, which was told to join: clients find the leader through it", async () => {
+Deno.test("all nodes move except one started with --join, and clients find the leader through that one", async () => {
   const world = new MembersWorld(1);
   await world.simulation.run(async () => {
-    await world.found();
+    await world.bootstrap();
     await world.start("n4", { id: "n4", listen: at(7004), join: Object.values(world.peers) });
     assertEquals((await world.change(world.leader() ?? "", "add", "n4", at(7004))).kind, "done");
     await world.untilMember("n4", 4);
@@ -118,10 +118,10 @@ Deno.test("all but one move, which was told to join: clients find the leader thr
   });
 });
 
-Deno.test("a learner moves before it votes: the leader hears where it is, though the learner follows no one", async () => {
+Deno.test("a learner moves before it is promoted: the leader learns its address, although the learner follows no leader", async () => {
   const world = new MembersWorld(1);
   await world.simulation.run(async () => {
-    await world.found();
+    await world.bootstrap();
     const join = Object.values(world.peers);
     await world.start("n4", { id: "n4", listen: at(7004), join });
     const leader = world.leader() ?? "";
@@ -136,10 +136,10 @@ Deno.test("a learner moves before it votes: the leader hears where it is, though
   });
 });
 
-Deno.test("an address that a member gives itself is not believed unless it is reached there", async () => {
+Deno.test("an address that a member announces is not recorded unless the member is reachable there", async () => {
   const world = new MembersWorld(1);
   await world.simulation.run(async () => {
-    await world.found();
+    await world.bootstrap();
     const wrong: Flags = { ...world.flagsWith("n3", { n3: at(7009) }), listen: world.peers.n3 ?? "" };
     world.kill("n3");
     await world.start("n3", wrong);
@@ -155,7 +155,7 @@ Deno.test("an address that a member gives itself is not believed unless it is re
   });
 });
 
-/** Passes on what comes to one address to another one, from a machine of its own. */
+/** Runs a TCP proxy from one address to another, on a separate machine. */
 async function forward(world: MembersWorld, from: string, to: string): Promise<void> {
   const { network } = world.simulation.process(`proxy ${from}`).start();
   await network.listen(from, (inner) => {
@@ -176,7 +176,7 @@ async function forward(world: MembersWorld, from: string, to: string): Promise<v
   });
 }
 
-Deno.test("nodes that reach each other only through proxies: an emptied one is taken in all the same (rule 8)", async () => {
+Deno.test("an emptied node rejoins even if the nodes reach each other only through proxies", async () => {
   const world = new MembersWorld(1);
   await world.simulation.run(async () => {
     const proxies = addressesAfter(5);
@@ -194,22 +194,22 @@ Deno.test("nodes that reach each other only through proxies: an emptied one is t
     assertNotEquals(world.status(victim)?.memberId, former);
     assertEquals(await world.values("log"), world.names.map(() => expected));
     const rows = [...world.configuration("n1").addresses.values()].sort();
-    assertEquals(rows, Object.values(world.peers), "what is a proxy's for one node is not written down for all");
+    assertEquals(rows, Object.values(world.peers), "one node's proxy addresses are not recorded in the configuration");
   });
 });
 
-Deno.test("a node whose --peers has an address for another that leads nowhere answers it where it says it is", async () => {
+Deno.test("a node with a dead address for a peer in its --peers replies at the address that the peer announces", async () => {
   const world = new MembersWorld(7);
   await world.simulation.run(async () => {
-    await world.found();
+    await world.bootstrap();
     const leader = world.leader() ?? "";
     const victim = world.names.find((id) => id !== leader) ?? "";
     world.kill(victim);
-    // The cluster never had it: it could be a proxy's.
+    // This address was never in the configuration, so it could be a proxy's.
     await world.start(victim, world.flagsWith(victim, { ...world.peers, [leader]: addressesAfter(5)[leader] ?? "" }));
     const others = world.names.filter((id) => id !== victim && id !== leader);
     for (const other of others) world.kill(other);
-    // These two are a majority, if the one can answer the other.
+    // The two remaining nodes are a majority, provided that the victim can reply to the leader.
     const expected = await world.append(0, 3);
     assertEquals(await world.values("log", [leader, victim]), [expected, expected]);
   });

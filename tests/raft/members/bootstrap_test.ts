@@ -1,6 +1,6 @@
 /**
- * How a cluster comes to be: one decision that all nodes take part in (rules 4, 5 and 6 of the members protocol), whichever of
- * them dies or loses its disk at whichever step.
+ * Cluster bootstrap: one decision in which all nodes take part. It must succeed whichever node dies or loses its disk,
+ * at any step.
  *
  * @module
  */
@@ -11,18 +11,23 @@ import { dataDir } from "../../support/simulated_cluster.ts";
 
 const policies: readonly CrashPolicy[] = ["none", "all", "prefix", "random"];
 
-/** Between the phases that are tried, "before" and "after" in turn. All of them pass, too, and take a minute. */
+/**
+ * Only every third phase is tried, which alternates between "before" and "after". Trying all of them takes a minute.
+ */
 const step = 3;
 
-/** Waits until all first nodes are members of one cluster, and checks that it serves and that there never was another one. */
-async function untilFounded(world: MembersWorld, what: string): Promise<void> {
+/**
+ * Waits until all initial nodes are members of one cluster, and checks that it serves and that no other cluster ever
+ * existed.
+ */
+async function untilBootstrapped(world: MembersWorld, what: string): Promise<void> {
   for (const id of world.names) await world.untilMember(id);
   const expected = await world.append(0, 2);
   assertEquals(await world.values("log"), world.names.map(() => expected), what);
   assertEquals(world.ledClusters.size, 1, what);
 }
 
-Deno.test("a first start needs all nodes once, and then a majority (rule 5)", async () => {
+Deno.test("the first start needs all nodes; later starts need only a majority", async () => {
   const world = new MembersWorld(1);
   await world.simulation.run(async () => {
     await world.start("n1");
@@ -35,10 +40,10 @@ Deno.test("a first start needs all nodes once, and then a majority (rule 5)", as
       waiting ?? "",
       /^n1 waits: bootstrapping a new cluster needs all of n1, n2, n3; no answer from n3 \(.+\)$/,
     );
-    assertEquals(world.reports.filter((line) => line.startsWith("n1: n1 waits")).length, 1, "it says so once");
+    assertEquals(world.reports.filter((line) => line.startsWith("n1: n1 waits")).length, 1, "it is logged once");
     await world.start("n3");
     await world.until("a leader", () => world.leader() !== null, 3_000);
-    await untilFounded(world, "all are there");
+    await untilBootstrapped(world, "all nodes are running");
     for (const id of world.names) world.kill(id);
     await world.start("n3");
     await world.start("n2");
@@ -47,8 +52,8 @@ Deno.test("a first start needs all nodes once, and then a majority (rule 5)", as
   });
 });
 
-/** Counts the phases of a node's disk operations until its cluster is founded. */
-async function phasesOfFounding(victim: string): Promise<number> {
+/** Counts the phases of a node's disk operations until its cluster is bootstrapped. */
+async function phasesOfBootstrap(victim: string): Promise<number> {
   const world = new MembersWorld(1);
   let phases = 0;
   await world.simulation.run(async () => {
@@ -62,8 +67,8 @@ async function phasesOfFounding(victim: string): Promise<number> {
 for (const [victim, role] of [["n1", "the founder"], ["n2", "another node"]] as const) {
   for (const losesDisk of [false, true]) {
     const end = losesDisk ? ", and loses its disk" : "";
-    Deno.test(`${role} dies before or after any disk operation of a founding${end} (rules 5 and 6)`, async () => {
-      const phases = await phasesOfFounding(victim);
+    Deno.test(`${role} dies before or after any disk operation of the bootstrap${end}`, async () => {
+      const phases = await phasesOfBootstrap(victim);
       assert(phases > 60, `only ${phases} phases`);
       for (let phase = 1; phase <= phases; phase += step) {
         const world = new MembersWorld(1);
@@ -80,15 +85,15 @@ for (const [victim, role] of [["n1", "the founder"], ["n2", "another node"]] as 
           await died.promise;
           if (losesDisk) world.empty(victim);
           await world.start(victim);
-          await untilFounded(world, `phase ${phase}, ${policy}`);
+          await untilBootstrapped(world, `phase ${phase}, ${policy}`);
         });
       }
     });
   }
 }
 
-Deno.test("all nodes lose power at any disk operation of a founding, and found one cluster then (rule 5)", async () => {
-  const phases = 3 * await phasesOfFounding("n1");
+Deno.test("all nodes lose power at any disk operation of the bootstrap, and still form exactly one cluster", async () => {
+  const phases = 3 * await phasesOfBootstrap("n1");
   for (let phase = 1; phase <= phases; phase += 3 * step) {
     const world = new MembersWorld(phase);
     await world.simulation.run(async () => {
@@ -104,15 +109,15 @@ Deno.test("all nodes lose power at any disk operation of a founding, and found o
       }
       void world.startAll();
       await died.promise;
-      // Also those that were about to start when the power went.
+      // Also kill the nodes that were about to start when the power failed.
       for (const id of world.names) world.kill(id, "power", policy);
       await world.startAll();
-      await untilFounded(world, `phase ${phase}, ${policy}`);
+      await untilBootstrapped(world, `phase ${phase}, ${policy}`);
     });
   }
 });
 
-Deno.test("lists of names that differ found nothing, and both are shown (rule 5)", async () => {
+Deno.test("nodes whose --peers have different names do not bootstrap, and report both lists", async () => {
   const world = new MembersWorld(1);
   await world.simulation.run(async () => {
     const { n2 = "", n3 = "" } = world.peers;
@@ -126,11 +131,11 @@ Deno.test("lists of names that differ found nothing, and both are shown (rule 5)
     assertStringIncludes(world.status("n3")?.waiting ?? "", `${both} n2, n3, on n2 n1, n2, n3`);
     world.kill("n3");
     await world.start("n3", world.flagsWith("n3"));
-    await untilFounded(world, "the list is corrected");
+    await untilBootstrapped(world, "the list is corrected");
   });
 });
 
-Deno.test("a founder whose --peers lead to itself founds nothing: each name must answer (rule 5)", async () => {
+Deno.test("a founder whose --peers lead back to itself does not bootstrap: every name must answer", async () => {
   const world = new MembersWorld(1);
   await world.simulation.run(async () => {
     const { n1 = "" } = world.peers;
@@ -142,16 +147,16 @@ Deno.test("a founder whose --peers lead to itself founds nothing: each name must
     world.kill("n1");
     await world.start("n2");
     await world.start("n1", world.flagsWith("n1"));
-    await untilFounded(world, "the flag is corrected");
+    await untilBootstrapped(world, "the flag is corrected");
   });
 });
 
-Deno.test("one wrong address leads to another deployment's new node: it is not captured (rule 4)", async () => {
+Deno.test("a wrong address does not capture a new node of another deployment", async () => {
   const world = new MembersWorld(1);
   await world.simulation.run(async () => {
     const theirs = { n1: at(7101), n2: at(7102), n3: at(7103) };
     const start = (id: keyof typeof theirs) => world.start(`their ${id}`, { id, listen: theirs[id], peers: theirs });
-    // Their n3 is not there yet.
+    // Their n3 is not running yet.
     await start("n1");
     await start("n2");
     await world.start("n1", world.flagsWith("n1", { n2: theirs.n2 }));
@@ -164,7 +169,7 @@ Deno.test("one wrong address leads to another deployment's new node: it is not c
     world.kill("n1");
     await world.start("n2");
     await world.start("n1", world.flagsWith("n1"));
-    await untilFounded(world, "the flag is corrected");
+    await untilBootstrapped(world, "the flag is corrected");
     await start("n3");
     await world.until("their cluster", () => world.ledClusters.size === 2);
     const [ours, other] = [world.status("n2"), world.status("their n2")].map((status) => status?.clusterId);
@@ -176,7 +181,7 @@ Deno.test("one wrong address leads to another deployment's new node: it is not c
 async function cutWhenHeld(world: MembersWorld, holder: string, victims: readonly string[]): Promise<void> {
   const held = Promise.withResolvers<void>();
   const { disk } = world.simulation.process(holder);
-  // The draft names all members, and is in place when meta.tmp has got its name.
+  // The draft lists all members, and is durable once meta.tmp has been renamed.
   disk.observer = ({ phase, operation }) => {
     if (operation !== "syncDirectory" || phase !== "after" || !disk.list(dataDir).includes("meta")) return;
     if (!new TextDecoder().decode(disk.bytes(dataDir, "meta")).includes("n3#")) return;
@@ -188,7 +193,7 @@ async function cutWhenHeld(world: MembersWorld, holder: string, victims: readonl
   await held.promise;
 }
 
-Deno.test("two of three disks are lost while one node holds a draft: it is left to the operator, and said", async () => {
+Deno.test("if two of three disks are lost while one node holds a draft, the nodes wait for the operator and report why", async () => {
   const world = new MembersWorld(1);
   await world.simulation.run(async () => {
     await cutWhenHeld(world, "n2", world.names);
@@ -203,18 +208,19 @@ Deno.test("two of three disks are lost while one node holds a draft: it is left 
     world.kill("n2");
     world.empty("n2");
     await world.start("n2");
-    await untilFounded(world, "all begin anew");
+    await untilBootstrapped(world, "all start empty");
   });
 });
 
-Deno.test("a node that holds a draft enters its cluster also if it is told to join now (rule 5, step e)", async () => {
+Deno.test("a node that holds a draft enters its cluster even if it is restarted with --join", async () => {
   const world = new MembersWorld(1);
   await world.simulation.run(async () => {
-    // The founder writes last: n2 holds the draft by then, and does not hear that the cluster is founded.
+    // The founder writes last. By then n2 holds the draft, but it dies before it learns that the bootstrap has
+    // succeeded.
     await cutWhenHeld(world, "n1", ["n2"]);
     await world.until("a leader", () => world.leader() !== null);
     const { n1 = "", n2 = "", n3 = "" } = world.peers;
     await world.start("n2", { id: "n2", listen: n2, join: [n1, n3] });
-    await untilFounded(world, "n2 joins");
+    await untilBootstrapped(world, "n2 joins");
   });
 });

@@ -1,4 +1,4 @@
-/** A cluster that speaks TLS: what each kind of certificate opens. All in memory, but for the certificates. */
+/** A cluster with TLS: what each kind of certificate permits. Everything but the certificates is in memory. */
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { Clerk, MembersClient, MemoryPlatform, type NodeEvent, replicate } from "../../../mod.ts";
 import { NodeClient } from "../../../raft/members/protocol.ts";
@@ -18,7 +18,7 @@ function startCluster(onEvent: (event: NodeEvent) => void = () => {}): Promise<I
   return InProcessCluster.start(3, { peers, platform, onEvent, tls: certificates.of("node") });
 }
 
-Deno.test("certificates: nodes, Clerks, operators and replicated objects take the same files", async () => {
+Deno.test("certificates: nodes, Clerks, operators and replicated objects accept the same TLS options", async () => {
   await using _cluster = await startCluster();
   const { network } = platform;
   await using clerk = new Clerk(Object.values(peers), { network, tls: certificates.of("client") });
@@ -27,7 +27,11 @@ Deno.test("certificates: nodes, Clerks, operators and replicated objects take th
   const members = new MembersClient([peers.n1], { network, clock, tls: certificates.of("client") });
   assertEquals((await members.list()).members.length, 3);
   await using counter = await replicate({
-    ...{ id: "c1", listen: "0.0.0.0:4", peers: { c1: "127.0.0.1:4" }, dataDir: "c1", platform },
+    id: "c1",
+    listen: "0.0.0.0:4",
+    peers: { c1: "127.0.0.1:4" },
+    dataDir: "c1",
+    platform,
     tls: certificates.of("node"),
     state: () => ({ visits: 0 }),
     commands: { visit: (state, by: number) => state.visits += by },
@@ -35,7 +39,7 @@ Deno.test("certificates: nodes, Clerks, operators and replicated objects take th
   assertEquals(await counter.call.visit(5), 5);
 });
 
-Deno.test("certificates: a Clerk without one is told so, and so is the log of the node", async () => {
+Deno.test("certificates: a Clerk without a certificate gets an explanation, and the node logs it", async () => {
   const problems: string[] = [];
   await using _cluster = await startCluster(({ message }) => problems.push(message));
   await using clerk = new Clerk([peers.n1], { network: platform.network, timeoutMs: 500 });
@@ -45,7 +49,7 @@ Deno.test("certificates: a Clerk without one is told so, and so is the log of th
   assertEquals(problems.filter((problem) => problem.endsWith(reason)).length, 1);
 });
 
-Deno.test("certificates: a client's opens neither the part of a node nor the log", async () => {
+Deno.test("certificates: a client certificate can neither act as a node nor read the log", async () => {
   await using _cluster = await startCluster();
   const { network: below } = platform;
   const greet = async (name: string, hello: Partial<Hello>): Promise<string> => {

@@ -47,12 +47,14 @@ const cases: Readonly<Record<string, Case>> = {
 };
 
 /** Five nodes, so far apart that a commit takes longer than the client's polling interval. */
-async function foundCluster(world: MembersWorld): Promise<{ leader: string; follower: string; machines: string[] }> {
+async function bootstrapCluster(
+  world: MembersWorld,
+): Promise<{ leader: string; follower: string; machines: string[] }> {
   const machines = [...world.names, "new"];
   for (const from of machines) {
     for (const to of machines) world.simulation.network.setLinkLatency(from, to, { minMs: 40, maxMs: 41 });
   }
-  await world.found();
+  await world.bootstrap();
   for (const name of world.names) await world.untilMember(name);
   const leader = world.leader() ?? "";
   return { leader, follower: world.names.find((name) => name !== leader) ?? "", machines };
@@ -64,11 +66,11 @@ function clientOf(world: MembersWorld, timeoutMs: number): MembersClient {
 }
 
 for (const [action, { prepare, change, isMade }] of Object.entries(cases)) {
-  Deno.test(`${action}: resolves only when the change is committed, also if its leader is cut off`, async () => {
+  Deno.test(`${action}: resolves only when the change is committed, even if its leader is cut off`, async () => {
     const world = new MembersWorld(1, 5);
     using simulation = world.simulation;
     await simulation.run(async () => {
-      const { leader, follower, machines } = await foundCluster(world);
+      const { leader, follower, machines } = await bootstrapCluster(world);
       await prepare(world, follower);
       const isCommitted = change(clientOf(world, 60_000), follower).then(() =>
         machines.some((machine) => world.isSettled(machine) && isMade(world.configuration(machine), follower))
@@ -87,7 +89,7 @@ Deno.test("a change that cannot be committed in time has an unknown outcome", as
   const world = new MembersWorld(1, 5);
   using simulation = world.simulation;
   await simulation.run(async () => {
-    const { leader, follower } = await foundCluster(world);
+    const { leader, follower } = await bootstrapCluster(world);
     const failure = assertRejects(() => clientOf(world, 3_000).remove(follower), MembersError);
     await world.until("the last step of the change", () => world.configuration(leader).addresses.size === 4);
     for (const other of world.names.filter((name) => name !== leader)) world.kill(other);
@@ -95,11 +97,11 @@ Deno.test("a change that cannot be committed in time has an unknown outcome", as
   });
 });
 
-Deno.test("a leader does not refuse a request on the strength of an uncommitted configuration", async () => {
+Deno.test("a leader does not refuse a request based on an uncommitted configuration", async () => {
   const world = new MembersWorld(1, 5);
   using simulation = world.simulation;
   await simulation.run(async () => {
-    const { leader } = await foundCluster(world);
+    const { leader } = await bootstrapCluster(world);
     await startNew(world, "n9");
     const add = async (): Promise<string> => (await world.change(leader, "add", "n9", newAddress)).kind;
     assertEquals([await add(), await add()], ["done", "busy"]);

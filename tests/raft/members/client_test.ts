@@ -1,16 +1,16 @@
 /**
- * What an operator's client does when the leader that it has asked goes away.
+ * The operator's client when its leader fails, and when it is aborted.
  */
 import { assertEquals } from "@std/assert";
 import { MembersClient, type NodeEvent } from "../../../mod.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
 
-Deno.test("members: a change that is lost with its leader is asked of the next one", async () => {
+Deno.test("members: a change that is lost with its leader is requested again from the next leader", async () => {
   using simulation = new Simulation({ seed: 3 });
-  let begun = 0;
+  let requested = 0;
   const onEvent = ({ message }: NodeEvent): void =>
-    void (begun += message.includes("requested by an operator") ? 1 : 0);
+    void (requested += message.includes("requested by an operator") ? 1 : 0);
   const cluster = new KvCluster(simulation, { onEvent });
   await simulation.run(async () => {
     await cluster.startAll();
@@ -24,27 +24,33 @@ Deno.test("members: a change that is lost with its leader is asked of the next o
       simulation.network.block(other, old);
     }
     const { clock, network } = simulation.process("operator").start();
-    const told: string[] = [];
+    const progress: string[] = [];
     const members = new MembersClient(cluster.addresses, {
-      ...{ clock, network, timeoutMs: 20_000, onProgress: (text: string) => told.push(text) },
+      clock,
+      network,
+      timeoutMs: 20_000,
+      onProgress: (text: string) => progress.push(text),
     });
     const added = members.add("n4", cluster.address("n4"));
-    while (begun === 0) await simulation.sleep(1);
+    while (requested === 0) await simulation.sleep(1);
     cluster.kill(old);
     await added;
-    assertEquals(begun, 2);
-    assertEquals(told.at(-1), "n4 votes: 4 voters, of which 3 must agree");
+    assertEquals(requested, 2);
+    assertEquals(progress.at(-1), "n4 votes: 4 voters, of which 3 must agree");
   });
 });
 
-Deno.test("members: a client that is interrupted asks no more", async () => {
+Deno.test("members: an aborted client sends no more requests", async () => {
   using simulation = new Simulation({ seed: 4 });
   await simulation.run(async () => {
     const { clock, network } = simulation.process("operator").start();
     const interrupt = new AbortController();
     const problems: string[] = [];
     const members = new MembersClient(["127.0.0.1:7001"], {
-      ...{ clock, network, signal: interrupt.signal, onWaiting: (problem: string) => problems.push(problem) },
+      clock,
+      network,
+      signal: interrupt.signal,
+      onWaiting: (problem: string) => problems.push(problem),
     });
     const outcome = members.remove("n2").catch((error) => error);
     await simulation.sleep(1_000);

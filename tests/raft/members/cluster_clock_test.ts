@@ -1,5 +1,5 @@
 /**
- * What time it is for a cluster when clocks are wrong: leases end when they should, neither at once nor a day later.
+ * Cluster time when clocks are wrong: leases expire on time, neither immediately nor a day late.
  */
 import { assert, assertAlmostEquals, assertEquals, assertMatch } from "@std/assert";
 import { Clerk, type NodeEvent } from "../../../mod.ts";
@@ -10,28 +10,28 @@ import { KvCluster } from "../../support/simulated_cluster.ts";
 
 const dayMs = 24 * 3_600_000;
 
-Deno.test("cluster clock: a clock that is far from a majority's is moved close to them", () => {
+Deno.test("cluster clock: a clock that is far from the majority's time is clamped", () => {
   const clock = new ManualClock();
   const trueMs = (): number => clock.wallMs() - clock.wallOffsetMs;
-  const shown = new ClusterClock(clock, trueMs);
-  assertEquals(shown.wallMs(), trueMs());
+  const clusterClock = new ClusterClock(clock, trueMs);
+  assertEquals(clusterClock.wallMs(), trueMs());
   clock.wallOffsetMs = 400;
-  assertEquals(shown.wallMs(), trueMs() + 400);
+  assertEquals(clusterClock.wallMs(), trueMs() + 400);
   clock.wallOffsetMs = dayMs;
-  assertEquals(shown.wallMs(), trueMs() + 1_000);
-  assertEquals(shown.aheadMs(), 0);
+  assertEquals(clusterClock.wallMs(), trueMs() + 1_000);
+  assertEquals(clusterClock.aheadMs(), 0);
 });
 
-Deno.test("cluster clock: it never goes back, and does not stand still while cluster time is ahead", async () => {
+Deno.test("cluster clock: never goes backwards, and does not stand still while cluster time is ahead", async () => {
   const clock = new ManualClock();
-  const shown = new ClusterClock(clock, () => null);
+  const clusterClock = new ClusterClock(clock, () => null);
   clock.wallOffsetMs = dayMs;
-  const aheadMs = shown.wallMs();
+  const aheadMs = clusterClock.wallMs();
   clock.wallOffsetMs = 0;
   await clock.advance(10_000);
-  assertEquals(shown.wallMs(), aheadMs + 9_000);
-  assertEquals(shown.aheadMs(), dayMs - 1_000);
-  // Another node, to whose clock nothing has happened, hears of it.
+  assertEquals(clusterClock.wallMs(), aheadMs + 9_000);
+  assertEquals(clusterClock.aheadMs(), dayMs - 1_000);
+  // Another node, whose clock was never wrong, learns the advanced cluster time.
   const other = new ClusterClock(clock, () => null);
   other.wallMs();
   other.follow(aheadMs);
@@ -39,39 +39,40 @@ Deno.test("cluster clock: it never goes back, and does not stand still while clu
   assertEquals(other.wallMs(), aheadMs + 18_000);
 });
 
-Deno.test("cluster clock: nearly every look asks the wall clock alone", () => {
+Deno.test("cluster clock: nearly every call reads only the wall clock", () => {
   const clock = new ManualClock();
-  let looks = 0;
-  const shown = new ClusterClock({
+  let monotonicReads = 0;
+  const clusterClock = new ClusterClock({
     wallMs: () => clock.wallMs(),
-    monotonicMs: () => looks++,
+    monotonicMs: () => monotonicReads++,
     after: () => ({ cancel: () => {} }),
   }, () => null);
-  for (let call = 0; call < 1_000; call++) shown.wallMs();
-  assertEquals(looks, 1);
+  for (let call = 0; call < 1_000; call++) clusterClock.wallMs();
+  assertEquals(monotonicReads, 1);
 });
 
-/** What a test can do to the clocks. */
+/** The test's controls for the clocks. */
 interface World {
   readonly simulation: Simulation;
-  /** Sets the clocks of all machines, or the leader's alone. */
+  /** Shifts the clocks of all machines, or only the leader's. */
   readonly setClocks: (byMs: number, who?: "leader") => void;
-  /** What the servers have told of their clocks, each with its name in front. */
-  readonly told: readonly string[];
+  /** The clock events of the servers, each prefixed with the server's name. */
+  readonly events: readonly string[];
 }
 
 /** Three servers and a client. */
 async function withCluster(run: (clerk: Clerk, world: World) => Promise<void>): Promise<void> {
   using simulation = new Simulation({ seed: 11 });
-  const told: string[] = [];
-  const onEvent = ({ node, event }: NodeEvent): void => void (/^cl/.test(event) && told.push(`${node} ${event}`));
+  const events: string[] = [];
+  const onEvent = ({ node, event }: NodeEvent): void => void (/^cl/.test(event) && events.push(`${node} ${event}`));
   await simulation.run(async () => {
     const cluster = new KvCluster(simulation, { onEvent });
     await cluster.startAll();
     const clerk = cluster.client();
     await clerk.put("a", "b");
     await run(clerk, {
-      ...{ simulation, told },
+      simulation,
+      events,
       setClocks(byMs, who) {
         for (const [id, server] of cluster.servers) {
           if (who === undefined || server.status().role === who) simulation.process(id).time.jumpWall(byMs);
@@ -82,7 +83,7 @@ async function withCluster(run: (clerk: Clerk, world: World) => Promise<void>): 
   });
 }
 
-/** How long a key outlives being put with a lease of 5 s, with nothing else going on, in milliseconds. */
+/** Returns how long a key with a 5 s lease lives in an otherwise idle cluster, in milliseconds. */
 async function lifetimeMs(clerk: Clerk, simulation: Simulation): Promise<number> {
   const startedMs = simulation.nowMs;
   await clerk.put("tied", "x", { lease: await clerk.grantLease(5_000) });
@@ -90,20 +91,20 @@ async function lifetimeMs(clerk: Clerk, simulation: Simulation): Promise<number>
   return simulation.nowMs - startedMs;
 }
 
-Deno.test("cluster time: the leader's clock is a day ahead, and right again: leases end when they should all the while", async () => {
+Deno.test("cluster time: leases expire on time while the leader's clock is a day ahead, and after it is corrected", async () => {
   await withCluster(async (clerk, { simulation, setClocks }) => {
     assertAlmostEquals(await lifetimeMs(clerk, simulation), 5_000, 500);
     const held = await clerk.grantLease(20_000);
     setClocks(dayMs, "leader");
-    // What a wrong clock may add once, and no more.
+    // A wrong clock may shift cluster time once, by at most the tolerance.
     assertAlmostEquals(await lifetimeMs(clerk, simulation), 5_000, 1_500);
-    assert(await clerk.timeToLive(held) !== null, "a lease of 20 s has ended after 10 s");
+    assert(await clerk.timeToLive(held) !== null, "a lease of 20 s has expired after 10 s");
     setClocks(-dayMs, "leader");
     assertAlmostEquals(await lifetimeMs(clerk, simulation), 5_000, 1_500);
   });
 });
 
-Deno.test("cluster time: all clocks were a day ahead, and are right again: leases end nearly when they should", async () => {
+Deno.test("cluster time: leases expire almost on time after all clocks were a day ahead and are corrected", async () => {
   await withCluster(async (clerk, { simulation, setClocks }) => {
     setClocks(dayMs);
     await simulation.sleep(60_000);
@@ -114,22 +115,22 @@ Deno.test("cluster time: all clocks were a day ahead, and are right again: lease
   });
 });
 
-Deno.test("cluster time: the node whose clock is wrong says so, and so does one for which time was pushed ahead", async () => {
-  await withCluster(async (_clerk, { simulation, setClocks, told }) => {
+Deno.test("cluster time: a node reports that its clock is wrong, or that cluster time is ahead of the clocks", async () => {
+  await withCluster(async (_clerk, { simulation, setClocks, events }) => {
     await simulation.sleep(61_000);
-    assertEquals(told, []);
+    assertEquals(events, []);
     setClocks(-dayMs, "leader");
     await simulation.sleep(60_000);
-    assertEquals(told.length, 1);
-    assertMatch(told[0] ?? "", /^n\d clockWrong$/);
+    assertEquals(events.length, 1);
+    assertMatch(events[0] ?? "", /^n\d clockWrong$/);
   });
-  await withCluster(async (clerk, { simulation, setClocks, told }) => {
+  await withCluster(async (clerk, { simulation, setClocks, events }) => {
     setClocks(dayMs);
     await simulation.sleep(60_000);
     await clerk.put("a", "c");
     setClocks(-dayMs);
     await clerk.put("a", "d");
     await simulation.sleep(61_000);
-    assert(told.some((line) => line.endsWith("clusterTimeAhead")), told.join());
+    assert(events.some((line) => line.endsWith("clusterTimeAhead")), events.join());
   });
 });

@@ -1,6 +1,7 @@
 /**
- * A cluster whose nodes lose power all at once, before or after every operation on any of their disks, with all, none, a
- * prefix or any subset of what was not synced surviving. A client appends all the while; each time all of it must be there.
+ * All nodes of a cluster lose power simultaneously, before or after every operation on any of their disks. All, none, a
+ * prefix or any subset of the unsynced writes survives. A client appends throughout, and no acknowledged append may be
+ * lost.
  *
  * @module
  */
@@ -9,13 +10,16 @@ import { MembersWorld } from "./world.ts";
 
 const policies: readonly CrashPolicy[] = ["none", "all", "prefix", "random"];
 
-/** What became of the crashes. */
+/** The outcome of the crashes. */
 export interface ClusterCrashTally {
-  /** How often all nodes lost power at once. */
+  /** How often all nodes lost power simultaneously. */
   readonly crashes: number;
   /** Appends that were acknowledged. */
   readonly appends: number;
-  /** What was lost, or why the cluster did not come back; the first only, since all that follows hangs on it. */
+  /**
+   * What was lost, or why the cluster did not recover. Only for the first failed crash, because later ones depend on
+   * it.
+   */
   readonly violations: readonly string[];
 }
 
@@ -23,7 +27,7 @@ export interface ClusterCrashTally {
 function cutPowerAfter(world: MembersWorld, operations: number, policy: CrashPolicy): Promise<void> {
   const { promise, resolve } = Promise.withResolvers<void>();
   const disks = world.names.map((id) => world.simulation.process(id).disk);
-  // Twice as many phases as operations: before each, and when it is done and its caller does not know.
+  // Each operation has two phases: before it, and after it has completed but before its caller knows.
   let left = operations;
   for (const disk of disks) {
     disk.observer = () => {
@@ -38,16 +42,16 @@ function cutPowerAfter(world: MembersWorld, operations: number, policy: CrashPol
 }
 
 /**
- * Cuts the power of all nodes `count` times, each time a little later after their start than the time before: `from` phases
- * of disk operations, then `from + step`, and so on up to `most`, and from the beginning again.
+ * Cuts the power of all nodes `count` times, each time a little later after their start: after `from` phases of disk
+ * operations, then `from + step`, and so on, wrapping around at `period`.
  */
 export async function runClusterCrashes(
   count: number,
-  { seed = 1, from = 1, step = 1, most = 200 }: {
+  { seed = 1, from = 1, step = 1, period = 200 }: {
     readonly seed?: number;
     readonly from?: number;
     readonly step?: number;
-    readonly most?: number;
+    readonly period?: number;
   } = {},
 ): Promise<ClusterCrashTally> {
   const world = new MembersWorld(seed);
@@ -55,12 +59,12 @@ export async function runClusterCrashes(
   let appends = 0;
   let expected = "";
   const violations: string[] = [];
-  const life = async (operations: number, policy: CrashPolicy): Promise<void> => {
+  const runUntilCrash = async (operations: number, policy: CrashPolicy): Promise<void> => {
     const crashed = cutPowerAfter(world, operations, policy);
-    let isOver = false;
+    let isDone = false;
     const client = (async () => {
       await using clerk = world.clerk();
-      while (!isOver) {
+      while (!isDone) {
         await clerk.append("log", `${appends} `);
         expected += `${appends++} `;
         // Without requests, the disk would never reach the operation at which the power fails.
@@ -70,23 +74,23 @@ export async function runClusterCrashes(
     void world.startAll();
     await crashed;
     crashes++;
-    // Also those that were about to start when the power went.
+    // Also kill the nodes that were about to start when the power failed.
     for (const id of world.names) world.kill(id, "power", policy);
     await world.startAll();
-    isOver = true;
+    isDone = true;
     await client;
   };
   await world.simulation.run(async () => {
-    await world.found();
+    await world.bootstrap();
     for (const id of world.names) world.kill(id);
     for (let at = 0; at < count; at++) {
-      const operations = from + (at * step) % most;
+      const operations = from + (at * step) % period;
       const policy = policies[at % policies.length] ?? "random";
-      await life(operations, policy);
+      await runUntilCrash(operations, policy);
       await using clerk = world.clerk();
       const found = String(await clerk.get("log"));
       const what = `crash ${at}, after ${operations} operations, ${policy} of what was not synced survives`;
-      if (found !== expected) violations.push(`${what}: found "${found}", right would be "${expected}"`);
+      if (found !== expected) violations.push(`${what}: found "${found}", expected "${expected}"`);
       const damaged = world.reports.find((line) => line.includes("is damaged at offset"));
       if (damaged !== undefined) violations.push(`${what}: ${damaged}`);
       for (const [id, { message }] of world.refusals) violations.push(`${what}: ${id} was refused: ${message}`);

@@ -1,13 +1,13 @@
 /**
- * A small share of the whole-cluster part of `deno task crash-states`.
+ * A small sample of the whole-cluster part of `deno task crash-states`.
  *
  * @module
  */
 import { assertEquals } from "@std/assert";
 import { runClusterCrashes } from "./cluster_crashes.ts";
 
-Deno.test("all nodes lose power at once, at any operation, and nothing acknowledged is lost", async () => {
-  const { crashes, appends, violations } = await runClusterCrashes(60, { seed: 4, step: 13, most: 700 });
+Deno.test("all nodes lose power simultaneously at any disk operation, and nothing acknowledged is lost", async () => {
+  const { crashes, appends, violations } = await runClusterCrashes(60, { seed: 4, step: 13, period: 700 });
   console.log(`${crashes} crashes of all nodes, ${appends} appends`);
   assertEquals(violations, []);
   assertEquals(crashes, 60);

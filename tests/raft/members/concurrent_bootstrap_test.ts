@@ -1,5 +1,5 @@
 /**
- * Two processes that both run as the first node: they never found two clusters (rules 4 and 5 of the members protocol).
+ * Two processes that both run as the first node never bootstrap two clusters.
  *
  * @module
  */
@@ -14,7 +14,7 @@ import { at, type Flags, MembersWorld } from "./world.ts";
 
 const names = ["n1", "n2", "n3"];
 
-/** The part of a new node n2 in a founding, how it is after a restart, and what is written meanwhile. */
+/** The bootstrap state of a new node n2, with access to its state after a restart and on disk. */
 interface NewNode {
   readonly node: Bootstrap;
   readonly restarted: () => Promise<Bootstrap>;
@@ -36,8 +36,17 @@ async function newNode(): Promise<NewNode> {
     new Bootstrap(
       new KnownCluster({
         stored: emptyConfiguration,
-        ...{ meta, peers, network, clock, random, version: 3, contacts: {}, tell: undefined },
-        ...{ address: () => at(7002), electionTimeoutMs: 300, askTimeoutMs: 1_000 },
+        meta,
+        peers,
+        network,
+        clock,
+        random,
+        version: 3,
+        contacts: {},
+        tell: undefined,
+        address: () => at(7002),
+        electionTimeoutMs: 300,
+        askTimeoutMs: 1_000,
       }),
     );
   const file = new MetaFile(fileSystem, await written());
@@ -61,24 +70,27 @@ function hold(node: Bootstrap, draft: Draft): Promise<MemberReply> {
   return node.hold({ kind: "hold", draft });
 }
 
-Deno.test("of two founders in one round the later id wins, also after a restart (rule 5, steps b and d)", async () => {
+Deno.test("of two founders in the same round, the one with the greater id wins, even after a restart", async () => {
   const { node, restarted } = await newNode();
   const [first, second] = [{ number: 1, founder: "n1#d0" }, { number: 1, founder: "n1#d3" }];
   assertEquals((await promise(node, first)).kind, "promised");
   assertEquals((await promise(node, second)).kind, "promised");
   const again = await restarted();
   assertEquals(await hold(again, draftOf(first)), {
-    ...{ kind: "refused", reason: "a later attempt is in progress", round: 1, leader: "" },
+    kind: "refused",
+    reason: "a later attempt is in progress",
+    round: 1,
+    leader: "",
   });
   assertEquals((await hold(again, draftOf(second))).kind, "done");
 });
 
-Deno.test("a draft and a later round that race in one node: one of them hears of the other (rule 5, steps b and d)", async () => {
+Deno.test("when a draft and a later round race in one node, either the draft is refused or the later founder receives it", async () => {
   const [first, second] = [{ number: 1, founder: "n1#d0" }, { number: 2, founder: "n1#d3" }];
   for (const isHeldFirst of [true, false]) {
     const { node } = await newNode();
     await promise(node, first);
-    // Both requests are there before either is answered.
+    // Both requests arrive before either is answered.
     const draft = draftOf(first);
     const asked = isHeldFirst ? [hold(node, draft), promise(node, second)] : [promise(node, second), hold(node, draft)];
     const answers = await Promise.all(asked);
@@ -89,7 +101,7 @@ Deno.test("a draft and a later round that race in one node: one of them hears of
   }
 });
 
-Deno.test("a process that has let go of its directory writes nothing any more (rule 5)", async () => {
+Deno.test("a process that has closed its directory no longer writes to it", async () => {
   const { node, close, written } = await newNode();
   const before = promise(node, { number: 1, founder: "n1#d0" });
   await close();
@@ -99,7 +111,7 @@ Deno.test("a process that has let go of its directory writes nothing any more (r
   assertEquals((await written()).promised?.number, 1);
 });
 
-Deno.test("a founder is promised nothing by a node whose --peers lead elsewhere, or have other names (rule 4)", async () => {
+Deno.test("a node promises nothing if its --peers do not lead to the founder, or have different names", async () => {
   const { node, written } = await newNode();
   const round = { number: 1, founder: "n1#d0" };
   const elsewhere = await node.promise({ kind: "promise", round, names }, false);
@@ -107,8 +119,8 @@ Deno.test("a founder is promised nothing by a node whose --peers lead elsewhere,
   assertEquals([elsewhere.kind, differing.kind, (await written()).promised], ["refused", "refused", null]);
 });
 
-Deno.test("two processes run as n1, nodes die, flags change: there is never a second cluster, and in the end there is one", async () => {
-  let foundedLate = 0;
+Deno.test("two processes run as n1 while nodes die and flags change: exactly one cluster is bootstrapped", async () => {
+  let bootstrappedLate = 0;
   for (let seed = 1; seed <= 40; seed++) {
     const world = new MembersWorld(seed);
     const random = world.simulation.random.stream("founders");
@@ -137,8 +149,8 @@ Deno.test("two processes run as n1, nodes die, flags change: there is never a se
         }
         await restart(machine);
       }
-      if (world.ledClusters.size === 0) foundedLate++;
-      // The operator stops one of the two: the one that is in no cluster, if the other one is, or was replaced by that.
+      if (world.ledClusters.size === 0) bootstrappedLate++;
+      // The operator stops one of the two: the one that is in no cluster, or that the other has replaced.
       const progress = (machine: string): number => world.status(machine)?.lastApplied ?? -1;
       const [latest = ""] = machines.toSorted((one, other) => progress(other) - progress(one));
       const { voters } = world.configuration(latest);
@@ -156,5 +168,5 @@ Deno.test("two processes run as n1, nodes die, flags change: there is never a se
       assertEquals(world.ledClusters.size, 1, `seed ${seed}`);
     });
   }
-  assert(foundedLate > 10 && foundedLate < 30, `founded late in ${foundedLate} of 40 worlds`);
+  assert(bootstrappedLate > 10 && bootstrappedLate < 30, `bootstrapped late in ${bootstrappedLate} of 40 worlds`);
 });

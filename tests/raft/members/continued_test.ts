@@ -1,4 +1,4 @@
-/** What a recovered node says of the cluster that it comes from. */
+/** How a recovered node treats the cluster that it was recovered from. */
 import { assertEquals, assertMatch } from "@std/assert";
 import { currentVersion } from "../../../raft/core/version.ts";
 import { recoverDataDirectory } from "../../../raft/admin/disk.ts";
@@ -10,7 +10,7 @@ import { dataDir } from "../../support/simulated_cluster.ts";
 const own = { memberId: "n3#a", clusterId: "new", origin: originFrom(["old"]) };
 const former: ForeignNode = { nodeId: "n1#a", address: "a:1", clusterId: "old", hasLeader: true };
 
-Deno.test("a recovered node waits for a leader of the former cluster, and is to be emptied only if that has a majority", () => {
+Deno.test("a recovered node waits if the former cluster has a leader, and advises emptying only if a majority confirms that leader", () => {
   assertEquals(reasonNotToStart(own, [{ ...former, hasLeader: false }]), "");
   const dying = reasonNotToStart(own, [former]);
   assertMatch(
@@ -25,11 +25,11 @@ Deno.test("a recovered node waits for a leader of the former cluster, and is to 
   );
 });
 
-Deno.test("a learner that got no log before its cluster was recovered elsewhere waits, and says what to do", async () => {
+Deno.test("a learner that had no log when its cluster was recovered elsewhere waits, and reports the next step", async () => {
   const world = new MembersWorld(1);
   for (const name of world.names) world.versions.set(name, currentVersion);
   await world.simulation.run(async () => {
-    await world.found();
+    await world.bootstrap();
     const former = world.status("n1")?.clusterId ?? "";
     for (const name of world.names) world.kill(name);
     world.empty("n3");
@@ -53,11 +53,11 @@ Deno.test("a learner that got no log before its cluster was recovered elsewhere 
   });
 });
 
-Deno.test("a recovered cluster still knows where its members were before, so that outdated flags lead nobody astray", async () => {
+Deno.test("a recovered cluster remembers its members' former addresses, so that outdated flags do no harm", async () => {
   const world = new MembersWorld(2);
   for (const name of world.names) world.versions.set(name, currentVersion);
   await world.simulation.run(async () => {
-    await world.found();
+    await world.bootstrap();
     for (const name of world.names) world.kill(name);
     for (let disaster = 0; disaster < 2; disaster++) {
       const chosen = world.simulation.process("n1");

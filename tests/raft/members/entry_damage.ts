@@ -10,7 +10,7 @@ import { recordHeaderBytes, recordTypes } from "../../../raft/storage/record.ts"
 import { scanSegment } from "../../../raft/storage/wal_recovery.ts";
 import type { DirectoryImage } from "../../../raft/testing/mod.ts";
 
-/** Where an entry stands. */
+/** The location of an entry on disk. */
 export interface EntryPlace {
   readonly id: EntryId;
   /** The segment. */
@@ -21,7 +21,10 @@ export interface EntryPlace {
   readonly offset: number;
 }
 
-/** The entries of the log in an intact directory, by index; where an index was written twice, the later one. */
+/**
+ * Returns the locations of the log entries in an intact directory, by index. If an index was written twice, the later
+ * write counts.
+ */
 export function entryPlaces(image: DirectoryImage): Map<LogIndex, EntryPlace> {
   const places = new Map<LogIndex, EntryPlace>();
   for (const file of [...image.keys()].filter((name) => /^wal-\d+\.log$/.test(name)).sort()) {
@@ -45,7 +48,7 @@ export function entryPlaces(image: DirectoryImage): Map<LogIndex, EntryPlace> {
   return places;
 }
 
-/** A copy of an image in which the records of these entries are damaged. */
+/** Returns a copy of an image in which the records of these entries are corrupted. */
 export function withDamagedEntries(image: DirectoryImage, places: readonly EntryPlace[]): DirectoryImage {
   const damaged = new Map([...image].map(([name, bytes]) => [name, bytes.slice()]));
   for (const { file, offset } of places) {

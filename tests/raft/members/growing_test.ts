@@ -11,7 +11,7 @@ import { KvCluster } from "../../support/simulated_cluster.ts";
 
 const clerkCount = 16;
 
-Deno.test("from three nodes to five, all replaced at other addresses, and back to three: callers notice nothing", async () => {
+Deno.test("from three nodes to five, all replaced at other addresses, and back to three: without a noticeable pause for clients", async () => {
   using simulation = new Simulation({ seed: 5 });
   const cluster = new KvCluster(simulation);
   /** Starts a server that asks to join. `machine` distinguishes servers with the same name. */
@@ -20,10 +20,10 @@ Deno.test("from three nodes to five, all replaced at other addresses, and back t
 
   const acknowledgedAtMs: number[] = [];
   const counts = new Array<number>(clerkCount).fill(0);
-  let isOver = false;
+  let isDone = false;
   const load = async (own: number): Promise<void> => {
     await using clerk = cluster.client(`client ${own}`, { timeoutMs: 2_000 });
-    for (; !isOver; counts[own] = (counts[own] ?? 0) + 1) {
+    for (; !isDone; counts[own] = (counts[own] ?? 0) + 1) {
       await clerk.append(`log ${own}`, `${counts[own]} `);
       acknowledgedAtMs.push(simulation.nowMs);
       await simulation.sleep(10);
@@ -54,7 +54,7 @@ Deno.test("from three nodes to five, all replaced at other addresses, and back t
       await cluster.stop(`new ${id}`);
     }
     await simulation.sleep(1_000);
-    isOver = true;
+    isDone = true;
     await Promise.all(clerks);
 
     const found = (await members.list()).members;
@@ -71,5 +71,5 @@ Deno.test("from three nodes to five, all replaced at other addresses, and back t
   });
   const pauses = acknowledgedAtMs.map((timeMs, at) => timeMs - (acknowledgedAtMs[at - 1] ?? timeMs));
   const longestMs = Math.max(...pauses);
-  assert(longestMs < electionTimeoutMs(defaultTiming), `service stood still for ${longestMs} ms`);
+  assert(longestMs < electionTimeoutMs(defaultTiming), `the service paused for ${longestMs} ms`);
 });

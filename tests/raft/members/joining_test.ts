@@ -1,6 +1,6 @@
 /**
- * How a new node joins a cluster that runs (rules 3, 4 and 7 of the members protocol): it waits until an operator names it, and is
- * taken in only by a cluster that its own flags lead to.
+ * A new node joins a running cluster: it waits until an operator adds it, and enters only a cluster that its own flags
+ * lead to.
  *
  * @module
  */
@@ -10,7 +10,7 @@ import { at, type Flags, MembersWorld } from "./world.ts";
 
 const n4 = at(7004);
 
-/** Flags of a new node n4 that is told to join at some addresses. */
+/** Returns the flags of a new node n4 with these `--join` addresses. */
 function joining(join: readonly string[]): Flags {
   return { id: "n4", listen: n4, join };
 }
@@ -23,11 +23,11 @@ function reasonOf(answer: MemberReply): string {
   return answer.kind === "refused" ? answer.reason : `it answered ${answer.kind}`;
 }
 
-Deno.test("a node that is told to join waits and names the command; then it is a learner, then a voter (rule 7)", async () => {
+Deno.test("a node started with --join waits and names the command to run; once added, it becomes a learner, then a voter", async () => {
   for (let seed = 1; seed <= 5; seed++) {
     const world = new MembersWorld(seed);
     await world.simulation.run(async () => {
-      await world.found();
+      await world.bootstrap();
       let expected = await world.append(0, 20);
       await world.start("n4", joining([world.peers.n2 ?? ""]));
       await world.simulation.sleep(5_000);
@@ -36,7 +36,7 @@ Deno.test("a node that is told to join waits and names the command; then it is a
           Object.values(world.peers).join()
         } (in a program: MembersClient.add)`;
       assertEquals([world.status("n4")?.state, world.status("n4")?.waiting], ["waiting", waiting]);
-      assertEquals(world.reports.filter((line) => line === `n4: ${waiting}`).length, 1, "the log says so once");
+      assertEquals(world.reports.filter((line) => line === `n4: ${waiting}`).length, 1, "it is logged once");
       const leader = world.leader() ?? "";
       const committed = world.status(leader)?.commitIndex ?? 0;
       assertEquals(await add(world), { kind: "done" });
@@ -45,7 +45,7 @@ Deno.test("a node that is told to join waits and names the command; then it is a
       await world.until("n4 to vote", () => world.configuration(leader).voters.includes(id));
       assert((world.status("n4")?.lastApplied ?? 0) >= committed, "a voter has caught up");
       await world.untilMember("n4", 4);
-      // Its vote counts: two of four are no quorum.
+      // Its vote counts: two of four are not a quorum.
       const [stopped = "", other = ""] = world.names.filter((name) => name !== leader);
       world.kill(stopped);
       expected += await world.append(20, 3);
@@ -57,14 +57,14 @@ Deno.test("a node that is told to join waits and names the command; then it is a
   }
 });
 
-Deno.test("a learner that lags does not vote, nor does one that is not heard (rule 7)", async () => {
+Deno.test("a learner that lags or is unreachable is not promoted", async () => {
   const world = new MembersWorld(1, 1);
   await world.simulation.run(async () => {
-    await world.found();
+    await world.bootstrap();
     await using clerk = world.clerk();
     await clerk.put("color", "blue ".repeat(400));
     await world.start("n4", joining([world.peers.n1 ?? ""]));
-    // Heartbeats get through to it, and the log does not.
+    // Heartbeats reach n4, but log entries do not.
     world.simulation.network.intercept(({ to, role, bytes }) =>
       to === "n4" && role === "peer" && bytes.length > 1_000 ? { kind: "drop" } : null
     );
@@ -76,7 +76,7 @@ Deno.test("a learner that lags does not vote, nor does one that is not heard (ru
       assertEquals([voters.length, learners.length], [1, 1]);
     };
     await staysLearner();
-    // A leader that has just started does not know yet how far it was.
+    // A leader that has just restarted does not know the learner's progress yet.
     world.kill("n1");
     await world.start("n1");
     await staysLearner();
@@ -88,20 +88,20 @@ Deno.test("a learner that lags does not vote, nor does one that is not heard (ru
   });
 });
 
-Deno.test("a node that listens on all interfaces leaves its address to the operator", async () => {
+Deno.test("a node that listens on all interfaces leaves it to the operator to fill in its address", async () => {
   const world = new MembersWorld(1);
   await world.simulation.run(async () => {
-    await world.found();
+    await world.bootstrap();
     await world.start("n4", { ...joining([world.peers.n1 ?? ""]), listen: "0.0.0.0:7004", insecure: true });
     await world.until("n4 to wait", () => world.status("n4")?.state === "waiting");
     assertMatch(world.status("n4")?.waiting ?? "", /run: balsa member add n4 HOST:PORT /);
   });
 });
 
-Deno.test("add refuses what cannot become a member, and says what to do", async () => {
+Deno.test("add refuses a node that cannot become a member, and reports the next step", async () => {
   const world = new MembersWorld(1);
   await world.simulation.run(async () => {
-    await world.found();
+    await world.bootstrap();
     const { n1 = "", n2 = "" } = world.peers;
     assertMatch(
       reasonOf(await add(world)),
@@ -113,12 +113,12 @@ Deno.test("add refuses what cannot become a member, and says what to do", async 
     assertEquals(
       answer.kind === "refused" && answer.leader,
       world.peers[world.leader() ?? ""],
-      "only the leader changes",
+      "a follower redirects to the leader",
     );
     assertMatch(reasonOf(await world.change(world.leader() ?? "", "add", "n5", n4)), /^the node at .+ is n4, not n5$/);
     assertMatch(reasonOf(await add(world, follower === "n1" ? n1 : n2)), /^127.+ is the address of member n\d$/);
     world.kill("n4");
-    // By mistake it has founded a cluster of its own.
+    // n4 bootstraps a separate cluster by mistake.
     await world.start("n4", { id: "n4", listen: n4, peers: { n4 } });
     await world.until("n4 to lead itself", () => world.status("n4")?.role === "leader");
     assertMatch(reasonOf(await add(world)), /is in another cluster called balsa\. Start it with an empty directory/);
@@ -126,17 +126,17 @@ Deno.test("add refuses what cannot become a member, and says what to do", async 
   });
 });
 
-Deno.test("a wrong flag leads to another cluster: it takes nothing in, and leaves no trace on disk (rules 3 and 4)", async () => {
+Deno.test("a node whose --join leads to the wrong cluster enters no cluster, and writes nothing to disk", async () => {
   const world = new MembersWorld(1);
   await world.simulation.run(async () => {
-    await world.found();
+    await world.bootstrap();
     const theirs = { n1: at(7101) };
     await world.start("their n1", { id: "n1", listen: theirs.n1, peers: theirs });
     await world.until("their leader", () => world.status("their n1")?.role === "leader");
     await world.start("n4", joining([theirs.n1]));
     await world.until("n4 to wait", () => (world.status("n4")?.waiting ?? "") !== "");
     const before = world.image("n4");
-    // Ours is told to take it in, but n4 is not told of ours.
+    // Our cluster adds n4, but n4's flags do not lead to our cluster.
     const leader = world.names.find((id) => world.status(id)?.role === "leader") ?? "";
     assertEquals((await world.change(leader, "add", "n4", n4)).kind, "done");
     await world.simulation.sleep(5_000);
@@ -150,7 +150,7 @@ Deno.test("a wrong flag leads to another cluster: it takes nothing in, and leave
   });
 });
 
-Deno.test("nodes whose --peers lead to a node of another cluster wait, and found none (rule 5)", async () => {
+Deno.test("nodes whose --peers lead to a node of another cluster wait, and do not bootstrap", async () => {
   const world = new MembersWorld(1);
   await world.simulation.run(async () => {
     const { n3 = "" } = world.peers;
@@ -171,22 +171,22 @@ Deno.test("nodes whose --peers lead to a node of another cluster wait, and found
       assertEquals((await world.change("n3", "add", id, world.peers[id])).kind, "done");
       await world.untilMember(id, count + 2);
     }
-    assertEquals(await world.values("color"), ["blue", "blue", "blue"], "what it was told meanwhile is there");
+    assertEquals(await world.values("color"), ["blue", "blue", "blue"], "the earlier write is kept");
     assertEquals(world.ledClusters.size, 1);
   });
 });
 
-Deno.test("a node that entered on an entry which was truncated later is taken in all the same (rule 7)", async () => {
+Deno.test("a node that entered the cluster through an entry that was later truncated can still be added", async () => {
   for (let seed = 1; seed <= 5; seed++) {
     const world = new MembersWorld(seed);
     await world.simulation.run(async () => {
-      await world.found();
+      await world.bootstrap();
       let expected = await world.append(0, 5);
       const leader = world.leader() ?? "";
       const others = world.names.filter((id) => id !== leader);
       await world.start("n4", joining([world.peers[leader] ?? ""]));
       await world.until("n4 to wait", () => world.status("n4")?.state === "waiting");
-      // The leader still hears the others when it is asked, but they do not hear of its entry.
+      // The leader still hears from the others when it gets the request, but its entry does not reach them.
       for (const other of others) world.simulation.network.block(leader, other);
       assertEquals((await add(world)).kind, "done");
       await world.until("n4 to enter", () => (world.status("n4")?.clusterId ?? "") !== "");

@@ -1,6 +1,6 @@
 /**
- * Nodes that leave a cluster because an operator removes them (rule 10 of the members protocol): they wait and serve nothing, and
- * no node leaves without which the others could not decide.
+ * Nodes that an operator removes from a cluster wait and serve nothing. A node cannot be removed if the remaining nodes
+ * would have no quorum.
  *
  * @module
  */
@@ -14,7 +14,7 @@ async function refusesStaleReads(world: MembersWorld, id: string): Promise<void>
   assertEquals(error.reason, "notCaughtUp");
 }
 
-/** Removes a member, as an operator's program does: it asks again where it is sent. */
+/** Removes a member as an operator's client does, following redirects and retrying. */
 async function remove(world: MembersWorld, name: string): Promise<void> {
   for (;;) {
     const answer = await world.change(world.leader() ?? "", "remove", name);
@@ -25,11 +25,11 @@ async function remove(world: MembersWorld, name: string): Promise<void> {
 }
 
 for (const victimLeads of [false, true]) {
-  Deno.test(`a removed ${victimLeads ? "leader" : "follower"} waits, says so and answers no stale read, also after a restart`, async () => {
+  Deno.test(`a removed ${victimLeads ? "leader" : "follower"} waits, reports why and refuses stale reads, even after a restart`, async () => {
     for (let seed = 1; seed <= 5; seed++) {
       const world = new MembersWorld(seed);
       await world.simulation.run(async () => {
-        await world.found();
+        await world.bootstrap();
         await using clerk = world.clerk();
         await clerk.put("color", "blue");
         const leader = world.leader() ?? "";
@@ -52,7 +52,7 @@ for (const victimLeads of [false, true]) {
         await refusesStaleReads(world, victim);
         await waits();
         assertEquals(world.status(victim)?.waiting, waiting);
-        // Its name comes back by the command that it names, and with its old directory.
+        // The command in its message adds it back, with its old directory.
         assertEquals((await world.change(world.leader() ?? "", "add", victim, world.peers[victim])).kind, "done");
         await world.untilMember(victim);
         await world.until(`${victim} to serve`, () => world.status(victim)?.waiting === "");
@@ -62,10 +62,10 @@ for (const victimLeads of [false, true]) {
   });
 }
 
-Deno.test("a removed node answers no stale read either while the others are away", async () => {
+Deno.test("a removed node refuses stale reads even while the others are down", async () => {
   const world = new MembersWorld(1);
   await world.simulation.run(async () => {
-    await world.found();
+    await world.bootstrap();
     await using clerk = world.clerk();
     await clerk.put("color", "blue");
     const victim = world.names.find((id) => id !== world.leader()) ?? "";
@@ -80,10 +80,10 @@ Deno.test("a removed node answers no stale read either while the others are away
   });
 });
 
-Deno.test("remove refuses when the connected voters that stay are no majority", async () => {
+Deno.test("remove is refused if the remaining connected voters are not a majority", async () => {
   const world = new MembersWorld(1);
   await world.simulation.run(async () => {
-    await world.found();
+    await world.bootstrap();
     const leader = world.leader() ?? "";
     const [down = "", other = ""] = world.names.filter((id) => id !== leader);
     world.kill(down);
@@ -104,10 +104,10 @@ Deno.test("remove refuses when the connected voters that stay are no majority", 
   });
 });
 
-Deno.test("a removed node that comes back empty waits: its name comes back only by a command", async () => {
+Deno.test("a removed node that restarts with an empty directory waits until an operator adds it again", async () => {
   const world = new MembersWorld(1);
   await world.simulation.run(async () => {
-    await world.found();
+    await world.bootstrap();
     const victim = world.names.find((id) => id !== world.leader()) ?? "";
     await remove(world, victim);
     world.kill(victim);

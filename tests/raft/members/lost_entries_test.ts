@@ -1,6 +1,6 @@
 /**
- * A disk that lied: it said that entries were durable, and after a power cut they are gone, without a trace in the directory.
- * The leader that counted on them remembers, and the node stops. An operator empties its directory, and it is taken in.
+ * A disk acknowledges writes that a power failure then erases without a trace. The leader remembers the acknowledged
+ * index, and the node stops. After an operator empties its directory, it rejoins.
  *
  * @module
  */
@@ -9,16 +9,18 @@ import { LostDataError } from "../../../raft/mod.ts";
 import { MembersWorld } from "./world.ts";
 import { dataDir } from "../../support/simulated_cluster.ts";
 
-/** A cluster of three with a leader, a follower whose disk will lie, and another one. */
-async function cast(world: MembersWorld): Promise<{ leader: string; victim: string; other: string }> {
-  await world.found();
+/**
+ * Starts a cluster of three, and returns the leader, the follower whose disk will lose writes, and the other follower.
+ */
+async function assignRoles(world: MembersWorld): Promise<{ leader: string; victim: string; other: string }> {
+  await world.bootstrap();
   const leader = world.leader() ?? "";
   const [victim = "", other = ""] = world.names.filter((id) => id !== leader);
   return { leader, victim, other };
 }
 
-/** Waits until a node has stopped because its directory lacks something, and checks that it says what to do. */
-async function untilGivenUp(world: MembersWorld, id: string): Promise<void> {
+/** Waits until a node has stopped because its directory lacks data, and checks that the error gives the next step. */
+async function untilStopped(world: MembersWorld, id: string): Promise<void> {
   await world.until(`${id} to stop`, () => world.failures.has(id));
   const error = world.failures.get(id);
   assert(error instanceof LostDataError, `${error}`);
@@ -29,11 +31,11 @@ async function untilGivenUp(world: MembersWorld, id: string): Promise<void> {
   assertStringIncludes(error.message, `Move the directory away and start ${id} with an empty one`);
 }
 
-Deno.test("a follower that has lost what it acknowledged stops, and is taken in once its directory is emptied", async () => {
+Deno.test("a follower that has lost acknowledged entries stops, and rejoins once its directory is emptied", async () => {
   for (let seed = 1; seed <= 10; seed++) {
     const world = new MembersWorld(seed);
     await world.simulation.run(async () => {
-      const { leader, victim } = await cast(world);
+      const { leader, victim } = await assignRoles(world);
       let expected = await world.append(0, 5);
       await world.untilCaughtUp(victim);
       const former = world.status(victim)?.memberId ?? "";
@@ -43,10 +45,10 @@ Deno.test("a follower that has lost what it acknowledged stops, and is taken in 
       world.kill(victim);
       world.simulation.process(victim).disk.restore(dataDir, before);
       await world.start(victim);
-      await untilGivenUp(world, victim);
-      // A supervisor that starts it again does no harm, and changes nothing.
+      await untilStopped(world, victim);
+      // A restart by a supervisor does no harm, and changes nothing.
       await world.start(victim);
-      await untilGivenUp(world, victim);
+      await untilStopped(world, victim);
       expected += await world.append(10, 5);
       world.empty(victim);
       await world.start(victim);
@@ -58,22 +60,22 @@ Deno.test("a follower that has lost what it acknowledged stops, and is taken in 
   }
 });
 
-Deno.test("emptied, it does not help a node to lead that lacks the same entries", async () => {
+Deno.test("an emptied node does not help to elect a node that lacks the same entries", async () => {
   for (let seed = 1; seed <= 10; seed++) {
     const world = new MembersWorld(seed);
     await world.simulation.run(async () => {
-      const { leader, victim, other } = await cast(world);
+      const { leader, victim, other } = await assignRoles(world);
       let expected = await world.append(0, 5);
       await world.untilCaughtUp(victim);
       const before = world.image(victim);
       // Only the leader and the victim have this.
       world.kill(other);
       expected += await world.append(5, 3);
-      // Back within an election timeout: a leader that loses its quorum forgets what was acknowledged to it.
+      // Restart within an election timeout: a leader that loses its quorum forgets what was acknowledged to it.
       world.kill(victim, "process");
       world.simulation.process(victim).disk.restore(dataDir, before);
       await world.start(victim);
-      await untilGivenUp(world, victim);
+      await untilStopped(world, victim);
       world.kill(leader);
       world.empty(victim);
       await Promise.all([world.start(other), world.start(victim)]);
@@ -86,7 +88,7 @@ Deno.test("emptied, it does not help a node to lead that lacks the same entries"
   }
 });
 
-Deno.test("a voter whose disk lost everything but its member id stops, too, and votes for no node", async () => {
+Deno.test("a voter whose disk has lost everything but its member id also stops, and does not vote", async () => {
   for (const victim of ["n1", "n2"]) {
     const world = new MembersWorld(1);
     await world.simulation.run(async () => {
@@ -94,7 +96,7 @@ Deno.test("a voter whose disk lost everything but its member id stops, too, and 
       await world.until("a new directory", () => world.status(victim)?.state === "waiting");
       const before = world.image(victim);
       world.kill(victim);
-      await world.found();
+      await world.bootstrap();
       const expected = await world.append(0, 5);
       for (const id of world.names) world.kill(id);
       world.simulation.process(victim).disk.restore(dataDir, before);

@@ -1,6 +1,5 @@
 /**
- * What a leader changes about the members by itself (rules 8 and 11 of the members protocol), and what it answers operators
- * (rules 7, 8 and 10): pure decisions, a table each.
+ * Table tests for the leader's membership decisions: automatic changes, and replies to operators.
  *
  * @module
  */
@@ -16,20 +15,20 @@ import {
 } from "../../../raft/members/next_membership.ts";
 import type { MemberAction } from "../../../raft/members/protocol.ts";
 
-/** Rows as text, `id@address`; a learner ends in "?". The first one leads. */
+/** A test case. `members` lists rows as `id@address`, where a learner ends in "?". The first member is the leader. */
 interface Case {
   readonly title: string;
   readonly members: string;
-  /** Members that are not heard. */
+  /** Members that the leader does not hear from. */
   readonly silent?: readonly NodeId[];
   /** Learners that lag. */
   readonly behind?: readonly NodeId[];
-  /** Which new directory answers where a member should, by the member's id. */
+  /** The new directory that answers at a member's address, by member id. */
   readonly newcomers?: Readonly<Record<NodeId, NodeId>>;
-  /** Where members are reached that say so themselves. */
+  /** The addresses that members announce and are reachable at. */
   readonly reached?: Readonly<Record<NodeId, string>>;
   readonly former?: readonly string[];
-  /** What members understand, unless it is 3. */
+  /** The versions that members support; 3 by default. */
   readonly versions?: Readonly<Record<NodeId, number>>;
 }
 
@@ -66,66 +65,94 @@ const three = "n1#a@A n2#b@B n3#c@C";
 const automatic: readonly (Case & { readonly next: string | null })[] = [
   { title: "nothing to do", members: three, next: null },
   {
-    title: "a silent member keeps its place while nothing answers there",
+    title: "a silent member keeps its place while no other node answers at its address",
     members: three,
     silent: ["n2#b"],
     next: null,
   },
   {
     title: "an empty directory in place of a silent member becomes a learner",
-    ...{ members: three, silent: ["n2#b"], newcomers: { "n2#b": "n2#new" } },
-    next: "n1#a@A n2#b@B n2#new@B? n3#c@C",
-  },
-  { title: "but not while the member is heard", members: three, newcomers: { "n2#b": "n2#new" }, next: null },
-  { title: "nor under another name", members: three, silent: ["n2#b"], newcomers: { "n2#b": "n4#new" }, next: null },
-  {
-    title: "nor while the connected voters without the old one are no majority",
-    ...{ members: three, silent: ["n2#b", "n3#c"], newcomers: { "n2#b": "n2#new" }, next: null },
-  },
-  {
-    title: "it takes the row of an earlier learner of its name, so that rows never pile up",
-    ...{ members: `${three} n2#old@B?`, silent: ["n2#b", "n2#old"], newcomers: { "n2#old": "n2#new" } },
+    members: three,
+    silent: ["n2#b"],
+    newcomers: { "n2#b": "n2#new" },
     next: "n1#a@A n2#b@B n2#new@B? n3#c@C",
   },
   {
-    title: "a learner that lags stays one",
-    ...{ members: `${three} n2#new@B?`, silent: ["n2#b"], behind: ["n2#new"], next: null },
-  },
-  { title: "so does one that is not heard", members: `${three} n4#d@D?`, silent: ["n4#d"], next: null },
-  {
-    title: "a learner that has caught up votes, in place of the directory of its name",
-    ...{ members: `${three} n2#new@B?`, silent: ["n2#b"], next: "n1#a@A n2#new@B n3#c@C" },
+    title: "an empty directory does not replace a member that is still reachable",
+    members: three,
+    newcomers: { "n2#b": "n2#new" },
+    next: null,
   },
   {
-    title: "one of a new name votes besides the others",
-    ...{ members: `${three} n4#d@D?`, next: "n1#a@A n2#b@B n3#c@C n4#d@D" },
+    title: "an empty directory with another name does not replace a member",
+    members: three,
+    silent: ["n2#b"],
+    newcomers: { "n2#b": "n4#new" },
+    next: null,
+  },
+  {
+    title: "no member is replaced while the other connected voters are not a majority",
+    members: three,
+    silent: ["n2#b", "n3#c"],
+    newcomers: { "n2#b": "n2#new" },
+    next: null,
+  },
+  {
+    title: "a new directory takes the row of an earlier learner with its name, so that rows never pile up",
+    members: `${three} n2#old@B?`,
+    silent: ["n2#b", "n2#old"],
+    newcomers: { "n2#old": "n2#new" },
+    next: "n1#a@A n2#b@B n2#new@B? n3#c@C",
+  },
+  {
+    title: "a learner that lags is not promoted",
+    members: `${three} n2#new@B?`,
+    silent: ["n2#b"],
+    behind: ["n2#new"],
+    next: null,
+  },
+  { title: "an unreachable learner is not promoted", members: `${three} n4#d@D?`, silent: ["n4#d"], next: null },
+  {
+    title: "a learner that has caught up is promoted, and replaces the voter with its name",
+    members: `${three} n2#new@B?`,
+    silent: ["n2#b"],
+    next: "n1#a@A n2#new@B n3#c@C",
+  },
+  {
+    title: "a learner with a new name becomes an additional voter",
+    members: `${three} n4#d@D?`,
+    next: "n1#a@A n2#b@B n3#c@C n4#d@D",
   },
   {
     title: "a member that comes back keeps its place, and the learner at its address leaves",
-    ...{ members: `${three} n2#new@B?`, next: three },
+    members: `${three} n2#new@B?`,
+    next: three,
   },
   {
-    title: "a learner that an operator has put at another address takes the place, although the member is heard",
-    ...{ members: `${three} n2#new@M?`, next: "n1#a@A n2#new@M n3#c@C" },
+    title: "a learner that an operator has put at another address replaces the member, although that is reachable",
+    members: `${three} n2#new@M?`,
+    next: "n1#a@A n2#new@M n3#c@C",
   },
   {
     title: "an empty directory at the old address does not compete with the one that an operator has put elsewhere",
-    ...{
-      members: `${three} n2#new@M?`,
-      silent: ["n2#b"],
-      behind: ["n2#new"],
-      newcomers: { "n2#b": "n2#third" },
-      next: null,
-    },
+    members: `${three} n2#new@M?`,
+    silent: ["n2#b"],
+    behind: ["n2#new"],
+    newcomers: { "n2#b": "n2#third" },
+    next: null,
   },
   {
-    title: "a member that is reached where it says gets that address",
-    ...{ members: three, reached: { "n3#c": "M" }, next: "n1#a@A n2#b@B n3#c@M" },
+    title: "a member that is reachable at the address that it announces gets that address",
+    members: three,
+    reached: { "n3#c": "M" },
+    next: "n1#a@A n2#b@B n3#c@M",
   },
-  { title: "the address that it has is no change", members: three, reached: { "n3#c": "C" }, next: null },
+  { title: "announcing the current address changes nothing", members: three, reached: { "n3#c": "C" }, next: null },
   {
-    title: "two members that have changed places get each other's addresses",
-    ...{ members: three, reached: { "n2#b": "C", "n3#c": "B" }, next: "n1#a@A n2#b@C n3#c@B" },
+    title: "two members that have swapped addresses are both updated",
+    members: three,
+    reached: { "n2#b": "C", "n3#c": "B" },
+    next: "n1#a@A n2#b@C n3#c@B",
   },
 ];
 
@@ -146,51 +173,74 @@ const asked: readonly (Case & { readonly change: string; readonly found?: NodeId
   },
   {
     title: "a member is not added again",
-    ...{ members: three, change: "add n2 M", found: "n2#new" },
+    members: three,
+    change: "add n2 M",
+    found: "n2#new",
     next: "n2 is already a member, at B; to move it: balsa member move n2 M",
   },
   {
-    title: "an address is not given twice",
-    ...{ members: three, change: "add n4 C", found: "n4#d", next: "C is the address of member n3" },
+    title: "an address is not assigned twice",
+    members: three,
+    change: "add n4 C",
+    found: "n4#d",
+    next: "C is the address of member n3",
   },
   {
     title: "a directory that has moved keeps its vote",
-    ...{ members: three, change: "move n2 M", found: "n2#b", next: "n1#a@A n2#b@M n3#c@C" },
+    members: three,
+    change: "move n2 M",
+    found: "n2#b",
+    next: "n1#a@A n2#b@M n3#c@C",
   },
   {
     title: "an empty directory elsewhere becomes a learner first",
-    ...{ members: three, change: "move n2 M", found: "n2#new", next: "n1#a@A n2#b@B n2#new@M? n3#c@C" },
-  },
-  {
-    title: "it takes the row of a learner that came by itself",
-    ...{ members: `${three} n2#old@B?`, silent: ["n2#b"], change: "move n2 M", found: "n2#new" },
+    members: three,
+    change: "move n2 M",
+    found: "n2#new",
     next: "n1#a@A n2#b@B n2#new@M? n3#c@C",
   },
   {
-    title: "what is there is not moved",
-    ...{ members: three, change: "move n2 B", found: "n2#b", next: "n2 is already at B" },
+    title: "the moved node takes the row of a learner that was added automatically",
+    members: `${three} n2#old@B?`,
+    silent: ["n2#b"],
+    change: "move n2 M",
+    found: "n2#new",
+    next: "n1#a@A n2#b@B n2#new@M? n3#c@C",
   },
   {
-    title: "a node that is no member is not moved",
-    ...{
-      members: three,
-      change: "move n4 M",
-      found: "n4#d",
-      next: "the cluster has no member n4; its members are n1, n2, n3",
-    },
+    title: "a move to the current address is refused",
+    members: three,
+    change: "move n2 B",
+    found: "n2#b",
+    next: "n2 is already at B",
+  },
+  {
+    title: "a node that is not a member is not moved",
+    members: three,
+    change: "move n4 M",
+    found: "n4#d",
+    next: "the cluster has no member n4; its members are n1, n2, n3",
   },
   { title: "a member is removed", members: three, change: "remove n3", next: "n1#a@A n2#b@B" },
   {
-    title: "with it all directories of its name",
-    ...{ members: `${three} n3#new@C?`, silent: ["n3#c"], change: "remove n3", next: "n1#a@A n2#b@B" },
+    title: "removing a member removes all directories with its name",
+    members: `${three} n3#new@C?`,
+    silent: ["n3#c"],
+    change: "remove n3",
+    next: "n1#a@A n2#b@B",
   },
   {
     title: "a member that is down is removed",
-    ...{ members: three, silent: ["n3#c"], change: "remove n3", next: "n1#a@A n2#b@B" },
+    members: three,
+    silent: ["n3#c"],
+    change: "remove n3",
+    next: "n1#a@A n2#b@B",
   },
   {
-    title: "none is removed if the connected voters that stay are no majority",
-    ...{ members: three, silent: ["n3#c"], change: "remove n2" },
+    title: "no member is removed if the remaining connected voters are not a majority",
+    members: three,
+    silent: ["n3#c"],
+    change: "remove n2",
     next: "too few voters would be left for a quorum: n3 does not answer. Start it first",
   },
   { title: "the last voter stays", members: "n1#a@A n2#b@B?", change: "remove n1", next: "n1 is the last voter" },
@@ -208,7 +258,7 @@ for (const { title, change, found = "", next, ...given } of asked) {
   });
 }
 
-Deno.test("addresses that members have left are kept, newest first, until they are in use again (rule 11)", () => {
+Deno.test("former addresses are kept, newest first, until they are in use again", () => {
   const move = (former: readonly string[], from: string, to: string): readonly string[] => {
     const members = `n1#a@A n2#b@${from}`;
     const next = nextMembership(viewOf({ title: "", members, former, reached: { "n2#b": to } }));
@@ -220,7 +270,7 @@ Deno.test("addresses that members have left are kept, newest first, until they a
   assertEquals(move(Array.from({ length: 32 }, (_, index) => `F${index}`), "B", "M").length, 32);
 });
 
-Deno.test("an operator's address makes the one in the leader's own flags a former one: it is no proxy's", () => {
+Deno.test("a move by an operator marks the address in the leader's --peers as former, so it is not taken for a proxy's", () => {
   const view = { ...viewOf({ title: "", members: three }), configuredAddress: (name: string) => `${name}'s flag` };
   for (const found of ["n2#b", "n2#new"]) {
     const answer = changedMembership(view, { action: "move", name: "n2", address: "M" }, found);
@@ -228,7 +278,7 @@ Deno.test("an operator's address makes the one in the leader's own flags a forme
   }
 });
 
-Deno.test("a later version is used once all members are heard and understand it, learners too", () => {
+Deno.test("the version is raised once all members, including learners, are reachable and support it", () => {
   const members = `${three} n4#d@D?`;
   const versions = { "n1#a": 4, "n2#b": 4, "n3#c": 5, "n4#d": 4 };
   const after = (given: Partial<Case>) => {
@@ -247,7 +297,7 @@ Deno.test("a later version is used once all members are heard and understand it,
   });
 });
 
-Deno.test("no change of members lowers the version", () => {
+Deno.test("a membership change never lowers the version", () => {
   const current = { ...configurationOf({ members: three }), version: 5 };
   const joint = jointConfiguration(current, simpleConfiguration(["n1#a"]));
   assertEquals([joint.version, leaveJoint(joint).version], [5, 5]);

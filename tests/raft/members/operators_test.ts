@@ -1,6 +1,7 @@
 /**
- * An operator who changes a cluster all the time: nodes are restarted, emptied, moved, added, removed and replaced, one after the
- * other, and sometimes another one dies meanwhile. Each time the members become those that were meant, and nothing is lost.
+ * An operator changes a cluster constantly: nodes are restarted, emptied, moved, added, removed and replaced, one after
+ * another, and sometimes another node dies in the meantime. The membership must always end up as intended, and nothing
+ * may be lost.
  *
  * @module
  */
@@ -12,7 +13,7 @@ import { at, type Flags, MembersWorld } from "./world.ts";
 
 const allNames = ["n1", "n2", "n3", "n4", "n5"];
 
-/** The cluster as the operator means it to be. */
+/** Changes the cluster, and tracks its intended state. */
 class Operator {
   readonly world: MembersWorld;
   readonly random: SeededRandom;
@@ -29,15 +30,15 @@ class Operator {
     this.random = this.world.simulation.random.stream("operator");
   }
 
-  async found(): Promise<void> {
-    await this.world.found();
+  async bootstrap(): Promise<void> {
+    await this.world.bootstrap();
     for (const [name, address] of Object.entries(this.world.peers)) {
       this.machines.set(name, name);
       this.#listening.set(name, address);
     }
   }
 
-  /** Does one thing; returns what it was. */
+  /** Performs one random action, and returns its description. */
   async act(): Promise<string> {
     const { random, machines } = this;
     const names = [...machines.keys()];
@@ -58,7 +59,7 @@ class Operator {
       case "empty":
         this.world.kill(machine);
         this.world.empty(machine);
-        // Without a log it knows only what its flags say, and old ones may lead nowhere.
+        // Without a log the node has only its flags, and the old ones may be outdated.
         await this.world.start(machine, this.#flags(name, random.chance(0.5)));
         break;
       case "readdress":
@@ -86,7 +87,7 @@ class Operator {
     return `${action} ${name}`;
   }
 
-  /** Has a change made, as an operator's program does: it asks the leader again until it is. */
+  /** Requests a change as an operator's client does, retrying at the leader until it is accepted. */
   async change(action: MemberAction, name: string, address = ""): Promise<void> {
     let last = "";
     for (let attempt = 0; attempt < 1_000; attempt++) {
@@ -99,7 +100,7 @@ class Operator {
     throw new Error(`Cannot ${action} ${name}: ${last}`);
   }
 
-  /** Waits until the members are those that are meant, and writes something. */
+  /** Waits until the membership is as intended, then writes something. */
   async settle(): Promise<void> {
     const { world, machines } = this;
     const wanted = [...machines.keys()].sort().join();
@@ -138,7 +139,7 @@ class Operator {
     return at(++this.#ports);
   }
 
-  /** What a node is started with now: all members as they are known today, or some that it can join. */
+  /** Returns a node's current flags: `--peers` with all members, or `--join` with the other members. */
   #flags(name: string, isMember: boolean): Flags {
     const peers = Object.fromEntries(
       [...this.machines.keys(), name].map((each) => [each, this.#listening.get(each) ?? ""]),
@@ -154,7 +155,7 @@ Deno.test("any sequence of an operator's changes ends with the intended members"
     const { world, random, machines } = operator;
     const history: string[] = [];
     await world.simulation.run(async () => {
-      await operator.found();
+      await operator.bootstrap();
       for (let round = 0; round < 12; round++) {
         history.push(await operator.act());
         if (random.chance(0.3)) {

@@ -1,6 +1,7 @@
 /**
- * Three nodes, four entries, and every way in which some of the twelve copies are damaged: what has one intact copy comes
- * back, and where a committed entry has none left, no node leads, and what is left is not touched.
+ * Three nodes, four entries, and every combination of corrupted copies among the twelve. An entry with one intact copy
+ * must be recovered. If a committed entry has no intact copy, no node may lead, and the remaining data must not be
+ * touched.
  *
  * @module
  */
@@ -10,33 +11,33 @@ import { type EntryPlace, entryPlaces, withDamagedEntries } from "./entry_damage
 import { MembersWorld } from "./world.ts";
 import { dataDir } from "../../support/simulated_cluster.ts";
 
-/** Copies that can be damaged: one bit each. */
+/** The number of patterns: one bit for each of the twelve copies. */
 export const patternCount = 2 ** 12;
 
 /** A cluster that has stopped, and what it had acknowledged. */
 export interface StoppedCluster {
   readonly seed: number;
   readonly images: ReadonlyMap<string, DirectoryImage>;
-  /** By node, its member id. */
+  /** The member id of each node. */
   readonly memberIds: ReadonlyMap<string, string>;
-  /** By node, its entries. */
+  /** The locations of each node's entries. */
   readonly places: ReadonlyMap<string, ReadonlyMap<LogIndex, EntryPlace>>;
   /** Every index that is committed. */
   readonly committed: readonly LogIndex[];
-  /** Four of them, whose copies are damaged. */
+  /** The four committed indexes whose copies are corrupted. */
   readonly indexes: readonly LogIndex[];
-  /** What the key must hold. */
+  /** The expected value of the key. */
   readonly expected: string;
 }
 
-/** How the patterns ended. */
+/** The outcomes of the patterns. */
 export interface PatternTally {
   patterns: number;
-  /** Everything is back, each node as the member that it was. */
+  /** All data was recovered, and every node kept its member id. */
   repaired: number;
-  /** Everything is back, and a node that could not be repaired has begun anew. */
+  /** All data was recovered, but a node that could not be repaired started with an empty directory. */
   replaced: number;
-  /** Refused, for an entry that has no intact copy. */
+  /** Nodes refused to start because an entry has no intact copy. */
   refused: number;
   readonly violations: string[];
 }
@@ -51,7 +52,7 @@ export async function stoppedCluster(seed: number, isVaried: boolean): Promise<S
   let expected = "";
   const memberIds = new Map<string, string>();
   await world.simulation.run(async () => {
-    await world.found();
+    await world.bootstrap();
     for (const id of world.names) memberIds.set(id, world.status(id)?.memberId ?? "");
     await using clerk = world.clerk();
     const append = async (count: number): Promise<void> => {
@@ -64,7 +65,7 @@ export async function stoppedCluster(seed: number, isVaried: boolean): Promise<S
     await append(4);
     for (let change = isVaried ? random.between(0, 3) : 0; change > 0; change--) {
       const leader = world.leader() ?? "";
-      // What it is about to be asked stays its own, perhaps.
+      // Send a request that perhaps only this leader will see.
       void clerk.get("log");
       world.kill(leader, "process");
       await append(random.between(1, 3));
@@ -72,7 +73,7 @@ export async function stoppedCluster(seed: number, isVaried: boolean): Promise<S
       await world.until("a leader", () => world.leader() !== null);
       await append(random.between(1, 3));
     }
-    // All of it is everywhere, and the sync markers are flushed.
+    // Wait until everything is replicated and the sync markers are flushed.
     await world.simulation.sleep(1_000);
     if (isVaried && random.chance(0.5)) {
       world.kill(world.names.find((id) => id !== world.leader()) ?? "");
@@ -83,7 +84,7 @@ export async function stoppedCluster(seed: number, isVaried: boolean): Promise<S
   }, { timeoutMs: 3_600_000 });
   const images = new Map(world.names.map((id) => [id, world.image(id)]));
   const places = new Map([...images].map(([id, image]) => [id, entryPlaces(image)]));
-  // What two of three have at the end is committed, because no change was in progress.
+  // An entry that two of the three nodes have at the end is committed, because no change was in progress.
   const all = [...new Set([...places.values()].flatMap((own) => [...own.keys()]))].sort((one, other) => one - other);
   const committed = all.filter((index) => [...places.values()].filter((own) => own.has(index)).length >= 2);
   const indexes = [...committed];
@@ -91,8 +92,11 @@ export async function stoppedCluster(seed: number, isVaried: boolean): Promise<S
   return { seed, images, memberIds, places, committed, indexes: indexes.slice(-4), expected };
 }
 
-/** Starts a stopped cluster with some copies damaged: bit `4 * node + entry` of the pattern says which. */
-export async function judgePattern(cluster: StoppedCluster, pattern: number, tally: PatternTally): Promise<void> {
+/**
+ * Restarts a stopped cluster with some copies corrupted, and checks the outcome. Bit `4 * node + entry` of the pattern
+ * selects a copy.
+ */
+export async function checkPattern(cluster: StoppedCluster, pattern: number, tally: PatternTally): Promise<void> {
   const world = new MembersWorld(cluster.seed);
   const intact = new Map(cluster.committed.map((index) => [index, 0]));
   for (const [node, id] of world.names.entries()) {
@@ -102,7 +106,7 @@ export async function judgePattern(cluster: StoppedCluster, pattern: number, tal
       const place = places.get(index);
       if (place !== undefined && (pattern & (1 << (4 * node + slot))) !== 0) damaged.push(place);
     }
-    // What came in one message stands in one record, and is lost together.
+    // Entries that arrived in one message share a record, and are lost together.
     const isDamaged = ({ file, record }: EntryPlace): boolean =>
       damaged.some((place) => place.file === file && place.record === record);
     for (const place of places.values()) {
@@ -125,15 +129,15 @@ export async function judgePattern(cluster: StoppedCluster, pattern: number, tal
   try {
     await world.simulation.run(async () => {
       await world.startAll();
-      if (isRecoverable) await judgeRecovered(world, cluster, tally, violation);
-      else await judgeRefused(world, tally, violation);
+      if (isRecoverable) await checkRecovered(world, cluster, tally, violation);
+      else await checkRefused(world, tally, violation);
     }, { timeoutMs: 3_600_000 });
   } catch (error) {
     violation(error instanceof Error ? error.message : String(error));
   }
 }
 
-async function judgeRecovered(
+async function checkRecovered(
   world: MembersWorld,
   { expected, memberIds }: StoppedCluster,
   tally: PatternTally,
@@ -142,14 +146,14 @@ async function judgeRecovered(
   for (const [id, { message }] of world.refusals) return violation(`${id} was refused: ${message}`);
   for (const id of world.names) await world.untilMember(id);
   for (const value of await world.values("log")) {
-    if (value !== expected) return violation(`found "${value}", right would be "${expected}"`);
+    if (value !== expected) return violation(`found "${value}", expected "${expected}"`);
   }
   const isReplaced = world.names.some((id) => world.status(id)?.memberId !== memberIds.get(id));
   if (isReplaced) tally.replaced++;
   else tally.repaired++;
 }
 
-async function judgeRefused(
+async function checkRefused(
   world: MembersWorld,
   tally: PatternTally,
   violation: (what: string) => void,
@@ -160,27 +164,28 @@ async function judgeRefused(
   const { size } = world.refusals;
   if (size < 2) return violation(`${size} nodes were refused`);
   for (const [id, { message }] of world.refusals) {
-    const isTold = /wal-\d+\.log is damaged at offset \d+/.test(message) && /no intact copy was found/.test(message) &&
+    const isExplained = /wal-\d+\.log is damaged at offset \d+/.test(message) &&
+      /no intact copy was found/.test(message) &&
       message.includes(`balsa disk verify ${dataDir}`);
-    if (!isTold) return violation(`${id} was refused with: ${message}`);
+    if (!isExplained) return violation(`${id} was refused with: ${message}`);
   }
   tally.refused++;
 }
 
-/** No patterns yet. */
+/** Returns a tally of zero patterns. */
 export function emptyTally(): PatternTally {
   return { patterns: 0, repaired: 0, replaced: 0, refused: 0, violations: [] };
 }
 
-/** Judges the patterns `from`, `from + step` and so on of one cluster. */
+/** Checks the patterns `from`, `from + step` and so on of one cluster. */
 export async function runPatterns(seed: number, isVaried: boolean, from: number, step: number): Promise<PatternTally> {
   const cluster = await stoppedCluster(seed, isVaried);
   const tally = emptyTally();
-  for (let pattern = from; pattern < patternCount; pattern += step) await judgePattern(cluster, pattern, tally);
+  for (let pattern = from; pattern < patternCount; pattern += step) await checkPattern(cluster, pattern, tally);
   return tally;
 }
 
-/** Adds up. */
+/** Sums tallies. */
 export function addPatterns(tallies: readonly PatternTally[]): PatternTally {
   const sum = emptyTally();
   for (const tally of tallies) {

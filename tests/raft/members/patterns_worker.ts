@@ -1,17 +1,17 @@
 /**
- * A thread of `repair_patterns.ts`: judges a share of the patterns, and answers with the counts.
+ * A worker of `repair_patterns.ts`: checks a share of the patterns, and replies with the counts.
  *
  * @module
  */
 import { addPatterns, type PatternTally, runPatterns } from "./patterns.ts";
 
-/** Which share. */
+/** The share of the patterns that one worker checks. */
 export interface PatternShare {
   readonly index: number;
   readonly count: number;
-  /** Clusters of varied terms. */
+  /** The number of clusters with varied terms. */
   readonly seeds: number;
-  /** Patterns tried on each of those. */
+  /** The number of patterns tried on each of those clusters. */
   readonly perSeed: number;
 }
 
@@ -24,7 +24,7 @@ interface WorkerScope {
   postMessage(answer: PatternAnswer): void;
 }
 
-async function judge({ index, count, seeds, perSeed }: PatternShare): Promise<PatternAnswer> {
+async function checkShare({ index, count, seeds, perSeed }: PatternShare): Promise<PatternAnswer> {
   const plain = await runPatterns(1, false, index, count);
   const varied: PatternTally[] = [];
   // An odd step, so that each seed's patterns touch all nodes and entries, and a start that no two seeds share.
@@ -36,7 +36,7 @@ async function judge({ index, count, seeds, perSeed }: PatternShare): Promise<Pa
 }
 
 function serve(scope: WorkerScope): void {
-  scope.onmessage = async ({ data }) => scope.postMessage(await judge(data));
+  scope.onmessage = async ({ data }) => scope.postMessage(await checkShare(data));
 }
 
 declare const self: WorkerScope;

@@ -1,4 +1,4 @@
-/** What members ask and answer: the exact bytes, and what no member would send. */
+/** The member protocol: the exact bytes of requests and replies, and the rejection of invalid ones. */
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { simpleConfiguration } from "../../../raft/core/configuration.ts";
 import type { Entry } from "../../../raft/core/types.ts";
@@ -36,7 +36,7 @@ const about: About = {
   commitIndex: 2 ** 52,
   progress: [{ id: "n2#b", matchIndex: 7, isHeard: true }, { id: "n3#c", matchIndex: 0, isHeard: false }],
 };
-const stranger: About = {
+const aboutOfNewNode: About = {
   names: [],
   address: "",
   leader: "",
@@ -51,7 +51,7 @@ const entries: readonly Entry[] = [
   { kind: "command", index: 2, term: 2, clusterTimeMs: 9, data: Uint8Array.of(0xca, 0xfe) },
 ];
 
-/** Messages with the array that each is, less the checksum; at least one of each kind. */
+/** Messages with their encoded arrays, without the checksum; at least one of each kind. */
 type Samples<Message extends { readonly kind: string }> = {
   readonly [Kind in Message["kind"]]: readonly (readonly [message: Message & { kind: Kind }, fields: CborValue[]])[];
 };
@@ -74,10 +74,16 @@ const requests: Samples<MemberRequest> = {
 const answers: Samples<MemberReply> = {
   about: [
     [{ kind: "about", about }, [
-      ...[1, ["n1", "n2"], "a:1", "n2#b", configurationFields, "", 2 ** 52],
+      1,
+      ["n1", "n2"],
+      "a:1",
+      "n2#b",
+      configurationFields,
+      "",
+      2 ** 52,
       [["n2#b", 7, true], ["n3#c", 0, false]],
     ]],
-    [{ kind: "about", about: stranger }, [1, [], "", "", null, "n4 waits: \u6c34", 0, []]],
+    [{ kind: "about", about: aboutOfNewNode }, [1, [], "", "", null, "n4 waits: \u6c34", 0, []]],
   ],
   promised: [
     [{ kind: "promised", draft, address: "b:2" }, [2, draftFields, "b:2"]],
@@ -101,7 +107,7 @@ const answers: Samples<MemberReply> = {
   time: [[{ kind: "time", wallMs: 1_767_225_600_000 }, [9, 1_767_225_600_000]]],
 };
 
-/** One half of the protocol. */
+/** One direction of the protocol: requests or replies. */
 interface Half<Message> {
   /** For titles. */
   readonly name: string;
@@ -112,7 +118,7 @@ interface Half<Message> {
 }
 
 function testHalf<Message>({ name, samples, encode, decode }: Half<Message>): void {
-  Deno.test(`member protocol: ${name} come back as they went, and their bytes are those of the format`, () => {
+  Deno.test(`member protocol: ${name} round-trip, and their bytes match the format`, () => {
     for (const [message, fields] of samples) {
       const frame = encode(message);
       const item = frame.subarray(4);
@@ -122,7 +128,7 @@ function testHalf<Message>({ name, samples, encode, decode }: Half<Message>): vo
     }
   });
 
-  Deno.test(`member protocol: any flipped bit in ${name} is noticed, and any cut`, () => {
+  Deno.test(`member protocol: any flipped bit or truncation in ${name} is detected`, () => {
     for (const [message] of samples) {
       const item = encode(message).slice(4);
       for (let bit = 0; bit < item.length * 8; bit++) {
@@ -137,7 +143,7 @@ function testHalf<Message>({ name, samples, encode, decode }: Half<Message>): vo
     }
   });
 
-  Deno.test(`member protocol: ${name} with another number of fields, or of an unknown kind, are refused`, () => {
+  Deno.test(`member protocol: ${name} with the wrong number of fields, or of an unknown kind, are refused`, () => {
     for (const [, fields] of samples) {
       assertThrows(() => decode(itemOf(fields.slice(0, -1))), CborError);
       assertThrows(() => decode(itemOf([...fields, 0])), CborError);
@@ -148,7 +154,7 @@ function testHalf<Message>({ name, samples, encode, decode }: Half<Message>): vo
     for (const code of [0, 99, 127, "about"]) assertThrows(() => decode(itemOf([code])), CborError);
   });
 
-  Deno.test(`member protocol fuzz: ${name} of random bytes are refused or mean what they say`, () => {
+  Deno.test(`member protocol fuzz: ${name} of random bytes are refused or re-encode to the same bytes`, () => {
     const random = new SeededRandom(name);
     let accepted = 0;
     for (let round = 0; round < 30_000; round++) {

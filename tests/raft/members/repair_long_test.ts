@@ -1,6 +1,6 @@
 /**
- * Logs with holes, repaired from the nodes that have what is missing: a share of `deno task repair-patterns`, and what a repair
- * must not do.
+ * Logs with holes are repaired from the nodes that have the missing entries: a sample of `deno task repair-patterns`,
+ * and the limits of a repair.
  *
  * @module
  */
@@ -13,7 +13,7 @@ import { addPatterns, runPatterns } from "./patterns.ts";
 import { MembersWorld } from "./world.ts";
 import { dataDir } from "../../support/simulated_cluster.ts";
 
-Deno.test("what has one intact copy among three nodes is recovered; where it has none, no majority starts", async () => {
+Deno.test("an entry with one intact copy among three nodes is recovered; without any, no majority starts", async () => {
   const plain = await runPatterns(1, false, 5, 41);
   console.log(`${plain.patterns} patterns, ${plain.repaired} repaired, ${plain.refused} refused`);
   assertEquals(plain.violations, []);
@@ -22,17 +22,20 @@ Deno.test("what has one intact copy among three nodes is recovered; where it has
   const varied = [];
   for (let seed = 2; seed < 8; seed++) varied.push(await runPatterns(seed, true, seed * 31, 411));
   const { violations, patterns } = addPatterns(varied);
-  console.log(`${patterns} patterns on clusters of other terms`);
+  console.log(`${patterns} patterns on clusters with varied terms`);
   assertEquals(violations, []);
 });
 
-/** Starts a cluster, appends, stops it, and damages entries: of each node those that `damage` names, given the last index. */
+/**
+ * Starts a cluster, appends, stops it, and corrupts the entries that `damage` selects for each node, given its last
+ * index.
+ */
 async function damagedWorld(
   world: MembersWorld,
   damage: Readonly<Record<string, (last: number) => readonly number[]>>,
 ): Promise<{ readonly expected: string; readonly memberIds: readonly (string | undefined)[] }> {
   let expected = "";
-  await world.found();
+  await world.bootstrap();
   await using clerk = world.clerk();
   for (let at = 0; at < 6; at++) {
     await clerk.append("log", `${at} `);
@@ -53,7 +56,7 @@ async function damagedWorld(
   return { expected, memberIds };
 }
 
-Deno.test("all three are damaged, each elsewhere: they repair each other without a quorum, and say so", async () => {
+Deno.test("three nodes with different damaged entries repair each other without a quorum, and report it", async () => {
   const world = new MembersWorld(1);
   await world.simulation.run(async () => {
     const { expected, memberIds } = await damagedWorld(world, {
@@ -73,14 +76,14 @@ Deno.test("all three are damaged, each elsewhere: they repair each other without
   }, { timeoutMs: 600_000 });
 });
 
-Deno.test("a node in repair neither votes nor serves, says so, and lends what it has", async () => {
+Deno.test("a node under repair neither votes nor serves, reports why, and provides its intact entries", async () => {
   const world = new MembersWorld(2);
   await world.simulation.run(async () => {
     const { expected, memberIds: [n1 = "", n2 = ""] } = await damagedWorld(world, {
       n1: (last) => [last],
       n2: (last) => [last - 1],
     });
-    // n3 stays down: n1 and n2 have of each other what they lack, but neither may begin before.
+    // n3 stays down. n1 and n2 each have what the other lacks, and neither may start before it is repaired.
     void world.start("n1");
     await world.simulation.sleep(3_000);
     assertEquals(world.status("n1"), null);
@@ -88,7 +91,10 @@ Deno.test("a node in repair neither votes nor serves, says so, and lends what it
     const peer = { ...anonymousHello, role: "peer", nodeId: n2, targetNodeId: n1 } as const;
     for (const hello of [anonymousHello, peer]) {
       const outcome = await dial(client.network, world.peers.n1 ?? "", {
-        ...{ hello, clock: client.clock, limits: wireLimits, timeoutMs: 1_000 },
+        hello,
+        clock: client.clock,
+        limits: wireLimits,
+        timeoutMs: 1_000,
       });
       assert(outcome.kind === "refused" && outcome.reply?.errorCode === "repairing", JSON.stringify(outcome));
       assertMatch(outcome.reason, /n1 is repairing its log\. Missing: entry \d+ of \d+/);
@@ -100,7 +106,7 @@ Deno.test("a node in repair neither votes nor serves, says so, and lends what it
   }, { timeoutMs: 600_000 });
 });
 
-Deno.test("a majority that lost the same entry refuses, names it and who was asked, and changes nothing", async () => {
+Deno.test("nodes that all lost the same entry refuse to start, name the entry and the nodes asked, and change nothing", async () => {
   const world = new MembersWorld(3);
   await world.simulation.run(async () => {
     await damagedWorld(world, { n1: (last) => [last - 1], n2: (last) => [last - 1], n3: (last) => [last - 1] });

@@ -1,7 +1,7 @@
 /**
- * Lost disks, damaged logs and older copies. A member's place is taken by an empty directory at its address without an
- * operator (rules 1 and 8 of the members protocol), an older copy is refused (rule 13), nothing that was acknowledged is lost, and
- * where no quorum is left nothing is touched.
+ * Lost disks, damaged logs and outdated copies. An empty directory at a member's address replaces that member without
+ * an operator, an outdated copy is refused, nothing acknowledged is lost, and nothing is touched when no quorum is
+ * left.
  *
  * @module
  */
@@ -13,7 +13,7 @@ import { entryPlaces, withDamagedEntries } from "./entry_damage.ts";
 import { at, MembersWorld } from "./world.ts";
 import { dataDir } from "../../support/simulated_cluster.ts";
 
-/** What happens to a stopped node's disk, and what its operator does then until the node runs. */
+/** Damages a stopped node's disk, then does what an operator would do until the node runs again. */
 type Disaster = (world: MembersWorld, id: string, backup: DirectoryImage) => Promise<void>;
 
 const emptied: Disaster = async (world, id) => {
@@ -50,9 +50,9 @@ function withoutLock(image: DirectoryImage): DirectoryImage {
 }
 
 const disasters: readonly (readonly [string, Disaster])[] = [
-  ["an empty disk is taken in under a new member id", emptied],
-  ["an older copy of its directory is refused, and taken in once that is empty", restored],
-  ["a flipped bit in its log stays the member that it is", flipped],
+  ["an empty disk rejoins under a new member id", emptied],
+  ["an older copy of its directory is refused, and rejoins once the directory is emptied", restored],
+  ["a flipped bit in its log keeps its member id", flipped],
 ];
 
 for (const [what, disaster] of disasters) {
@@ -66,13 +66,13 @@ for (const [what, disaster] of disasters) {
   }
 }
 
-/** Lets a disaster happen to one of three nodes while a client appends, and checks that nothing else comes of it. */
+/** Applies a disaster to one of three nodes while a client appends, and checks that it has no other consequences. */
 async function strike(world: MembersWorld, disaster: Disaster, victimLeads: boolean, what: string): Promise<void> {
-  await world.found();
+  await world.bootstrap();
   let expected = await world.append(0, 5);
   const leader = world.leader() ?? "";
   const victim = victimLeads ? leader : world.names.find((id) => id !== leader) ?? "";
-  // Stopped in between, so that the copy is one of a stopped node: what a backup is.
+  // Stop the node first, so that the copy is consistent, like a real backup.
   world.kill(victim);
   const backup = world.image(victim);
   await world.start(victim);
@@ -80,7 +80,7 @@ async function strike(world: MembersWorld, disaster: Disaster, victimLeads: bool
   await world.untilMember(victim);
   await world.untilCaughtUp(victim);
   const former = world.status(victim)?.memberId ?? "";
-  // Damage to the last batch is told from a write that never finished only when the sync marker knows of that batch.
+  // Damage to the last batch can be distinguished from an unfinished write only once the sync marker covers that batch.
   await world.simulation.sleep(2 * flushDelayMs);
   world.kill(victim);
   const appends = world.append(25, 20);
@@ -97,7 +97,7 @@ async function strike(world: MembersWorld, disaster: Disaster, victimLeads: bool
     }
   }
   assertEquals(await world.values("log"), world.names.map(() => expected), what);
-  // Its promises count again: with it and one other node the cluster goes on.
+  // The victim counts towards the quorum again: the cluster continues with it and one other node.
   const other = world.names.find((id) => id !== victim && id !== world.leader()) ?? "";
   world.kill(other);
   expected += await world.append(45, 5);
@@ -105,11 +105,11 @@ async function strike(world: MembersWorld, disaster: Disaster, victimLeads: bool
   assertEquals(await world.values("log"), world.names.map(() => expected), what);
 }
 
-Deno.test("an emptied node does not vote for a node that lacks what its disk had (rule 1)", async () => {
+Deno.test("an emptied node does not vote for a node that lacks the entries that its old disk had", async () => {
   for (let seed = 1; seed <= 5; seed++) {
     const world = new MembersWorld(seed);
     await world.simulation.run(async () => {
-      await world.found();
+      await world.bootstrap();
       world.kill("n2");
       // Only n1 and n3 have this.
       const expected = await world.append(0, 10);
@@ -129,11 +129,11 @@ Deno.test("an emptied node does not vote for a node that lacks what its disk had
   }
 });
 
-Deno.test("a node that is emptied at each start leaves one row behind, and harms no other (rule 8)", async () => {
+Deno.test("a node that is emptied at each start leaves at most one extra row, and does not affect the others", async () => {
   const world = new MembersWorld(1);
   const random = world.simulation.random.stream("restarts");
   await world.simulation.run(async () => {
-    await world.found();
+    await world.bootstrap();
     if (world.leader() === "n3") assertEquals((await world.change("n3", "lead", "n1")).kind, "done");
     let expected = "";
     for (let start = 0; start < 50; start++) {
@@ -150,10 +150,10 @@ Deno.test("a node that is emptied at each start leaves one row behind, and harms
   }, { timeoutMs: 600_000 });
 });
 
-Deno.test("two empty nodes of new names beside the only survivor decide nothing, and overwrite nothing (rule 2)", async () => {
+Deno.test("two empty nodes with new names cannot form a quorum with the only survivor, and overwrite nothing", async () => {
   const world = new MembersWorld(1);
   await world.simulation.run(async () => {
-    await world.found();
+    await world.bootstrap();
     const expected = await world.append(0, 10);
     for (const id of world.names) world.kill(id);
     const peers = { n3: world.peers.n3 ?? "", n4: at(7004), n5: at(7005) };
@@ -167,10 +167,10 @@ Deno.test("two empty nodes of new names beside the only survivor decide nothing,
   }, { timeoutMs: 600_000 });
 });
 
-Deno.test("a cluster of one that is damaged refuses", async () => {
+Deno.test("a damaged single-node cluster refuses to start", async () => {
   const world = new MembersWorld(1, 1);
   await world.simulation.run(async () => {
-    await world.found();
+    await world.bootstrap();
     await world.append(0, 10);
     world.kill("n1");
     await flipped(world, "n1", new Map());
@@ -180,18 +180,18 @@ Deno.test("a cluster of one that is damaged refuses", async () => {
   }, { timeoutMs: 600_000 });
 });
 
-Deno.test("disaster after disaster, each on a minority, while a client appends: nothing is lost, nothing is repeated", async () => {
+Deno.test("repeated disasters on a minority while a client appends: nothing is lost or duplicated", async () => {
   let repairs = 0;
   for (let seed = 1; seed <= 12; seed++) {
     const world = new MembersWorld(seed, seed % 3 === 0 ? 5 : 3);
     const random = world.simulation.random.stream("disasters");
     await world.simulation.run(async () => {
-      await world.found();
-      let isOver = false;
+      await world.bootstrap();
+      let isDone = false;
       let expected = "";
       const client = (async () => {
         const clerk = world.clerk();
-        for (let word = 0; !isOver; word++) {
+        for (let word = 0; !isDone; word++) {
           await clerk.append("log", `${word} `);
           expected += `${word} `;
           await world.simulation.sleep(random.between(1, 50));
@@ -211,13 +211,13 @@ Deno.test("disaster after disaster, each on a minority, while a client appends: 
         await (isSpared ? world.start(victim) : disaster(world, victim, backup ?? new Map()));
         await world.simulation.sleep(random.between(0, 500));
         if (random.chance(0.3)) {
-          // Also while it is being taken in.
+          // Also crash it while it is rejoining.
           world.kill(victim);
           await world.start(victim);
         }
         for (const id of world.names) await world.untilMember(id);
       }
-      isOver = true;
+      isDone = true;
       await client;
       assertEquals(await world.values("log"), world.names.map(() => expected), `seed ${seed}`);
     }, { timeoutMs: 3_600_000 });
@@ -225,16 +225,16 @@ Deno.test("disaster after disaster, each on a minority, while a client appends: 
   assert(repairs >= 40, `only ${repairs} repairs`);
 });
 
-Deno.test("a tail that may hold something acknowledged keeps a bare majority for a few election timeouts only", async () => {
+Deno.test("an uncertain tail delays a bare majority for only a few election timeouts", async () => {
   const timeoutMs = 100;
   for (let seed = 1; seed <= 5; seed++) {
     const world = new MembersWorld(seed, 3, { tickMs: timeoutMs / 10, electionTimeoutTicks: 10 });
     await world.simulation.run(async () => {
-      await world.found();
+      await world.bootstrap();
       const leader = world.leader() ?? "";
       const [victim = "", other = ""] = world.names.filter((id) => id !== leader);
       world.kill(other, "process");
-      // What is written from now on the sync marker has not heard of when the power goes, or has forgotten.
+      // When the power fails, the sync marker does not cover anything that is written from now on.
       await world.simulation.sleep(2 * flushDelayMs);
       let expected = await world.append(0, 2);
       world.kill(victim, "power", "none");

@@ -1,6 +1,6 @@
 /**
- * Several directories that are called n2: the member, an empty one in its place, one that an operator puts elsewhere, and a clone
- * (rules 8, 9 and 12 of the members protocol). One of them counts at any time.
+ * Several directories named n2: the member, an empty one at its address, one that an operator puts elsewhere, and a
+ * clone. Only one of them counts at any time.
  *
  * @module
  */
@@ -17,18 +17,20 @@ function flagsAt(world: MembersWorld, listen: string): Flags {
   return world.flagsWith("n2", { n2: listen });
 }
 
-/** A cluster that n2 does not lead, and the member id of n2. */
-async function foundWithout(world: MembersWorld): Promise<{ readonly leader: string; readonly former: string }> {
-  await world.found();
+/** Starts a cluster that n2 does not lead, and returns its leader and the member id of n2. */
+async function bootstrapWithFollowerN2(
+  world: MembersWorld,
+): Promise<{ readonly leader: string; readonly former: string }> {
+  await world.bootstrap();
   await world.append(0, 5);
   if (world.leader() === "n2") assertEquals((await world.change("n2", "lead", "n1")).kind, "done");
   return { leader: world.leader() ?? "", former: world.status("n2")?.memberId ?? "" };
 }
 
-Deno.test("a member that comes back before its place is taken keeps it, and the learner leaves (rule 8)", async () => {
+Deno.test("a member that returns before it is replaced keeps its place, and the learner is removed", async () => {
   const world = new MembersWorld(1);
   await world.simulation.run(async () => {
-    const { leader, former } = await foundWithout(world);
+    const { leader, former } = await bootstrapWithFollowerN2(world);
     world.kill("n2");
     await world.start(spare, flagsAt(world, world.peers.n2 ?? ""));
     await world.until("a learner in its place", () => world.configuration(leader).learners.length === 1);
@@ -41,10 +43,10 @@ Deno.test("a member that comes back before its place is taken keeps it, and the 
   });
 });
 
-Deno.test("a directory that was replaced takes its place again when its successor is gone (rules 8 and 9)", async () => {
+Deno.test("a directory that was replaced takes its place again when its replacement is gone", async () => {
   const world = new MembersWorld(1);
   await world.simulation.run(async () => {
-    const { former } = await foundWithout(world);
+    const { former } = await bootstrapWithFollowerN2(world);
     world.kill("n2");
     await world.start(spare, flagsAt(world, world.peers.n2 ?? ""));
     await world.untilMember(spare);
@@ -57,10 +59,10 @@ Deno.test("a directory that was replaced takes its place again when its successo
   });
 });
 
-Deno.test("an empty directory at another address does not take the place of a member that reboots (rule 8)", async () => {
+Deno.test("an empty directory at another address does not take the place of a member that reboots", async () => {
   const world = new MembersWorld(1);
   await world.simulation.run(async () => {
-    const { leader, former } = await foundWithout(world);
+    const { leader, former } = await bootstrapWithFollowerN2(world);
     world.kill("n2");
     await world.start(spare, flagsAt(world, elsewhere));
     await world.simulation.sleep(5_000);
@@ -77,11 +79,11 @@ Deno.test("an empty directory at another address does not take the place of a me
 
 for (const isOldUp of [true, false]) {
   const old = isOldUp ? "runs" : "is down, and an empty one is at its address";
-  Deno.test(`an operator moves n2 to an empty directory while the old one ${old} (rules 8 and 9)`, async () => {
+  Deno.test(`an operator moves n2 to an empty directory while the old one ${old}`, async () => {
     for (let seed = 1; seed <= 5; seed++) {
       const world = new MembersWorld(seed);
       await world.simulation.run(async () => {
-        const { leader, former } = await foundWithout(world);
+        const { leader, former } = await bootstrapWithFollowerN2(world);
         if (!isOldUp) {
           world.kill("n2");
           await world.start("n2 third", flagsAt(world, world.peers.n2 ?? ""));
@@ -99,7 +101,7 @@ for (const isOldUp of [true, false]) {
           world.kill("n2 third");
           await world.start("n2");
         }
-        // The old one hears that it was replaced, waits, and keeps its files.
+        // The old directory learns that it was replaced, waits, and keeps its files.
         await world.until("the old one to wait", () => world.status("n2")?.state === "waiting");
         assertStringIncludes(world.status("n2")?.waiting ?? "", `has n2 at ${elsewhere}`);
         assertEquals(world.status("n2")?.memberId, former);
@@ -110,10 +112,10 @@ for (const isOldUp of [true, false]) {
   });
 }
 
-Deno.test("a leader whose own address in --peers is wrong is moved to an empty directory (rule 9)", async () => {
+Deno.test("a leader whose own address in --peers is wrong is moved to an empty directory", async () => {
   const world = new MembersWorld(1);
   await world.simulation.run(async () => {
-    await world.found();
+    await world.bootstrap();
     world.kill("n2");
     await world.start("n2", { ...flagsAt(world, at(7999)), listen: world.peers.n2 ?? "" });
     await world.untilCaughtUp("n2");
@@ -128,20 +130,20 @@ Deno.test("a leader whose own address in --peers is wrong is moved to an empty d
   });
 });
 
-Deno.test("two processes with one member id: those that hear both refuse the second (rule 12)", async () => {
+Deno.test("of two processes with the same member id, the second is refused by the nodes that hear from both", async () => {
   const world = new MembersWorld(1);
   await world.simulation.run(async () => {
-    const { leader, former } = await foundWithout(world);
-    // An operator says of a copy that it is the newest state of n2, and n2 runs.
+    const { leader, former } = await bootstrapWithFollowerN2(world);
+    // An operator adopts a copy as the newest state of n2, while n2 is still running.
     const { disk } = world.simulation.process(spare);
     disk.restore(dataDir, world.image("n2"), true);
     await adopt(world, spare);
     await world.start(spare, flagsAt(world, elsewhere));
     await world.simulation.sleep(5_000);
     assertEquals([world.status(spare)?.memberId, world.status(spare)?.leader], [former, null]);
-    const told = `n2 runs twice, also at ${world.peers.n2}; stop one of them`;
+    const message = `n2 runs twice, also at ${world.peers.n2}; stop one of them`;
     assert(
-      world.reports.some((line) => line.startsWith(`${spare}: `) && line.includes(told)),
+      world.reports.some((line) => line.startsWith(`${spare}: `) && line.includes(message)),
       world.reports.join("\n"),
     );
     assertEquals(world.configuration(leader).addresses.get(former), world.peers.n2);
@@ -150,11 +152,15 @@ Deno.test("two processes with one member id: those that hear both refuse the sec
   });
 });
 
-/** What `balsa disk adopt` does. */
+/** Does the same as `balsa disk adopt`. */
 async function adopt(world: MembersWorld, machine: string): Promise<void> {
   const { fileSystem, clock } = world.simulation.process(machine).start();
   const storage = await FileStorage.open({
-    ...{ fileSystem: fileSystem(dataDir), clock, clusterName: "balsa", newMemberId: "n2#unused", acceptsCopy: true },
+    fileSystem: fileSystem(dataDir),
+    clock,
+    clusterName: "balsa",
+    newMemberId: "n2#unused",
+    acceptsCopy: true,
   });
   await storage[Symbol.asyncDispose]();
   world.kill(machine, "process");

@@ -1,4 +1,4 @@
-/** Nodes of an older release are not taken in by a cluster that uses what they do not understand. */
+/** A cluster does not admit nodes of an older release that does not support its version. */
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { at, MembersWorld } from "./world.ts";
 
@@ -8,28 +8,30 @@ async function inWorld(seed: number, run: (world: MembersWorld) => Promise<void>
   await simulation.run(() => run(world));
 }
 
-Deno.test("versions: a new cluster uses what all its founders understand", async () => {
+Deno.test("versions: a new cluster uses the highest version that all its initial members support", async () => {
   for (const [versions, expected] of [[[4, 4, 4], 4], [[4, 3, 5], 3]] as const) {
     await inWorld(expected, async (world) => {
       for (const [position, name] of world.names.entries()) world.versions.set(name, versions[position] ?? 3);
-      await world.found();
+      await world.bootstrap();
       assertEquals(world.names.map((name) => world.configuration(name).version), [expected, expected, expected]);
     });
   }
 });
 
-Deno.test("versions: an older node joins no cluster that uses more, by command or in place of a lost disk", async () => {
+Deno.test("versions: an older node cannot join a cluster with a newer version, either by command or in place of a lost disk", async () => {
   await inWorld(3, async (world) => {
     for (const name of world.names) world.versions.set(name, 4);
-    await world.found();
+    await world.bootstrap();
     const waiting = "waits: the cluster uses version 4, and this Balsa understands 3. Start the node with a newer one";
-    const says = (name: string): string => world.status(name)?.waiting ?? "";
+    const waitingOf = (name: string): string => world.status(name)?.waiting ?? "";
 
     const [join, listen] = [Object.values(world.peers), at(7004)];
     await world.start("n4", { id: "n4", listen, join });
-    await world.until("n4 to say so", () => says("n4").startsWith(`n4 ${waiting}`));
+    await world.until("n4 to report why it waits", () => waitingOf("n4").startsWith(`n4 ${waiting}`));
     assertEquals(await world.change(world.leader() ?? "", "add", "n4", listen), {
-      ...{ kind: "refused", round: 0, leader: "" },
+      kind: "refused",
+      round: 0,
+      leader: "",
       reason: "n4 runs version 3, and the cluster uses 4: start it with a newer Balsa",
     });
 
@@ -39,7 +41,7 @@ Deno.test("versions: an older node joins no cluster that uses more, by command o
     world.versions.set(lost, 3);
     await world.start(lost);
     await world.simulation.sleep(5_000);
-    assertStringIncludes(says(lost), waiting);
+    assertStringIncludes(waitingOf(lost), waiting);
     const members = [...world.configuration(world.leader() ?? "").addresses.keys()];
     assertEquals(members.includes(world.status(lost)?.memberId ?? ""), false);
     world.kill(lost, "process");

@@ -1,6 +1,6 @@
 /**
- * A simulated key/value cluster of production servers, and what operators do to it: each node has a machine with a disk of its
- * own, flags that may change between two starts, and a supervisor that does not start it again after a failure.
+ * A simulated key/value cluster of production servers, with the actions of an operator. Each node has a separate
+ * machine and disk, and flags that may change between starts. A node that fails is not restarted automatically.
  *
  * @module
  */
@@ -13,26 +13,26 @@ import { anonymousHello } from "../../../raft/wire/hello.ts";
 import { dataDir, KvCluster } from "../../support/simulated_cluster.ts";
 import { until } from "../../support/until.ts";
 
-/** What an operator starts a node with. */
+/** The command-line flags of a node. */
 export type Flags = Pick<NodeOptions, "id" | "listen" | "peers" | "join" | "insecure">;
 
-/** The address of a port in these worlds. */
+/** Returns the simulated address for a port. */
 export function at(port: number): string {
   return `127.0.0.1:${port}`;
 }
 
-/** Some machines with a node each, and what an operator can do to them. A machine is called like its first node. */
+/** Machines with one node each, and the operator's actions on them. A machine is named after its first node. */
 export class MembersWorld {
   readonly simulation: Simulation;
-  /** The addresses of the first nodes, by name. */
+  /** The addresses of the initial nodes, by name. */
   readonly peers: Readonly<Record<string, string>>;
-  /** What the nodes reported, each line beginning with the machine's name. */
+  /** The nodes' log messages, each prefixed with the machine's name. */
   readonly reports: string[] = [];
-  /** Why nodes could not be started the last time, by machine. */
+  /** The error of each machine's last start, if it failed. */
   readonly refusals = new Map<string, Error>();
-  /** Why nodes stopped by themselves in their last life, by machine. */
+  /** The error with which each machine's node stopped since its last start, if any. */
   readonly failures = new Map<string, Error>();
-  /** What nodes understand from their next start on, if that is not 3, by machine. */
+  /** The version that each machine's node supports from its next start on; 3 by default. */
   readonly versions = new Map<string, number>();
   /** The ids of all clusters that ever had a leader. */
   readonly ledClusters = new Set<string>();
@@ -47,17 +47,20 @@ export class MembersWorld {
     for (const id of this.names) this.#flags.set(id, this.flagsWith(id));
   }
 
-  /** The first nodes. */
+  /** The names of the initial nodes. */
   get names(): string[] {
     return Object.keys(this.peers);
   }
 
-  /** What a first node is started with; some addresses in its `--peers` may be others. */
+  /** Returns the flags of an initial node. `others` overrides addresses in its `--peers`. */
   flagsWith(id: string, others: Readonly<Record<string, string>> = {}): Flags {
     return { id, listen: others[id] ?? this.peers[id] ?? "", peers: { ...this.peers, ...others } };
   }
 
-  /** Starts a node on what its disk holds; resolves when it runs, was refused or has stopped. Flags stay until changed. */
+  /**
+   * Starts a node on its existing disk; resolves when it is running, was refused or has stopped. Flags persist until
+   * changed.
+   */
   async start(machine: string, flags: Flags | undefined = this.#flags.get(machine)): Promise<void> {
     if (flags === undefined) throw new Error(`${machine} has no flags yet`);
     this.#flags.set(machine, flags);
@@ -89,23 +92,23 @@ export class MembersWorld {
     await Promise.race([starting, stopped.promise]);
   }
 
-  /** Starts the first nodes. */
+  /** Starts the initial nodes. */
   async startAll(): Promise<void> {
     await Promise.all(this.names.map((id) => this.start(id)));
   }
 
-  /** Starts the first nodes, and waits until one of them leads. */
-  async found(): Promise<void> {
+  /** Starts the initial nodes, and waits until one of them leads. */
+  async bootstrap(): Promise<void> {
     await this.startAll();
     await this.until("a leader", () => this.leader() !== null);
   }
 
-  /** Kills a node, by power failure unless told otherwise. */
+  /** Kills a node, by default through a power failure. */
   kill(machine: string, kind: "power" | "process" = "power", disk?: CrashPolicy): void {
     this.#cluster.kill(machine, kind === "power" && disk !== undefined ? { kind, disk } : kind);
   }
 
-  /** What a machine's disk holds. */
+  /** Returns the contents of a machine's data directory. */
   image(machine: string): DirectoryImage {
     return this.simulation.process(machine).disk.image(dataDir);
   }
@@ -115,12 +118,12 @@ export class MembersWorld {
     this.simulation.process(machine).disk.restore(dataDir, new Map(), true);
   }
 
-  /** How a node is; null when it does not run. */
+  /** Returns a node's status; null if it is not running. */
   status(machine: string): KvStatus | null {
     return this.#cluster.servers.get(machine)?.status() ?? null;
   }
 
-  /** The latest configuration in a node's log. Throws when it does not run. */
+  /** Returns the latest configuration in a node's log. Throws if the node is not running. */
   configuration(machine: string): Configuration {
     return this.#cluster.server(machine).service.node.status().configuration;
   }
@@ -140,7 +143,7 @@ export class MembersWorld {
     return null;
   }
 
-  /** Waits, within the simulation, until something holds. */
+  /** Waits in virtual time until a condition holds. */
   until(what: string, condition: () => boolean, timeoutMs = 60_000): Promise<void> {
     const { clock, seed } = this.simulation;
     const details = (): string => `seed ${seed}, last events:\n${this.reports.slice(-30).join("\n")}`;
@@ -159,14 +162,14 @@ export class MembersWorld {
     });
   }
 
-  /** Waits until a node has applied all that is committed now. */
+  /** Waits until a node has applied everything that is currently committed. */
   async untilCaughtUp(machine: string): Promise<void> {
     await this.until("a leader", () => this.leader() !== null);
     const commitIndex = this.status(this.leader() ?? "")?.commitIndex ?? 0;
-    await this.until(`${machine} to have all`, () => (this.status(machine)?.lastApplied ?? -1) >= commitIndex);
+    await this.until(`${machine} to catch up`, () => (this.status(machine)?.lastApplied ?? -1) >= commitIndex);
   }
 
-  /** Looks for so long, and fails if a node leads, which then lacks what was acknowledged. */
+  /** Fails if any node becomes the leader within this time; such a leader would lack acknowledged entries. */
   async hasNoLeaderFor(timeMs: number): Promise<void> {
     const endMs = this.simulation.nowMs + timeMs;
     while (this.simulation.nowMs < endMs) {
@@ -189,13 +192,13 @@ export class MembersWorld {
     return words;
   }
 
-  /** A Clerk on a machine of its own. */
+  /** Returns a Clerk on a separate machine. */
   clerk(machines: readonly string[] = this.names): Clerk {
     const addresses = machines.map((machine) => this.#cluster.address(machine));
     return this.#cluster.client(`client ${++this.#clients}`, { timeoutMs: Infinity }, addresses);
   }
 
-  /** What each node has for a key once it has applied everything. */
+  /** Returns the value of a key as read through each node. */
   values(key: string, machines: readonly string[] = this.names): Promise<string[]> {
     return Promise.all(machines.map(async (machine) => {
       await using own = this.clerk([machine]);
@@ -209,12 +212,12 @@ export class MembersWorld {
     return String(read !== undefined && "value" in read ? read.value : null);
   }
 
-  /** A node's answer to questions of other nodes. */
+  /** Returns a node's reply to an "about" request. */
   about(machine: string): Promise<About> {
     return this.#ask(machine, (node) => node.about());
   }
 
-  /** Asks a node for a change of the members, once, as an operator's program does. */
+  /** Sends one membership change request to a node, as an operator's client does. */
   change(machine: string, action: MemberChange["action"], name: string, address = ""): Promise<MemberReply> {
     return this.#ask(machine, (node) => node.request({ kind: "change", change: { action, name, address } }));
   }

@@ -14,9 +14,9 @@ interface WorkerScope {
 async function crashAll(): Promise<ClusterCrashTally[]> {
   return [
     // Crashes during startup and log recovery; then while serving; then while taking snapshots.
-    await runClusterCrashes(400, { seed: 1, from: 1, step: 1, most: 400 }),
-    await runClusterCrashes(400, { seed: 2, from: 100, step: 7, most: 2_800 }),
-    await runClusterCrashes(400, { seed: 3, from: 300, step: 11, most: 1_200 }),
+    await runClusterCrashes(400, { seed: 1, from: 1, step: 1, period: 400 }),
+    await runClusterCrashes(400, { seed: 2, from: 100, step: 7, period: 2_800 }),
+    await runClusterCrashes(400, { seed: 3, from: 300, step: 11, period: 1_200 }),
   ];
 }
 
