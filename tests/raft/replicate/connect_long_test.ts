@@ -21,7 +21,7 @@ function test(name: string, body: (cluster: Cluster, node: App) => Promise<void>
   });
 }
 
-test("loads a plain state of 30 MB, over several reads if each times out", async (cluster, node) => {
+test("loads a plain state of 30 MB, resuming across reads that time out", async (cluster, node) => {
   for (let page = 0; page < 30; page++) await node.call.add(1_000_000);
   const web = cluster.client("web", { timeoutMs: 1000 });
   cluster.simulation.network.setLinkBandwidth("n1", "web", 10_000_000);
@@ -32,7 +32,7 @@ test("loads a plain state of 30 MB, over several reads if each times out", async
   assertEquals([found[0], found.at(-1)], ["timeout", 30]);
 });
 
-test("50 clients that start while the state changes all load it, each once", async (cluster, node) => {
+test("50 clients that start while the state changes each load it once", async (cluster, node) => {
   for (let page = 0; page < 2; page++) await node.call.add(600_000);
   const before = cluster.simulation.network.counters.bytes;
   const reads: Promise<number>[] = [];
@@ -45,7 +45,7 @@ test("50 clients that start while the state changes all load it, each once", asy
   assert(cluster.simulation.network.counters.bytes - before < 51 * 1_200_000);
 });
 
-test("a follower reports a lost cluster within its timeout, and not a quiet one", async (cluster, node) => {
+test("follow() reports an unreachable cluster within its timeout, but not an idle one", async (cluster, node) => {
   // Bootstrapping takes about as long as the client's timeout.
   await node.call.count();
   const counts = cluster.client("web", { timeoutMs: 1000 }).follow(({ count }) => count);
@@ -60,7 +60,7 @@ test("a follower reports a lost cluster within its timeout, and not a quiet one"
   assert(afterMs > 500 && afterMs <= 1250, `${afterMs} ms`);
 });
 
-test("reads and followers resynchronize with a cluster that replaces theirs", async (cluster, node) => {
+test("read() and follow() resynchronize after the cluster is replaced", async (cluster, node) => {
   for (let call = 0; call < 5; call++) await node.call.count();
   const [reader, follower] = [
     cluster.client("reader", { timeoutMs: 10_000 }),

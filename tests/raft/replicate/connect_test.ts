@@ -1,4 +1,4 @@
-/** Processes that are no members: the same calls, reads and follows, and a read needs no log entry. */
+/** `connect()` clients have the same `call`, `read` and `follow` as nodes, and a read needs no log entry. */
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { CommandError, ReplicatedMap } from "../../../raft/replicate/replicate.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
@@ -38,7 +38,7 @@ function lastApplied(shop: ShopCluster): number {
   return Math.max(...[...shop.servers.values()].map((node) => node.status().lastApplied));
 }
 
-Deno.test("connect: calls, reads and follows as on a node, and reads write nothing", async () => {
+Deno.test("connect: call, read and follow work as on a node, and reads write nothing", async () => {
   await withShop(1, async (shop) => {
     await using web = shop.client("web");
     await using other = shop.client("other");
@@ -46,7 +46,7 @@ Deno.test("connect: calls, reads and follows as on a node, and reads write nothi
     const error = await assertRejects(() => web.call.pay("bob"), CommandError, "not enough money");
     assertEquals(error.code, 402);
     assertEquals(await other.read(({ accounts }) => accounts), { ann: 9, bob: 0 });
-    // The nodes' own first commands are through.
+    // Let the nodes' own initialization commands commit.
     await shop.simulation.sleep(1000);
     const lastIndex = lastApplied(shop);
     for (let call = 0; call < 50; call++) {
@@ -66,7 +66,7 @@ Deno.test("connect: calls, reads and follows as on a node, and reads write nothi
   });
 });
 
-Deno.test("connect: a large state comes in pieces, and then only what has changed", async () => {
+Deno.test("connect: a large state is loaded in chunks; after that, only changes are sent", async () => {
   await withShop(2, async (shop) => {
     await using web = shop.client("web");
     for (let call = 0; call < 10; call++) await web.call.order(2000);
@@ -81,20 +81,20 @@ Deno.test("connect: a large state comes in pieces, and then only what has change
   });
 });
 
-Deno.test("connect: concurrent reads each see every call that was answered before, also while leaders change", async () => {
+Deno.test("connect: concurrent reads see every call that was acknowledged before them, even while leaders change", async () => {
   await withShop(3, async (shop) => {
     const clients = ["w1", "w2", "w3"].map((name) => shop.client(name));
-    let [answered, isOver] = [0, false];
+    let [answered, isStopped] = [0, false];
     const writing = (async () => {
-      while (!isOver) answered = await clients[0]!.call.earn("bob", { timeoutMs: 60_000 });
+      while (!isStopped) answered = await clients[0]!.call.earn("bob", { timeoutMs: 60_000 });
     })();
     let reads = 0;
     const readers = clients.flatMap((client) =>
       Array.from({ length: 4 }, async () => {
-        while (!isOver) {
-          const least = answered;
+        while (!isStopped) {
+          const minimum = answered;
           const seen = await client.read(({ accounts }) => accounts.bob ?? 0, { timeoutMs: 60_000 });
-          assert(seen >= least, `read ${seen} after ${least} was answered`);
+          assert(seen >= minimum, `read ${seen} after ${minimum} was answered`);
           reads++;
         }
       })
@@ -105,14 +105,14 @@ Deno.test("connect: concurrent reads each see every call that was answered befor
       shop.kill(id);
       await shop.start(id);
     }
-    isOver = true;
+    isStopped = true;
     await Promise.all([writing, ...readers]);
     assert(reads > 1000 && answered > 100, `${reads} reads, ${answered} calls`);
     for (const client of clients) await client[Symbol.asyncDispose]();
   });
 });
 
-Deno.test("connect: works while nodes cannot tell what has changed, and says when none answers", async () => {
+Deno.test("connect: works before cluster version 4, without a change feed, and reports when no node answers", async () => {
   using simulation = new Simulation({ seed: 4 });
   await simulation.run(async () => {
     const shop = new AppCluster(simulation, { state, commands, upgradeAfterMs: 0 });

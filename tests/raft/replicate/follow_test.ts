@@ -1,4 +1,4 @@
-/** `app.follow()`: an answer now, and after each change that alters it. */
+/** `app.follow()` yields the current answer, and a new one after each change that affects it. */
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { MemoryPlatform } from "../../../raft/embed/platform.ts";
 import { CallError, replicate } from "../../../raft/replicate/replicate.ts";
@@ -13,10 +13,14 @@ const program = {
   },
 };
 
-Deno.test("follow: yields the answer now, and after each change that alters it", async () => {
+Deno.test("follow: yields the current answer, and a new one after each change that affects it", async () => {
   const address = "127.0.0.1:7001";
   await using app = await replicate({
-    ...{ id: "n1", listen: address, peers: { n1: address }, dataDir: "data", platform: new MemoryPlatform() },
+    id: "n1",
+    listen: address,
+    peers: { n1: address },
+    dataDir: "data",
+    platform: new MemoryPlatform(),
     ...program,
   });
   await app.call.add("tea");
@@ -26,11 +30,11 @@ Deno.test("follow: yields the answer now, and after each change that alters it",
   await app.call.visit();
   await app.call.add("rice");
   assertEquals(await next, { done: false, value: ["tea", "rice"] });
-  // Changes that come while nobody asks are one answer.
+  // Changes between two calls of `next` yield a single answer.
   for (const text of ["salt", "oil"]) await app.call.add(text);
   assertEquals((await todos.next()).value, ["tea", "rice", "salt", "oil"]);
 
-  // A stream whose reader has gone away calls `return` while `next` waits.
+  // A stream whose reader has gone away calls `return` while `next` is pending.
   const last = todos.next();
   await todos.return();
   assertEquals(await last, { done: true, value: undefined });
@@ -46,7 +50,7 @@ Deno.test("follow: yields the answer now, and after each change that alters it",
   await assertRejects(() => app.follow(() => JSON.parse("{")).next(), SyntaxError);
 });
 
-Deno.test("follow: a node that is cut off says so, and one that is closed ends it", async () => {
+Deno.test("follow: rejects on a partitioned node, and finishes when the node is closed", async () => {
   using simulation = new Simulation({ seed: 1 });
   await simulation.run(async () => {
     const nodes = await new AppCluster(simulation, { ...program, timeoutMs: 3000 }).startAll();

@@ -26,7 +26,7 @@ const bank = {
   },
 };
 
-Deno.test("replicate: calls on all nodes are executed, a refused one changes nothing, and reads see them", async () => {
+Deno.test("replicate: calls on all nodes are executed, reads see them, and a call that throws changes nothing", async () => {
   using simulation = new Simulation({ seed: 1 });
   await simulation.run(async () => {
     const nodes = await new AppCluster(simulation, bank).startAll();
@@ -46,15 +46,19 @@ Deno.test("replicate: calls on all nodes are executed, a refused one changes not
   });
 });
 
-Deno.test("replicate: a bad command or argument is refused with a reason, changes nothing, and the next call works", async () => {
+Deno.test("replicate: a bad command or argument is rejected with a reason, changes nothing, and the next call works", async () => {
   const platform = new MemoryPlatform();
   const address = "127.0.0.1:7001";
   await using node = await replicate({
-    ...{ id: "n1", listen: address, peers: { n1: address }, dataDir: "data", platform },
+    id: "n1",
+    listen: address,
+    peers: { n1: address },
+    dataDir: "data",
+    platform,
     state: () => ({ calls: 0, numbers: [] as number[] }),
     commands: {
       count: (state, by: number) => state.calls += by,
-      // TypeScript refuses it, but `deno run` does not look at types.
+      // TypeScript rejects this, but `deno run` does not check types.
       later: (async (state: { calls: number }) => {
         state.calls += 100;
         await Promise.resolve();
@@ -88,10 +92,14 @@ Deno.test("replicate: a bad command or argument is refused with a reason, change
   assertEquals(await node.read(({ calls }) => calls), cases.length);
 });
 
-Deno.test("replicate: an aborted first read ends no other call", async () => {
+Deno.test("replicate: an aborted first read does not fail other calls", async () => {
   const address = "127.0.0.1:7001";
   await using node = await replicate({
-    ...{ id: "n1", listen: address, peers: { n1: address }, dataDir: "data", platform: new MemoryPlatform() },
+    id: "n1",
+    listen: address,
+    peers: { n1: address },
+    dataDir: "data",
+    platform: new MemoryPlatform(),
     state: () => ({ calls: 0 }),
     commands: { count: (state, by: number) => state.calls += by },
   });
@@ -103,17 +111,19 @@ Deno.test("replicate: an aborted first read ends no other call", async () => {
   assertEquals(await counted, 2);
 });
 
-Deno.test("replicate: nodes stay together although their engines have different error messages", async () => {
+Deno.test("replicate: replicas that all run a command do not diverge over different error messages", async () => {
   using simulation = new Simulation({ seed: 2 });
   await simulation.run(async () => {
     const stops: unknown[] = [];
     const commandsOf = (id: string) => ({
       fail(): void {
-        throw new TypeError(`as ${id} says it`);
+        throw new TypeError(`the message of ${id}`);
       },
     });
     const cluster = new AppCluster(simulation, {
       state: () => ({}),
+      // From version 4 on, only the leader would run the command.
+      version: 3,
       commands: commandsOf(""),
       onStopped: (error) => error !== null && stops.push(error),
     });
@@ -128,7 +138,7 @@ Deno.test("replicate: nodes stay together although their engines have different 
   });
 });
 
-Deno.test("replicate: a new command is refused while an old program leads, and nothing stops", async () => {
+Deno.test("replicate: a new command is rejected while the leader runs the old program, and no node stops", async () => {
   using simulation = new Simulation({ seed: 3 });
   await simulation.run(async () => {
     const stops: unknown[] = [];
@@ -155,10 +165,14 @@ Deno.test("replicate: a new command is refused while an old program leads, and n
   });
 });
 
-Deno.test("replicate: an initial state that is too large is refused with advice", async () => {
+Deno.test("replicate: an initial state that is too large is rejected with advice", async () => {
   const address = "127.0.0.1:7001";
   await using node = await replicate({
-    ...{ id: "n1", listen: address, peers: { n1: address }, dataDir: "data", platform: new MemoryPlatform() },
+    id: "n1",
+    listen: address,
+    peers: { n1: address },
+    dataDir: "data",
+    platform: new MemoryPlatform(),
     state: () => ({ texts: new ReplicatedMap<number, string>([[1, "a".repeat(600_000)], [2, "b".repeat(600_000)]]) }),
     commands: { size: ({ texts }) => texts.size },
   });

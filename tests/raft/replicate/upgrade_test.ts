@@ -1,6 +1,6 @@
 /**
- * A cluster whose log has the commands themselves, as before version 4, gets nodes that log what commands have changed.
- * What was acknowledged stays, also when the program is edited.
+ * Upgrades a cluster whose log contains the commands themselves, as before version 4, to nodes that log the changes
+ * that commands make. Acknowledged calls must survive, even when the program is edited.
  */
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { StateError } from "../../../raft/replicate/replicate.ts";
@@ -15,15 +15,15 @@ interface Shop {
 }
 
 const first = {
-  sell(shop: Shop, pieces: number): number {
-    shop.stock -= pieces;
+  sell(shop: Shop, quantity: number): number {
+    shop.stock -= quantity;
     return ++shop.sales;
   },
 };
 const edited = {
-  sell(shop: Shop, pieces: number): number {
-    if (pieces > 40) throw new Error("at most 40 each");
-    return first.sell(shop, pieces);
+  sell(shop: Shop, quantity: number): number {
+    if (quantity > 40) throw new Error("at most 40 each");
+    return first.sell(shop, quantity);
   },
 };
 
@@ -53,7 +53,7 @@ class Shops extends AppCluster<Shop, typeof first> {
   }
 }
 
-Deno.test("upgrade: what was sold before and after stays, also with an edited program", async () => {
+Deno.test("upgrade: calls from before and after the upgrade survive, even with an edited program", async () => {
   using simulation = new Simulation({ seed: 1 });
   await simulation.run(async () => {
     const shops = new Shops(simulation);
@@ -74,7 +74,7 @@ Deno.test("upgrade: what was sold before and after stays, also with an edited pr
   });
 });
 
-Deno.test("upgrade: a leader that ran old entries with another program stops, and not the others", async () => {
+Deno.test("upgrade: a leader that ran old entries with a different program stops, and the other nodes continue", async () => {
   using simulation = new Simulation({ seed: 2 });
   await simulation.run(async () => {
     const shops = new Shops(simulation);
@@ -82,7 +82,7 @@ Deno.test("upgrade: a leader that ran old entries with another program stops, an
     for (let sale = 0; sale < 5; sale++) await shops.server("n1").call.sell(50);
     for (const id of ["n1", "n2"]) await shops.deploy(id, 4, first);
     await shops.deploy("n3", 4, edited);
-    // n3 leads, because the others start anew.
+    // Restart the other nodes until n3 becomes the leader.
     while (shops.server("n3").status().role !== "leader") {
       for (const id of ["n1", "n2"]) await shops.deploy(id, 4, first);
       await simulation.sleep(2000);
@@ -94,7 +94,7 @@ Deno.test("upgrade: a leader that ran old entries with another program stops, an
   });
 });
 
-Deno.test("upgrade: a member can go back until all have run the new release for some time", async () => {
+Deno.test("upgrade: a member can be rolled back until all have run the new release for some time", async () => {
   using simulation = new Simulation({ seed: 3 });
   await simulation.run(async () => {
     const shops = new Shops(simulation);
@@ -113,13 +113,13 @@ Deno.test("upgrade: a member can go back until all have run the new release for 
   });
 });
 
-Deno.test("upgrade: a command that an older member lacks is refused, and nothing stops", async () => {
+Deno.test("upgrade: a command that an older member lacks is rejected, and no node stops", async () => {
   using simulation = new Simulation({ seed: 4 });
   await simulation.run(async () => {
     const shops = new Shops(simulation);
     for (const id of ids) await shops.deploy(id, 3, first);
     await shops.server("n1").call.sell(1);
-    const refund = { ...first, refund: (shop: Shop, pieces: number) => shop.stock += pieces };
+    const refund = { ...first, refund: (shop: Shop, quantity: number) => shop.stock += quantity };
     for (const id of ["n1", "n2"]) await shops.deploy(id, 4, refund);
     const call = (id: string, name: string): Promise<unknown> =>
       Reflect.get(shops.server(id).call, name)(5) as Promise<unknown>;
@@ -152,17 +152,17 @@ Deno.test("upgrade: calls do not wait for a member that is stopped", async () =>
   });
 });
 
-Deno.test("upgrade: a leader that repeats the old entries asks the others for their states", async () => {
+Deno.test("upgrade: a leader that replays old entries requests the other replicas' digests", async () => {
   using simulation = new Simulation({ seed: 6 });
   await simulation.run(async () => {
     const shops = new Shops(simulation);
-    // Without snapshots each start begins with the old entries.
+    // Without snapshots, every restart replays the old entries.
     shops.maxRaftState = -1;
     for (const id of ids) await shops.deploy(id, 3, first);
     await shops.server("n1").call.sell(1);
     for (const id of ids) await shops.deploy(id, 4, first);
     await shops.server("n1").call.sell(1);
-    // The others have told theirs before it was there.
+    // The other nodes sent their digests before this restart.
     await shops.deploy("n1", 4, first);
     await shops.server("n1").read(({ stock }) => stock);
     while (shops.server("n1").status().role !== "leader") {
@@ -177,7 +177,7 @@ Deno.test("upgrade: a leader that repeats the old entries asks the others for th
   });
 });
 
-Deno.test("upgrade: a leader that alone repeats old entries, because it has no snapshot, goes on", async () => {
+Deno.test("upgrade: a leader makes progress when it is the only node without a snapshot, and replays old entries", async () => {
   using simulation = new Simulation({ seed: 7 });
   await simulation.run(async () => {
     const shops = new Shops(simulation);
@@ -189,7 +189,7 @@ Deno.test("upgrade: a leader that alone repeats old entries, because it has no s
     for (const id of ["n2", "n3"]) await shops.deploy(id, 4, first);
     await shops.server("n1").call.sell(1);
     await simulation.sleep(1000);
-    // These two begin with a snapshot, and know nothing of the states before.
+    // These two start from a snapshot, and have no digests of earlier states.
     for (const id of ["n2", "n3"]) await shops.deploy(id, 4, first);
     shops.maxRaftState = -1;
     await shops.deploy("n1", 4, first);

@@ -14,7 +14,7 @@ Deno.test("service: while leaders are killed, each command is executed once and 
       const callers = Array.from({ length: 4 }, async (_, caller) => {
         const client = cluster.client(`client${caller}`);
         for (let call = 0; simulation.nowMs < endMs; call++) {
-          // Several in one turn form one batch.
+          // Calls in the same turn form one batch.
           const words = [0, 1, 2].map((part) => `${caller}/${call}/${part}`);
           const results = await Promise.all(words.map((word) => client.execute(word, { timeoutMs: 60_000 })));
           for (const [at, word] of words.entries()) positions.set(word, Number(results[at]));
@@ -52,7 +52,7 @@ Deno.test("service: bad input is rejected with a reason, and the next call works
     };
     assertEquals(await reasonOf(client.execute("")), "notDone invalid: it is empty");
     const [refused, done] = [reasonOf(client.execute("bad")), client.read("one")];
-    assertEquals(await refused, "notDone invalid: the server refused it: this word is not taken");
+    assertEquals(await refused, "notDone invalid: the server refused it: this word is not allowed");
     assertEquals(await done, "0");
     assertEquals(await client.execute("one"), "1");
     // A stale read may go to a follower, so give every node time to apply the command.
@@ -63,7 +63,7 @@ Deno.test("service: bad input is rejected with a reason, and the next call works
     const answer = reasonOf(client.execute("two", { timeoutMs: 500 }));
     const aborted = new AbortController();
     const other = reasonOf(client.read("two", { signal: aborted.signal }));
-    aborted.abort("enough");
+    aborted.abort("cancelled");
     assert((await other).startsWith("notDone aborted"), await other);
     assert(/^(unknown|notDone) timeout: no answer within 500 ms/.test(await answer), await answer);
     await cluster.startAll();

@@ -23,12 +23,12 @@ const text: Shape<string> = {
   },
   read(from) {
     const item = from.text();
-    if (item === "bad") throw new ShapeError("this word is not taken");
+    if (item === "bad") throw new ShapeError("this word is not allowed");
     return item;
   },
 };
 
-/** A word is a command, a result, a query and an answer. */
+/** Commands, results, queries and answers are all words. */
 export const protocol: Protocol<string, string, string, string> = {
   command: text,
   result: text,
@@ -36,7 +36,7 @@ export const protocol: Protocol<string, string, string, string> = {
   answer: text,
 };
 
-/** The protocol of a program of some version. Words that begin with "v4" need version 4. */
+/** The protocol of a given program version. Words that start with "v4" need version 4. */
 export function protocolOf(version: number): Protocol<string, string, string, string> {
   const sinceOf = (word: string): number => Number(/^v(\d)/.exec(word)?.[1] ?? 0);
   const read: Shape<string>["read"] = (from) => {

@@ -242,7 +242,7 @@ Deno.test("service protocol: an item of an unexpected shape becomes an error, an
     assert(body.kind === "done");
     return body.done.map((item) => item instanceof ShapeError ? item.message : item);
   };
-  assertEquals(read("a", "bad", null, "b"), ["a", "this word is not taken", null, "b"]);
+  assertEquals(read("a", "bad", null, "b"), ["a", "this word is not allowed", null, "b"]);
   const [before, other, after] = read("a", [7, { a: [null] }], "b");
   assertEquals([before, after], ["a", "b"]);
   assert(String(other).includes("a text string expected, found an array"), String(other));

@@ -1,4 +1,4 @@
-/** A client in trouble: invalid calls in the same batch, long pauses, servers that are gone. */
+/** A client under adverse conditions: invalid calls in a batch, long pauses, and servers that are gone. */
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { ShapeError } from "../../../../raft/encoding/fields.ts";
 import { MembersClient } from "../../../../raft/members/client.ts";
@@ -26,7 +26,7 @@ Deno.test("service client: a refused command does not fail the others in its bat
   });
 });
 
-Deno.test("service client: a server that answers after a long pause is kept", async () => {
+Deno.test("service client: the connection is reused after a long idle period", async () => {
   using simulation = new Simulation({ seed: 1, network: { latency: { minMs: 20, maxMs: 30 } } });
   await simulation.run(async () => {
     const cluster = new LineCluster(simulation);
@@ -49,7 +49,7 @@ Deno.test("service client: a server that answers after a long pause is kept", as
   });
 });
 
-Deno.test("service client: an invalid result ends the call", async () => {
+Deno.test("service client: an invalid result fails the call", async () => {
   using simulation = new Simulation({ seed: 1 });
   await simulation.run(async () => {
     const cluster = new LineCluster(simulation);
@@ -104,7 +104,7 @@ Deno.test("service client: learns of new servers while connected to an old one, 
   }, { timeoutMs: 600_000 });
 });
 
-Deno.test("service client: a server that was replaced long ago does not make it forget the current ones", async () => {
+Deno.test("service client: the outdated member list of a long-replaced server does not override the current one", async () => {
   const cluster = new LineCluster(new Simulation({ seed: 1 }), {});
   const members = new RollingReplacement(cluster);
   await cluster.simulation.run(async () => {
@@ -128,29 +128,29 @@ Deno.test("service client: a server that was replaced long ago does not make it 
   }, { timeoutMs: 600_000 });
 });
 
-Deno.test("service client: reports each second what calls wait for", async () => {
+Deno.test("service client: reports once a second why calls are waiting", async () => {
   using simulation = new Simulation({ seed: 1 });
   await simulation.run(async () => {
     const cluster = new LineCluster(simulation);
-    const told: string[] = [];
+    const reports: string[] = [];
     const client = cluster.client("client", {
-      onWaiting: ({ reason, detail }) => told.push(`${reason}: ${detail}`),
+      onWaiting: ({ reason, detail }) => reports.push(`${reason}: ${detail}`),
     });
     const waiting = ["one", "two"].map((word) => client.execute(word, { timeoutMs: 60_000 }));
     await simulation.sleep(900);
-    assertEquals(told, []);
+    assertEquals(reports, []);
     await simulation.sleep(4_300);
-    assertEquals(told.length, 5);
-    for (const text of told) assert(/^unreachable: Cannot connect to 127\.0\.0\.1:700\d: /.test(text), text);
+    assertEquals(reports.length, 5);
+    for (const text of reports) assert(/^unreachable: Cannot connect to 127\.0\.0\.1:700\d: /.test(text), text);
     await cluster.startAll();
     assertEquals(await Promise.all(waiting), ["1", "2"]);
     for (const id of cluster.ids) cluster.kill(id);
     await assertRejects(() => client.execute("three", { timeoutMs: 1_500 }), CallError);
-    assertEquals(told.length, 6);
+    assertEquals(reports.length, 6);
   });
 });
 
-Deno.test("service client: many clients share one timer, each call ends at its own time, and then no timer is left", async () => {
+Deno.test("service client: many clients share one timer, each call times out at its own deadline, and no timer leaks", async () => {
   const clock = new ManualClock();
   const connect = (): Promise<never> => new Promise(() => {});
   const options = { network: new MemoryPlatform().network, clock, random: { next: () => 0 }, connect };

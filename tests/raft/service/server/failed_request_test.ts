@@ -1,4 +1,4 @@
-/** Whatever throws while a request is answered fails that request, on one node, and nothing else. */
+/** An exception while a request is being answered fails only that request, on one node. */
 import { assertEquals, assertMatch, assertRejects } from "@std/assert";
 import type { CborValue } from "../../../../raft/encoding/cbor.ts";
 import { CallError } from "../../../../raft/service/client/call_error.ts";
@@ -9,13 +9,13 @@ import { fetchView } from "../../../../raft/service/views.ts";
 import { Simulation } from "../../../../raft/testing/simulation.ts";
 import { Line, LineCluster, protocol } from "../line_cluster.ts";
 
-/** Some words make it throw, or give results and answers that cannot be sent. */
+/** A line that throws on some words, or returns results and answers that cannot be sent. */
 class FaultyLine extends Line {
-  #looks = 0;
+  #polls = 0;
   readonly waiting: Waiting<string, string> = {
     look: (word) => {
-      // The second look is that after the leader's confirmation, within a turn of the node.
-      if (word === "now" || ++this.#looks % 2 === 0) throw new Error("cannot look");
+      // The second poll follows the leader's confirmation, and runs within a turn of the node.
+      if (word === "now" || ++this.#polls % 2 === 0) throw new Error("cannot poll");
       return null;
     },
     wait: () => false,
@@ -77,14 +77,14 @@ for (
       assertEquals([error.outcome, error.reason], ["notDone", "invalid"]);
       assertMatch(error.message, reason);
       assertEquals([await before, await after], ["1", "0"]);
-      assertEquals(failures.size, 1, "one node has seen it");
+      assertEquals(failures.size, 1, "only one node reports it");
     }));
 }
 
-Deno.test("a failed request: a query that waits, and a view", () =>
+Deno.test("a failed request: an exception in a long poll or a view reaches the client", () =>
   inCluster(async ({ cluster, client }) => {
-    await assertRejects(() => client.wait("now", { waitMs: 1000 }), CallError, "cannot look");
-    await assertRejects(() => client.wait("later", { waitMs: 1000 }), CallError, "cannot look");
+    await assertRejects(() => client.wait("now", { waitMs: 1000 }), CallError, "cannot poll");
+    await assertRejects(() => client.wait("later", { waitMs: 1000 }), CallError, "cannot poll");
     const excerpt = (view: number) => excerptRequest(view, "a", protocol.query);
     await assertRejects(() => fetchView(cluster.addresses, { ...cluster.platform(), excerpt }), Error, "no excerpt");
   }));
@@ -98,7 +98,7 @@ Deno.test("a failed request: a command whose result cannot be encoded has an unk
     assertEquals(failures.size, 1);
   }));
 
-Deno.test("a failed request: without a session, its commands are not sent again", () =>
+Deno.test("a failed request: without a session, its commands are not retried", () =>
   inCluster(async ({ cluster, client }) => {
     const plain = cluster.client("client", { sessions: false });
     const outcomes = ["b", "surrogate"].map((word) => plain.execute(word).catch((error) => error.outcome));
@@ -115,7 +115,7 @@ Deno.test("a failed request: a kept result that cannot be encoded does not stop 
     assertEquals(node.status().snapshotIndex > 5, true);
   }));
 
-Deno.test("a failed request: clients of earlier releases get replies that they know, and do not repeat", () => {
+Deno.test("a failed request: clients of earlier releases get replies that they understand and do not retry", () => {
   const replyTo = (clientVersion: number, isCommand: boolean): CborValue =>
     failureReply({ request: null, message: "why", clientVersion }, isCommand);
   assertEquals([replyTo(6, true), replyTo(6, false)], [[0, [null]], [4, "why"]]);

@@ -27,7 +27,7 @@ class Upgrade {
     return this.cluster.server(id).status();
   }
 
-  /** Waits until a node has applied all that the leader has. */
+  /** Waits until a node has applied everything that the leader has applied. */
   async caughtUp(id: string): Promise<void> {
     const words = (name: string): string => this.cluster.machines.get(name)?.words.join() ?? "";
     await this.cluster.until(`${id} to catch up`, () => words(id) === words(this.cluster.leader() ?? ""), 20_000);
@@ -44,7 +44,7 @@ async function upgrade(seed: number, run: (world: Upgrade) => Promise<void>): Pr
   await simulation.run(() => run(new Upgrade(simulation)));
 }
 
-Deno.test("versions: a new command, and nothing else, is refused until the last member supports it", async () => {
+Deno.test("versions: only the new command is rejected until the last member supports it", async () => {
   await upgrade(1, async (world) => {
     await world.start(3, ...names);
     assertEquals(await world.client.execute("a"), "1");
@@ -72,7 +72,7 @@ Deno.test("versions: a new command, and nothing else, is refused until the last 
   });
 });
 
-Deno.test("versions: a member that is down may be an older one; once all have answered, none is asked again", async () => {
+Deno.test("versions: a member that is down blocks the upgrade; once all have answered, they are not checked again", async () => {
   await upgrade(2, async (world) => {
     await world.start(3, ...names);
     await world.client.execute("a");
@@ -89,15 +89,15 @@ Deno.test("versions: a member that is down may be an older one; once all have an
   });
 });
 
-Deno.test("versions: a node that was downgraded too late stores and votes, serves nothing, and says which version to start", async () => {
+Deno.test("versions: a node that was downgraded too late stores and votes, serves nothing, and reports which version to start", async () => {
   for (const seed of [3, 4, 5]) {
     await upgrade(seed, async (world) => {
       await world.start(4, ...names);
       await world.client.execute("a");
       await world.client.execute("v4");
       await world.start(3, "n2", "n3");
-      await world.cluster.until("the one that understands to lead", () => world.cluster.leader() === "n1", 20_000);
-      // With the votes and disks of the others. Long enough for snapshots.
+      await world.cluster.until("the newer node to lead", () => world.cluster.leader() === "n1", 20_000);
+      // The leader relies on the votes and disks of the downgraded nodes. Write enough to trigger snapshots.
       for (let call = 0; call < 400; call++) await world.client.execute(`${call} ${"-".repeat(100)}`);
       const { state, waiting } = world.status("n2");
       assertEquals(state, "waiting");
@@ -107,7 +107,7 @@ Deno.test("versions: a node that was downgraded too late stores and votes, serve
           "stores the entries that it receives, but serves nothing",
       );
       assertEquals(world.cluster.machines.get("n2")?.words.includes("v4"), false);
-      // Once more, with its stored data.
+      // Restart it, so that it loads its stored data.
       await world.start(3, "n2");
       await world.client.execute("b");
       assertEquals(world.status("n2").state, "waiting");

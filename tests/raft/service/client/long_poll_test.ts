@@ -1,5 +1,5 @@
 /**
- * Queries that wait for an answer: they outlive their node, and delay no call.
+ * Long-poll queries survive the loss of their node, and do not delay other calls.
  *
  * @module
  */
@@ -10,8 +10,8 @@ import type { Waiter, Waiting } from "../../../../raft/service/served_machine.ts
 import { Simulation } from "../../../../raft/testing/simulation.ts";
 import { Line, type LineClient, LineCluster } from "../line_cluster.ts";
 
-/** A line that holds the question for a word until it has the word. */
-class PatientLine extends Line {
+/** A line that holds a query for a word until the word has been appended. */
+class LongPollLine extends Line {
   readonly waiting: Waiting<string, string>;
   readonly held = new Set<Waiter<string>>();
   readonly #byWord = new Map<string, Waiter<string>[]>();
@@ -43,19 +43,19 @@ class PatientLine extends Line {
   }
 }
 
-/** Runs a test with three nodes and a client that begins with the first one. */
+/** Runs a test with three nodes and a client that connects to the first one. */
 async function withNodes(
-  test: (client: LineClient, cluster: LineCluster<PatientLine>) => Promise<void>,
+  test: (client: LineClient, cluster: LineCluster<LongPollLine>) => Promise<void>,
 ): Promise<void> {
   using simulation = new Simulation({ seed: 1 });
   await simulation.run(async () => {
-    const cluster = new LineCluster(simulation, {}, ({ clock }) => new PatientLine(clock));
+    const cluster = new LineCluster(simulation, {}, ({ clock }) => new LongPollLine(clock));
     await cluster.startAll();
     await test(cluster.client("client", { random: { next: () => 0 } }), cluster);
   }, { timeoutMs: 300_000 });
 }
 
-Deno.test("a query that waits is answered when its answer is there, also if each node is lost in the meantime", async () => {
+Deno.test("long poll: is answered once the answer is available, even if every node restarts in the meantime", async () => {
   await withNodes(async (client, cluster) => {
     const { simulation } = cluster;
     await client.execute("first");
@@ -74,7 +74,7 @@ Deno.test("a query that waits is answered when its answer is there, also if each
   });
 });
 
-Deno.test("a query that waits leaves a node that is silent, soon after its answer is due", async () => {
+Deno.test("long poll: moves away from a silent node soon after its answer is due", async () => {
   await withNodes(async (client, { simulation, machines }) => {
     await client.execute("first");
     const wait = client.wait("a", { waitMs: 5_000 });
@@ -89,21 +89,21 @@ Deno.test("a query that waits leaves a node that is silent, soon after its answe
   });
 });
 
-Deno.test("calls go on while thousands of queries wait", async () => {
+Deno.test("long poll: calls are not delayed while thousands of queries are waiting", async () => {
   await withNodes(async (client, { simulation, machines }) => {
     await client.execute("first");
     const waits = Promise.all(Array.from({ length: 5_000 }, () => client.wait("a", { waitMs: 30_000 })));
     await simulation.sleep(1_000);
     assertEquals([...machines.values()].reduce((sum, { held }) => sum + held.size, 0), 5_000);
-    const beganMs = simulation.nowMs;
+    const startedMs = simulation.nowMs;
     await client.execute("b");
-    assert(simulation.nowMs - beganMs < 100);
+    assert(simulation.nowMs - startedMs < 100);
     await client.execute("a");
     assertEquals(new Set(await waits), new Set(["1"]));
   });
 });
 
-Deno.test("a query that waits ends by an abort and with its client", async () => {
+Deno.test("long poll: fails when it is aborted or its client is closed", async () => {
   await withNodes(async (client, { simulation }) => {
     const aborter = new AbortController();
     const waits = [client.wait("a", { waitMs: 30_000, signal: aborter.signal }), client.wait("a", { waitMs: 30_000 })];
