@@ -9,13 +9,13 @@ function assertSame(view: OrderedMapView<number>, model: ReadonlyMap<string, num
   assertEquals([...view.rangeBack()].map(([key, value]) => [key, value]), sorted.reverse(), `${message}, backwards`);
 }
 
-/** The first key that is not below `key`. */
+/** Returns the first key >= `key`. */
 function firstFrom(map: OrderedMap<number>, key: string): string | undefined {
   const first = map.range(key).next();
   return first.done ? undefined : first.value[0];
 }
 
-Deno.test("OrderedMap: equals a naive model under random writes and deletes, and its views never change", () => {
+Deno.test("OrderedMap: matches a naive model under random writes and deletes, and its views never change", () => {
   for (let seed = 1; seed <= 60; seed++) {
     const random = seededRandom(seed);
     const map = new OrderedMap<number>();
@@ -23,7 +23,7 @@ Deno.test("OrderedMap: equals a naive model under random writes and deletes, and
     const views: { view: OrderedMapView<number>; model: Map<string, number> }[] = [];
     const keySpace = seed % 3 === 0 ? 60 : 8000;
     for (let step = 0; step < 6000; step++) {
-      // The map grows and shrinks by turns, so that nodes are split, joined and evened out.
+      // The map alternately grows and shrinks, so that nodes are split, merged and rebalanced.
       const deletes = Math.floor(step / 1500) % 2 === 0 ? 0.2 : 0.9;
       const key = `k${Math.floor(random() * keySpace).toString(36)}`;
       if (random() < 0.003) views.push({ view: map.snapshotView(), model: new Map(model) });
@@ -63,7 +63,7 @@ Deno.test("OrderedMap: can be emptied in any order, and filled again", () => {
   }
 });
 
-Deno.test("OrderedMap: ranges, ranges backwards and counts agree, wherever they begin and end", () => {
+Deno.test("OrderedMap: range, rangeBack and count agree for any bounds", () => {
   const random = seededRandom(3);
   const map = new OrderedMap<number>();
   const key = (): string => Math.floor(random() * 1e6).toString(36);
@@ -80,7 +80,7 @@ Deno.test("OrderedMap: ranges, ranges backwards and counts agree, wherever they 
   }
 });
 
-Deno.test("OrderedMap: nodes go with the keys that were in them", () => {
+Deno.test("OrderedMap: deleting keys frees their nodes", () => {
   const map = new OrderedMap<number>();
   const keys = Array.from({ length: 100_000 }, (_, n) => String(n).padStart(6, "0"));
   keys.forEach((key, n) => map.set(key, n));

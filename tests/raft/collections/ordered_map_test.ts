@@ -11,7 +11,7 @@ function assertSame(view: OrderedMapView<number>, model: Map<string, number>, me
   assertEquals([...view.range()].map(([key, value]) => [key, value]), sortedPairs(model), message);
 }
 
-Deno.test("OrderedMap: equals a sorted array under random writes, and its views never change", () => {
+Deno.test("OrderedMap: matches a sorted array under random writes, and its views never change", () => {
   for (let seed = 1; seed <= 60; seed++) {
     const random = seededRandom(seed);
     const map = new OrderedMap<number>();
@@ -52,7 +52,7 @@ Deno.test("OrderedMap: ranges are half open and start anywhere", () => {
   }
 });
 
-Deno.test("OrderedMap: the end of a range does not belong to it", () => {
+Deno.test("OrderedMap: the end of a range is exclusive", () => {
   const map = new OrderedMap<number>();
   for (const key of ["a", "b", "c"]) map.set(key, 1);
   assertEquals([...map.range("a", "c")].map(([key]) => key), ["a", "b"]);
@@ -80,7 +80,7 @@ Deno.test("OrderedMap: keys are ordered by UTF-16 code units", () => {
   assertEquals([...map.range()].map(([key]) => key), ["", "Z", "a", "\u{1f600}", "\uff61"]);
 });
 
-Deno.test("OrderedMap: a key that was just read is set like any other, and no view sees it", () => {
+Deno.test("OrderedMap: setting a key right after reading it is correct, and does not affect views", () => {
   const random = seededRandom(21);
   const map = new OrderedMap<number>();
   const model = new Map<string, number>();

@@ -1,4 +1,7 @@
-/** Items with one definition of their fields: they are read as written, and invalid ones are refused in both directions. */
+/**
+ * Items defined by one field visitor: valid items round-trip, and invalid items are refused when writing and when
+ * reading.
+ */
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { CborError, type CborValue, encodeCbor } from "../../../raft/encoding/cbor.ts";
 import { type Definition, Looking, OneOf, record } from "../../../raft/encoding/shape.ts";
@@ -48,7 +51,9 @@ const tag = record<Tag>((io, it) => ({
 
 const stone: Definition<Stone> = { kind: "stone", code: 23, fields: () => ({ kind: "stone" }) };
 const coin: Definition<Coin> = {
-  ...{ kind: "coin", code: 0, since: 4 },
+  kind: "coin",
+  code: 0,
+  since: 4,
   fields: (io, it) => ({ kind: "coin", name: io.text(it.name, label) }),
 };
 const smallThings = new OneOf<Small>("thing", [stone, coin] as readonly Definition<Small>[]);
@@ -71,7 +76,13 @@ const box: Definition<Box> = {
 const things = new OneOf<Thing>("thing", [box, stone, coin] as readonly Definition<Thing>[]);
 
 const full: Box = {
-  ...{ kind: "box", label: "a", note: null, value: "v", size: 300, isOpen: true, color: "blue" },
+  kind: "box",
+  label: "a",
+  note: null,
+  value: "v",
+  size: 300,
+  isOpen: true,
+  color: "blue",
   tags: [{ name: "t", weight: -5 }],
   inside: [{ kind: "stone" }],
 };
@@ -89,8 +100,8 @@ Deno.test("one of: an item is an array of its code and its fields, and is read a
   assertEquals(itemFrom(things, bytesOf(things, other)), other);
 });
 
-/** What a box must not have, what is said of it, and how it would stand in bytes; null where bytes cannot have it. */
-const wrongs: readonly [field: keyof Box, value: unknown, problem: string, inBytes: CborValue | null][] = [
+/** Invalid values for a box's fields, each with its error message and its encoding; null if it cannot be encoded. */
+const invalidFields: readonly [field: keyof Box, value: unknown, problem: string, inBytes: CborValue | null][] = [
   ["label", "", "the label is empty; use at least one character", ""],
   ["label", "123456789", "the label has 9 bytes or more; use at most 8", "123456789"],
   ["label", "\u00e4".repeat(5), "the label has 10 bytes or more; use at most 8", "\u00e4".repeat(5)],
@@ -122,7 +133,7 @@ const wrongs: readonly [field: keyof Box, value: unknown, problem: string, inByt
 
 Deno.test("one of: every field is checked, with the reason, when it is written and when it is read", () => {
   const names = ["kind", "label", "note", "value", "size", "isOpen", "color", "tags", "inside"];
-  for (const [field, wrong, problem, inBytes] of wrongs) {
+  for (const [field, wrong, problem, inBytes] of invalidFields) {
     const thing = { ...full, [field]: wrong } as Thing;
     assertEquals(assertThrows(() => bytesOf(things, thing), ShapeError).message, problem);
     if (inBytes === null) continue;
@@ -132,14 +143,27 @@ Deno.test("one of: every field is checked, with the reason, when it is written a
   }
 });
 
-Deno.test("one of: a kind or code that is unknown is refused, and so is another number of fields", () => {
+Deno.test("one of: an unknown kind, an unknown code and a wrong number of fields are refused", () => {
   const write = (item: unknown): Error => assertThrows(() => bytesOf(things, item as Thing), ShapeError);
   bytesOf(things, full);
   assertEquals(write({ kind: "cat" }).message, 'its kind is "cat"; use box, stone, coin');
   assertEquals(write({}).message, "its kind is nothing; use box, stone, coin");
   const others: readonly CborValue[] = [
-    ...[[], [1], [22], [24], [-1], ["3"], [23, 1], null, 3, "box", {}, [[]]],
-    ...[fields.slice(0, 8), [...fields, 1], Array.from({ length: 24 }, () => 3)],
+    [],
+    [1],
+    [22],
+    [24],
+    [-1],
+    ["3"],
+    [23, 1],
+    null,
+    3,
+    "box",
+    {},
+    [[]],
+    fields.slice(0, 8),
+    [...fields, 1],
+    Array.from({ length: 24 }, () => 3),
   ];
   for (const other of others) {
     assertEquals(
@@ -165,20 +189,20 @@ Deno.test("one of: a code may be above 23", () => {
   }
 });
 
-Deno.test("one of: two kinds cannot have one code", () => {
+Deno.test("one of: two kinds cannot share a code", () => {
   const again = { ...stone, kind: "pebble" } as unknown as Definition<Thing>;
   assertThrows(() => new OneOf<Thing>("thing", [...things.definitions, again]), Error, "two things have code 23");
 });
 
-Deno.test("one of: all keys of an item are found, also those in lists", () => {
+Deno.test("one of: all keys of an item are found, including those in lists", () => {
   const thing: Box = { ...full, note: "no key", inside: [{ kind: "coin", name: "c" }, { kind: "stone" }] };
   assertEquals(things.keysOf(thing), ["a", "t", "c"]);
   assertEquals(things.keysOf({ kind: "stone" }), []);
   assertEquals([things.sinceOf({ kind: "stone" }), things.sinceOf(thing)], [0, 4], "a coin is in its list");
-  const looking = new Looking();
-  things.walk(looking, thing);
-  assertEquals(looking.count, fields.length - 1, "what is in lists is no field of the thing");
-  assertEquals(things.keysOf({ kind: "box" } as Box), [], "what is missing is for the checks to find");
+  const inspector = new Looking();
+  things.walk(inspector, thing);
+  assertEquals(inspector.count, fields.length - 1, "fields of nested items are not counted");
+  assertEquals(things.keysOf({ kind: "box" } as Box), [], "missing fields are left to validation");
 });
 
 Deno.test("one of: a refused item leaves no bytes in the next one", () => {
@@ -188,13 +212,13 @@ Deno.test("one of: a refused item leaves no bytes in the next one", () => {
   assertEquals(itemFrom(things, encodeCbor([...fields])), full);
 });
 
-Deno.test("one of: random items are read as written, and damaged ones are refused or valid", () => {
+Deno.test("one of: random items round-trip, and corrupted items are either refused or valid", () => {
   const random = new SeededRandom("things");
-  let taken = 0;
+  let accepted = 0;
   for (let round = 0; round < 10_000; round++) {
     const bytes = randomBytesOf(box, random);
     assert(isTaken(things, bytes), bytes.toHex());
-    if (isTaken(things, mutate(random, bytes))) taken++;
+    if (isTaken(things, mutate(random, bytes))) accepted++;
   }
-  assert(taken > 500 && taken < 9_500, `${taken} of the damaged ones were taken`);
+  assert(accepted > 500 && accepted < 9_500, `${accepted} corrupted items were accepted`);
 });

@@ -27,7 +27,7 @@ function queue(
   let resolve = (): void => {};
   const last = start === configuration ? zeroEntryId : { index: 7, term: 1 };
   const hardState = { currentTerm: 1, votedFor: null };
-  const under = new ApplyQueue(contextWith({
+  const subject = new ApplyQueue(contextWith({
     applier: {
       apply: (entries) => void log.push(...entries.map(({ index }) => `${index}`)),
       restore(snapshot: SnapshotMeta) {
@@ -46,25 +46,25 @@ function queue(
     resolve();
     return settle();
   };
-  return { queue: under, log, finish };
+  return { queue: subject, log, finish };
 }
 
-Deno.test("a snapshot replaces what was queued before it; later entries wait for it", async () => {
-  const { queue: under, log, finish } = queue();
-  under.add(null, noops(1, 3));
-  under.add({ last: { index: 10, term: 1 }, configuration }, noops(11, 12));
-  assertEquals([under.isRestoring, under.hasWork], [true, true]);
-  under.run(Infinity);
-  under.run(Infinity);
-  assertEquals([log, under.isRestoring, under.hasWork, under.appliedIndex], [["restore 10"], true, false, 0]);
+Deno.test("a snapshot replaces the entries queued before it; later entries wait for the restore", async () => {
+  const { queue: subject, log, finish } = queue();
+  subject.add(null, noops(1, 3));
+  subject.add({ last: { index: 10, term: 1 }, configuration }, noops(11, 12));
+  assertEquals([subject.isRestoring, subject.hasWork], [true, true]);
+  subject.run(Infinity);
+  subject.run(Infinity);
+  assertEquals([log, subject.isRestoring, subject.hasWork, subject.appliedIndex], [["restore 10"], true, false, 0]);
   await finish();
-  assertEquals([under.isRestoring, under.appliedIndex], [false, 10]);
-  under.run(Infinity);
+  assertEquals([subject.isRestoring, subject.appliedIndex], [false, 10]);
+  subject.run(Infinity);
   assertEquals(log, ["restore 10", "restored", "11", "12"]);
-  assertEquals(under.applied.last, { index: 12, term: 1 });
+  assertEquals(subject.applied.last, { index: 12, term: 1 });
 });
 
-Deno.test("nothing is applied after a version that the node does not understand, in entries and in snapshots", () => {
+Deno.test("nothing is applied after a version that the node does not support, whether in an entry or in a snapshot", () => {
   const later = { ...configuration, version: 4 };
   const entries = queue();
   const change = { kind: "configuration", index: 3, term: 1, clusterTimeMs: 0, configuration: later } as const;
@@ -77,8 +77,8 @@ Deno.test("nothing is applied after a version that the node does not understand,
   snapshots.queue.add({ last: { index: 7, term: 1 }, configuration: later }, noops(8, 8));
   const start = queue(later);
   start.queue.add(null, noops(8, 8));
-  for (const { queue: under, log } of [snapshots, start]) {
-    assertEquals([under.hasWork, under.isRestoring, under.appliedIndex, under.readable, log], [
+  for (const { queue: subject, log } of [snapshots, start]) {
+    assertEquals([subject.hasWork, subject.isRestoring, subject.appliedIndex, subject.readable, log], [
       false,
       false,
       0,
@@ -89,7 +89,7 @@ Deno.test("nothing is applied after a version that the node does not understand,
 });
 
 Deno.test("entries must be consecutive", () => {
-  const { queue: under } = queue();
-  under.add(null, noops(2, 2));
-  assertThrows(() => under.run(Infinity), InvariantError, "2 after 0");
+  const { queue: subject } = queue();
+  subject.add(null, noops(2, 2));
+  assertThrows(() => subject.run(Infinity), InvariantError, "2 after 0");
 });

@@ -1,5 +1,5 @@
 /**
- * When a node's state may be read without asking a leader, and how a leader steps aside.
+ * When a node's state may be read without contacting a leader, and how a leader hands over before it stops.
  *
  * @module
  */
@@ -11,30 +11,35 @@ import { Bench } from "./support/bench.ts";
 import { Cluster, type Member } from "./support/cluster.ts";
 
 /** Delivers entries of the given terms after an empty log, with a commit index, from the leader of `term`. */
-async function hear(bench: Bench, term: number, terms: readonly number[], leaderCommit: number): Promise<void> {
+async function receiveEntries(
+  bench: Bench,
+  term: number,
+  terms: readonly number[],
+  leaderCommit: number,
+): Promise<void> {
   const entries = terms.map((of, at): Entry => ({ kind: "noop", index: at + 1, term: of, clusterTimeMs: 0 }));
   const header = { type: "AppendEntries", from: "n2", to: "n1", readRound: 0, usesLease: false } as const;
   bench.deliver({ ...header, term, prevLog: { index: 0, term: 0 }, entries, leaderCommit });
   await settle();
 }
 
-Deno.test("a node has caught up when it has applied what was committed when it first heard from a leader", async () => {
+Deno.test("a node has caught up once it has applied the entries that were committed when it first heard from a leader", async () => {
   const bench = new Bench(["n1", "n2", "n3"]);
   await using node = await bench.start();
   assertEquals(node.hasCaughtUp, false);
-  await hear(bench, 1, [1], 3);
+  await receiveEntries(bench, 1, [1], 3);
   assertEquals([node.appliedIndex, node.hasCaughtUp], [1, false]);
-  await hear(bench, 1, [1, 1, 1], 9);
-  assertEquals([node.appliedIndex, node.hasCaughtUp], [3, true], "what is committed later does not count");
+  await receiveEntries(bench, 1, [1, 1, 1], 9);
+  assertEquals([node.appliedIndex, node.hasCaughtUp], [3, true], "entries committed later do not count");
 });
 
 Deno.test("a new leader's commit index may be too low: an entry of its term must be applied as well", async () => {
   const bench = new Bench(["n1", "n2", "n3"]);
   await using node = await bench.start();
   // All nodes have restarted. Entry 2 was committed, but the leader of term 5 cannot know that yet.
-  await hear(bench, 5, [4, 4, 5], 0);
+  await receiveEntries(bench, 5, [4, 4, 5], 0);
   assertEquals([node.appliedIndex, node.hasCaughtUp], [0, false]);
-  await hear(bench, 5, [4, 4, 5], 3);
+  await receiveEntries(bench, 5, [4, 4, 5], 3);
   assertEquals([node.appliedIndex, node.hasCaughtUp], [3, true]);
 });
 
@@ -48,17 +53,21 @@ Deno.test("a leader has caught up when the first entry of its term is applied", 
   assertEquals([node.status().role, node.hasCaughtUp], ["leader", true]);
 });
 
-Deno.test("a node that was removed from its cluster has not caught up, whatever it has applied", async () => {
+Deno.test("a node that was removed from its cluster has not caught up, regardless of its applied index", async () => {
   const bench = new Bench(["n1", "n2", "n3"]);
   const members: MembersPort & { waiting: string } = {
-    ...{ entered: Promise.resolve(null), waiting: "", attach: () => {}, changed: () => {}, tick: () => {} },
+    entered: Promise.resolve(null),
+    waiting: "",
+    attach: () => {},
+    changed: () => {},
+    tick: () => {},
     raiseVersion: () => Promise.resolve(null),
   };
   await using node = await bench.start({ members });
   await settle();
-  await hear(bench, 1, [1], 1);
+  await receiveEntries(bench, 1, [1], 1);
   assertEquals(node.hasCaughtUp, true);
-  members.waiting = "n1 waits: the cluster goes on without it";
+  members.waiting = "n1 waits: the cluster continues without it";
   assertEquals(node.hasCaughtUp, false);
 });
 
@@ -77,24 +86,24 @@ Deno.test("a leader that stops transfers leadership to the voter with the longes
   assert(tookMs < 50, `${tookMs} ms`);
 });
 
-/** Whether the handover ends at once, without any progress of time. */
-async function leavesAtOnce({ replica }: Member): Promise<boolean> {
-  let isOver = false;
-  void replica.node.handOver().then(() => isOver = true);
+/** Whether `handOver` resolves without any time passing. */
+async function handsOverImmediately({ replica }: Member): Promise<boolean> {
+  let isResolved = false;
+  void replica.node.handOver().then(() => isResolved = true);
   await settle();
-  return isOver;
+  return isResolved;
 }
 
-Deno.test("a leader without followers steps down after an election timeout; then, like a follower, it stops at once", async () => {
+Deno.test("handOver resolves immediately on a follower, on a single node, and on an isolated leader once it has stepped down", async () => {
   await using cluster = await Cluster.start(3);
   const leader = await cluster.elect();
-  for (const follower of cluster.others(leader)) assertEquals(await leavesAtOnce(follower), true);
+  for (const follower of cluster.others(leader)) assertEquals(await handsOverImmediately(follower), true);
   await cluster.clock.advance(60);
   cluster.network.isolate(leader.id);
-  assertEquals(await leavesAtOnce(leader), false, "nothing is known of that yet");
+  assertEquals(await handsOverImmediately(leader), false, "the leader has not noticed its isolation yet");
   await cluster.clock.advance(310);
-  assertEquals([leader.replica.status().role, await leavesAtOnce(leader)], ["follower", true]);
+  assertEquals([leader.replica.status().role, await handsOverImmediately(leader)], ["follower", true]);
 
   await using single = await Cluster.start(1);
-  assertEquals(await leavesAtOnce(await single.elect()), true);
+  assertEquals(await handsOverImmediately(await single.elect()), true);
 });

@@ -1,5 +1,5 @@
 /**
- * Commands on their way into the log, and callers that wait for a slot of it.
+ * Commands in flight: queued for the log, or waiting for the outcome of their slot.
  *
  * @module
  */
@@ -9,11 +9,11 @@ import type { ProposalOutcome } from "../../../raft/core/message.ts";
 import { type CommandHost, Commands } from "../../../raft/node/commands.ts";
 import { ManualClock } from "../../support/manual_clock.ts";
 
-/** Commands of a node that always takes them, and what their callers were told. */
-class Desk implements CommandHost {
+/** A fake node that accepts commands by default, and records the outcomes that their callers receive. */
+class FakeHost implements CommandHost {
   readonly clock = new ManualClock();
   readonly commands = new Commands<string>(this.clock);
-  readonly told: string[] = [];
+  readonly reported: string[] = [];
   refusal: CommandHost["refusal"] = null;
   readonly activeLeader = "n2";
 
@@ -23,12 +23,15 @@ class Desk implements CommandHost {
 
   wake(): void {}
 
-  /** Submits a command that is called `name`. */
+  /** Submits a command named `name`. */
   submit(name: string, { size = 0, deadlineMs = Infinity } = {}): void {
     this.commands.add({
-      ...{ encoded: new Uint8Array(size), command: undefined, startedMs: 0, deadlineMs },
+      encoded: new Uint8Array(size),
+      command: undefined,
+      startedMs: 0,
+      deadlineMs,
       callback: (outcome) => {
-        this.told.push(`${name} ${outcome.kind} ${outcome.kind === "done" ? outcome.result : outcome.reason}`);
+        this.reported.push(`${name} ${outcome.kind} ${outcome.kind === "done" ? outcome.result : outcome.reason}`);
       },
     });
   }
@@ -39,164 +42,164 @@ class Desk implements CommandHost {
     this.commands.append({ propose: () => ({ index, term }) }, 0, Infinity);
   }
 
-  /** Lets the log take commands as long as it has room; returns the sizes of those that it got. */
-  append(roomBytes: number, answer: (at: number) => ProposalOutcome = (at) => ({ index: at + 1, term: 1 })): number[] {
+  /** Appends queued commands within the quota; returns the sizes of the appended commands. */
+  append(quotaBytes: number, answer: (at: number) => ProposalOutcome = (at) => ({ index: at + 1, term: 1 })): number[] {
     const sizes: number[] = [];
-    const bytes = this.commands.append({ propose: ({ length }) => answer(sizes.push(length) - 1) }, 0, roomBytes);
+    const bytes = this.commands.append({ propose: ({ length }) => answer(sizes.push(length) - 1) }, 0, quotaBytes);
     assertEquals(bytes, sizes.reduce((sum, size) => sum + size + entryOverheadBytes, 0));
     return sizes;
   }
 }
 
-Deno.test("commands without room in the log wait in order; the last one that is taken may exceed the room", () => {
-  const desk = new Desk();
-  for (const size of [100, 100, 5_000, 1]) desk.submit("", { size });
-  assertEquals([desk.append(0), desk.append(-1)], [[], []]);
-  assertEquals(desk.append(101 + entryOverheadBytes), [100, 100]);
-  assertEquals(desk.append(1), [5_000]);
-  assertEquals(desk.commands.hasWaiting, true);
-  assertEquals(desk.append(Infinity), [1]);
-  assertEquals([desk.commands.hasWaiting, desk.commands.size], [false, 4]);
+Deno.test("commands beyond the log quota wait in order; the last appended command may exceed the quota", () => {
+  const host = new FakeHost();
+  for (const size of [100, 100, 5_000, 1]) host.submit("", { size });
+  assertEquals([host.append(0), host.append(-1)], [[], []]);
+  assertEquals(host.append(101 + entryOverheadBytes), [100, 100]);
+  assertEquals(host.append(1), [5_000]);
+  assertEquals(host.commands.hasWaiting, true);
+  assertEquals(host.append(Infinity), [1]);
+  assertEquals([host.commands.hasWaiting, host.commands.size], [false, 4]);
 });
 
-Deno.test("what the log refuses was not done, and its caller is told the leader", () => {
-  const desk = new Desk();
-  for (const name of ["a", "b", "c"]) desk.submit(name);
-  desk.append(Infinity, (at) => at === 0 ? { index: 9, term: 1 } : "overloaded");
-  assertEquals(desk.told, ["b notDone overloaded", "c notDone overloaded"]);
-  desk.commands.executed(9, 1, "nine");
-  assertEquals(desk.told.slice(2), ["a done nine"]);
+Deno.test("a command that the core refuses is not done; earlier commands are unaffected", () => {
+  const host = new FakeHost();
+  for (const name of ["a", "b", "c"]) host.submit(name);
+  host.append(Infinity, (at) => at === 0 ? { index: 9, term: 1 } : "overloaded");
+  assertEquals(host.reported, ["b notDone overloaded", "c notDone overloaded"]);
+  host.commands.executed(9, 1, "nine");
+  assertEquals(host.reported.slice(2), ["a done nine"]);
 });
 
-Deno.test("what the node does not take was not done", () => {
-  const desk = new Desk();
-  desk.refusal = { reason: "diskFull", leader: "n1" };
-  desk.submit("a");
-  assertEquals([desk.told, desk.commands.size], [["a notDone diskFull"], 0]);
+Deno.test("a command that the node refuses is not done", () => {
+  const host = new FakeHost();
+  host.refusal = { reason: "diskFull", leader: "n1" };
+  host.submit("a");
+  assertEquals([host.reported, host.commands.size], [["a notDone diskFull"], 0]);
 });
 
-Deno.test("who proposes a command is told its entry, or the reason and the leader", () => {
-  const desk = new Desk();
+Deno.test("a proposer receives its entry id, or the reason for the refusal and the leader", () => {
+  const host = new FakeHost();
   const outcomes: unknown[] = [];
   for (let count = 0; count < 3; count++) {
-    desk.commands.add({
+    host.commands.add({
       encoded: new Uint8Array(),
       onProposed: (outcome) => outcomes.push(outcome),
     });
   }
-  desk.append(Infinity, (at) => at === 2 ? "notLeader" : { index: 10 + at, term: 3 });
+  host.append(Infinity, (at) => at === 2 ? "notLeader" : { index: 10 + at, term: 3 });
   assertEquals(outcomes, [
     { kind: "accepted", entry: { index: 10, term: 3 } },
     { kind: "accepted", entry: { index: 11, term: 3 } },
     { kind: "refused", reason: "notLeader", leader: "n2" },
   ]);
-  assertEquals(desk.commands.size, 0);
+  assertEquals(host.commands.size, 0);
 });
 
-Deno.test("a command that has waited for a whole interval is refused as overloaded, and no later one", () => {
-  const desk = new Desk();
-  desk.submit("1");
-  desk.submit("2");
-  desk.commands.refuseOverdue();
-  desk.submit("3");
-  assertEquals(desk.append(1).length, 1);
-  desk.commands.refuseOverdue();
-  assertEquals(desk.told, ["2 notDone overloaded"]);
-  desk.commands.refuseOverdue();
-  assertEquals(desk.told.slice(1), ["3 notDone overloaded"]);
+Deno.test("a command that has waited for a whole interval is refused as overloaded, but later commands are not", () => {
+  const host = new FakeHost();
+  host.submit("1");
+  host.submit("2");
+  host.commands.refuseOverdue();
+  host.submit("3");
+  assertEquals(host.append(1).length, 1);
+  host.commands.refuseOverdue();
+  assertEquals(host.reported, ["2 notDone overloaded"]);
+  host.commands.refuseOverdue();
+  assertEquals(host.reported.slice(1), ["3 notDone overloaded"]);
 });
 
-Deno.test("when the node stops, what waits was not done, and what is in the log is unknown; each caller is told once", () => {
-  const desk = new Desk();
-  desk.wait(5, 2);
-  desk.wait(5, 4);
-  desk.submit("waiting");
-  desk.commands.abandon();
-  desk.commands.abandon();
-  assertEquals(desk.told, ["waiting notDone stopped", "5@2 unknown stopped", "5@4 unknown stopped"]);
-  assertEquals(desk.clock.pendingTimers, 0);
+Deno.test("when the node stops, queued commands are not done and appended commands are unknown; each caller is notified once", () => {
+  const host = new FakeHost();
+  host.wait(5, 2);
+  host.wait(5, 4);
+  host.submit("waiting");
+  host.commands.abandon();
+  host.commands.abandon();
+  assertEquals(host.reported, ["waiting notDone stopped", "5@2 unknown stopped", "5@4 unknown stopped"]);
+  assertEquals(host.clock.pendingTimers, 0);
 });
 
-Deno.test("when the core fails, no command of that turn has left the node: none was done", () => {
-  const desk = new Desk();
-  for (const name of ["a", "b", "c"]) desk.submit(name);
+Deno.test("when the core throws, all commands of that turn are not done, because none has been sent", () => {
+  const host = new FakeHost();
+  for (const name of ["a", "b", "c"]) host.submit(name);
   const fail = (): never => {
     throw new Error("a broken invariant");
   };
-  assertThrows(() => desk.append(Infinity, (at) => at === 1 ? fail() : { index: 1, term: 1 }));
-  desk.commands.abandon();
-  assertEquals(desk.told, ["a notDone stopped", "b notDone stopped", "c notDone stopped"]);
+  assertThrows(() => host.append(Infinity, (at) => at === 1 ? fail() : { index: 1, term: 1 }));
+  host.commands.abandon();
+  assertEquals(host.reported, ["a notDone stopped", "b notDone stopped", "c notDone stopped"]);
 });
 
-Deno.test("a caller that stops the node as it is told leaves no other caller without an answer", () => {
-  const desk = new Desk();
-  desk.commands.add({ encoded: new Uint8Array(), onProposed: () => desk.commands.abandon() });
-  desk.submit("a");
-  desk.append(Infinity);
-  assertEquals(desk.told, ["a unknown stopped"]);
+Deno.test("if a callback stops the node, the other callers still get an outcome", () => {
+  const host = new FakeHost();
+  host.commands.add({ encoded: new Uint8Array(), onProposed: () => host.commands.abandon() });
+  host.submit("a");
+  host.append(Infinity);
+  assertEquals(host.reported, ["a unknown stopped"]);
 });
 
 Deno.test("a slot applied in the caller's term is done; in another term it is lost", () => {
-  const desk = new Desk();
-  for (const index of [5, 6, 7]) desk.wait(index, 2);
-  desk.commands.executed(5, 2, "five");
-  desk.commands.executed(6, 3, "another caller's");
-  desk.commands.taken(7, 3);
-  assertEquals(desk.told, ["5@2 done five", "6@2 notDone slotLost", "7@2 notDone slotLost"]);
-  assertEquals(desk.commands.size, 0);
+  const host = new FakeHost();
+  for (const index of [5, 6, 7]) host.wait(index, 2);
+  host.commands.executed(5, 2, "five");
+  host.commands.executed(6, 3, "another caller's");
+  host.commands.taken(7, 3);
+  assertEquals(host.reported, ["5@2 done five", "6@2 notDone slotLost", "7@2 notDone slotLost"]);
+  assertEquals(host.commands.size, 0);
 });
 
-Deno.test("an entry of a later term ends the wait for all slots behind it, of earlier terms only", () => {
+Deno.test("an entry of a later term fails all later slots of earlier terms, but not those of its own term", () => {
   const decidedBy = (commit: (commands: Commands<string>) => void): string[] => {
-    const desk = new Desk();
-    desk.wait(6, 2);
-    desk.wait(9, 2);
-    desk.wait(9, 3);
-    commit(desk.commands);
-    assertEquals(desk.commands.size, 1);
-    return desk.told;
+    const host = new FakeHost();
+    host.wait(6, 2);
+    host.wait(9, 2);
+    host.wait(9, 3);
+    commit(host.commands);
+    assertEquals(host.commands.size, 1);
+    return host.reported;
   };
   const lost = ["6@2 notDone slotLost", "9@2 notDone slotLost"];
   assertEquals(decidedBy((commands) => commands.taken(6, 3)), lost);
   assertEquals(decidedBy((commands) => commands.executed(6, 3, "another caller's")), lost);
 });
 
-Deno.test("callers of two terms may wait for one slot: each is judged by its own", () => {
+Deno.test("callers of two terms may wait for one slot: each outcome depends on the caller's term", () => {
   const decidedAs = (term: number): string[] => {
-    const desk = new Desk();
-    desk.wait(5, 2);
-    desk.wait(5, 4);
-    assertEquals(desk.commands.size, 2);
-    desk.commands.executed(5, term, "x");
-    return desk.told;
+    const host = new FakeHost();
+    host.wait(5, 2);
+    host.wait(5, 4);
+    assertEquals(host.commands.size, 2);
+    host.commands.executed(5, term, "x");
+    return host.reported;
   };
   assertEquals(decidedAs(2), ["5@2 done x", "5@4 notDone slotLost"]);
   assertEquals(decidedAs(4), ["5@2 notDone slotLost", "5@4 done x"]);
 });
 
-Deno.test("a deadline ends only the waits that it belongs to, and what happens later is told to no caller", async () => {
-  const desk = new Desk();
-  const { clock, commands, told } = desk;
-  desk.wait(5, 2, clock.monotonicMs() + 1_000);
-  desk.wait(6, 2, clock.monotonicMs() + 9_000);
-  desk.wait(7, 2);
+Deno.test("a deadline times out only its own command, whose later outcome is not reported", async () => {
+  const host = new FakeHost();
+  const { clock, commands, reported } = host;
+  host.wait(5, 2, clock.monotonicMs() + 1_000);
+  host.wait(6, 2, clock.monotonicMs() + 9_000);
+  host.wait(7, 2);
   await clock.advance(900);
-  assertEquals(told, []);
+  assertEquals(reported, []);
   await clock.advance(200);
-  assertEquals(told, ["5@2 unknown timeout"]);
+  assertEquals(reported, ["5@2 unknown timeout"]);
   await clock.advance(60_000);
-  assertEquals(told, ["5@2 unknown timeout", "6@2 unknown timeout"]);
+  assertEquals(reported, ["5@2 unknown timeout", "6@2 unknown timeout"]);
   commands.executed(5, 2, "late");
   commands.executed(7, 2, "seven");
-  assertEquals(told.slice(2), ["7@2 done seven"]);
+  assertEquals(reported.slice(2), ["7@2 done seven"]);
   await clock.advance(100);
   assertEquals(clock.pendingTimers, 0, "no timer without callers");
 });
 
-Deno.test("an installed snapshot leaves those whose slot it covers without an answer", () => {
-  const desk = new Desk();
-  for (const index of [5, 6, 7]) desk.wait(index, 2);
-  desk.commands.skipped(6);
-  assertEquals(desk.told, ["5@2 unknown compacted", "6@2 unknown compacted"]);
-  assertEquals(desk.commands.size, 1);
+Deno.test("commands whose slot is covered by an installed snapshot get an unknown outcome", () => {
+  const host = new FakeHost();
+  for (const index of [5, 6, 7]) host.wait(index, 2);
+  host.commands.skipped(6);
+  assertEquals(host.reported, ["5@2 unknown compacted", "6@2 unknown compacted"]);
+  assertEquals(host.commands.size, 1);
 });

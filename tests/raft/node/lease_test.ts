@@ -1,5 +1,5 @@
 /**
- * Reads by lease in the driver: which clock counts, and when.
+ * Lease reads in the driver: which time the lease is checked against, and when a read must wait.
  *
  * @module
  */
@@ -10,12 +10,12 @@ import { settle } from "../../support/manual_clock.ts";
 import { Bench } from "./support/bench.ts";
 
 /**
- * Makes `n1` of three the leader in term 1, commits its no-op, starts a read by lease, and answers a round of
- * heartbeats.
+ * Elects `n1` as leader of three nodes in term 1, commits its no-op, requests a lease, and replies to a heartbeat
+ * round.
  */
 async function makeLeader(bench: Bench, node: RaftNode): Promise<void> {
   const header = { from: "n2", to: "n1", term: 1 } as const;
-  await bench.clock.until("it asks around", () => bench.count("PreVote") > 0);
+  await bench.clock.until("the node sends PreVotes", () => bench.count("PreVote") > 0);
   bench.deliver({ ...header, type: "PreVoteReply", voteGranted: true });
   await settle();
   bench.deliver({ ...header, type: "RequestVoteReply", voteGranted: true });
@@ -28,14 +28,14 @@ async function makeLeader(bench: Bench, node: RaftNode): Promise<void> {
   assertEquals(bench.applied.length, 1, "the no-op");
 }
 
-/** Answers the latest round as n2 and n3, whose logs equal the leader's up to `matchIndex`. */
+/** Replies to the latest round as n2 and n3, whose logs match the leader's up to `matchIndex`. */
 function answerRound(bench: Bench, matchIndex: number): void {
   const rounds = bench.sent.map((message) => message.type === "AppendEntries" ? message.readRound : 0);
   const reply = { type: "AppendEntriesReply", to: "n1", term: 1, success: true, hint: { index: 0, term: 0 } } as const;
   for (const from of ["n2", "n3"]) bench.deliver({ ...reply, from, matchIndex, readRound: Math.max(...rounds) });
 }
 
-Deno.test("thesis 6.4.1: a read by lease uses the current time, not that of the last tick", async () => {
+Deno.test("thesis 6.4.1: a lease read uses the current time, not that of the last tick", async () => {
   const bench = new Bench(["n1", "n2", "n3"]);
   await using node = await bench.start();
   await makeLeader(bench, node);
@@ -49,7 +49,11 @@ Deno.test("thesis 6.4.1: a read by lease uses the current time, not that of the 
   read();
   assertEquals(outcomes.length, 1);
   await bench.clock.advance(0);
-  assertEquals([outcomes.length, bench.count("AppendEntries") > sent], [1, true], "it asks a quorum");
+  assertEquals(
+    [outcomes.length, bench.count("AppendEntries") > sent],
+    [1, true],
+    "the read falls back to a quorum round",
+  );
   answerRound(bench, 1);
   await settle();
   assertEquals(outcomes[1], { kind: "ready", index: 1 });
@@ -58,7 +62,7 @@ Deno.test("thesis 6.4.1: a read by lease uses the current time, not that of the 
   assertEquals(outcomes[2], { kind: "refused", reason: "stopped", leader: null });
 });
 
-Deno.test("thesis 6.4, step 4: a read by lease waits until all committed entries are applied", async () => {
+Deno.test("thesis 6.4, step 4: a lease read waits until all committed entries are applied", async () => {
   const bench = new Bench(["n1", "n2", "n3"]);
   await using node = await bench.start();
   await makeLeader(bench, node);

@@ -1,5 +1,5 @@
 /**
- * What is sent before and after a write, and what a leader with a full or hanging disk does.
+ * The order of writes and messages, and the behaviour of a leader with a full or stalled disk.
  *
  * @module
  */
@@ -36,27 +36,27 @@ function statusWith(
   return { configuration, progress };
 }
 
-/** A writer whose disk answers when the test says so. */
+/** Returns a writer whose writes the test completes manually. */
 function writer(): {
   readonly writer: LogWriter;
-  readonly happened: string[];
+  readonly trace: string[];
   readonly answer: (outcome: "written" | Error) => Promise<void>;
 } {
-  const happened: string[] = [];
+  const trace: string[] = [];
   const writes: PromiseWithResolvers<void>[] = [];
   const made = new LogWriter(contextWith({
     storage: {
       write() {
-        happened.push("write");
+        trace.push("write");
         const write = Promise.withResolvers<void>();
         writes.push(write);
         return write.promise;
       },
     },
-    send: (message) => happened.push(`${message.type} to ${message.to}`),
-    enqueue: (event) => happened.push(event.type === "persisted" ? `persisted ${event.last.index}` : event.type),
-    fail: (error) => happened.push(`failed: ${error instanceof Error ? error.message : error}`),
-    tell: (event, message) => happened.push(`${event}: ${message}`),
+    send: (message) => trace.push(`${message.type} to ${message.to}`),
+    enqueue: (event) => trace.push(event.type === "persisted" ? `persisted ${event.last.index}` : event.type),
+    fail: (error) => trace.push(`failed: ${error instanceof Error ? error.message : error}`),
+    tell: (event, message) => trace.push(`${event}: ${message}`),
   }));
   async function answer(outcome: "written" | Error): Promise<void> {
     const write = writes.shift();
@@ -64,80 +64,85 @@ function writer(): {
     else write?.reject(outcome);
     await settle();
   }
-  return { writer: made, happened, answer };
+  return { writer: made, trace, answer };
 }
 
-Deno.test("a batch's messages are sent once it is durable, before the core is told", async () => {
-  const { writer: log, happened, answer } = writer();
+Deno.test("a batch's messages are sent once it is durable, before the core is notified", async () => {
+  const { writer: log, trace, answer } = writer();
   log.write(batchUpTo(4));
   await settle();
-  assertEquals(happened, ["write"]);
+  assertEquals(trace, ["write"]);
   await answer("written");
-  assertEquals(happened, ["write", "RequestVoteReply to n2", "persisted 4"]);
+  assertEquals(trace, ["write", "RequestVoteReply to n2", "persisted 4"]);
   assertEquals(log.writing, null);
 });
 
-Deno.test("a write begins after the messages of the same turn are sent, because a disk may block", async () => {
-  const { writer: log, happened } = writer();
+Deno.test("a write starts after the messages of the same turn are sent, because a disk may block", async () => {
+  const { writer: log, trace } = writer();
   log.write(batchUpTo(4));
-  happened.push("sent");
+  trace.push("sent");
   await settle();
-  assertEquals(happened, ["sent", "write"]);
+  assertEquals(trace, ["sent", "write"]);
 });
 
-Deno.test("there is only one write at a time, also while it waits for room", async () => {
+Deno.test("only one batch is written at a time, even while the disk is full", async () => {
   const { writer: log, answer } = writer();
   log.write(batchUpTo(4));
   assertThrows(() => log.write(batchUpTo(5)), Error, "cannot write a batch");
   await settle();
-  await answer(new DiskFullError("no room"));
+  await answer(new DiskFullError("disk full"));
   assertThrows(() => log.write(batchUpTo(5)), Error, "cannot write a batch");
 });
 
-Deno.test("a write without room is retried once per election timeout; the operator is told once at the start and at the end", async () => {
-  const { writer: log, happened, answer } = writer();
+Deno.test("a write to a full disk is retried once per election timeout; one event reports the full disk, and one the recovery", async () => {
+  const { writer: log, trace, answer } = writer();
   log.write(batchUpTo(4));
   await settle();
-  await answer(new DiskFullError("no room"));
+  await answer(new DiskFullError("disk full"));
   assertEquals([log.isFull, log.writing], [true, null]);
   log.tick(statusWith());
   await settle();
-  await answer(new DiskFullError("no room"));
+  await answer(new DiskFullError("disk full"));
   log.tick(statusWith());
   await settle();
   await answer("written");
   assertEquals(log.isFull, false);
-  assertEquals(happened, [
-    ...["write", "diskFull: no room", "write", "write"],
-    ...["roomAgain: The disk has free space again", "RequestVoteReply to n2", "persisted 4"],
+  assertEquals(trace, [
+    "write",
+    "diskFull: disk full",
+    "write",
+    "write",
+    "roomAgain: The disk has free space again",
+    "RequestVoteReply to n2",
+    "persisted 4",
   ]);
   log.tick(statusWith());
   await settle();
-  assertEquals(happened.length, 7);
+  assertEquals(trace.length, 7);
 });
 
-Deno.test("any other failure is final: nothing is sent, nothing is retried", async () => {
-  const { writer: log, happened, answer } = writer();
+Deno.test("any other write error fails the node, and no message is sent", async () => {
+  const { writer: log, trace, answer } = writer();
   log.write(batchUpTo(4));
   await settle();
   await answer(new Error("EIO"));
-  assertEquals(happened, ["write", "failed: EIO"]);
+  assertEquals(trace, ["write", "failed: EIO"]);
 });
 
-Deno.test("a stopped node reports no write that ends later", async () => {
-  const { writer: log, happened, answer } = writer();
+Deno.test("a stopped node does not report a write that completes later", async () => {
+  const { writer: log, trace, answer } = writer();
   log.write(batchUpTo(4));
   await settle();
   log.stop();
   await answer("written");
-  assertEquals(happened, ["write"]);
+  assertEquals(trace, ["write"]);
 });
 
-Deno.test("a leader without room transfers leadership at once if a quorum has stored the batch", async () => {
+Deno.test("a leader with a full disk transfers leadership immediately if a quorum has stored the batch", async () => {
   const { writer: log, answer } = writer();
   log.write(batchUpTo(4));
   await settle();
-  await answer(new DiskFullError("no room"));
+  await answer(new DiskFullError("disk full"));
   assertEquals(log.tick(statusWith({ n2: 4, n3: 4 })), "n2");
   assertEquals(log.tick(statusWith({ n2: 3, n3: 4 })), null, "n2 may be unable to store its vote");
   assertEquals(log.tick(statusWith()), null);
@@ -145,13 +150,13 @@ Deno.test("a leader without room transfers leadership at once if a quorum has st
 
 Deno.test("a leader whose disk hangs transfers leadership to a voter at the second election timeout", async () => {
   const { writer: log, answer } = writer();
-  const ahead = statusWith({ n2: 4, n3: 9, learner: 9 });
+  const replicated = statusWith({ n2: 4, n3: 9, learner: 9 });
   log.write(batchUpTo(4));
   await settle();
-  assertEquals([log.tick(ahead), log.tick(ahead)], [null, "n2"]);
+  assertEquals([log.tick(replicated), log.tick(replicated)], [null, "n2"]);
   assertEquals(log.tick(statusWith({ n2: 3, n3: 9, learner: 9 })), null);
   await answer("written");
-  assertEquals(log.tick(ahead), null);
+  assertEquals(log.tick(replicated), null);
   log.write(batchUpTo(5));
-  assertEquals(log.tick(ahead), null);
+  assertEquals(log.tick(replicated), null);
 });

@@ -80,7 +80,12 @@ Deno.test("a follower acknowledges entries before it applies earlier ones, unles
   bench.onApply = (entries) => void order.push(...entries.map(({ index }) => `applies ${index}`));
   const append = (index: number, leaderCommit: number): void =>
     bench.deliver({
-      ...{ type: "AppendEntries", from: "n2", to: "n1", term: 1, leaderCommit, ...noRound },
+      type: "AppendEntries",
+      from: "n2",
+      to: "n1",
+      term: 1,
+      leaderCommit,
+      ...noRound,
       prevLog: { index: index - 1, term: index === 1 ? 0 : 1 },
       entries: [{ kind: "noop", index, term: 1, clusterTimeMs: 0 }],
     });
@@ -117,13 +122,15 @@ Deno.test("entries that arrive during a write share the next one", async () => {
   const bench = new Bench(["n1"]);
   await using node = await bench.start();
   await bench.clock.until("it leads", () => node.status().role === "leader" && bench.applied.length === 1);
+  let writes = 0;
+  bench.onWrite = () => void writes++;
   bench.isDiskHeld = true;
   for (let turn = 0; turn < 10; turn++) {
     node.propose(encode("x"), () => {});
     await settle();
   }
   await bench.releaseDisk();
-  assertEquals(bench.applied.length, 11);
+  assertEquals([bench.applied.length, writes], [11, 2]);
 });
 
 Deno.test("a failed write stops the node: callers are answered, the transport is closed, nothing is written again", async () => {
@@ -153,7 +160,8 @@ Deno.test("a broken invariant stops the node", async () => {
   const entry = { kind: "noop", term: 1, clusterTimeMs: 0 } as const;
   bench.deliver({
     ...header,
-    ...{ ...noRound, prevLog: { index: 0, term: 0 } },
+    ...noRound,
+    prevLog: { index: 0, term: 0 },
     entries: [{ ...entry, index: 1 }, { ...entry, index: 3 }],
   });
   await settle();
@@ -182,15 +190,18 @@ Deno.test("a message with an impossible term is refused and reported; the node k
   );
   bench.deliver({ ...header, type: "RequestVote", term: term - 1, lastLog, leadershipTransfer: true });
   await settle();
-  assertEquals(node.status().currentTerm, term - 1, "the limit itself is taken");
+  assertEquals(node.status().currentTerm, term - 1, "the limit itself is accepted");
 });
 
-Deno.test("a node without a cluster receives and sends nothing; then it begins with its first entry", async () => {
+Deno.test("a node neither sends nor receives until it has a cluster; then it bootstraps from the first entry", async () => {
   const bench = new Bench([]);
   const entered = Promise.withResolvers<ConfigurationEntry | null>();
   const views: ClusterView[] = [];
   const members: MembersPort = {
-    ...{ entered: entered.promise, waiting: "", attach: () => {}, tick: () => {} },
+    entered: entered.promise,
+    waiting: "",
+    attach: () => {},
+    tick: () => {},
     raiseVersion: () => Promise.resolve(null),
     changed: (view) => views.push(view),
   };
@@ -201,7 +212,11 @@ Deno.test("a node without a cluster receives and sends nothing; then it begins w
   const configuration = simpleConfiguration(["n1"]);
   entered.resolve({ kind: "configuration", index: 1, term: 1, clusterTimeMs: 0, configuration });
   await settle();
-  assertEquals([node.status().role, node.status().currentTerm], ["leader", 2], "it is alone, and need not wait");
+  assertEquals(
+    [node.status().role, node.status().currentTerm],
+    ["leader", 2],
+    "a sole voter does not wait for an election timeout",
+  );
   assertEquals(bench.applied.map(({ kind }) => kind), ["configuration", "noop"]);
   assertEquals(views.at(-1), { leader: "n1", configuration });
 });
@@ -224,10 +239,10 @@ Deno.test("a long backlog does not block the event loop", async () => {
   };
   watch();
   await bench.clock.until("all applied", () => bench.applied.length === 501);
-  assert(longest.entries <= 40, `${longest.entries} ms in one go`);
+  assert(longest.entries <= 40, `${longest.entries} ms without yielding`);
 });
 
-Deno.test("a caller that continues in microtasks does not keep timers from firing", async () => {
+Deno.test("a caller that continues in microtasks does not starve timers", async () => {
   const bench = new Bench(["n1"]);
   await using node = await bench.start();
   await bench.clock.until("it leads", () => node.status().role === "leader" && bench.applied.length === 1);
@@ -244,13 +259,17 @@ Deno.test("a caller that continues in microtasks does not keep timers from firin
   assert(reads < 200, `${reads} reads of 1 ms went first`);
 });
 
-Deno.test("a read without an answer is repeated with a new context, and the old answer is ignored", async () => {
+Deno.test("an unanswered read is retried with a new context, and a reply to the old context is ignored", async () => {
   const bench = new Bench(["n1", "n2", "n3"]);
   await using node = await bench.start();
   const leader = { from: "n2", to: "n1", term: 1 } as const;
   const heartbeat = (leaderCommit: number): void =>
     bench.deliver({
-      ...{ ...leader, type: "AppendEntries", prevLog: { index: 0, term: 0 }, leaderCommit, ...noRound },
+      ...leader,
+      type: "AppendEntries",
+      prevLog: { index: 0, term: 0 },
+      leaderCommit,
+      ...noRound,
       entries: [{ kind: "noop", index: 1, term: 1, clusterTimeMs: 0 }],
     });
   heartbeat(1);
@@ -268,18 +287,24 @@ Deno.test("a read without an answer is repeated with a new context, and the old 
   assertNotEquals(first, second);
   bench.deliver({ ...leader, type: "ReadIndexReply", context: first, index: 1 });
   await settle();
-  assertEquals(outcomes, [], "an answer to a round that was given up");
+  assertEquals(outcomes, [], "a reply to an abandoned round");
   bench.deliver({ ...leader, type: "ReadIndexReply", context: second, index: 1 });
   await settle();
   assertEquals(outcomes, [{ kind: "ready", index: 1 }]);
 });
 
-Deno.test("a read whose leader has failed is sent to the next one as soon as that is known", async () => {
+Deno.test("a read whose leader has failed is resent as soon as the next leader is known", async () => {
   const bench = new Bench(["n1", "n2", "n3"]);
   await using node = await bench.start();
   const heartbeat = (from: string, term: number): void =>
     bench.deliver({
-      ...{ from, to: "n1", term, type: "AppendEntries", prevLog: { index: 0, term: 0 }, leaderCommit: 0, ...noRound },
+      from,
+      to: "n1",
+      term,
+      type: "AppendEntries",
+      prevLog: { index: 0, term: 0 },
+      leaderCommit: 0,
+      ...noRound,
       entries: [],
     });
   heartbeat("n2", 1);
@@ -293,13 +318,17 @@ Deno.test("a read whose leader has failed is sent to the next one as soon as tha
   assertNotEquals(asked[0]?.context, asked[1]?.context);
 });
 
-Deno.test("a read is served once its index is applied, or ends with its caller's timeout", async () => {
+Deno.test("a read is served once its index is applied, or times out", async () => {
   const bench = new Bench(["n1", "n2", "n3"]);
   await using node = await bench.start();
   const header = { from: "n2", to: "n1", term: 1 } as const;
   const append = (leaderCommit: number): void =>
     bench.deliver({
-      ...{ ...header, type: "AppendEntries", prevLog: { index: 0, term: 0 }, leaderCommit, ...noRound },
+      ...header,
+      type: "AppendEntries",
+      prevLog: { index: 0, term: 0 },
+      leaderCommit,
+      ...noRound,
       entries: [1, 2].map((index) => ({ kind: "noop", index, term: 1, clusterTimeMs: 0 }) as const),
     });
   append(1);
@@ -321,7 +350,7 @@ Deno.test("a read is served once its index is applied, or ends with its caller's
   assertEquals(outcomes, [{ kind: "timeout" }, { kind: "ready", index: 2 }]);
 });
 
-Deno.test("a stopped node has no timer left and answers all callers at once", async () => {
+Deno.test("a stopped node has no timer left and completes all calls immediately", async () => {
   const bench = new Bench(["n1", "n2", "n3"]);
   const node = await bench.start();
   const outcomes: string[] = [];
@@ -343,7 +372,7 @@ Deno.test("leadership can be transferred", async () => {
   await cluster.clock.until("the successor leads", () => cluster.leader()?.id === successor.id, 500);
 });
 
-Deno.test("while a snapshot is being restored no read is served, however low its index; afterwards at once", async () => {
+Deno.test("reads wait while a snapshot is being restored, even if their index is already applied", async () => {
   const bench = new Bench(["n1", "n2", "n3"]);
   await using node = await bench.start();
   const header = { from: "n2", to: "n1", term: 1 } as const;
@@ -365,7 +394,7 @@ Deno.test("while a snapshot is being restored no read is served, however low its
   assertEquals(node.status().snapshot.last.index, 9);
   bench.deliver({ ...header, type: "ReadIndexReply", context, index: 1 });
   await settle();
-  assertEquals(outcomes, [], "the state machine is half the old and half the new");
+  assertEquals(outcomes, [], "the state machine is only partly restored");
   finish();
   await settle();
   assertEquals([outcomes, node.appliedIndex], [[{ kind: "ready", index: 1 }], 9]);
@@ -378,13 +407,13 @@ Deno.test("a snapshot that cannot be saved stops the node", async () => {
   const chunks = ReadableStream.from((async function* () {
     await Promise.resolve();
     yield new Uint8Array(1);
-    throw new Error("no more room");
+    throw new Error("the snapshot source failed");
   })());
   await node.saveSnapshot(node.snapshotMetaAt(1), chunks);
-  assertEquals([node.state, node.failure?.message], ["failed", "no more room"]);
+  assertEquals([node.state, node.failure?.message], ["failed", "the snapshot source failed"]);
 });
 
-Deno.test("a broken invariant in a change of members stops the node", async () => {
+Deno.test("a broken invariant in a membership change stops the node", async () => {
   const bench = new Bench(["n1"]);
   await using node = await bench.start();
   await bench.clock.until("it leads", () => node.appliedIndex === 1);
@@ -406,7 +435,7 @@ Deno.test("a snapshot has the configuration at its index", async () => {
     node.changeConfiguration(simpleConfiguration(voters), resolve)
   );
   assertEquals((await cluster.outcome(change)).kind, "accepted");
-  await cluster.clock.until("it is over", () => {
+  await cluster.clock.until("the change is complete", () => {
     const { configuration, lastApplied, last } = node.status();
     return configuration.outgoing.length === 0 && configuration.voters.length === 2 && lastApplied === last.index;
   });

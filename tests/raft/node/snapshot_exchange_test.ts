@@ -1,5 +1,5 @@
 /**
- * Chunks of snapshots from and to other nodes.
+ * Sending and receiving snapshot chunks.
  *
  * @module
  */
@@ -15,7 +15,7 @@ import { contextWith } from "./support/context.ts";
 const configuration = simpleConfiguration(["n1", "n2"]);
 const snapshot: SnapshotMeta = { last: { index: 9, term: 2 }, configuration };
 
-/** An exchange whose storage answers when the test says so. */
+/** Returns an exchange whose storage calls the test completes manually. */
 function exchange(): {
   readonly exchange: SnapshotExchange;
   readonly events: RaftEvent[];
@@ -56,7 +56,10 @@ function exchange(): {
       enqueue: (event) => events.push(event),
       fail: (error) => failures.push(error),
     })),
-    ...{ events, sent, failures, calls },
+    events,
+    sent,
+    failures,
+    calls,
     answerChunk: (outcome) => settleWith(stores.shift(), outcome),
     answerRead: (chunk) => settleWith(reads.shift(), chunk),
   };
@@ -68,9 +71,9 @@ function chunkAt(offset: number): InstallSnapshot {
 }
 
 Deno.test("chunks are stored one at a time, and each is reported", async () => {
-  const { exchange: under, events, calls, answerChunk } = exchange();
-  under.receive(chunkAt(0));
-  under.receive(chunkAt(4));
+  const { exchange: subject, events, calls, answerChunk } = exchange();
+  subject.receive(chunkAt(0));
+  subject.receive(chunkAt(4));
   assertEquals(calls, ["store 9 at 0 of n2 in term 2"]);
   await answerChunk({ kind: "partial", nextOffset: 4 });
   assertEquals(calls.length, 2);
@@ -82,32 +85,32 @@ Deno.test("chunks are stored one at a time, and each is reported", async () => {
 });
 
 Deno.test("chunks that arrive faster than the disk writes are dropped", async () => {
-  const { exchange: under, calls, answerChunk } = exchange();
-  for (let chunk = 0; chunk < 100; chunk++) under.receive(chunkAt(4 * chunk));
+  const { exchange: subject, calls, answerChunk } = exchange();
+  for (let chunk = 0; chunk < 100; chunk++) subject.receive(chunkAt(4 * chunk));
   for (let chunk = 0; chunk < 100; chunk++) await answerChunk({ kind: "partial", nextOffset: 0 });
-  assertEquals(calls.length, 9, "one under way and eight behind it");
+  assertEquals(calls.length, 9, "one in flight and eight queued");
 });
 
-Deno.test("after a complete snapshot nothing more is stored until the node has taken it", async () => {
-  const { exchange: under, events, calls, answerChunk } = exchange();
-  under.receive(chunkAt(0));
-  under.receive(chunkAt(4));
+Deno.test("after a complete snapshot nothing more is stored until the node has processed it", async () => {
+  const { exchange: subject, events, calls, answerChunk } = exchange();
+  subject.receive(chunkAt(0));
+  subject.receive(chunkAt(4));
   await answerChunk({ kind: "complete" });
   assertEquals(events, [{ type: "snapshotReceived", from: "n2", snapshot }]);
   assertEquals(calls.length, 1);
-  under.setPaused(true);
+  subject.setPaused(true);
   assertEquals(calls.length, 1);
-  under.setPaused(false);
+  subject.setPaused(false);
   assertEquals(calls.length, 2);
 });
 
 Deno.test("a chunk is read and sent; a missing one is reported", async () => {
-  const { exchange: under, events, sent, answerRead } = exchange();
-  under.send({ to: "n2", snapshot, offset: 0, term: 2 });
+  const { exchange: subject, events, sent, answerRead } = exchange();
+  subject.send({ to: "n2", snapshot, offset: 0, term: 2 });
   const chunk = { data: new Uint8Array([1, 2]), checksum: 7, done: true };
   await answerRead(chunk);
   assertEquals(sent, [{ type: "InstallSnapshot", from: "n1", to: "n2", term: 2, snapshot, offset: 0, ...chunk }]);
-  under.send({ to: "n2", snapshot, offset: 2, term: 2 });
+  subject.send({ to: "n2", snapshot, offset: 2, term: 2 });
   await answerRead(null);
   assertEquals(events, [{ type: "snapshotUnavailable", to: "n2", snapshot: snapshot.last }]);
 });
@@ -118,59 +121,59 @@ function offsetsOf(sent: readonly PeerMessage[]): number[] {
 }
 
 Deno.test("after the first chunk, the next one is sent before it is requested", async () => {
-  const { exchange: under, sent, calls, answerRead } = exchange();
-  const ask = (offset: number): void => under.send({ to: "n2", snapshot, offset, term: 2 });
+  const { exchange: subject, sent, calls, answerRead } = exchange();
+  const request = (offset: number): void => subject.send({ to: "n2", snapshot, offset, term: 2 });
   const chunk = (done = false) => ({ data: new Uint8Array(4), checksum: 7, done });
-  ask(0);
+  request(0);
   await answerRead(chunk());
-  assertEquals([offsetsOf(sent), calls.length], [[0], 1], "the follower may be away");
-  ask(4);
+  assertEquals([offsetsOf(sent), calls.length], [[0], 1], "the follower may be unreachable");
+  request(4);
   await answerRead(chunk());
   await answerRead(chunk());
   assertEquals(offsetsOf(sent), [0, 4, 8]);
-  ask(8);
+  request(8);
   await answerRead(chunk(true));
-  assertEquals(offsetsOf(sent), [0, 4, 8, 12], "the one at 8 has been sent");
-  ask(12);
+  assertEquals(offsetsOf(sent), [0, 4, 8, 12], "the chunk at 8 is not sent again");
+  request(12);
   await settle();
-  assertEquals(offsetsOf(sent), [0, 4, 8, 12], "there is none behind the last");
-  assertEquals(calls.length, 4, "and each was read once");
+  assertEquals(offsetsOf(sent), [0, 4, 8, 12], "nothing follows the last chunk");
+  assertEquals(calls.length, 4, "each chunk was read once");
 });
 
-Deno.test("a chunk that was sent ahead and lost is sent again, alone", async () => {
-  const { exchange: under, sent, calls, answerRead } = exchange();
-  const ask = (offset: number): void => under.send({ to: "n2", snapshot, offset, term: 2 });
+Deno.test("a lost pipelined chunk is resent without pipelining", async () => {
+  const { exchange: subject, sent, calls, answerRead } = exchange();
+  const request = (offset: number): void => subject.send({ to: "n2", snapshot, offset, term: 2 });
   const chunk = { data: new Uint8Array(4), checksum: 7, done: false };
-  ask(4);
+  request(4);
   for (let read = 0; read < 2; read++) await answerRead(chunk);
-  ask(8);
+  request(8);
   await answerRead(chunk);
   assertEquals(offsetsOf(sent), [4, 8, 12]);
-  ask(8);
+  request(8);
   await answerRead(chunk);
   assertEquals(offsetsOf(sent), [4, 8, 12, 8]);
   assertEquals(calls.length, 4);
-  under.send({ to: "n2", snapshot: { ...snapshot, last: { index: 10, term: 2 } }, offset: 12, term: 2 });
+  subject.send({ to: "n2", snapshot: { ...snapshot, last: { index: 10, term: 2 } }, offset: 12, term: 2 });
   await answerRead(chunk);
-  assertEquals(calls[4], "read 10 at 12", "another snapshot's chunk is another chunk");
+  assertEquals(calls[4], "read 10 at 12", "the same offset in another snapshot is read again");
 });
 
 Deno.test("while a chunk for a follower is being read, only the latest request for it is kept", async () => {
-  const { exchange: under, calls, answerRead } = exchange();
-  for (const offset of [0, 4, 8]) under.send({ to: "n2", snapshot, offset, term: 2 });
-  under.send({ to: "n3", snapshot, offset: 1, term: 2 });
+  const { exchange: subject, calls, answerRead } = exchange();
+  for (const offset of [0, 4, 8]) subject.send({ to: "n2", snapshot, offset, term: 2 });
+  subject.send({ to: "n3", snapshot, offset: 1, term: 2 });
   assertEquals(calls, ["read 9 at 0", "read 9 at 1"]);
   await answerRead(null);
   assertEquals(calls, ["read 9 at 0", "read 9 at 1", "read 9 at 8"]);
 });
 
-Deno.test("a failure of the storage is reported; after stop nothing is", async () => {
+Deno.test("storage failures are reported; after stop, no events are reported", async () => {
   const failing = exchange();
   failing.exchange.receive(chunkAt(0));
-  await failing.answerChunk(new Error("no room"));
+  await failing.answerChunk(new Error("unwritable"));
   failing.exchange.send({ to: "n2", snapshot, offset: 0, term: 2 });
   await failing.answerRead(new Error("unreadable"));
-  assertEquals(failing.failures.map(String), ["Error: no room", "Error: unreadable"]);
+  assertEquals(failing.failures.map(String), ["Error: unwritable", "Error: unreadable"]);
 
   const stopped = exchange();
   stopped.exchange.receive(chunkAt(0));

@@ -13,7 +13,7 @@ const snapshot = {
   configuration: simpleConfiguration(["n1"]),
 };
 
-/** A snapshotter with a limit of 1,000 bytes whose saves end when the test says so. */
+/** A snapshotter with a limit of 1,000 bytes, whose saves the test completes manually. */
 class Bench {
   readonly clock = new ManualClock();
   logBytes = 0;
@@ -23,12 +23,12 @@ class Bench {
   isDamaged = false;
   released = 0;
   readonly failures: unknown[] = [];
-  /** What was streamed; the time at which each chunk came. */
+  /** The time at which each chunk was streamed. */
   readonly times: number[] = [];
   chunkMs = 0;
   chunkCount = 0;
   #saving: ((isSaved: boolean) => void) | null = null;
-  readonly under = new Snapshotter({
+  readonly snapshotter = new Snapshotter({
     maxRaftStateBytes: 1_000,
     clock: this.clock,
     node: () => ({
@@ -43,9 +43,9 @@ class Bench {
     }),
   }, this);
 
-  /** Index of the last entry that a restart must not apply again. */
+  /** Index of the last entry that must not be replayed after a restart. */
   snapshotDue = 0;
-  /** Index of the last entry that has made the state much smaller. */
+  /** Index of the last entry that shrank the state substantially. */
   shrunkAt = 0;
   /** Index of the last entry in the next snapshot. */
   appliedIndex = 1;
@@ -60,7 +60,7 @@ class Bench {
     };
   }
 
-  /** Lets the save end; the log then has `logBytes`, all of them applied. */
+  /** Completes the save; the log then has `logBytes`, all of them applied. */
   async end(logBytes: number): Promise<void> {
     await settle();
     this.logBytes = logBytes;
@@ -69,7 +69,7 @@ class Bench {
     await settle();
   }
 
-  /** Lets the save end for want of room. */
+  /** Fails the save as if the disk were full. */
   async fail(): Promise<void> {
     await settle();
     this.#saving?.(false);
@@ -85,7 +85,7 @@ class Bench {
   /** Simulates entries of `bytes` bytes that were applied. */
   applied(bytes: number): void {
     this.freeableBytes += bytes;
-    this.under.check();
+    this.snapshotter.check();
   }
 
   async *#chunks(): AsyncGenerator<Uint8Array> {
@@ -116,19 +116,19 @@ Deno.test("no snapshot is taken that would free less than half the limit", () =>
   assertEquals(bench.taken, 1);
 });
 
-Deno.test("what a restart must not apply again is in a snapshot at once, however short the log is", async () => {
+Deno.test("snapshotDue triggers a snapshot immediately, however short the log is", async () => {
   const bench = new Bench();
   bench.snapshotDue = snapshot.last.index;
   bench.grow(1);
   assertEquals(bench.taken, 1);
   await bench.end(0);
   bench.grow(1);
-  assertEquals(bench.taken, 1, "it is there already");
+  assertEquals(bench.taken, 1, "the entry is already in a snapshot");
 });
 
-Deno.test("a state that has become much smaller replaces both snapshots on the disk, the second after an eighth of the limit", async () => {
+Deno.test("after the state has shrunk, both snapshots on disk are replaced, the second after an eighth of the limit", async () => {
   const bench = new Bench();
-  bench.under.restored(5);
+  bench.snapshotter.restored(5);
   bench.appliedIndex = bench.shrunkAt = 6;
   bench.grow(1);
   assertEquals(bench.taken, 1);
@@ -144,7 +144,7 @@ Deno.test("a state that has become much smaller replaces both snapshots on the d
   assertEquals(bench.taken, 2, "both are small already");
 });
 
-Deno.test("one at a time; when it ends the next is taken if it is due by then", async () => {
+Deno.test("snapshots do not overlap; when one completes, the next starts if it is due", async () => {
   const bench = new Bench();
   bench.grow(1_001);
   bench.grow(10_000);
@@ -153,7 +153,7 @@ Deno.test("one at a time; when it ends the next is taken if it is due by then", 
   assertEquals(bench.taken, 2);
 });
 
-Deno.test("a snapshot that took long is followed by a pause of twice its time", async () => {
+Deno.test("a slow snapshot is followed by a pause of twice its duration", async () => {
   const bench = new Bench();
   bench.grow(1_001);
   await settle();
@@ -161,14 +161,14 @@ Deno.test("a snapshot that took long is followed by a pause of twice its time", 
   await bench.end(0);
   bench.grow(2_000);
   bench.clock.stall(19_999);
-  bench.under.check();
+  bench.snapshotter.check();
   assertEquals(bench.taken, 1);
   bench.clock.stall(1);
-  bench.under.check();
+  bench.snapshotter.check();
   assertEquals(bench.taken, 2);
 });
 
-Deno.test("a snapshot that falls due during the pause is taken at its end, though nothing more is applied", async () => {
+Deno.test("a snapshot that becomes due during the pause is taken after it, even if nothing more is applied", async () => {
   const bench = new Bench();
   bench.grow(1_001);
   await settle();
@@ -185,11 +185,11 @@ Deno.test("a snapshot that falls due during the pause is taken at its end, thoug
   assertEquals([bench.taken, bench.clock.pendingTimers], [3, 0]);
   bench.clock.stall(100);
   await bench.end(1_001);
-  bench.under.stop();
+  bench.snapshotter.stop();
   assertEquals([bench.taken, bench.clock.pendingTimers], [3, 0]);
 });
 
-Deno.test("a state that is found damaged at the end of a pause stops the node", async () => {
+Deno.test("an error from the state machine in a snapshot after a pause stops the node", async () => {
   const bench = new Bench();
   bench.grow(1_001);
   await bench.clock.advance(100);
@@ -201,7 +201,7 @@ Deno.test("a state that is found damaged at the end of a pause stops the node", 
   assertEquals([bench.taken, bench.failures.map(String)], [2, ["Error: the state is damaged"]]);
 });
 
-Deno.test("no pause once the log has half of what it may have: four times the limit, or as much as the state", async () => {
+Deno.test("there is no pause once the log exceeds half its bound (four times the limit, or the size of the state)", async () => {
   for (const [snapshotBytes, urgentBytes] of [[0, 2_048], [9_000, 4_500]] as const) {
     const bench = new Bench();
     bench.grow(1_001);
@@ -216,34 +216,34 @@ Deno.test("no pause once the log has half of what it may have: four times the li
   }
 });
 
-Deno.test("a snapshot without room is tried again after a second, though nothing is applied and the log is large", async () => {
+Deno.test("with a long log, a snapshot that hit a full disk is retried after a second, even if nothing is applied", async () => {
   const bench = new Bench();
   bench.grow(10_000);
   await bench.fail();
-  bench.under.check();
+  bench.snapshotter.check();
   await bench.clock.advance(999);
   assertEquals(bench.taken, 1);
   await bench.clock.advance(1);
   assertEquals(bench.taken, 2);
   await bench.fail();
-  bench.under.stop();
+  bench.snapshotter.stop();
   await bench.clock.advance(10_000);
   assertEquals([bench.taken, bench.clock.pendingTimers], [2, 0]);
 });
 
-Deno.test("a snapshot is expected to take as long as the last one, and no less than it has taken already", async () => {
+Deno.test("a snapshot is expected to take as long as the last one, and at least as long as it has been running", async () => {
   const bench = new Bench();
-  assertEquals(bench.under.expectedMs, 100);
+  assertEquals(bench.snapshotter.expectedMs, 100);
   bench.grow(1_001);
   bench.clock.stall(700);
-  assertEquals(bench.under.expectedMs, 700);
+  assertEquals(bench.snapshotter.expectedMs, 700);
   await bench.end(3_000);
-  assertEquals([bench.taken, bench.under.expectedMs], [2, 700]);
+  assertEquals([bench.taken, bench.snapshotter.expectedMs], [2, 700]);
   bench.clock.stall(900);
-  assertEquals(bench.under.expectedMs, 900);
+  assertEquals(bench.snapshotter.expectedMs, 900);
 });
 
-Deno.test("a long stream lets the event loop through every five milliseconds", async () => {
+Deno.test("a long stream yields to the event loop every five milliseconds", async () => {
   const bench = new Bench();
   bench.chunkCount = 20;
   bench.chunkMs = 1;
@@ -258,17 +258,17 @@ Deno.test("a long stream lets the event loop through every five milliseconds", a
   assert(turns >= 4, `${turns} turns`);
 });
 
-Deno.test("while held none is begun, and holding waits for the one under way", async () => {
+Deno.test("hold waits for the running snapshot, and no snapshot starts until the state is restored", async () => {
   const bench = new Bench();
   bench.grow(1_001);
   let isHeld = false;
-  bench.under.hold().then(() => isHeld = true);
+  bench.snapshotter.hold().then(() => isHeld = true);
   await settle();
   assertEquals(isHeld, false);
   bench.grow(10_000);
   await bench.end(10_000);
   assertEquals([isHeld, bench.taken], [true, 1]);
-  bench.under.restored(0);
+  bench.snapshotter.restored(0);
   bench.grow(1_001);
   assertEquals(bench.taken, 2);
 });
@@ -279,7 +279,7 @@ Deno.test("a stopped node does not finish its snapshot", async () => {
   bench.chunkMs = 1;
   bench.grow(1_001);
   await bench.clock.advance(10);
-  bench.under.stop();
+  bench.snapshotter.stop();
   await bench.clock.advance(1_000);
   assert(bench.times.length < 100, `${bench.times.length} chunks`);
   assertEquals([bench.failures.length, bench.released], [1, 1]);

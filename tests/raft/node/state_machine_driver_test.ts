@@ -1,5 +1,5 @@
 /**
- * What stands between the log and a machine, where a cluster would hide it.
+ * The state machine driver in isolation, for behaviour that cluster tests cannot observe.
  *
  * @module
  */
@@ -14,7 +14,10 @@ import { Journal } from "./support/journal.ts";
 function makeDriver(journal: Journal): StateMachineDriver<string, number, "all" | "impossible", readonly string[]> {
   const clock = new ManualClock();
   return new StateMachineDriver({
-    ...{ machine: journal, codec: cborCodec<string>(), clock, maxRaftStateBytes: -1 },
+    machine: journal,
+    codec: cborCodec<string>(),
+    clock,
+    maxRaftStateBytes: -1,
     commands: new Commands<number>(clock),
     node: () => {
       throw new Error("not needed here");
@@ -26,22 +29,25 @@ const configuration = simpleConfiguration(["n1"]);
 
 function snapshotBytes(applied: { index: number; term: number }): ReadableStream<Uint8Array> {
   const header = encodeSnapshotHeader({
-    ...{ clusterTimeMs: 1_800_000_000_000, applied, replicaDigest: null, machineDigest: null },
+    clusterTimeMs: 1_800_000_000_000,
+    applied,
+    replicaDigest: null,
+    machineDigest: null,
   });
   return ReadableStream.from([header, new TextEncoder().encode('[["a","b"],""]')]);
 }
 
-Deno.test("cluster time goes on from where a snapshot left it", async () => {
+Deno.test("cluster time continues from the time in a restored snapshot", async () => {
   const journal = new Journal();
-  const under = makeDriver(journal);
-  await under.restore({ last: { index: 9, term: 2 }, configuration }, snapshotBytes({ index: 9, term: 2 }));
-  assertEquals([journal.lines, under.clusterTimeMs], [["a", "b"], 1_800_000_000_000]);
+  const driver = makeDriver(journal);
+  await driver.restore({ last: { index: 9, term: 2 }, configuration }, snapshotBytes({ index: 9, term: 2 }));
+  assertEquals([journal.lines, driver.clusterTimeMs], [["a", "b"], 1_800_000_000_000]);
   const data = cborCodec<string>().encode("c");
-  under.apply([{ kind: "command", index: 10, term: 2, clusterTimeMs: 5, data }]);
+  driver.apply([{ kind: "command", index: 10, term: 2, clusterTimeMs: 5, data }]);
   assertEquals(journal.contexts, [{ index: 10, term: 2, clusterTimeMs: 1_800_000_000_000 }]);
 });
 
-Deno.test("a snapshot under a wrong name is refused before the machine sees it", async () => {
+Deno.test("a snapshot whose header does not match its metadata is refused before the machine sees it", async () => {
   const journal = new Journal();
   const last = { index: 9, term: 2 };
   for (const wrong of [{ index: 8, term: 2 }, { index: 9, term: 1 }]) {

@@ -44,18 +44,18 @@ Deno.test("a timer that is occasionally late does not slow down the ticks", asyn
   assertEquals(ticks(), 40);
 });
 
-Deno.test("a process that was paused for a minute does not catch up on it", async () => {
+Deno.test("a process that was paused for a minute does not replay the missed ticks", async () => {
   const { clock, ticks } = started();
   await clock.advance(100);
   clock.stall(60_000);
   await clock.advance(0);
   assertEquals(ticks(), 4 + 2, "at most two ticks for the minute");
   await clock.advance(100);
-  assertEquals(ticks(), 6 + 4, "then the usual pace");
+  assertEquals(ticks(), 6 + 4, "then the usual rate");
 });
 
-Deno.test("n ticks after any moment take more than n - 3 times as long as one, which leases count on (core/lease.ts)", async () => {
-  /** Times of all ticks when the clock stalls for `stallMs` at each of these times. */
+Deno.test("any n ticks take at least (n - 3) * tickMs, which leases rely on (core/lease.ts)", async () => {
+  /** Returns the times of all ticks when the clock stalls for `forMs` at each `atMs`. */
   const ticksWith = async (stalls: readonly (readonly [atMs: number, forMs: number])[]): Promise<number[]> => {
     const clock = new ManualClock();
     const startMs = clock.monotonicMs();
@@ -88,7 +88,7 @@ Deno.test("n ticks after any moment take more than n - 3 times as long as one, w
   }
 });
 
-Deno.test("after stop nothing ticks, not even the rest of a double tick", async () => {
+Deno.test("stop prevents further ticks, even in the middle of catching up", async () => {
   const clock = new ManualClock();
   let ticks = 0;
   const ticker = busyTicker(clock, () => {
@@ -114,17 +114,17 @@ Deno.test("a ticker wakes the node only for the requested tick, and has counted 
   await clock.advance(310);
   assertEquals([wokenMs, ticks], [[25, 150, 275], 11]);
   ticker.catchUp();
-  assertEquals(ticks, 12, "they are counted whenever there is something to do");
+  assertEquals(ticks, 12, "ticks are counted whenever the node has work");
   ticker.wakeIn(1);
   await clock.advance(20);
   assertEquals([wokenMs.length, ticks], [4, 13]);
   await clock.advance(60);
   clock.stall(60_000);
   await clock.advance(0);
-  assertEquals(ticks, 13 + 5 + 1, "of a minute without a turn, what it was to wait for and one more");
+  assertEquals(ticks, 13 + 5 + 1, "after a one-minute stall, only the requested ticks and one more are counted");
 });
 
-Deno.test("a timer that fires a moment early counts its tick, and is not set again at once", () => {
+Deno.test("a timer that fires slightly early counts its tick, and is not rescheduled for the same tick", () => {
   let nowMs = 1_000;
   let fire = (): void => {};
   let timers = 0;

@@ -6,7 +6,7 @@
 import { assertEquals, assertNotEquals } from "@std/assert";
 import { digestOf } from "../../../raft/node/value_digest.ts";
 
-/** All different. */
+/** Factories of pairwise different values. */
 const values: readonly (() => unknown)[] = [
   () => undefined,
   () => null,
@@ -55,13 +55,13 @@ const values: readonly (() => unknown)[] = [
   () => new Set([1, 3]),
 ];
 
-Deno.test("equal values have equal digests, others have others", () => {
+Deno.test("equal values have equal digests, and different values have different digests", () => {
   const seen = new Map<number, number>();
   for (const [at, make] of values.entries()) {
     const digest = digestOf(make());
     assertEquals(digestOf(make()), digest);
     assertEquals(digest, digest | 0);
-    assertEquals(seen.get(digest), undefined, `value ${at} is like value ${seen.get(digest)}`);
+    assertEquals(seen.get(digest), undefined, `value ${at} collides with value ${seen.get(digest)}`);
     seen.set(digest, at);
   }
 });
@@ -72,10 +72,10 @@ Deno.test("the order of properties and of the items of maps and sets does not co
   assertEquals(digestOf(new Set(["a", "b"])), digestOf(new Set(["b", "a"])));
 });
 
-Deno.test("a result that contains itself, or is very large, has a digest", () => {
-  const endless: { next?: unknown } = {};
-  endless.next = endless;
-  assertEquals(digestOf(endless), digestOf(endless));
+Deno.test("a cyclic or very large result has a digest", () => {
+  const cyclic: { next?: unknown } = {};
+  cyclic.next = cyclic;
+  assertEquals(digestOf(cyclic), digestOf(cyclic));
   const large = Array.from({ length: 1_000_000 }, (_, at) => at);
   assertNotEquals(digestOf(large), digestOf(large.slice(1)));
 });

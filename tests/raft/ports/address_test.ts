@@ -1,4 +1,4 @@
-/** Addresses as text. */
+/** Parsing and formatting addresses. */
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import {
   AddressError,
@@ -8,14 +8,14 @@ import {
   parseAddress,
 } from "../../../raft/ports/network.ts";
 
-Deno.test("address: what is read is written again", () => {
+Deno.test("address: valid addresses round-trip", () => {
   for (const text of ["127.0.0.1:7001", "localhost:0", "n1.example.com:65535", "[::1]:7001", "[fe80::1]:80"]) {
     assertEquals(formatAddress(parseAddress(text)), text);
   }
   assertEquals(parseAddress("[::1]:7001"), { hostname: "::1", port: 7001 });
 });
 
-Deno.test("address: everything else is refused with the form to write", () => {
+Deno.test("address: invalid addresses are refused with the expected format", () => {
   const bad = ["", "7001", "host", "host:", ":7001", "host:65536", "host:1e3", "host:-1", "::1:7001", "[::1]", "a b:1"];
   for (const text of [...bad, "host:70010", "http://host:80", "host:7001 "]) {
     assertThrows(() => parseAddress(text), AddressError, `Cannot use the address "${text}": write HOST:PORT`);
@@ -27,7 +27,7 @@ Deno.test("address: loopback", () => {
   for (const host of ["0.0.0.0", "::", "10.0.0.1", "127.evil.com", "1270.0.1.1"]) assert(!isLoopback(host), host);
 });
 
-Deno.test("a failed connection always has a reason, also to a name with several addresses", () => {
+Deno.test("a failed connection always has a reason, even for a host name with several addresses", () => {
   const refused = Object.assign(new Error("connect ECONNREFUSED"), { code: "ECONNREFUSED" });
   const silent = Object.assign(new Error(""), { code: "ETIMEDOUT" });
   assertEquals(

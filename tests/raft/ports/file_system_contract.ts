@@ -1,5 +1,5 @@
 /**
- * What every {@link FileSystem} must do, real or simulated.
+ * The contract suite for every {@link FileSystem}, real or simulated.
  *
  * @module
  */
@@ -7,7 +7,7 @@ import { assert, assertEquals, assertRejects } from "@std/assert";
 import type { FileSystem } from "../../../raft/ports/file_system.ts";
 import { pattern } from "../storage/samples.ts";
 
-/** An empty directory, seen twice: as by one process and as by another. */
+/** An empty directory, opened twice, as if by two processes. */
 export interface FileSystemFixture extends AsyncDisposable {
   /** The directory. */
   readonly fileSystem: FileSystem;
@@ -15,7 +15,7 @@ export interface FileSystemFixture extends AsyncDisposable {
   readonly second: FileSystem;
 }
 
-/** Registers the suite under `name`; `create` makes a fixture without files. */
+/** Registers the suite under `name`; `create` returns a fixture without files. */
 export function fileSystemContract(name: string, create: () => Promise<FileSystemFixture>): void {
   const test = (what: string, run: (fixture: FileSystemFixture) => Promise<void>): void => {
     Deno.test(`${name}: ${what}`, async () => {
@@ -30,13 +30,13 @@ export function fileSystemContract(name: string, create: () => Promise<FileSyste
 
 type Register = (what: string, run: (fixture: FileSystemFixture) => Promise<void>) => void;
 
-/** Files apart from the one that may carry the lock. */
+/** Lists the files, excluding the lock file. */
 async function list(fileSystem: FileSystem): Promise<string[]> {
   return (await fileSystem.list()).filter((file) => file !== "lock");
 }
 
 function contentTests(test: Register): void {
-  test("what is written is read, at any offset, until the end of the file", async ({ fileSystem }) => {
+  test("written bytes can be read at any offset, up to the end of the file", async ({ fileSystem }) => {
     const file = await fileSystem.open("one", { create: true });
     assertEquals(await file.size(), 0);
     assertEquals(await file.read(0, 10), new Uint8Array(0));
@@ -54,7 +54,7 @@ function contentTests(test: Register): void {
     file.close();
   });
 
-  test("large and small transfers may be started at once, and each lands where it belongs", async ({ fileSystem }) => {
+  test("concurrent large and small transfers each use their own offset", async ({ fileSystem }) => {
     const file = await fileSystem.open("one", { create: true });
     const large = pattern(1_000_000, 1);
     await Promise.all([
@@ -85,7 +85,7 @@ function contentTests(test: Register): void {
     file.close();
   });
 
-  test("a write behind the end leaves zeros in between; truncate cuts and extends", async ({ fileSystem }) => {
+  test("a write past the end fills the gap with zeros; truncate shortens and extends", async ({ fileSystem }) => {
     const file = await fileSystem.open("one", { create: true });
     await file.write(8, new Uint8Array([1, 2, 3]));
     assertEquals(await file.read(0, 20), new Uint8Array([0, 0, 0, 0, 0, 0, 0, 0, 1, 2, 3]));
@@ -98,7 +98,7 @@ function contentTests(test: Register): void {
 }
 
 function nameTests(test: Register): void {
-  test("open finds what is there, and create only makes what is not", async ({ fileSystem }) => {
+  test("open requires that the file exists, and create requires that it does not", async ({ fileSystem }) => {
     await assertRejects(() => fileSystem.open("one"));
     const file = await fileSystem.open("one", { create: true });
     await file.write(0, pattern(10));
@@ -129,7 +129,7 @@ function nameTests(test: Register): void {
     await assertRejects(() => fileSystem.rename("a", "d"));
   });
 
-  test("a file is told by the same identity under another name, and after more was written", async ({ fileSystem }) => {
+  test("a file keeps its identity across writes and renames", async ({ fileSystem }) => {
     const file = await fileSystem.open("one", { create: true });
     const identity = await file.identity();
     await file.write(0, pattern(10));
@@ -141,14 +141,14 @@ function nameTests(test: Register): void {
     again.close();
   });
 
-  test("prepare may be repeated and changes no file", async ({ fileSystem }) => {
+  test("prepare is idempotent", async ({ fileSystem }) => {
     const file = await fileSystem.open("one", { create: true });
     file.close();
     await fileSystem.prepare();
     assertEquals(await list(fileSystem), ["one"]);
   });
 
-  test("the lock has one holder, who is named to others, until it is released", async ({ fileSystem, second }) => {
+  test("the lock is exclusive until it is released, and the error names its holder", async ({ fileSystem, second }) => {
     const lock = await fileSystem.lock();
     const error = await assertRejects(() => second.lock(), Error, `Cannot open data directory ${second.directory}`);
     assert(error instanceof Error && /held by process \d+/.test(error.message), String(error));

@@ -1,5 +1,5 @@
 /**
- * The file system contract on the implementations that storage and its tests bring along.
+ * Runs the file system contract on the real file system and on the crash-simulating one of the storage tests.
  *
  * @module
  */

@@ -1,4 +1,4 @@
-/** Files and network in memory: the contracts of their ports, and what is theirs alone. */
+/** The in-memory file system and network: the port contracts, and behaviour specific to them. */
 import { assert, assertEquals, assertNotStrictEquals, assertRejects, assertStrictEquals } from "@std/assert";
 import { MemoryPlatform } from "../../../raft/embed/platform.ts";
 import { MemoryFileSystem, MemoryNetwork } from "../../../raft/ports/memory.ts";
@@ -21,7 +21,7 @@ networkContract("network in memory", () => ({
   [Symbol.asyncDispose]: () => Promise.resolve(),
 }));
 
-Deno.test("files in memory: what was cut off reads as zeros when the file grows again, over blocks", async () => {
+Deno.test("files in memory: truncated bytes read as zeros when the file grows again, across blocks", async () => {
   const fileSystem = new MemoryFileSystem("memory");
   const file = await fileSystem.open("one", { create: true });
   const bytes = pattern(200_000, 1);
@@ -35,7 +35,7 @@ Deno.test("files in memory: what was cut off reads as zeros when the file grows 
   await assertRejects(() => file.read(0, 1), Error, "Cannot use the file: it was closed");
 });
 
-Deno.test("network in memory: addresses of another platform are other addresses", async () => {
+Deno.test("network in memory: each platform has its own address space", async () => {
   const [one, other] = [new MemoryPlatform(), new MemoryPlatform()];
   const listener = await one.network.listen("127.0.0.1:7", () => {});
   await assertRejects(() => other.network.connect("127.0.0.1:7"), Error, "nothing listens there");
@@ -43,7 +43,7 @@ Deno.test("network in memory: addresses of another platform are other addresses"
   listener.close();
 });
 
-Deno.test("network in memory: an endless exchange lets timers go on", async () => {
+Deno.test("network in memory: an endless exchange does not starve timers", async () => {
   const network = new MemoryNetwork();
   let isOver = false;
   let count = 0;
@@ -64,10 +64,10 @@ Deno.test("network in memory: an endless exchange lets timers go on", async () =
   await promise;
   clearTimeout(timer);
   listener.close();
-  assert(isOver, "no timer has fired meanwhile");
+  assert(isOver, "the timer must fire during the exchange");
 });
 
-Deno.test("platform in memory: a directory is the same each time", () => {
+Deno.test("platform in memory: the same path returns the same directory", () => {
   const platform = new MemoryPlatform();
   assertStrictEquals(platform.fileSystem("a"), platform.fileSystem("a"));
   assertNotStrictEquals(platform.fileSystem("a"), platform.fileSystem("b"));

@@ -1,16 +1,16 @@
 /**
- * What every {@link Network} must do, real or simulated: one suite for all implementations.
+ * The contract suite for every {@link Network}, real or simulated.
  *
  * @module
  */
 import { assert, assertEquals, assertRejects, assertStrictEquals } from "@std/assert";
 import { ConnectionRefusedError, type Network, type Socket } from "../../../raft/ports/network.ts";
 
-/** A network under test, and how its time passes. */
+/** A network under test, and a way to advance its time. */
 export interface NetworkHarness extends AsyncDisposable {
   /** The implementation. */
   readonly network: Network;
-  /** Where one may listen; the port may be 0, and then every listener gets another. */
+  /** An address to listen on. If its port is 0, each listener gets a different port. */
   readonly listenAddress: string;
   /** An address at which nothing ever listens. */
   readonly deadAddress: string;
@@ -18,13 +18,13 @@ export interface NetworkHarness extends AsyncDisposable {
   until(condition: () => boolean): Promise<void>;
 }
 
-/** One end, with all that happened to it. */
+/** One end of a connection, with a record of its events. */
 class End {
   readonly socket: Socket;
   /** All bytes that arrived. */
   received = new Uint8Array(0);
   readonly closeReasons: string[] = [];
-  /** Whether it was told that the other side has ended the connection in good order. */
+  /** Whether the `closed` callback reported that the peer closed the connection cleanly. */
   isFinished = false;
   /** Called for each chunk, before it is recorded. */
   onData: (bytes: Uint8Array) => void = () => {};
@@ -52,7 +52,7 @@ class End {
   }
 }
 
-/** A listener that keeps what it accepts. */
+/** Starts a listener that records the connections that it accepts. */
 async function listen(harness: NetworkHarness): Promise<{ address: string; accepted: End[]; close(): void }> {
   const accepted: End[] = [];
   const listener = await harness.network.listen(harness.listenAddress, (socket) => {
@@ -61,7 +61,7 @@ async function listen(harness: NetworkHarness): Promise<{ address: string; accep
   return { address: listener.address, accepted, close: () => listener.close() };
 }
 
-/** What a promise came to, with time passing meanwhile. */
+/** Advances time until a promise settles, and returns its outcome. */
 async function settle<Value>(harness: NetworkHarness, promise: Promise<Value>): Promise<Value> {
   let isSettled = false;
   const settled = promise.finally(() => isSettled = true);
@@ -80,12 +80,12 @@ async function connect(harness: NetworkHarness): Promise<{ near: End; far: End; 
   return { near, far, listener };
 }
 
-/** Bytes that differ from their neighbours, so that a gap or a repeat shows. */
+/** Returns bytes that differ from their neighbours, so that a gap or a repetition is detected. */
 function pattern(length: number, start = 0): Uint8Array {
   return Uint8Array.from({ length }, (_, at) => ((start + at) * 2_654_435_761) >>> 24);
 }
 
-/** Closes both ends and sees them closed. */
+/** Closes a connection and waits until both ends have reported it. */
 async function hangUp(harness: NetworkHarness, near: End, far: End, listener: { close(): void }): Promise<void> {
   listener.close();
   near.socket.close("the test is over");
@@ -133,7 +133,7 @@ const checks: Record<string, Check> = {
     await hangUp(harness, near, far, listener);
   },
 
-  async "close is told to both ends, once each, and never at once"(harness) {
+  async "close is reported to each end exactly once, and never synchronously"(harness) {
     const { near, far, listener } = await connect(harness);
     near.socket.close("had enough");
     assertEquals(near.closeReasons, []);
@@ -162,7 +162,7 @@ const checks: Record<string, Check> = {
     listener.close();
   },
 
-  async "close from within data ends it there"(harness) {
+  async "the handler may close the socket from within data"(harness) {
     const { near, far, listener } = await connect(harness);
     far.onData = () => far.socket.close("no more");
     near.socket.write(pattern(10));
@@ -171,11 +171,11 @@ const checks: Record<string, Check> = {
     listener.close();
   },
 
-  async "a paused end hears nothing until it resumes, and then everything"(harness) {
+  async "a paused end receives nothing until it resumes, and then everything"(harness) {
     const { near, far, listener } = await connect(harness);
     far.socket.setPaused(true);
     near.socket.write(pattern(200_000));
-    // Something that takes the same way shows when the bytes would have been there.
+    // Round trips on a second connection give the bytes enough time to arrive.
     const beside = await connect(harness);
     beside.far.onData = (bytes) => beside.far.socket.write(bytes.slice());
     for (let trip = 1; trip <= 20; trip++) {
@@ -200,10 +200,11 @@ const checks: Record<string, Check> = {
     listener.close();
   },
 
-  async "who closes has not been left, and the other side has"(harness) {
+  async "isFinished is set only for the end whose peer closed the connection"(harness) {
     for (const flush of [false, true]) {
       const { near, far, listener } = await connect(harness);
-      // What TLS has sent after its handshake comes before this. Left unread, it would make of the end a reset.
+      // Make sure that the bytes that TLS sends after its handshake are read. Left unread, they would turn the close
+      // into a reset.
       far.socket.write(pattern(1));
       await harness.until(() => near.received.length === 1);
       near.socket.close("had enough", { flush });
@@ -213,14 +214,14 @@ const checks: Record<string, Check> = {
     }
   },
 
-  async "connecting to a dead address fails, and says that nothing listens there"(harness) {
+  async "connecting to a dead address fails with ConnectionRefusedError"(harness) {
     await assertRejects(
       () => settle(harness, harness.network.connect(harness.deadAddress)),
       ConnectionRefusedError,
     );
   },
 
-  async "connecting stops when it is aborted, before or while it is under way"(harness) {
+  async "connecting stops when it is aborted, before or during the attempt"(harness) {
     const listener = await listen(harness);
     const reason = new Error("changed my mind");
     const before = AbortSignal.abort(reason);
@@ -236,7 +237,7 @@ const checks: Record<string, Check> = {
     for (const end of listener.accepted) await harness.until(() => end.closeReasons.length > 0);
   },
 
-  async "an abort after the connection stands changes nothing"(harness) {
+  async "an abort has no effect once the connection is established"(harness) {
     const listener = await listen(harness);
     const controller = new AbortController();
     const attempt = harness.network.connect(listener.address, { signal: controller.signal });
@@ -250,13 +251,13 @@ const checks: Record<string, Check> = {
     await hangUp(harness, near, far, listener);
   },
 
-  async "an address can be listened on once"(harness) {
+  async "an address can have only one listener"(harness) {
     const listener = await listen(harness);
     await assertRejects(() => settle(harness, harness.network.listen(listener.address, () => {})), Error);
     listener.close();
   },
 
-  async "a closed listener leaves its connections alone and takes no more"(harness) {
+  async "a closed listener keeps its connections open and accepts no new ones"(harness) {
     const listener = await listen(harness);
     const near = new End(await settle(harness, harness.network.connect(listener.address)));
     await harness.until(() => listener.accepted.length === 1);
@@ -273,7 +274,7 @@ const checks: Record<string, Check> = {
     again.close();
   },
 
-  async "a hundred connections do not mix"(harness) {
+  async "a hundred connections do not mix up their data"(harness) {
     const listener = await listen(harness);
     const near = await settle(
       harness,

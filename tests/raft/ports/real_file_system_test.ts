@@ -1,5 +1,5 @@
 /**
- * What only a real directory shows: modes, permissions, other processes.
+ * Behaviour specific to a real directory: modes, permissions, other processes.
  *
  * @module
  */
@@ -25,7 +25,7 @@ async function withDirectory(run: (parent: string) => Promise<void>): Promise<vo
 }
 
 Deno.test({
-  name: "the directory is for its owner only, and so is every file",
+  name: "the directory and all its files are accessible only to their owner",
   ignore: Deno.build.os === "windows",
   fn: () =>
     withDirectory(async (parent) => {
@@ -39,7 +39,7 @@ Deno.test({
     }),
 });
 
-Deno.test("a directory that is open in this process is refused, and free again after closing", () =>
+Deno.test("a directory that is open in this process is refused, and can be opened again after it is closed", () =>
   withDirectory(async (parent) => {
     const first = await open(parent);
     const error = await assertRejects(
@@ -52,7 +52,7 @@ Deno.test("a directory that is open in this process is refused, and free again a
     await (await open(parent))[Symbol.asyncDispose]();
   }));
 
-Deno.test("a directory that another process has open is refused with the process id, and free once that was killed", () =>
+Deno.test("a directory that another process has open is refused with the process id, and can be opened once that process is killed", () =>
   withDirectory(async (parent) => {
     const script = `${parent}/hold.ts`;
     const source = import.meta.resolve("../../../raft/ports/real_file_system.ts");
@@ -81,7 +81,7 @@ Deno.test("a directory that another process has open is refused with the process
     await (await open(`${parent}/n1`))[Symbol.asyncDispose]();
   }));
 
-Deno.test("a directory that was deleted while it was open is noticed", () =>
+Deno.test("the deletion of an open directory is detected", () =>
   withDirectory(async (parent) => {
     const fileSystem = new RealFileSystem(`${parent}/n1`);
     await using _storage = await FileStorage.open({ ...owner, clock: realClock, fileSystem });
@@ -90,7 +90,7 @@ Deno.test("a directory that was deleted while it was open is noticed", () =>
     assertEquals(fileSystem.isDeleted(), true);
   }));
 
-Deno.test("a directory that cannot be written says so", () =>
+Deno.test("an unwritable directory is reported as such", () =>
   withDirectory(async (parent) => {
     await Deno.writeTextFile(`${parent}/file`, "not a directory");
     const error = await assertRejects(
@@ -101,9 +101,9 @@ Deno.test("a directory that cannot be written says so", () =>
     assert(error instanceof StorageError && error.code === "io");
   }));
 
-Deno.test("a directory stays itself when an upgrade lets its file system tell when files were made", () =>
+Deno.test("a directory is not mistaken for a copy when its file system starts to report creation times", () =>
   withDirectory(async (parent) => {
-    /** As NFS before Linux 6.17: files have an inode number only. */
+    /** Like NFS before Linux 6.17: files have an inode number only. */
     class OlderFileSystem extends RealFileSystem {
       override async open(...args: Parameters<RealFileSystem["open"]>) {
         const file = await super.open(...args);
@@ -124,17 +124,17 @@ Deno.test("a directory stays itself when an upgrade lets its file system tell wh
   }));
 
 Deno.test({
-  name: "a file system that cannot sync directories is refused for data, with the reason, and good enough for backups",
+  name: "a file system that cannot sync directories is refused for data, with the reason, but accepted for backups",
   ignore: Deno.build.os !== "linux",
   async fn() {
-    // Linux answers EINVAL there, as for folders shared with a virtual machine.
+    // Linux returns EINVAL for /proc, as it does for folders shared with a virtual machine.
     const sync = () => new RealFileSystem("/proc/self").syncDirectory();
     await assertRejects(sync, NoDirectorySyncError, "its file system cannot sync directories");
     await syncNameOf("/proc/self/n1.backup");
   },
 });
 
-Deno.test("the directories in which a new one lies", () => {
+Deno.test("folderOf returns the parent directory", () => {
   const folders = ["/var/lib/balsa/", "/data", "/", "data", "data/n1", "../n1", "a//b"].map(folderOf);
   assertEquals(folders, ["/var/lib", "/", "/", ".", "data", "..", "a"]);
 });

@@ -1,4 +1,4 @@
-/** The machine's own network, by Deno's sockets and by Node's: the contract, and what only a real kernel shows. */
+/** The real network, on Deno's and on Node's sockets: the contract, and behaviour that needs a real kernel. */
 import { assertEquals, assertGreater, assertLess, assertRejects } from "@std/assert";
 import { DenoNetwork, NodeNetwork } from "../../../raft/ports/real_network.ts";
 import type { Network, Socket } from "../../../raft/ports/network.ts";
@@ -7,14 +7,14 @@ import { networkContract } from "./network_contract.ts";
 import { until } from "../../support/until.ts";
 
 /**
- * An address of which no other process makes use. A port that the system chooses could be given to another test once it is closed, or
- * to a connection that then reaches itself.
+ * Returns an address that no other process uses. Once closed, a system-assigned port could be reassigned to another
+ * test, or to an outgoing connection that then connects to itself.
  */
 function freeAddress(): string {
   return `127.0.0.1:${freePorts(1)[0]}`;
 }
 
-/** Accepts one connection on a real socket and connects to it with a plain one of Deno. */
+/** Returns a connection between a socket accepted by `network` and a plain Deno connection. */
 async function rawConnection(network: Network): Promise<{ socket: Socket; raw: Deno.TcpConn; close(): void }> {
   const { promise, resolve } = Promise.withResolvers<Socket>();
   const listener = await network.listen("127.0.0.1:0", (socket) => {
@@ -70,9 +70,9 @@ for (
     await assertRejects(() => network.connect("nowhere"), Error, 'Cannot use the address "nowhere"');
   });
 
-  Deno.test(`${name}: what is written in one turn leaves in one write`, async () => {
+  Deno.test(`${name}: the writes of one turn are coalesced into one`, async () => {
     const { socket, raw, close } = await rawConnection(network);
-    for (let piece = 0; piece < 100; piece++) socket.write(Uint8Array.of(piece));
+    for (let byte = 0; byte < 100; byte++) socket.write(Uint8Array.of(byte));
     assertEquals(socket.queuedBytes, 100);
     const buffer = new Uint8Array(1_000);
     // One write of the sender is one segment on loopback, and so one read.
@@ -82,12 +82,12 @@ for (
     close();
   });
 
-  Deno.test(`${name}: what the other side does not read is queued and counted, and arrives later`, async () => {
+  Deno.test(`${name}: bytes that the peer does not read are queued and counted, and arrive later`, async () => {
     const { socket, raw, close } = await rawConnection(network);
-    const piece = new Uint8Array(64 * 1024);
+    const chunk = new Uint8Array(64 * 1024);
     const total = 64 * 2 ** 20;
-    for (let written = 0; written < total; written += piece.length) socket.write(piece);
-    // The kernel takes a few megabytes; the rest must show.
+    for (let written = 0; written < total; written += chunk.length) socket.write(chunk);
+    // The kernel buffers a few megabytes; the rest must appear in queuedBytes.
     let previous = total;
     let steadyPolls = 0;
     await until(() => {
@@ -104,7 +104,7 @@ for (
 
   Deno.test(`${name}: the last bytes reach a client that is still sending`, async () => {
     const { socket, raw, close } = await rawConnection(network);
-    // Unread input at the time of closing would normally make the kernel send a reset, which destroys what is under way.
+    // Closing with unread input would normally make the kernel send a reset, which destroys the data in flight.
     const talk = (async () => {
       try {
         for (;;) await raw.write(new Uint8Array(10_000));

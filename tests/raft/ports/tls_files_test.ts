@@ -1,4 +1,4 @@
-/** Certificates and keys as mails, web pages and Windows bring them. */
+/** Certificates and keys in the forms in which they are copied from mail, web pages and Windows. */
 import { assertEquals, assertThrows } from "@std/assert";
 import { TlsFiles, TlsFilesError } from "../../../raft/ports/tls_files.ts";
 import { TestCertificates } from "../../support/certificates.ts";
@@ -16,7 +16,7 @@ const forms: Record<string, (text: string) => string | Uint8Array> = {
   "a byte-order mark": (text) => `\ufeff${text}`,
   "text around the blocks": (text) => `Bag Attributes\n  friendlyName: Gr\u00fc\u00dfe -----\n${text}# the end`,
   "text in a code page": (text) => new Uint8Array([0xfc, 10, ...new TextEncoder().encode(text)]),
-  "ends of lines as on Windows": (text) => text.replaceAll("\n", "\r\n"),
+  "CRLF line endings": (text) => text.replaceAll("\n", "\r\n"),
   "indented lines": (text) => text.replace(/^/gm, "    "),
   "UTF-16, as PowerShell writes it": utf16,
 };
@@ -33,7 +33,7 @@ for (const [form, change] of Object.entries(forms)) {
   });
 }
 
-Deno.test("TLS files: one file may hold certificate and key, and what is missing is named", async () => {
+Deno.test("TLS files: one file may hold certificate and key, and a missing key is reported", async () => {
   const both = certificates.path("both.pem");
   await Deno.writeTextFile(both, await Deno.readTextFile(files.key) + await Deno.readTextFile(files.cert));
   assertEquals(new TlsFiles({ ...files, cert: both, key: both }).contents.cert, originals.cert);

@@ -1,4 +1,4 @@
-/** The network with TLS: the contract of all networks, which clients are accepted, and what others can do. */
+/** The TLS network: the network contract, which peers are accepted, and resistance to unauthenticated connections. */
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { clearImmediate, setImmediate } from "node:timers";
 import { connect, createServer } from "node:tls";
@@ -16,10 +16,10 @@ const noHosts = "extendedKeyUsage=clientAuth";
 const forThisMachine = "subjectAltName=IP:127.0.0.1,DNS:localhost";
 const authority = "basicConstraints=critical,CA:TRUE";
 
-for (const [name, make] of Object.entries({ machine: () => new DenoNetwork(), memory: () => new MemoryNetwork() })) {
-  networkContract(`tls over the network of the ${name}`, () => ({
+for (const [name, make] of Object.entries({ real: () => new DenoNetwork(), memory: () => new MemoryNetwork() })) {
+  networkContract(`tls over the ${name} network`, () => ({
     network: new TlsNetwork(make(), certificates.of("node")),
-    // A port that the system chooses could be given to another test once it is closed.
+    // Once closed, a system-assigned port could be reassigned to another test.
     get listenAddress() {
       return `127.0.0.1:${freePorts(1)[0]}`;
     },
@@ -29,7 +29,7 @@ for (const [name, make] of Object.entries({ machine: () => new DenoNetwork(), me
   }));
 }
 
-/** A port that greets accepted clients, and tells the others why they are refused. */
+/** Starts a listener that greets accepted clients, and sends the others the reason for their refusal. */
 async function listen(network: Network, files = certificates.of("node")) {
   const accepted: Socket[] = [];
   const refused: string[] = [];
@@ -46,7 +46,7 @@ async function listen(network: Network, files = certificates.of("node")) {
   return { address: listener.address, port, accepted, refused, [Symbol.dispose]: () => listener.close() };
 }
 
-/** All text until the other side closes the connection, or until `enough` has arrived. */
+/** Returns all text received until the peer closes the connection, or until `enough` has arrived. */
 function textOf(socket: Socket, enough = "welcome"): Promise<string> {
   const { promise, resolve } = Promise.withResolvers<string>();
   let text = "";
@@ -61,12 +61,12 @@ function textOf(socket: Socket, enough = "welcome"): Promise<string> {
 }
 
 const refusals: readonly (readonly [who: string, prepare: () => Promise<string>, reason: string])[] = [
-  ["of another authority", async () => {
-    await certificates.add({ name: "stranger", signer: "stranger", extensions: authority });
-    await certificates.add({ name: "foreign", signer: "stranger", extensions: noHosts });
+  ["from another authority", async () => {
+    await certificates.add({ name: "other-ca", signer: "other-ca", extensions: authority });
+    await certificates.add({ name: "foreign", signer: "other-ca", extensions: noHosts });
     return "foreign";
-  }, 'was signed by "stranger", which is not a trusted authority here'],
-  ["of another authority that calls itself as ours does", async () => {
+  }, 'was signed by "other-ca", which is not a trusted authority here'],
+  ["from another authority with the same name as ours", async () => {
     await certificates.add({ name: "fake", signer: "fake", extensions: authority, commonName: "balsa authority" });
     await certificates.add({ name: "forger", signer: "fake", extensions: `${noHosts}\nauthorityKeyIdentifier=none` });
     return "forger";
@@ -76,14 +76,14 @@ const refusals: readonly (readonly [who: string, prepare: () => Promise<string>,
     await new Promise((resolve) => setTimeout(resolve, 1_100));
     return "late";
   }, "expired on "],
-  ["without extensions, whose key the library would not ask for", async () => {
+  ["without extensions, whose key the library would not verify", async () => {
     await certificates.add({ name: "old" });
     return "old";
   }, "is of X.509 version 1"],
 ];
 
 for (const [who, prepare, reason] of refusals) {
-  Deno.test(`tls: a client with a certificate ${who} learns why it is refused, also when it resumes its session`, async () => {
+  Deno.test(`tls: a client with a certificate ${who} learns why it is refused, even when it resumes its session`, async () => {
     const name = await prepare();
     using port = await listen(new DenoNetwork());
     const files = ["-cert", `${name}.crt`, "-key", `${name}.key`, "-CAfile", "ca.crt"];
@@ -118,19 +118,19 @@ Deno.test("tls: a client without a certificate, and one without TLS, learn why t
   assertEquals(port.accepted.length, 0);
 });
 
-/** Servers without a valid certificate for their name: the certificate, and those that are sent with it. */
+/** Servers without a valid certificate for their name. `prepare` returns the chain that the server presents. */
 const impostors: readonly (readonly [who: string, prepare: () => Promise<readonly string[]>, complaint: string])[] = [
-  ["of another authority", async () => {
+  ["from another authority", async () => {
     await certificates.add({ name: "fake", signer: "fake", extensions: authority, commonName: "balsa authority" });
     await certificates.add({ name: "forged", signer: "fake", extensions: forThisMachine });
     return ["forged"];
   }, 'was signed by "balsa authority", which is not a trusted authority here'],
-  ["of version 1, which the library believes by name", async () => {
+  ["of version 1, which the library trusts by name alone", async () => {
     await certificates.add({ name: "fake", signer: "fake", extensions: authority, commonName: "balsa authority" });
     await certificates.add({ name: "old-server", signer: "fake", commonName: "localhost" });
     return ["old-server"];
   }, "is of X.509 version 1"],
-  ["behind one of version 1, which the library believes by name", async () => {
+  ["signed by a version 1 certificate, which the library trusts by name alone", async () => {
     await certificates.add({ name: "fake", signer: "fake", extensions: authority, commonName: "balsa authority" });
     await certificates.add({ name: "between", signer: "fake" });
     await certificates.add({ name: "behind", signer: "between", extensions: forThisMachine });
@@ -173,7 +173,7 @@ for (const [who, prepare, complaint] of impostors) {
   });
 }
 
-Deno.test("tls: hosts are looked for as etcd does: addresses, names, one level of a wildcard; all interfaces are this machine", async () => {
+Deno.test("tls: host names are matched as in etcd: addresses, names and one-level wildcards; 0.0.0.0 always matches", async () => {
   const names = "subjectAltName=DNS:*.balsa.default.svc,DNS:localhost,IP:10.0.0.1";
   await certificates.add({ name: "names", extensions: names });
   const network = new MemoryNetwork();
@@ -188,13 +188,16 @@ Deno.test("tls: hosts are looked for as etcd does: addresses, names, one level o
       socket.start({ data() {}, closed() {} });
       socket.close("it has connected");
       return true;
-    }, () => false);
+    }, (error: Error) => {
+      assertStringIncludes(error.message, `not for ${host}`);
+      return false;
+    });
     assertEquals([host, outcome], [host, isNamed]);
     listener.close();
   }
 });
 
-Deno.test("tls: a certificate that names no host is a client's", async () => {
+Deno.test("tls: a certificate that names no host is a client certificate", async () => {
   const network = new DenoNetwork();
   using port = await listen(network);
   for (const name of ["client", "node"]) {
@@ -203,7 +206,7 @@ Deno.test("tls: a certificate that names no host is a client's", async () => {
   assertEquals(port.accepted.map(({ isOnlyClient }) => isOnlyClient), [true, false]);
 });
 
-Deno.test("tls: a certificate with intermediate ones is accepted", async () => {
+Deno.test("tls: a certificate chain with an intermediate authority is accepted", async () => {
   await certificates.add({ name: "office", extensions: authority });
   await certificates.add({ name: "employee", signer: "office", extensions: noHosts });
   const chain = ["employee.crt", "office.crt"].map((file) => Deno.readTextFileSync(certificates.path(file)));
@@ -213,32 +216,32 @@ Deno.test("tls: a certificate with intermediate ones is accepted", async () => {
   assertEquals(await textOf(await client.connect(port.address)), "welcome");
 });
 
-Deno.test("tls: 5,000 silent connections, and others that send garbage, keep no client out", async () => {
+Deno.test("tls: 5,000 silent connections, and others that send garbage, do not lock out a client", async () => {
   const network = new MemoryNetwork();
   using port = await listen(network);
   let closed = 0;
-  const bother = async (first: Uint8Array): Promise<void> => {
+  const openAndSend = async (first: Uint8Array): Promise<void> => {
     const socket = await network.connect(port.address);
     socket.start({ data() {}, closed: () => closed++ });
     socket.write(first);
   };
   const client = new TlsNetwork(network, certificates.of("client"));
   for (let round = 0; round < 5; round++) {
-    for (let count = 0; count < 1_000; count++) await bother(new Uint8Array());
+    for (let count = 0; count < 1_000; count++) await openAndSend(new Uint8Array());
     assertEquals(await textOf(await client.connect(port.address)), "welcome");
   }
-  assert(closed >= 5_000 - 1_024, `${closed} made room`);
+  assert(closed >= 5_000 - 1_024, `only ${closed} silent connections were closed`);
   for (let count = 0; count < 200; count++) {
-    const nonsense = crypto.getRandomValues(new Uint8Array(1 + count));
-    // As if it were a handshake, with a length that fits and one that does not.
-    nonsense.set([0x16, 3, 1, 0, count % 3 === 0 ? 200 : Math.max(0, count - 4)].slice(0, nonsense.length));
-    await bother(nonsense);
+    const garbage = crypto.getRandomValues(new Uint8Array(1 + count));
+    // Imitate a handshake record, sometimes with the right length and sometimes not.
+    garbage.set([0x16, 3, 1, 0, count % 3 === 0 ? 200 : Math.max(0, count - 4)].slice(0, garbage.length));
+    await openAndSend(garbage);
   }
   assertEquals(await textOf(await client.connect(port.address)), "welcome");
   assertEquals(port.accepted.length, 6);
 });
 
-Deno.test("tls: clients that connect at once are handled in separate turns of the event loop", async () => {
+Deno.test("tls: clients that connect simultaneously are handled in separate turns of the event loop", async () => {
   const network = new DenoNetwork();
   let turn = 0;
   let immediate = setImmediate(function next() {
@@ -260,7 +263,7 @@ Deno.test("tls: clients that connect at once are handled in separate turns of th
   assertEquals(new Set(turns).size, sockets.length);
 });
 
-Deno.test("tls: certificate and key are read again when they have changed, and not before both fit", async () => {
+Deno.test("tls: certificate and key are reloaded when they change, but only once they match", async () => {
   const network = new DenoNetwork();
   await certificates.add({ name: "first", extensions: forThisMachine, commonName: "before" });
   await certificates.add({ name: "second", extensions: forThisMachine, commonName: "after" });
@@ -269,23 +272,23 @@ Deno.test("tls: certificate and key are read again when they have changed, and n
     .listen("127.0.0.1:0", (socket) => socket.start({ data() {}, closed() {} }));
   const port = Number(listener.address.split(":")[1]);
   const ca = await Deno.readTextFile(certificates.path("ca.crt"));
-  const shown = async (): Promise<string> => {
+  const presentedName = async (): Promise<string> => {
     const socket = connect({ port, host: "127.0.0.1", ca });
     await new Promise<void>((resolve) => socket.once("secureConnect", resolve));
     const { subject } = socket.getPeerCertificate();
     socket.destroy();
     return String(subject.CN);
   };
-  assertEquals(await shown(), "before");
+  assertEquals(await presentedName(), "before");
   await Deno.copyFile(certificates.path("second.crt"), certificates.path("first.crt"));
-  assertEquals([await shown(), problems.length], ["before", 1]);
+  assertEquals([await presentedName(), problems.length], ["before", 1]);
   assertStringIncludes(problems[0] ?? "", "the key belongs to another certificate; the old files stay in use");
   await Deno.copyFile(certificates.path("second.key"), certificates.path("first.key"));
-  assertEquals([await shown(), problems.length], ["after", 1]);
+  assertEquals([await presentedName(), problems.length], ["after", 1]);
   listener.close();
 });
 
-Deno.test("tls: a receiver that pauses stops the sender, and not its own memory", async () => {
+Deno.test("tls: a paused receiver applies backpressure to the sender instead of buffering", async () => {
   const network = new TlsNetwork(new DenoNetwork(), certificates.of("node"));
   const { promise, resolve } = Promise.withResolvers<Socket>();
   let received = 0;
@@ -305,7 +308,7 @@ Deno.test("tls: a receiver that pauses stops the sender, and not its own memory"
     previous = sender.queuedBytes;
     return steadyPolls >= 20;
   });
-  // The kernel takes a few megabytes.
+  // The kernel buffers a few megabytes.
   assert(sender.queuedBytes > total / 2, `${sender.queuedBytes} of ${total} bytes wait`);
   assertEquals(received, 0);
   (await promise).setPaused(false);

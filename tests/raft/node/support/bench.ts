@@ -14,7 +14,7 @@ import type { Transport } from "../../../../raft/wire/transport.ts";
 import { MemoryStorage } from "../../storage/memory_storage.ts";
 import { SeededRandom } from "../../../../raft/testing/seeded_random.ts";
 
-/** A node whose writes finish when the test says so, and whose messages are only recorded. */
+/** A node whose writes the test can hold back, and whose messages are recorded instead of sent. */
 export class Bench {
   readonly clock = new ManualClock();
   readonly storage: MemoryStorage;
@@ -30,7 +30,7 @@ export class Bench {
   onSend: (message: PeerMessage) => void = () => {};
   onWrite: () => void = () => {};
 
-  /** Without voters it is a new node without a configuration. */
+  /** With no voters, the node is new and has no configuration. */
   constructor(voters: readonly string[]) {
     const initialConfiguration = voters.length === 0 ? emptyConfiguration : simpleConfiguration(voters);
     this.storage = MemoryStorage.create({ initialConfiguration });
@@ -74,13 +74,18 @@ export class Bench {
       [Symbol.asyncDispose]: () => storage[Symbol.asyncDispose](),
     };
     return RaftNode.start({
-      ...{ id: "n1", storage: slow, transport, clock, random: new SeededRandom(7), applier },
+      id: "n1",
+      storage: slow,
+      transport,
+      clock,
+      random: new SeededRandom(7),
+      applier,
       onStopped: (reason) => this.stopped.push(reason),
       ...options,
     });
   }
 
-  /** Finishes the writes that wait. */
+  /** Completes the writes that were held back. */
   releaseDisk(): Promise<void> {
     this.isDiskHeld = false;
     for (const resolve of this.#held.splice(0)) resolve();

@@ -129,7 +129,7 @@ export class Cluster implements AsyncDisposable {
     return await promise;
   }
 
-  /** Stops a member as a process stops that is asked to: it transfers leadership first. */
+  /** Stops a member gracefully: it transfers leadership first. */
   async leave({ replica }: Member): Promise<void> {
     await this.outcome(replica[Symbol.asyncDispose]());
   }

@@ -1,5 +1,5 @@
 /**
- * What surrounds a part of a node, for tests of that part alone.
+ * A fake {@link NodeContext}, for testing one component of a node in isolation.
  *
  * @module
  */
@@ -12,13 +12,13 @@ import { ManualClock } from "../../../support/manual_clock.ts";
 import { testConfig } from "../../core/cluster.ts";
 import { MemoryStorage } from "../../storage/memory_storage.ts";
 
-/** The surroundings that matter to a test. */
-export interface KnownContext extends Partial<Omit<NodeContext, "storage">> {
+/** The parts of the context that a test overrides. */
+export interface ContextOverrides extends Partial<Omit<NodeContext, "storage">> {
   readonly storage?: Partial<Storage>;
 }
 
-/** Returns a context in which nothing happens but what the test says. */
-export function contextWith({ storage = {}, ...known }: KnownContext): NodeContext {
+/** Returns a context whose callbacks do nothing, except for the given overrides. */
+export function contextWith({ storage = {}, ...overrides }: ContextOverrides): NodeContext {
   const memory = MemoryStorage.create({ initialConfiguration: simpleConfiguration(["n1", "n2"]) });
   return {
     id: "n1",
@@ -32,7 +32,7 @@ export function contextWith({ storage = {}, ...known }: KnownContext): NodeConte
     enqueue: () => {},
     wake: () => {},
     fail: () => {},
-    ...known,
+    ...overrides,
     storage: {
       initial: memory.initial,
       write: (batch) => memory.write(batch),

@@ -5,7 +5,7 @@
  */
 import type { ApplyContext, SnapshotSource, StateMachine } from "../../../../raft/node/state_machine.ts";
 
-/** Appends texts. A command's result is their number, a query's answer all of them. */
+/** Appends strings. A command returns the number of strings so far; a query returns all of them. */
 export class Journal implements StateMachine<string, number, "all" | "impossible", readonly string[]> {
   lines: string[] = [];
   contexts: ApplyContext[] = [];

@@ -47,7 +47,7 @@ export class LocalNetwork {
     };
   }
 
-  /** Whether `id` listens. */
+  /** Whether `id` is listening. */
   isOpen(id: string): boolean {
     return this.#receivers.has(id);
   }
