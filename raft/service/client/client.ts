@@ -478,12 +478,11 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
 
   /** Handles a permanent rejection of a batch. Retries each call individually, so that only the invalid one fails. */
   #failInvalid(batch: Batch, reason: "invalid" | "forbidden", problem: string): void {
-    const { calls } = batch;
-    if (calls.length <= 1) {
+    if (batch.calls.length <= 1) {
       batch.fail(reason, problem);
       return this.#complete(batch);
     }
-    const parts = calls.map((_, at) => batch.part(at, at + 1));
+    const parts = batch.calls.map((_, at) => batch.part(at, at + 1));
     this.#complete(batch, parts);
     for (const part of parts) this.#queue.retry(part);
   }
@@ -517,11 +516,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
       if (isInFlight && this.#clock.monotonicMs() < dueMs) return this.#setRefusalDeadline(call, dueMs);
       return call.settle([...call.refusals.values()].at(-1));
     }
-    const { reason, server, detail } = this.#link.waitReason;
-    const isUnreachable = reason === "unreachable" && this.#link.current?.address !== server;
-    // The session is opened before any call is sent, so a server may have refused only that request.
-    const known = isUnreachable ? detail : reason === "unavailable" ? `${server} says: ${detail}` : "";
-    const cause = this.#options.unavailableReason?.() || call.lastRefusal || known;
+    const cause = this.#options.unavailableReason?.() || call.lastRefusal || this.#link.timeoutDetail;
     const within = `no answer within ${Math.round(call.timeoutMs)} ms`;
     call.fail("timeout", cause === "" ? within : `${within}; ${cause}`);
   }

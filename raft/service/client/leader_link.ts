@@ -137,6 +137,14 @@ export class LeaderLink {
     return isAboutOthers ? this.#lastingReason ?? this.#waitReason : this.#waitReason;
   }
 
+  /** The part of {@link waitReason} that belongs in the error of a call that timed out; "" if there is none. */
+  get timeoutDetail(): string {
+    const { reason, server, detail } = this.waitReason;
+    if (reason === "unreachable" && this.#current?.address !== server) return detail;
+    // The session is opened before any call is sent, so a server may have refused only that request.
+    return reason === "unavailable" ? `${server} says: ${detail}` : "";
+  }
+
   /** All connections that may have unanswered calls, including the current one. */
   get links(): readonly Link[] {
     const current = this.#current === null ? [] : [this.#current];
