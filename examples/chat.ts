@@ -1,5 +1,5 @@
 /**
- * A chat: people on the page of one server talk to those on the others, and no message is lost with a server.
+ * A chat: users on one server's page talk to users on the others, and no message is lost when a server fails.
  *
  *     deno task example chat
  *     open http://127.0.0.1:8001 and http://127.0.0.1:8002
@@ -10,7 +10,10 @@ const [id = "n1"] = Deno.args;
 const peers: Record<string, string> = { n1: "127.0.0.1:7001", n2: "127.0.0.1:7002", n3: "127.0.0.1:7003" };
 
 const chat = await replicate({
-  ...{ id, listen: peers[id] ?? "", peers, dataDir: `./data/chat/${id}` },
+  id,
+  listen: peers[id] ?? "",
+  peers,
+  dataDir: `./data/chat/${id}`,
   state: () => ({ messages: [] as { name: string; text: string; at: Date }[] }),
   commands: {
     say({ messages }, { name, text }: { name: string; text: string }) {
@@ -21,7 +24,7 @@ const chat = await replicate({
   },
 });
 
-/** All messages now, and again after each new one, for an EventSource. */
+/** Yields all messages as server-sent events: immediately, and after each new message. */
 async function* events(): AsyncGenerator<string> {
   for await (const messages of chat.follow((state) => state.messages)) yield `data: ${JSON.stringify(messages)}\n\n`;
 }

@@ -1,5 +1,5 @@
 /**
- * Feature flags: switch one on a page, and all programs know it at once, without asking.
+ * Feature flags: toggle one on a page, and every program sees the change immediately, without polling.
  *
  *     deno task example flags
  *     open http://127.0.0.1:8001 and http://127.0.0.1:8002
@@ -10,7 +10,10 @@ const [id = "n1"] = Deno.args;
 const peers: Record<string, string> = { n1: "127.0.0.1:7001", n2: "127.0.0.1:7002", n3: "127.0.0.1:7003" };
 
 const flags = await replicate({
-  ...{ id, listen: peers[id] ?? "", peers, dataDir: `./data/flags/${id}` },
+  id,
+  listen: peers[id] ?? "",
+  peers,
+  dataDir: `./data/flags/${id}`,
   state: () => ({ on: new Set<string>() }),
   commands: {
     set({ on }, { name, isOn }: { name: string; isOn: boolean }) {
@@ -20,14 +23,14 @@ const flags = await replicate({
   },
 });
 
-/** The flags as this program knows them: `known.has("dark mode")` asks no other node. */
+/** A local copy of the flags: `known.has("dark mode")` needs no network round trip. */
 let known: ReadonlySet<string> = new Set();
 async function follow(): Promise<void> {
   for await (const on of flags.follow((state) => state.on)) known = on;
 }
-follow().catch((error) => console.error(`${id} is cut off, and keeps the flags that it knows: ${error.message}`));
+follow().catch((error) => console.error(`${id} is disconnected and keeps its last known flags: ${error.message}`));
 
-/** The flags now, and after each change, for an EventSource. */
+/** Yields the flags as server-sent events: immediately, and after each change. */
 async function* events(): AsyncGenerator<string> {
   for await (const on of flags.follow((state) => [...state.on])) yield `data: ${JSON.stringify(on)}\n\n`;
 }

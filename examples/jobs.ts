@@ -1,9 +1,10 @@
 /**
- * A queue of webhooks: give it to any node, and it is sent once it is due, and again, later and later, until it is accepted.
+ * A webhook queue: submit a job to any node. It is sent when due, and retried with exponential backoff until it is
+ * accepted.
  *
  *     deno task example jobs
  *     curl 127.0.0.1:8001 -d '{ "url": "http://127.0.0.1:8001/echo", "body": "hello", "inMs": 3000 }'
- *     curl 127.0.0.1:8002    # what waits
+ *     curl 127.0.0.1:8002    # list the pending jobs
  */
 import { replicate, ReplicatedMap } from "@balsa/balsa";
 
@@ -16,13 +17,16 @@ interface Job {
 const [id = "n1"] = Deno.args;
 const peers: Record<string, string> = { n1: "127.0.0.1:7001", n2: "127.0.0.1:7002", n3: "127.0.0.1:7003" };
 
-/** If a node dies while it sends, another one sends the job again after this time. */
-const patienceMs = 30_000;
-const longestPauseMs = 3_600_000;
+/** If a node dies while sending a job, another node retries it after this timeout. */
+const visibilityTimeoutMs = 30_000;
+const maxBackoffMs = 3_600_000;
 
 const queue = await replicate({
-  ...{ id, listen: peers[id] ?? "", peers, dataDir: `./data/jobs/${id}` },
-  // In the order in which they are due: a key begins with the time.
+  id,
+  listen: peers[id] ?? "",
+  peers,
+  dataDir: `./data/jobs/${id}`,
+  // Jobs are sorted by due time, because each key starts with it.
   state: () => ({ count: 0, jobs: new ReplicatedMap<string, Job>() }),
   commands: {
     add(state, { url, body, inMs = 0 }: { url: string; body: string; inMs?: number }) {
@@ -30,12 +34,12 @@ const queue = await replicate({
       state.jobs.set(key, { url, body, tries: 0 });
       return key;
     },
-    /** Gives the next job that is due to one caller, and puts it back for later. */
+    /** Hands the next due job to one caller, and reschedules it in case that caller dies. */
     take({ jobs }) {
       const [next] = jobs.entries({ to: `${Date.now()}` });
       if (next === undefined) return null;
       const [key, job] = next;
-      const later = `${Date.now() + patienceMs} ${key.split(" ")[1]}`;
+      const later = `${Date.now() + visibilityTimeoutMs} ${key.split(" ")[1]}`;
       jobs.delete(key);
       jobs.set(later, { ...job, tries: job.tries + 1 });
       return { key: later, ...job };
@@ -44,27 +48,31 @@ const queue = await replicate({
     failed({ jobs }, key: string) {
       const job = jobs.get(key);
       if (job === undefined) return;
-      const pauseMs = Math.min(500 * 2 ** job.tries, longestPauseMs);
+      const backoffMs = Math.min(500 * 2 ** job.tries, maxBackoffMs);
       jobs.delete(key);
-      jobs.set(`${Date.now() + pauseMs} ${key.split(" ")[1]}`, job);
+      jobs.set(`${Date.now() + backoffMs} ${key.split(" ")[1]}`, job);
     },
   },
 });
 
 async function work(): Promise<void> {
-  // A read costs the cluster nothing, so ask for the time first.
+  // A read does not write to the log, so check the next due time first.
   const next = await queue.read(({ jobs }) => jobs.keys().next().value ?? "never");
   const job = parseInt(next) <= Date.now() ? await queue.call.take() : null;
   if (job === null) return await new Promise((resolve) => setTimeout(resolve, 200));
-  const answer = await fetch(job.url, { method: "POST", body: job.body, signal: AbortSignal.timeout(patienceMs / 2) })
+  const response = await fetch(job.url, {
+    method: "POST",
+    body: job.body,
+    signal: AbortSignal.timeout(visibilityTimeoutMs / 2),
+  })
     .catch(() => null);
-  await answer?.body?.cancel();
-  await (answer?.ok ? queue.call.accepted(job.key) : queue.call.failed(job.key));
-  console.log(`${id}: ${job.url} ${answer?.ok ? "accepted" : "failed"} after ${job.tries + 1} tries`);
+  await response?.body?.cancel();
+  await (response?.ok ? queue.call.accepted(job.key) : queue.call.failed(job.key));
+  console.log(`${id}: ${job.url} ${response?.ok ? "accepted" : "failed"} after ${job.tries + 1} tries`);
 }
 
 Deno.serve({ hostname: "127.0.0.1", port: 8000 + Number(id.slice(1)) }, async (request) => {
-  if (new URL(request.url).pathname === "/echo") return new Response(`${id} has heard: ${await request.text()}\n`);
+  if (new URL(request.url).pathname === "/echo") return new Response(`${id} received: ${await request.text()}\n`);
   if (request.method === "POST") return Response.json(await queue.call.add(await request.json()), { status: 202 });
   return Response.json(await queue.read(({ jobs }) => [...jobs.entries()]));
 });

@@ -1,5 +1,5 @@
 /**
- * Ten requests in ten seconds for each client, whichever of three web servers it asks.
+ * A rate limiter: ten requests in ten seconds for each client, across three web servers.
  *
  *     deno task example limiter
  *     for i in 1 2 3 4 5 6; do curl 127.0.0.1:8001; curl 127.0.0.1:8002; done
@@ -9,18 +9,21 @@ import { replicate, ReplicatedMap } from "@balsa/balsa";
 const [id = "n1"] = Deno.args;
 const peers: Record<string, string> = { n1: "127.0.0.1:7001", n2: "127.0.0.1:7002", n3: "127.0.0.1:7003" };
 
-const most = 10;
+const maxRequests = 10;
 const windowMs = 10_000;
 
 const limiter = await replicate({
-  ...{ id, listen: peers[id] ?? "", peers, dataDir: `./data/limiter/${id}` },
+  id,
+  listen: peers[id] ?? "",
+  peers,
+  dataDir: `./data/limiter/${id}`,
   state: () => ({ clients: new ReplicatedMap<string, { count: number; endMs: number }>() }),
   commands: {
     /** Counts a request, and returns how long the client must wait; 0 if it need not. */
     count({ clients }, client: string) {
       let window = clients.get(client) ?? { count: 0, endMs: 0 };
       if (window.endMs <= Date.now()) window = { count: 0, endMs: Date.now() + windowMs };
-      if (window.count === most) return window.endMs - Date.now();
+      if (window.count === maxRequests) return window.endMs - Date.now();
       clients.set(client, { ...window, count: window.count + 1 });
       return 0;
     },
@@ -31,7 +34,7 @@ const limiter = await replicate({
 });
 setInterval(() => limiter.call.forget().catch(() => {}), 60_000);
 
-/** Answers 429 to who asks too often. Without a majority of the nodes it lets all requests pass. */
+/** Responds with 429 to a client that exceeds the limit. Fails open: without a quorum, all requests pass. */
 async function limited(client: string, answer: () => Response): Promise<Response> {
   const waitMs = await limiter.call.count(client, { timeoutMs: 500 }).catch(() => 0);
   if (waitMs === 0) return answer();

@@ -1,6 +1,6 @@
 /**
- * `deno task example NAME`: runs `examples/NAME.ts` as three processes, n1, n2 and n3, as on three machines. Ctrl-C stops them;
- * what they know is in `data/`, and is there the next time. Kill one and see: the others go on.
+ * `deno task example NAME`: runs `examples/NAME.ts` as three processes, n1, n2 and n3, as if on three machines. Ctrl-C
+ * stops them. Their state is kept in `data/` for the next run. If you kill one, the others keep serving.
  */
 const [name = ""] = Deno.args;
 const program = new URL(`${name}.ts`, import.meta.url);
@@ -14,7 +14,7 @@ const nodes = ["n1", "n2", "n3"].map((id) => {
   const node = new Deno.Command(Deno.execPath(), { args: ["run", "--quiet", "-A", program.href, id], stdin: "null" })
     .spawn();
   console.log(`${id} is process ${node.pid}`);
-  void node.status.then(({ code }) => console.log(`${id} has ended with code ${code}`));
+  void node.status.then(({ code }) => console.log(`${id} exited with code ${code}`));
   return node;
 });
 
@@ -22,7 +22,7 @@ function stop(): void {
   for (const node of nodes) {
     try {
       node.kill("SIGTERM");
-    } catch { /* It has ended already. */ }
+    } catch { /* It has already exited. */ }
   }
 }
 Deno.addSignalListener("SIGINT", stop);

@@ -16,7 +16,7 @@ import { standardOutput } from "./common/output.ts";
 import { runProgram } from "./program.ts";
 import type { ScriptName } from "./scripts.ts";
 
-/** What the parts of the single file do that `scripts.ts` names behind its address. */
+/** The bundle's entry points for child processes, selected by the URL fragment; see `scripts.ts`. */
 const parts: Readonly<Record<ScriptName, () => Promise<never> | void>> = {
   node_process: runNodeProcess,
   coordinator_process: runCoordinatorProcess,

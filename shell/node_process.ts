@@ -1,6 +1,6 @@
 /**
- * The process of one node: of a store as `balsa start` runs it, or of a shard group. It needs no third-party package, and only
- * permissions for its ports and its directory.
+ * The process of one node, for `balsa start` or for a shard group. It needs no third-party package, and permissions
+ * only for its ports and its directory.
  *
  * @module
  */

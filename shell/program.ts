@@ -28,7 +28,10 @@ import { identityOptions, readTarget, targetOptions } from "./common/target.ts";
 
 /** All commands, in the order in which help shows them. */
 const commands: readonly Command<Output>[] = [
-  ...[startCommand, demoCommand, nodeCommand, shellCommand],
+  startCommand,
+  demoCommand,
+  nodeCommand,
+  shellCommand,
   ...clusterCommands.map(onCluster),
   ...mapReduceCommands,
   ...shardCommands,
@@ -38,11 +41,11 @@ const commands: readonly Command<Output>[] = [
   ...tlsCommands,
 ];
 
-/** Returns a command of the prompt as one of the command line, which is told the cluster. */
+/** Adapts a prompt command to the command line, where options select the cluster. */
 function onCluster({ run, ...command }: ShellCommand): Command<Output> {
   return {
     ...command,
-    // "member list" has those of "member".
+    // A subcommand such as "member list" inherits these options from "member".
     ...(command.name.includes(" ") ? {} : { sharedOptions: targetOptions }),
     ...(run && {
       run: async (output, flags, words) =>
@@ -74,7 +77,7 @@ export async function runProgram(
   const places = new Map<string, string>();
   try {
     const line = withSettings(root, words, sources, (text) => output.note(text), places);
-    // Otherwise the parser complains of the options of a command that it does not know.
+    // Otherwise the parser would report the options of an unknown command, instead of the command.
     const [first = ""] = line.rest;
     if (line.names.length === 0 && /^[^-]/.test(first)) {
       throw unknownCommand(

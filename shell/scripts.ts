@@ -1,6 +1,6 @@
 /**
- * The scripts that the shell runs as child processes, and the command lines for them. The single file of `deno task bundle` contains
- * all of them, and its URL selects one: `balsa.js#node_process`.
+ * The scripts that the shell runs as child processes, and their command lines. The single file built by `deno task
+ * bundle` contains all of them, and its URL fragment selects one: `balsa.js#node_process`.
  *
  * @module
  */
@@ -28,8 +28,9 @@ export function scriptAt(name: ScriptName): URL {
 }
 
 /**
- * Returns the arguments of `deno` that run a script with `options`, such as its permissions. The process consists of Balsa's own
- * modules, and of what `importHosts` serve: it needs neither configuration nor registry.
+ * Returns the `deno` arguments that run a script with `options`, such as its permissions. The process loads only
+ * Balsa's own modules and modules from `importHosts`. It runs without a configuration file or a registry, so the
+ * scripts must not import any package.
  */
 export function runScript(
   name: ScriptName,
@@ -40,7 +41,11 @@ export function runScript(
   const script = scriptAt(name);
   const hosts = new Set([...importHosts, ...(script.protocol === "file:" ? [] : [script.host])]);
   return [
-    ...["run", "--quiet", "--no-prompt", "--no-config", "--no-lock"],
+    "run",
+    "--quiet",
+    "--no-prompt",
+    "--no-config",
+    "--no-lock",
     ...(hosts.size === 0 ? [] : [`--allow-import=${[...hosts].join(",")}`]),
     ...options,
     script.href,

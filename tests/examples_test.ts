@@ -1,6 +1,6 @@
 /**
- * Every example in the README and in the documentation of the sources is a program: it is type-checked and run, each in a
- * process of its own, against the sources of this checkout.
+ * Every example in the README and in doc comments is a program. It is type-checked, and run in a separate process
+ * against the sources of this checkout.
  *
  * @module
  */
@@ -11,12 +11,12 @@ const root = new URL("../", import.meta.url);
 
 /** A code block marked `ts`. */
 interface Example {
-  /** Where it stands, as `file:line`. */
+  /** Its location, as `file:line`. */
   readonly place: string;
   readonly code: string;
 }
 
-/** The blocks of a Markdown text, or of the comments of a source file. */
+/** Returns the code blocks in a Markdown file, or in the comments of a source file. */
 function examplesIn(path: string, text: string): Example[] {
   const examples: Example[] = [];
   const isSource = path.endsWith(".ts");
@@ -46,7 +46,9 @@ async function sourcesIn(folder: string): Promise<string[]> {
   return paths.sort();
 }
 
-/** Works on programs in an empty directory with nothing but this package in its import map; their names are 0.ts, 1.ts, …. */
+/**
+ * Runs a `deno` command on programs named 0.ts, 1.ts, …, in an empty directory whose import map has only this package.
+ */
 async function deno(command: readonly string[], programs: readonly string[]): Promise<{ code: number; text: string }> {
   const directory = await Deno.makeTempDir({ prefix: "balsa-example-" });
   try {
@@ -57,7 +59,7 @@ async function deno(command: readonly string[], programs: readonly string[]): Pr
     await Deno.writeTextFile(`${directory}/deno.json`, JSON.stringify({ imports, compilerOptions, lock: false }));
     for (const [index, code] of programs.entries()) await Deno.writeTextFile(`${directory}/${index}.ts`, code);
     const args = [...command, ...programs.keys().map((index) => `${index}.ts`)];
-    // What an example keeps in a directory for temporary files goes with ours.
+    // An example's temporary files are removed together with this directory.
     const env = { NO_COLOR: "1", TMPDIR: directory };
     const output = await new Deno.Command(Deno.execPath(), { args, cwd: directory, env }).output();
     const decoder = new TextDecoder();
@@ -67,7 +69,7 @@ async function deno(command: readonly string[], programs: readonly string[]): Pr
   }
 }
 
-/** Types of many programs are checked at once: each would bring the whole package along. */
+/** Type-checks all programs in one run, because a separate run for each would load the whole package again. */
 function check(programs: readonly string[]): Promise<{ code: number; text: string }> {
   return deno(["check", "--quiet"], programs);
 }
@@ -81,12 +83,12 @@ const paths = ["README.md", "mod.ts", ...(await Promise.all(folders.map(sourcesI
 const examples: Example[] = [];
 for (const path of paths) {
   for (const { place, code } of examplesIn(path, await Deno.readTextFile(new URL(path, root)))) {
-    // The example of a module that is not exported imports its neighbours.
+    // An example in a module that is not exported uses relative imports.
     examples.push({ place, code: code.replaceAll('from "./', `from "${new URL("./", new URL(path, root)).href}`) });
   }
 }
 
-Deno.test("examples: they are found", () => {
+Deno.test("examples: extraction finds the known examples", () => {
   for (const start of ["README.md", "raft/mod.ts", "kv/client/clerk.ts", "mapreduce/mod.ts"]) {
     assert(examples.some(({ place }) => place.startsWith(start)), `no example in ${start}`);
   }
@@ -96,17 +98,17 @@ Deno.test("examples: they are found", () => {
   }]);
 });
 
-Deno.test("examples: one that fails is noticed", async () => {
+Deno.test("examples: a failing example is detected", async () => {
   assertEquals((await run("throw new Error('planted')")).code, 1);
   assertEquals((await check(["export {};", "const text: string = 1; console.log(text)"])).code, 1);
 });
 
-Deno.test("examples: their types are right", async () => {
+Deno.test("examples: all of them type-check", async () => {
   const { code, text } = await check(examples.map((example) => example.code));
   assertEquals(code, 0, `${text}\n${examples.map(({ place }, index) => `${index}.ts is ${place}`).join("\n")}`);
 });
 
-/** An example names the ports that a reader would; here they may be taken. `free` finds others. */
+/** Replaces an example's fixed ports, which may be in use here, with ports from `free`. */
 function withFreePorts(code: string, free: (count: number) => readonly number[] = freePorts): string {
   const address = /(?<=127\.0\.0\.1:)[1-9]\d{3,4}/g;
   const named = [...new Set(code.match(address))];
@@ -114,7 +116,7 @@ function withFreePorts(code: string, free: (count: number) => readonly number[] 
   return code.replace(address, (port) => `${ports[named.indexOf(port)]}`);
 }
 
-Deno.test("examples: each port becomes another one, also where that one is named, too", () => {
+Deno.test("examples: ports are replaced consistently, even if a replacement also occurs in the code", () => {
   const code = "127.0.0.1:7001 127.0.0.1:7002 127.0.0.1:7001 127.0.0.1:0";
   const free = (count: number): number[] => [7002, 7003].slice(0, count);
   assertEquals(withFreePorts(code, free), "127.0.0.1:7002 127.0.0.1:7003 127.0.0.1:7002 127.0.0.1:0");

@@ -1,9 +1,9 @@
 /**
  * connect: a proxy for `Deno.openKv`, on the same machine as the program.
  *
- * Deno repeats a write when a connection breaks or a server fails, and the protocol does not mark the write as a repetition. So
- * the proxy must not fail alone: it runs on the program's machine. It gives each write a serial number, and sends it to one node
- * after the other until the write is done.
+ * Deno retries a write when a connection breaks or a server fails, and the protocol does not mark it as a retry. The
+ * proxy therefore must not fail independently of the program, so it runs on the same machine. It gives each write a
+ * sequence number for deduplication, and tries the nodes in turn until the write succeeds.
  *
  * @module
  */
@@ -12,19 +12,19 @@ import { readServers, splitAddress } from "../common/addresses.ts";
 import { CommandFailed, exitOk, UsageError } from "../common/failure.ts";
 import type { Command, Flags } from "../common/command.ts";
 import type { Output } from "../common/output.ts";
-import { runProgram } from "../process/run_guarded.ts";
+import { runGuarded } from "../process/run_guarded.ts";
 import { readIdentity } from "../common/target.ts";
 import { describeReason } from "../common/waiting.ts";
 
-/** The command. */
+/** The `connect` command. */
 export const connectCommand: Command<Output> = {
   name: "connect",
   arguments: "[command...]",
   description:
-    "Let programs on this machine use the cluster through Deno.openKv, until it is stopped (Ctrl-C), or while a program runs.",
+    "Let programs on this machine use the cluster through Deno.openKv, until Ctrl-C or until the given program exits.",
   options: [
     ["--servers <addresses:string>", "Addresses of the nodes: HOST:PORT,HOST:PORT,…", { required: true }],
-    ["--listen <address:string>", "HOST:PORT where programs connect", { default: "127.0.0.1:4512" }],
+    ["--listen <address:string>", "HOST:PORT that programs connect to", { default: "127.0.0.1:4512" }],
     ["--cluster <name:string>", "The cluster's name; nodes of another cluster refuse the call"],
   ],
   examples: [[
@@ -37,7 +37,7 @@ export const connectCommand: Command<Output> = {
 /** Milliseconds that calls in flight have to finish when the process stops. */
 const drainMs = 1_000;
 
-/** Serves until Ctrl-C or SIGTERM, or until the program ends that is to be run; returns the exit code. */
+/** Serves until Ctrl-C or SIGTERM, or until the given program exits. Returns the exit code. */
 async function run(output: Output, flags: Flags, words: readonly string[]): Promise<number> {
   const listen = flags.needed("listen");
   const servers = readServers(flags.needed("servers"));
@@ -53,8 +53,10 @@ async function run(output: Output, flags: Flags, words: readonly string[]): Prom
         "set DENO_KV_ACCESS_TOKEN, here and for the programs, or listen on 127.0.0.1",
     );
   }
-  await using door = new ConnectDoor(servers, {
-    ...{ ...readIdentity(flags, servers), clusterName, accessToken },
+  await using gateway = new ConnectDoor(servers, {
+    ...readIdentity(flags, servers),
+    clusterName,
+    accessToken,
     onWaiting: (state) => output.note(describeReason(state).replace(/^Waiting/, "Calls are waiting")),
   });
   const [program, ...args] = words;
@@ -70,8 +72,8 @@ async function run(output: Output, flags: Flags, words: readonly string[]): Prom
           `The program needs --unstable-kv and ${accessToken === "" ? "any" : "the same"} DENO_KV_ACCESS_TOKEN.`,
       );
     },
-  }, door.handle);
-  const end = (): void => {
+  }, gateway.handle);
+  const shutDown = (): void => {
     void server.shutdown();
     // Watches never finish.
     Deno.unrefTimer(setTimeout(() => stop.abort(), drainMs));
@@ -81,20 +83,22 @@ async function run(output: Output, flags: Flags, words: readonly string[]): Prom
       DENO_KV_DEFAULT_PATH: urlOf(listen, server.addr.port),
       DENO_KV_ACCESS_TOKEN: accessToken || "any",
     };
-    const { code } = await runProgram(program, args, {
-      ...{ env, stdinIsFree: true, signals: [] },
+    const { code } = await runGuarded(program, args, {
+      env,
+      stdinIsFree: true,
+      signals: [],
       note: (text) => output.note(text),
-    }).finally(end);
+    }).finally(shutDown);
     await server.finished;
     return code;
   }
-  for (const signal of ["SIGINT", "SIGTERM"] as const) Deno.addSignalListener(signal, end);
+  for (const signal of ["SIGINT", "SIGTERM"] as const) Deno.addSignalListener(signal, shutDown);
   await server.finished;
-  for (const signal of ["SIGINT", "SIGTERM"] as const) Deno.removeSignalListener(signal, end);
+  for (const signal of ["SIGINT", "SIGTERM"] as const) Deno.removeSignalListener(signal, shutDown);
   return exitOk;
 }
 
-/** The URL for `Deno.openKv`. "All interfaces" is an address to listen on, and not one to connect to. */
+/** Returns the URL for `Deno.openKv`. A wildcard address cannot be connected to, so it is replaced with loopback. */
 function urlOf(listen: string, port: number): string {
   return `http://${
     listen.replace(/\d+$/, String(port)).replace(/^0\.0\.0\.0(?=:)/, "127.0.0.1").replace("[::]", "[::1]")

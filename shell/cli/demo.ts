@@ -29,10 +29,10 @@ const chapters = [
   compareReplicas,
 ];
 
-/** The command. */
+/** The `demo` command. */
 export const demoCommand: Command<Output> = {
   name: "demo",
-  description: "A guided tour: a cluster of five nodes that loses its leader and its network, and no data.",
+  description: "A guided tour: a cluster of five nodes survives a leader crash and a partition without losing data.",
   run: (output) => runDemo(output),
 };
 

@@ -1,6 +1,6 @@
 /**
- * disk verify, inspect, recover and adopt: what the data directory of a stopped node contains, what is damaged, and the decisions
- * about it that only an operator can make.
+ * disk verify, inspect, recover and adopt: show the contents of a stopped node's data directory and any damage, and
+ * carry out the recovery steps that need an operator's decision.
  *
  * @module
  */
@@ -18,15 +18,15 @@ import { CommandFailed, exitFailed, exitOk, exitUsage } from "../common/failure.
 import type { Output } from "../common/output.ts";
 import { type Palette, palette, renderBytes, renderTable } from "../common/render.ts";
 
-/** The commands. */
+/** The `disk` commands. */
 export const diskCommands: readonly Command<Output>[] = [
   { name: "disk", description: "Inspect or recover the data directory of a stopped node." },
   {
     name: "disk verify",
     arguments: "<directory...>",
     description:
-      "Check every byte; if any is damaged, print file, offset and remedy, and exit with 1. Of several directories, " +
-      "say which one to recover from.",
+      "Check every byte; if any is damaged, print file, offset and remedy, and exit with 1. Given several directories, " +
+      "also print which one to recover from.",
     options: [jsonOption],
     run: verify,
   },
@@ -40,7 +40,7 @@ export const diskCommands: readonly Command<Output>[] = [
   {
     name: "disk recover",
     arguments: "<directory:string>",
-    description: "After most disks of a cluster are lost: start a new cluster from this node's data.",
+    description: "Start a new cluster from this node's data, after a majority of the disks has been lost.",
     options: [["--accept-loss", "Recover; without this flag, only print what would change and what may be lost"]],
     run: recover,
   },
@@ -52,7 +52,7 @@ export const diskCommands: readonly Command<Output>[] = [
   },
 ];
 
-/** Checks every byte; returns {@link exitFailed} unless the directory is sound. */
+/** Checks every byte; returns {@link exitFailed} if a directory is damaged. */
 async function verify(output: Output, flags: Flags, directories: readonly string[]): Promise<number> {
   const reports: DirectoryReport[] = [];
   for (const directory of directories) {
@@ -75,7 +75,10 @@ async function verify(output: Output, flags: Flags, directories: readonly string
   return reports.every(({ problems }) => problems.length === 0) ? exitOk : exitFailed;
 }
 
-/** Prints meta, segments with their records, snapshots and sync marker; returns {@link exitFailed} if anything is wrong. */
+/**
+ * Prints the meta file, the segments and their records, the snapshots and the sync marker. Returns {@link exitFailed}
+ * on damage.
+ */
 async function inspect(output: Output, flags: Flags, [directory = ""]: readonly string[]): Promise<number> {
   const report = await inspectDataDirectory(directory);
   if (flags.isSet("json")) {
@@ -93,7 +96,7 @@ function renderProblems({ problems, torn, isConfirmed }: DirectoryReport, colors
       ? "It was never acknowledged; the next start drops it."
       : "It may have been acknowledged; at the next start, the node asks the other members for it.";
     lines.push(
-      `torn  ${torn.file} at offset ${torn.offset}: ${torn.bytes} bytes of a write that a crash cut short ` +
+      `torn  ${torn.file} at offset ${torn.offset}: ${torn.bytes} bytes of a write interrupted by a crash ` +
         `(${torn.reason}). ${proof}`,
     );
   }
@@ -137,7 +140,7 @@ function renderReport(report: DirectoryReport, colors: Palette): string {
   parts.push(
     syncMarker === null
       ? "the sync marker is empty"
-      : `the sync marker knows of batch ${syncMarker.batch}, up to entry ${syncMarker.last.index} of term ${syncMarker.last.term}`,
+      : `the sync marker records batch ${syncMarker.batch}, up to entry ${syncMarker.last.index} of term ${syncMarker.last.term}`,
   );
   const records = segments.flatMap(({ name, records }) =>
     records.map(({ offset, bytes, type, batch, content }) => [name, `${offset}`, `${bytes}`, `${batch}`, type, content])
@@ -168,8 +171,8 @@ async function recover(output: Output, flags: Flags, [directory = ""]: readonly 
   }
   const { name, others, lastIndex } = await recoverDataDirectory(directory);
   output.result(
-    `${name} is a cluster of its own now. Everything up to entry ${lastIndex} of its log is kept; what other members had ` +
-      `committed behind that is gone.\n${nextSteps(name, others)}`,
+    `${name} is now a single-node cluster. Everything up to entry ${lastIndex} of its log is kept; anything that other members ` +
+      `committed after that is lost.\n${nextSteps(name, others)}`,
   );
   return exitOk;
 }
@@ -177,20 +180,20 @@ async function recover(output: Output, flags: Flags, [directory = ""]: readonly 
 /** Lets a node start on a copied directory. */
 async function adopt(output: Output, _flags: Flags, [directory = ""]: readonly string[]): Promise<number> {
   const { name, others, lastIndex } = await adoptDataDirectory(directory);
-  const kept = `${directory} is the directory of ${name} now, up to entry ${lastIndex} of its log.`;
+  const kept = `${directory} is now the directory of ${name}, up to entry ${lastIndex} of its log.`;
   output.result(
     others.length > 0
       ? `${kept} Start ${name} on it, and never again on the one that it was copied from.`
-      : `${kept} It knows no other member, so ${name} is a cluster of its own now.\n${nextSteps(name, others)}`,
+      : `${kept} It lists no other member, so ${name} is now a single-node cluster.\n${nextSteps(name, others)}`,
   );
   return exitOk;
 }
 
-/** Returns what a recovery would do; throws if there is nothing to recover. */
+/** Describes what a recovery would do. Throws if there is nothing to recover. */
 async function describeRecovery(directory: string): Promise<string> {
   const { meta, state } = await inspectDataDirectory(directory);
   const refuse = (reason: string): CommandFailed => new CommandFailed(`Cannot recover ${directory}: ${reason}`);
-  if (meta === null) throw refuse("it is not the data directory of a node, or its file meta is damaged");
+  if (meta === null) throw refuse("it is not the data directory of a node, or its meta file is damaged");
   const name = nameOf(meta.memberId);
   if (meta.clusterId === "") throw refuse(`${name} has never been in a cluster`);
   if (state === null) throw refuse(`it is damaged; see: balsa disk verify ${directory}`);
@@ -198,12 +201,12 @@ async function describeRecovery(directory: string): Promise<string> {
   const others = [...new Set([...voters, ...outgoing, ...learners].map(nameOf))].filter((other) => other !== name)
     .sort();
   const command = `balsa disk recover ${directory} --accept-loss`;
-  return `Nothing has been changed. This makes ${name} a cluster of its own, with everything up to entry ` +
+  return `Nothing has been changed. This makes ${name} a single-node cluster, with everything up to entry ` +
     `${state.last.index} of its log.\n` +
     `${
       others.length === 0 ? "Other members" : others.join(", ")
-    } will not belong to it any more, and what they have committed ` +
-    `behind that entry will be LOST.\n` +
+    } will no longer belong to it, and anything they committed ` +
+    `after that entry will be LOST.\n` +
     `If a majority of the members can still be started, start them instead. If not: ${command}`;
 }
 

@@ -24,13 +24,13 @@ import {
   seconds,
 } from "../common/command.ts";
 import { CommandFailed, exitFailed, exitOk, UsageError } from "../common/failure.ts";
-import { isFilled, readParameters } from "../mapreduce/job_files.ts";
-import { countersOf, figuresOf, LocalJob, notifyCoordinators, ProgressBar } from "../mapreduce/local_job.ts";
-import { howEnded, isRuined } from "../mapreduce/local_processes.ts";
+import { hasOutput, readParameters } from "../mapreduce/job_files.ts";
+import { countersOf, LocalJob, notifyCoordinators, ProgressBar, renderTaskCounts } from "../mapreduce/local_job.ts";
+import { describeExit, isKilledByJob } from "../mapreduce/local_processes.ts";
 import { type ClusterSettings, defaultMapReduceClusterName, workerCommandLine } from "../mapreduce/settings.ts";
 import { readNodeSettings, serverChoices, serverOptionRows } from "../process/node_settings.ts";
 import type { Output } from "../common/output.ts";
-import { endings, runInForeground } from "../process/run_server.ts";
+import { runInForeground, terminationSignals } from "../process/run_server.ts";
 import { readTimeout, readTls } from "../common/target.ts";
 
 const clusterOption: Option = [
@@ -44,7 +44,7 @@ const serversOption: Option = [
   { required: true },
 ];
 
-/** The commands. */
+/** The `mapreduce` commands. */
 export const mapReduceCommands: readonly Command<Output>[] = [
   {
     name: "mapreduce",
@@ -56,7 +56,7 @@ export const mapReduceCommands: readonly Command<Output>[] = [
   },
   {
     name: "mapreduce run",
-    description: "Run a job on this machine: coordinators, workers and all, from input files to output directory.",
+    description: "Run a whole job on this machine, including its coordinators and workers.",
     options: [
       ["--job <module:string>", "Module that exports map and reduce", { required: true }],
       ["--input <pattern:string>", "Input files, such as 'books/*.txt'; may be repeated", {
@@ -64,20 +64,20 @@ export const mapReduceCommands: readonly Command<Output>[] = [
         collect: true,
       }],
       ["--output <directory:string>", "Output directory; must not exist, or be empty", { required: true }],
-      ["--reduces <count:integer>", "Reduce tasks, hence output files", { default: 10 }],
-      ["--workers <count:integer>", "Worker processes; 2 unless given, none with --servers"],
-      ["--coordinators <count:integer>", "Coordinator processes; 3 unless given, which survive the loss of one"],
-      ["--servers <addresses:string>", "Use these coordinators instead of own ones: HOST:PORT,HOST:PORT,…"],
+      ["--reduces <count:integer>", "Number of reduce tasks, and so of output files", { default: 10 }],
+      ["--workers <count:integer>", "Worker processes; 2 by default, none with --servers"],
+      ["--coordinators <count:integer>", "Coordinator processes; 3 by default, which tolerates one failure"],
+      ["--servers <addresses:string>", "Use these coordinators instead of starting new ones: HOST:PORT,HOST:PORT,…"],
       ["--parameter <assignment:string>", "NAME=VALUE for the job; may be repeated", { collect: true }],
-      ["--lease <time:string>", "Give a task to another worker when it shows no progress for so long", {
+      ["--lease <time:string>", "Reassign a task that makes no progress for this long", {
         default: "10s",
       }],
-      ["--buffer <size:string>", "What a map task gathers in memory; 32MiB unless given"],
-      ["--read <path:string>", "What the job may read beside its inputs and its own directory; may be repeated", {
+      ["--buffer <size:string>", "Size of a map task's output buffer; 32MiB by default"],
+      ["--read <path:string>", "A path that the job may read besides its inputs and its directory; may be repeated", {
         collect: true,
       }],
       ["--import-host <host:string>", "Host that the job may load modules from; may be repeated", { collect: true }],
-      ["--keep-logs", "Write the logs to OUTPUT.logs, with what the job writes to its console"],
+      ["--keep-logs", "Write the logs to OUTPUT.logs, including the job's console output"],
       ["--keep", "Keep all intermediate files in OUTPUT.working"],
     ],
     run: runJob,
@@ -87,11 +87,11 @@ export const mapReduceCommands: readonly Command<Output>[] = [
     description: "Run one coordinator until it is stopped (Ctrl-C).",
     options: [
       ["--id <id:string>", "This coordinator's name, one of those in --peers", { required: true }],
-      ["--listen <address:string>", "HOST:PORT where it listens", { required: true }],
-      ["--peers <list:string>", "Where it dials each member: c1=HOST:PORT,c2=HOST:PORT,…", { required: true }],
+      ["--listen <address:string>", "HOST:PORT to listen on", { required: true }],
+      ["--peers <list:string>", "Address of each member: c1=HOST:PORT,c2=HOST:PORT,…", { required: true }],
       ["--data <directory:string>", "Its data directory; created if missing", { required: true }],
       clusterOption,
-      ["--insecure", "Allow --listen beyond this machine although there is no authentication"],
+      ["--insecure", "Allow --listen on a non-loopback address without authentication"],
       ...serverOptionRows,
     ],
     choices: serverChoices,
@@ -99,19 +99,25 @@ export const mapReduceCommands: readonly Command<Output>[] = [
   },
   {
     name: "mapreduce worker",
-    description: "Run one worker until it is stopped (Ctrl-C). It may touch only what is named here.",
+    description: "Run one worker until it is stopped (Ctrl-C). It can access only the paths and hosts given here.",
     options: [
       serversOption,
-      ["--read <path:string>", "What it may read: inputs, the job's directory; may be repeated", { collect: true }],
-      ["--write <path:string>", "Where it may write: OUTPUT and OUTPUT.working, or what they are in; may be repeated", {
+      ["--read <path:string>", "A path to allow reading: inputs, the job's directory; may be repeated", {
         collect: true,
       }],
+      [
+        "--write <path:string>",
+        "A path to allow writing: OUTPUT and OUTPUT.working, or their parent; may be repeated",
+        {
+          collect: true,
+        },
+      ],
       ["--import-host <host:string>", "Host that jobs may be loaded from; may be repeated", { collect: true }],
-      ["--exit-when-idle", "End when no job is under way"],
-      ["--give-up <time:string>", "End when no coordinator answers for so long", { default: "30s" }],
+      ["--exit-when-idle", "Exit when no job is running"],
+      ["--give-up <time:string>", "Exit when no coordinator responds for this long", { default: "30s" }],
       [
         "--heap <size:string>",
-        "Memory for the job's data: 104MiB; for map, which gets whole files, and four times the largest",
+        "Memory for the job's data: 104MiB, plus four times the largest input for map, which reads whole files",
         { default: "136MiB" },
       ],
       clusterOption,
@@ -120,11 +126,11 @@ export const mapReduceCommands: readonly Command<Output>[] = [
   },
   {
     name: "mapreduce status",
-    description: "Show jobs, tasks under way and workers.",
+    description: "Show jobs, running tasks and workers.",
     options: [
       serversOption,
       jsonOption,
-      ["--timeout <time:string>", "Give up after this time; 10s unless given"],
+      ["--timeout <time:string>", "Give up after this time; 10s by default"],
       clusterOption,
     ],
     run: showStatus,
@@ -142,7 +148,9 @@ async function runJob(output: Output, flags: Flags): Promise<number> {
   const servers = flags.text("servers");
   const coordinators = flags.integer("coordinators", 1, 7);
   if (servers !== null && coordinators !== null) {
-    throw new UsageError("Cannot use --coordinators with --servers: the job is given to coordinators that run already");
+    throw new UsageError(
+      "Cannot use --coordinators with --servers: the job is submitted to coordinators that are already running",
+    );
   }
   const directory = flags.directory("output");
   const startedAtMs = performance.now();
@@ -172,7 +180,7 @@ async function runJob(output: Output, flags: Flags): Promise<number> {
     bar.clear();
     for (const line of countersOf(status)) output.note(line);
     const seconds = ((performance.now() - startedAtMs) / 1000).toFixed(1);
-    output.result(`${resolve(directory)}: ${figuresOf(status)}, ${seconds} s`);
+    output.result(`${resolve(directory)}: ${renderTaskCounts(status)}, ${seconds} s`);
     return exitOk;
   } catch (error) {
     bar.clear();
@@ -183,14 +191,14 @@ async function runJob(output: Output, flags: Flags): Promise<number> {
   }
 }
 
-/** A signal to end that arrives while a job is under way. */
+/** Catches termination signals while a job runs. */
 class Interrupt implements Disposable {
   readonly #abort = new AbortController();
   readonly #listeners = new DisposableStack();
   #exitCode: number = exitFailed;
 
   constructor() {
-    for (const [signal, number] of endings) {
+    for (const [signal, number] of terminationSignals) {
       const listener = (): void => {
         this.#exitCode = 128 + number;
         this.#abort.abort();
@@ -200,16 +208,19 @@ class Interrupt implements Disposable {
     }
   }
 
-  /** Aborted when there was one. */
+  /** Aborted when a signal arrives. */
   get signal(): AbortSignal {
     return this.#abort.signal;
   }
 
-  /** Says so, and what has become of the output: all of it or nothing, for its directory appears by one rename. */
+  /**
+   * Throws if a signal has arrived. The output is either complete or absent, because a single rename creates its
+   * directory.
+   */
   throwIfAny(output: string): void {
     if (!this.signal.aborted) return;
-    const fate = isFilled(output) ? `the output in ${output} was complete by then` : "no output was written";
-    throw new CommandFailed(`Interrupted: ${fate}`, this.#exitCode);
+    const outcome = hasOutput(output) ? `the output in ${output} was complete by then` : "no output was written";
+    throw new CommandFailed(`Interrupted: ${outcome}`, this.#exitCode);
   }
 
   [Symbol.dispose](): void {
@@ -218,8 +229,8 @@ class Interrupt implements Disposable {
 }
 
 /**
- * Runs one worker, in a process that may touch nothing but what is named, until Ctrl-C; returns its exit code. A process that
- * the job's code has ruined is replaced.
+ * Runs one worker until Ctrl-C, in a process that can access only the given paths and hosts. Returns its exit code.
+ * Restarts the process if the job's code makes it hang or run out of memory.
  */
 async function runWorker(output: Output, flags: Flags): Promise<number> {
   const access = {
@@ -229,8 +240,8 @@ async function runWorker(output: Output, flags: Flags): Promise<number> {
   };
   if (access.read.length === 0 || access.write.length === 0) {
     throw new UsageError(
-      "Cannot start a worker that may touch nothing: name the directories of inputs and job with --read, and those of " +
-        "the outputs with --write",
+      "Cannot start a worker without file access: give the input and job directories with --read, and " +
+        "the output directories with --write",
     );
   }
   const cluster = clusterOf(flags);
@@ -244,7 +255,7 @@ async function runWorker(output: Output, flags: Flags): Promise<number> {
   };
   let isStopping = false;
   let process: Deno.ChildProcess | null = null;
-  for (const [signal] of endings) {
+  for (const [signal] of terminationSignals) {
     Deno.addSignalListener(signal, () => {
       isStopping = true;
       process?.kill("SIGTERM");
@@ -253,12 +264,12 @@ async function runWorker(output: Output, flags: Flags): Promise<number> {
   for (;;) {
     const worker = `${crypto.randomUUID().slice(0, 8)}-${Deno.pid}`;
     const args = workerCommandLine({ ...settings, worker }, access, Math.ceil(heapBytes / 1024 ** 2));
-    // It ends when its standard input does: not later than this process, however that ends.
+    // The worker exits when its standard input closes, so it cannot outlive this process.
     process = new Deno.Command(Deno.execPath(), { args, stdin: "piped", stdout: "inherit", stderr: "inherit" }).spawn();
     const { code } = await process.status;
-    if (isStopping || !isRuined(code)) return code;
-    output.note(`${howEnded(code)}; another one takes its place`);
-    await notifyCoordinators(cluster, { kind: "gone", worker, message: howEnded(code) });
+    if (isStopping || !isKilledByJob(code)) return code;
+    output.note(`${describeExit(code)}; starting a replacement`);
+    await notifyCoordinators(cluster, { kind: "gone", worker, message: describeExit(code) });
   }
 }
 
@@ -275,15 +286,19 @@ async function showStatus(output: Output, flags: Flags): Promise<void> {
   if (status.jobs.length === 0) output.result("no jobs");
   for (const job of status.jobs) {
     output.result(
-      `${job.job}: ${job.phase}, ${figuresOf(job)}, ${job.attempts} attempts, ${job.lost} lost, ${job.failed} failed`,
+      `${job.job}: ${job.phase}, ${
+        renderTaskCounts(job)
+      }, ${job.attempts} attempts, ${job.lost} lost, ${job.failed} failed`,
     );
-    const told = [job.message, job.message === "" ? job.problem : "", ...countersOf(job)].filter((text) => text !== "");
-    for (const text of told) output.result(`  ${text.replaceAll("\n", "\n  ")}`);
+    const details = [job.message, job.message === "" ? job.problem : "", ...countersOf(job)].filter((text) =>
+      text !== ""
+    );
+    for (const text of details) output.result(`  ${text.replaceAll("\n", "\n  ")}`);
     for (const task of job.running) {
       output.result(`  ${task.task} ${task.index}: attempt ${task.attempt} by ${task.worker}`);
     }
   }
   for (const { worker, silentMs, completed } of status.workers) {
-    output.result(`worker ${worker}: ${completed} tasks completed, heard of ${(silentMs / 1000).toFixed(1)} s ago`);
+    output.result(`worker ${worker}: ${completed} tasks completed, last seen ${(silentMs / 1000).toFixed(1)} s ago`);
   }
 }

@@ -17,13 +17,13 @@ import {
 import type { Output } from "../common/output.ts";
 import { runInForeground, serverOptions } from "../process/run_server.ts";
 
-/** The command. */
+/** The `node` command. */
 export const nodeCommand: Command<Output> = {
   name: "node",
   description: "Run one node until it is stopped (Ctrl-C).",
   options: [
     ["--id <id:string>", "This node's name, one of those in --peers", { required: true }],
-    ["--listen <address:string>", "HOST:PORT where it listens", { required: true }],
+    ["--listen <address:string>", "HOST:PORT to listen on", { required: true }],
     ["--peers <list:string>", "The nodes of a new cluster, itself included: n1=HOST:PORT,n2=HOST:PORT,…"],
     ["--join <addresses:string>", "Instead of --peers: nodes of a running cluster, HOST:PORT,HOST:PORT,…"],
     ["--data <directory:string>", "Its data directory; created if missing", { required: true }],
@@ -31,9 +31,9 @@ export const nodeCommand: Command<Output> = {
     ...serverOptionRows,
     [
       "--insecure",
-      "Allow --listen beyond this machine without --tls-cert: anyone who reaches the port can read and write",
+      "Allow --listen on a non-loopback address without --tls-cert: anyone who reaches the port can read and write",
     ],
-    ["--backups <directory:string>", "Save backups of the cluster there; nodes may share a directory"],
+    ["--backups <directory:string>", "Save backups of the cluster in this directory; nodes may share a directory"],
     ["--backup-every <time:string>", "Time between two backups, such as 1d; 6h by default"],
     ["--backup-keep <count:string>", "How many backups are kept; 14 by default"],
     ["--max-raft-state <size:string>", "Size of the log that triggers a snapshot; 32MiB by default"],
@@ -47,10 +47,10 @@ export const nodeCommand: Command<Output> = {
       : runInForeground(readNodeSettings(flags), (options) => KvServer.start(options)),
 };
 
-/** The flags of options that have other names. */
+/** Flags whose names differ from those of their options. */
 const flagsOf: Readonly<Record<string, string>> = { dataDir: "--data", tls: "--tls-cert" };
 
-/** Says whether the node could start, without starting it. */
+/** Checks whether the node could start, without starting it. */
 async function check(output: Output, flags: Flags): Promise<number> {
   const settings = readNodeSettings(flags);
   const { problems, remarks } = await checkNode(serverOptions(settings, () => {}));

@@ -1,6 +1,6 @@
 /**
- * Takes flags from the environment and from a file: `--listen ADDRESS` may also be `BALSA_LISTEN` or, in the file of `--config`,
- * `listen = ADDRESS`. The command line overrides the environment, which overrides the file.
+ * Reads flags from the environment and from a file: `--listen ADDRESS` may also be given as `BALSA_LISTEN` or, in the
+ * `--config` file, as `listen = ADDRESS`. The command line overrides the environment, which overrides the file.
  *
  * ```text
  * # The file is TOML (toml.io): strings, numbers, true and false, arrays of strings, comments.
@@ -9,8 +9,9 @@
  * join = ["10.0.0.2:7001", "10.0.0.3:7001"]
  * ```
  *
- * A value may also stand without quotes, up to the end of its line or a comment. Variables follow the rules of `.env` files as Docker
- * Compose has them: quotes around a value and a comment behind it do not belong to it, also if a program has passed them on.
+ * An unquoted value extends to the end of the line or to a comment. Environment variables follow Docker Compose's rules
+ * for `.env` files: surrounding quotes and a trailing comment are stripped, even if the program that set the variable
+ * left them in.
  *
  * Flags that select keys or accept a loss work on the command line only.
  *
@@ -27,11 +28,11 @@ import { didYouMean, UsageError } from "../common/failure.ts";
 export interface SettingsSources {
   /** Returns an environment variable. */
   readonly variable: (name: string) => string | undefined;
-  /** Returns the names of all environment variables that may be read; none by default. */
+  /** Returns the names of all readable environment variables; none by default. */
   readonly variables?: () => readonly string[];
   /** Returns the text of a file; throws if it cannot be read. */
   readonly readFile: (path: string) => string;
-  /** Returns whether there is a directory; false by default. */
+  /** Returns whether `path` is a directory; false by default. */
   readonly isDirectory?: (path: string) => boolean;
 }
 
@@ -52,24 +53,24 @@ export const machineSettings: SettingsSources = {
 
 type ParserOption = ReturnType<Parser["getOptions"]>[number];
 
-/** The option of all commands that names the file. */
+/** The global `--config` option. */
 export const configOption: Option = [
   "--config <file:string>",
   'Read flags from a TOML file, with lines such as listen = "HOST:PORT"',
 ];
 
-/** A value as a setting has it. */
+/** A setting's value and its source. */
 interface Setting {
   readonly value: string;
-  /** The text that it was read from. */
+  /** The raw text, including quotes and comments. */
   readonly written: string;
-  /** Where it stands, for messages: `BALSA_DATA`, or `data in node.toml, line 3`. */
+  /** The source, for messages: `BALSA_DATA`, or `data in node.toml, line 3`. */
   readonly place: string;
 }
 
 /**
- * Returns a command line with flags for the settings that it lacks. `note` is told of variables that look like misspelt settings;
- * `places` gets the place of each setting, by its flag.
+ * Returns the command line with a flag added for each setting that it does not override. Warns through `note` about
+ * variables that look like misspelt settings. Stores the source of each setting in `places`, keyed by flag.
  */
 export function withSettings(
   root: Parser,
@@ -99,7 +100,10 @@ export function withSettings(
   return { ...line, rest: [...added, ...line.rest] };
 }
 
-/** Returns a message that says where the settings stand that it names as flags. A line that begins with a flag begins with its place. */
+/**
+ * Adds to `message` the source of each flag that came from a setting. A flag at the start of a line is replaced by its
+ * source.
+ */
 export function withPlaces(message: string, places: ReadonlyMap<string, string>): string {
   const located = message.replace(
     /^(--[a-z-]+):/gm,
@@ -123,28 +127,31 @@ function variable(name: string, sources: SettingsSources): Setting | undefined {
   return { value: readValue(written, envRules, complain), written, place: name };
 }
 
-/** Tells of variables that are a slip of the keyboard away from a setting. Others may belong to other programs, or to Kubernetes. */
+/**
+ * Warns about variables that look like a typo for a setting. Other variables may belong to other programs, or to
+ * Kubernetes.
+ */
 function warnOfMisspelt(names: ReadonlySet<string>, sources: SettingsSources, note: (text: string) => void): void {
   const known = new Set([...names, "config", "lock-token"].map(variableOf));
   for (const name of sources.variables?.() ?? []) {
     if (!name.startsWith("BALSA_") || known.has(name) || /_(?:SERVICE|PORT)(?:_|$)/.test(name)) continue;
     const hint = didYouMean(name, known);
-    if (hint !== "") note(`balsa: The variable ${name} is no setting and has no effect;${hint}`);
+    if (hint !== "") note(`balsa: The variable ${name} is not a setting and has no effect;${hint}`);
   }
 }
 
-/** Flags that change the answer and not what the command does. */
-const answerFlags = ["--json", "--consistency", "--check"];
+/** Flags that change only a command's output, not its effect. */
+const outputFlags = ["--json", "--consistency", "--check"];
 
 /** Returns the options of a command that are settings. */
 function settingsOf(command: Parser, path: string): ParserOption[] {
   // A sharded store has the same commands.
   const call = path.replace(/^shards /, "");
-  const toBeTyped = clusterCommands.find(({ name }) => name === call)?.options
-    ?.map(([definition]) => definition.split(" ")[0] ?? "").filter((flag) => !answerFlags.includes(flag)) ?? [];
+  const commandLineOnly = clusterCommands.find(({ name }) => name === call)?.options
+    ?.map(([definition]) => definition.split(" ")[0] ?? "").filter((flag) => !outputFlags.includes(flag)) ?? [];
   return command.getOptions(true).filter(({ name, flags }) =>
     !["help", "version", "config", "accept-loss"].includes(name) && !(path === "node" && name === "check") &&
-    !flags.some((flag) => toBeTyped.includes(flag))
+    !flags.some((flag) => commandLineOnly.includes(flag))
   );
 }
 
@@ -157,10 +164,10 @@ function allSettings(command: Parser, path: string): Set<string> {
 function flagOf({ name, typeDefinition = "" }: ParserOption, setting: Setting, sources: SettingsSources): string[] {
   const { value, written, place } = setting;
   if (typeDefinition !== "") {
-    // Earlier releases took quotes and comments for a part of the name, and made a directory of that name.
+    // Earlier releases treated quotes and comments as part of the name, and created a directory with that name.
     if (typeDefinition.startsWith("<directory") && written !== value && sources.isDirectory?.(written)) {
       throw new UsageError(
-        `Cannot use ${place}: it means the directory ${value}, but there is one whose name is all of ${written}, made by an earlier ` +
+        `Cannot use ${place}: it means the directory ${value}, but a directory named ${written} exists, created by an earlier ` +
           `release: move it to ${value}, or delete it`,
       );
     }
@@ -171,7 +178,7 @@ function flagOf({ name, typeDefinition = "" }: ParserOption, setting: Setting, s
   throw new UsageError(`Cannot use ${place}: it is ${JSON.stringify(value)}; write true or false`);
 }
 
-/** Parses a file of settings. */
+/** Parses a settings file. */
 function readSettings(file: string, names: ReadonlySet<string>, sources: SettingsSources): Map<string, Setting> {
   let text: string;
   try {
@@ -186,7 +193,7 @@ function readSettings(file: string, names: ReadonlySet<string>, sources: Setting
     const complain = (problem: string): never => {
       throw new UsageError(`Cannot use ${place}: ${problem}`);
     };
-    if (/^\s*\[/.test(line)) complain(`${line.trim()} begins a section, and settings have none; leave it out`);
+    if (/^\s*\[/.test(line)) complain(`${line.trim()} starts a section, and sections are not supported; remove it`);
     const [, key = "", written = ""] = /^\s*([^\s=]+)\s*=\s*(.*?)\s*$/.exec(line) ??
       complain(`it is ${JSON.stringify(line.trim())}; write NAME = "VALUE", such as listen = "127.0.0.1:7001"`);
     const name = key.replace(/^(["'])(.*)\1$/, "$2");
@@ -202,11 +209,11 @@ function readSettings(file: string, names: ReadonlySet<string>, sources: Setting
   return settings;
 }
 
-/** What a format allows between quotes. */
+/** A format's rules for quoted strings. */
 interface QuoteRules {
-  /** What stands behind a backslash between double quotes, and what it means. */
+  /** Escape sequences within double quotes: maps the character after the backslash to its meaning. */
   readonly escapes: Readonly<Record<string, string>>;
-  /** Whether a single quote between single quotes can have a backslash in front. */
+  /** Whether a backslash can escape a single quote within single quotes. */
   readonly hasEscapedApostrophe: boolean;
   /** The name of the format, for messages. */
   readonly name: string;
@@ -220,18 +227,20 @@ const tomlRules: QuoteRules = {
 };
 const envRules: QuoteRules = { escapes: { ...common, $: "$" }, hasEscapedApostrophe: true, name: ".env files" };
 
-/** Returns what a value means that stands behind an equals sign; `complain` throws. */
+/** Parses the value after an equals sign. `complain` must throw. */
 function readValue(written: string, rules: QuoteRules, complain: (problem: string) => never): string {
   if (/^("""|''')/.test(written)) {
-    complain("it has three quotes, for several lines; write the value in one line, with one");
+    complain("multi-line strings in triple quotes are not supported; write the value on one line");
   }
-  if (rules === tomlRules && written.startsWith("{")) complain("it is a table; write a text, a number, true or false");
+  if (rules === tomlRules && written.startsWith("{")) {
+    complain("it is a table; write a string, a number, true or false");
+  }
   if (rules === tomlRules && written.startsWith("[")) return readArray(written, complain);
   if (!/^["']/.test(written)) return written.replace(/(?:^|\s+)#.*$/s, "");
   const { text, rest } = readQuoted(written, rules, complain);
   if (/^\s*(?:#|$)/.test(rest)) return text;
   return complain(
-    `there is ${JSON.stringify(rest.trim())} behind the closing quote; put quotes around all of the value`,
+    `there is ${JSON.stringify(rest.trim())} after the closing quote; put quotes around the whole value`,
   );
 }
 
@@ -245,7 +254,7 @@ function readArray(written: string, complain: (problem: string) => never): strin
     rest = item.rest.trimStart().replace(/^,\s*/, "");
   }
   if (/^\]\s*(?:#|$)/.test(rest)) return items.join(",");
-  return complain('it must be an array of strings in one line, such as ["10.0.0.1:7001", "10.0.0.2:7001"]');
+  return complain('it must be an array of strings on one line, such as ["10.0.0.1:7001", "10.0.0.2:7001"]');
 }
 
 function readQuoted(
@@ -270,12 +279,12 @@ function readQuoted(
       ? escapes[next]
       : codePoint(code[1] ?? code[2] ?? code[3] ?? "");
     if (meaning === undefined) {
-      complain(`\\${next} means nothing between double quotes in ${name}; use single quotes for what has backslashes`);
+      complain(`\\${next} is not a valid escape in ${name}; use single quotes for values with backslashes`);
     }
     text += meaning;
     at += code === null ? 1 : code[0].length;
   }
-  return complain(`the quote at its start is never closed: ${written}`);
+  return complain(`its opening quote is never closed: ${written}`);
 }
 
 function codePoint(hex: string): string | undefined {

@@ -1,6 +1,6 @@
 /**
- * shards …: a sharded store. Its calls on keys and tokens are those of a cluster; what follows starts its servers, and changes who
- * has which shards.
+ * shards …: commands for a sharded store. Its key and token commands are the same as a single cluster's. This module
+ * adds the commands that start its servers and reassign shards.
  *
  * @module
  */
@@ -24,58 +24,58 @@ import { runShell, stopOnSignal } from "./start.ts";
 import { tokenCommands } from "../commands/tokens.ts";
 
 const serversText = "Addresses of the controller's servers: HOST:PORT,HOST:PORT,…";
-const serversOption: Option = ["--servers <addresses:string>", `${serversText}; ${localShards} unless given`];
-/** Those of a command that asks the controller. */
+const serversOption: Option = ["--servers <addresses:string>", `${serversText}; ${localShards} by default`];
+/** Options of the commands that call the controller. */
 const controllerOptions = [
   serversOption,
   ["--timeout <time:string>", "Give up waiting after this time, such as 30s"],
   jsonOption,
 ] as const;
 
-/** The commands. */
+/** The `shards` commands. */
 export const shardCommands: readonly Command<Output>[] = [
   {
     name: "shards",
     description: "A sharded store: groups of servers, each with a share of the keys.",
     examples: [
-      ["All of it on this machine", "balsa shards start --groups 3 --nodes 3"],
-      ["One more group", "balsa shards join --servers C1,C2,C3 4 HOST:PORT,HOST:PORT,HOST:PORT"],
-      ["A call", "balsa shards put --servers C1,C2,C3 color blue"],
+      ["Run everything on this machine", "balsa shards start --groups 3 --nodes 3"],
+      ["Add a group", "balsa shards join --servers C1,C2,C3 4 HOST:PORT,HOST:PORT,HOST:PORT"],
+      ["Put a key", "balsa shards put --servers C1,C2,C3 color blue"],
     ],
   },
   {
     name: "shards start",
     description: "Run a controller and some groups on this machine, and a shell on them.",
     options: [
-      ["--groups <count:integer>", "Groups", { default: 3 }],
-      ["--nodes <count:integer>", "Servers of each group and of the controller", { default: 3 }],
-      ["--shards <count:integer>", "Shards; fixed when the data directory is new", { default: 256 }],
+      ["--groups <count:integer>", "Number of groups", { default: 3 }],
+      ["--nodes <count:integer>", "Number of servers in each group and in the controller", { default: 3 }],
+      ["--shards <count:integer>", "Number of shards; fixed when the data directory is created", { default: 256 }],
       ["--data <directory:string>", "Where the servers keep their data and logs", { default: "./balsa-shards" }],
-      ["--port <port:integer>", "Port of the first server; ports that are taken are replaced", { default: 7101 }],
-      ["--timeout <time:string>", "Give a call up after this time, such as 5s"],
+      ["--port <port:integer>", "Port of the first server; free ports replace those in use", { default: 7101 }],
+      ["--timeout <time:string>", "Timeout for each call, such as 5s"],
     ],
     run: start,
   },
   {
     name: "shards demo",
-    description: "Groups that join and leave while clients write: nothing fails, nothing is lost.",
+    description: "Show groups joining and leaving while clients write, with no failed call and no lost data.",
     run: demonstrate,
   },
   {
     name: "shards node",
-    description: "Run one server of a group until it is stopped (Ctrl-C). The controller is made of ordinary nodes.",
+    description: "Run one server of a group until it is stopped (Ctrl-C). The controller consists of ordinary nodes.",
     options: [
       ["--group <number:integer>", "The group's number, 1 or more", { required: true }],
       ["--controllers <addresses:string>", serversText, { required: true }],
       ["--id <id:string>", "This server's name, one of those in --peers if that is given", { required: true }],
-      ["--listen <address:string>", "HOST:PORT where it listens", { required: true }],
+      ["--listen <address:string>", "HOST:PORT to listen on", { required: true }],
       [
         "--peers <list:string>",
-        "Where it dials each server of a new group, itself included: a=HOST:PORT,b=HOST:PORT,…",
+        "Address of each server of a new group, itself included: a=HOST:PORT,b=HOST:PORT,…",
       ],
-      ["--join <addresses:string>", "Instead of --peers: servers of its group, which runs: HOST:PORT,HOST:PORT,…"],
+      ["--join <addresses:string>", "Instead of --peers: servers of its running group, HOST:PORT,HOST:PORT,…"],
       ["--data <directory:string>", "Its data directory; created if missing", { required: true }],
-      ["--insecure", "Allow --listen beyond this machine although there is no authentication"],
+      ["--insecure", "Allow --listen on a non-loopback address without authentication"],
       ...serverOptionRows,
       upgradeOption,
     ],
@@ -94,17 +94,17 @@ export const shardCommands: readonly Command<Output>[] = [
   },
   {
     name: "shards status",
-    description: "Show who has which shards, how large they are, and who waits for whom.",
-    options: [...controllerOptions, ["--each", "A line for each shard, too"]],
+    description: "Show shard assignments, sizes and pending transfers.",
+    options: [...controllerOptions, ["--each", "Also print a line for each shard"]],
     run: async (output, flags) => await showShards(await controllerOf(output, flags), flags.isSet("each")),
   },
   {
     name: "shards join",
     arguments: "<group:integer> <addresses:string>",
-    description: "Take a group in whose servers run, and wait until it has its share of the shards.",
+    description: "Add a running group, and wait until it has its share of the shards.",
     options: [
       ...controllerOptions,
-      ["--shards <count:integer>", "Shards, when the first group joins; 256 unless given"],
+      ["--shards <count:integer>", "Number of shards, set when the first group joins; 256 by default"],
     ],
     async run(output, flags, [group = "", addresses = ""]) {
       const groups = { [group]: readServers(addresses, "the addresses") };
@@ -115,7 +115,7 @@ export const shardCommands: readonly Command<Output>[] = [
   {
     name: "shards leave",
     arguments: "<group:integer>",
-    description: "Let a group go, and wait until the others have what it had.",
+    description: "Remove a group, and wait until the other groups have its shards.",
     options: controllerOptions,
     run: async (output, flags, [group]) =>
       await changeShards(
@@ -126,14 +126,14 @@ export const shardCommands: readonly Command<Output>[] = [
   },
   {
     name: "shards recover",
-    description: "After the controller has lost its disks, and there is no backup: ask the groups that follow it.",
+    description: "Rebuild the controller's state from the groups, after its disks were lost without a backup.",
     options: controllerOptions,
     run: async (output, flags) => await recoverController(await controllerOf(output, flags)),
   },
   {
     name: "shards move",
     arguments: "<shard:integer> <group:integer>",
-    description: "Give one shard to a group, until the groups change.",
+    description: "Assign one shard to a group, until the next join or leave.",
     options: controllerOptions,
     run: async (output, flags, [shard, group]) =>
       await changeShards(
@@ -143,7 +143,7 @@ export const shardCommands: readonly Command<Output>[] = [
   },
   {
     name: "shards rebalance",
-    description: "Give each group its share again, after moves.",
+    description: "Spread the shards evenly again after manual moves.",
     options: controllerOptions,
     run: async (output, flags) =>
       await changeShards(await controllerOf(output, flags), (controller, limits) => controller.rebalance(limits)),
@@ -151,8 +151,8 @@ export const shardCommands: readonly Command<Output>[] = [
   {
     name: "shards give-up",
     arguments: "<group:integer>",
-    description: "After all, or most, servers of a group are lost: free what its shards block.",
-    options: [...controllerOptions, ["--accept-loss", "Do it; without this, only say what would be lost"]],
+    description: "Abandon a group that has lost a majority of its servers, and unblock its shards.",
+    options: [...controllerOptions, ["--accept-loss", "Proceed; without this flag, only print what would be lost"]],
     run: async (output, flags, [group]) =>
       await giveUpGroup(await controllerOf(output, flags), Number(group), flags.isSet("acceptLoss")),
   },
@@ -160,15 +160,15 @@ export const shardCommands: readonly Command<Output>[] = [
   ...[...keyCommands, ...tokenCommands].filter(({ needsOneCluster }) => needsOneCluster !== true).map(onShards),
 ];
 
-/** Most shards of a store. */
+/** Maximum number of shards in a store. */
 const maxShards = 4096;
 
-/** Returns a command of a cluster as one of the sharded store. */
+/** Adapts a cluster command to the sharded store. */
 function onShards({ name, run, ...command }: ShellCommand): Command<Output> {
   return {
     ...command,
     name: `shards ${name}`,
-    // "shards token list" has those of "shards token".
+    // A subcommand such as "shards token list" inherits these options from "shards token".
     ...(name.includes(" ") ? {} : { sharedOptions: [serversOption, timeoutOption] }),
     ...(run && {
       run: async (output, flags, words) =>
@@ -191,22 +191,24 @@ async function controllerOf(output: Output, flags: Flags): Promise<ControllerTar
   };
 }
 
-/** Runs controller, groups and a shell until the user leaves; returns the exit code. */
+/** Runs a controller, groups and a shell until the user exits. Returns the exit code. */
 async function start(output: Output, flags: Flags): Promise<number> {
   const [dataDir, groups] = [flags.directory("data"), flags.neededInteger("groups", 1, 64)];
-  // All on this machine.
+  // All servers run on this machine.
   const { token } = readIdentity(flags, []);
   const announcer = new Announcer((text) => output.note(text));
   await using shards = await LocalShards.start({
-    ...{ dataDir, groups, token },
+    dataDir,
+    groups,
+    token,
     firstPort: flags.neededInteger("port", 1, 65_535),
     nodes: flags.neededInteger("nodes", 1, 7),
     shardCount: flags.neededInteger("shards", 1, maxShards),
     onLost: ({ settings: { id }, logFile }, reason) =>
       announcer.announce(
         reason === undefined
-          ? `${id} has ended unexpectedly and is started again; see ${logFile}`
-          : `${id} could not be started again: ${reason}`,
+          ? `${id} exited unexpectedly and is being restarted; see ${logFile}`
+          : `${id} could not be restarted: ${reason}`,
       ),
   });
   const leave = stopOnSignal(shards);
@@ -216,7 +218,7 @@ async function start(output: Output, flags: Flags): Promise<number> {
     const count = configuration.shards.length;
     output.note(`${colors.strong("Balsa")} runs on this machine: ${count} shards on ${groups} groups`);
     const servers = shards.servers.join(",");
-    output.note(colors.faint(`Data and logs: ${dataDir}. Who has what: balsa shards status --servers ${servers}`));
+    output.note(colors.faint(`Data and logs: ${dataDir}. Shard assignments: balsa shards status --servers ${servers}`));
   }
   const target = { servers: shards.servers, timeoutMs: readTimeout(flags), token, output, isSharded: true };
   return await runShell(target, { leave, announcer });
@@ -228,7 +230,7 @@ const groupCount = 3;
 const shardCount = 24;
 const clientCount = 8;
 
-/** What the demo's clients have done. */
+/** Statistics of the demo's clients. */
 interface Load {
   isOver: boolean;
   calls: number;
@@ -236,7 +238,7 @@ interface Load {
   readonly failures: string[];
 }
 
-/** A client that appends to its own key, and checks now and then that all of it is there. */
+/** Appends to this client's own keys, and periodically checks that no append was lost. */
 async function client(servers: readonly string[], number: number, load: Load): Promise<void> {
   await using clerk = new ShardClerk(servers, { timeoutMs: Infinity });
   let expected = "";
@@ -260,31 +262,35 @@ async function client(servers: readonly string[], number: number, load: Load): P
   }
 }
 
-/** Runs it; returns {@link exitFailed} if anything it claims turned out wrong. */
+/** Runs the demo. Returns {@link exitFailed} if a claim was wrong. */
 async function demonstrate(output: Output): Promise<number> {
   const narrator = new Narrator(output);
   const dataDir = await Deno.makeTempDir({ prefix: "balsa-shards-demo-" });
   try {
     await using shards = await LocalShards.start({
-      ...{ dataDir, firstPort: 0, groups: groupCount, nodes: 3, shardCount },
+      dataDir,
+      firstPort: 0,
+      groups: groupCount,
+      nodes: 3,
+      shardCount,
       onLost: () => {},
     });
-    await tell(narrator, shards, output);
+    await narrate(narrator, shards, output);
   } finally {
     await Deno.remove(dataDir, { recursive: true });
   }
   return narrator.failed > 0 ? exitFailed : exitOk;
 }
 
-async function tell(narrator: Narrator, shards: LocalShards, output: Output): Promise<void> {
+async function narrate(narrator: Narrator, shards: LocalShards, output: Output): Promise<void> {
   const { servers } = shards;
   await using controller = new ShardController(servers, { shardCount, timeoutMs: Infinity });
   const addressesOf = (group: number): readonly string[] =>
     shards.groups.get(group)?.map((child) => child.settings.listen) ?? [];
-  narrator.chapter(`A controller and ${groupCount} groups of three servers, each a process of its own`);
+  narrator.chapter(`A controller and ${groupCount} groups of three servers, each in its own process`);
   await controller.join({ 1: addressesOf(1) });
   await controller.settled();
-  narrator.say(`Group 1 has all ${shardCount} shards; ${clientCount} clients begin to append.`);
+  narrator.say(`Group 1 has all ${shardCount} shards; ${clientCount} clients start appending.`);
   const load: Load = { isOver: false, calls: 0, slowestMs: 0, failures: [] };
   const running = Array.from({ length: clientCount }, (_, number) => client(servers, number, load));
   const steps: [string, () => Promise<unknown>][] = [
@@ -300,7 +306,7 @@ async function tell(narrator: Narrator, shards: LocalShards, output: Output): Pr
     const configuration = await controller.settled();
     const took = renderDuration(performance.now() - startedMs);
     narrator.say(
-      `All shards were in their places after ${took}; meanwhile ${load.calls - callsBefore} calls were answered.`,
+      `All shards had moved after ${took}; meanwhile ${load.calls - callsBefore} calls were answered.`,
     );
     const table = renderShards(configuration, await controller.statuses(), narrator.colors, false);
     for (const line of table.split("\n")) output.result(`   ${line}`);
@@ -312,6 +318,6 @@ async function tell(narrator: Narrator, shards: LocalShards, output: Output): Pr
   narrator.say(`${load.calls} calls, the slowest of which took ${renderDuration(load.slowestMs)}.`);
   narrator.claim(
     load.failures.length === 0,
-    `no call has failed, and every append is there once ${load.failures[0] ?? ""}`,
+    `no call failed, and every append was applied exactly once ${load.failures[0] ?? ""}`,
   );
 }

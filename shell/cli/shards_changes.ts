@@ -1,6 +1,6 @@
 /**
- * shards status, and the commands that change who has which shards. A change is done when the shards have moved;
- * meanwhile it says how far it is, and what it waits for.
+ * shards status, and the commands that reassign shards. A change is complete when the shards have moved. Until then,
+ * the command reports its progress and what it is waiting for.
  *
  * @module
  */
@@ -19,25 +19,25 @@ import type { Output } from "../common/output.ts";
 import { lossText, palette, renderShards, waitingText } from "../common/render.ts";
 import { WaitingNotice } from "../common/waiting.ts";
 
-/** Which controller a command is for, and how it answers. */
+/** The controller that a command connects to, and the command's output settings. */
 export interface ControllerTarget {
-  /** Its servers. */
+  /** Addresses of the controller's servers. */
   readonly servers: readonly string[];
-  /** The limit of the command in milliseconds, or null. */
+  /** Timeout of the command in milliseconds, or null. */
   readonly timeoutMs: number | null;
-  /** Shards, if this begins the sharded store; null for as many as usual. */
+  /** Number of shards, if this command creates the store; null for the default. */
   readonly shardCount?: number | null;
   /** Whether the result is JSON. */
   readonly asJson: boolean;
-  /** The files of a cluster that speaks TLS. */
+  /** Certificate files, for a cluster that uses TLS. */
   readonly tls: TlsOptions | undefined;
-  /** What the caller may do; for a store that has tokens. */
+  /** Access token, for a store that requires one. */
   readonly token: string | undefined;
-  /** Where results and remarks go. */
+  /** Receives results and messages. */
   readonly output: Output;
 }
 
-/** What a change is given to wait with. */
+/** The timeout and the progress callback of a change. */
 interface ChangeLimits {
   /** See `CallOptions`. */
   readonly timeoutMs: number;
@@ -45,19 +45,19 @@ interface ChangeLimits {
   readonly onWaiting: (waits: readonly GroupWait[]) => void;
 }
 
-/** How long the controller may take to answer, and the servers of a group that joins, unless told otherwise. Milliseconds. */
+/** Default timeout for the controller and for the servers of a joining group, in milliseconds. */
 const defaultTimeoutMs = 10_000;
 
-/** Interval between two looks at a controller that recovers, in milliseconds. */
+/** Polling interval while the controller recovers, in milliseconds. */
 const recoveryPollMs = 200;
 
-/** How long a group that left earlier may take to say that it is not needed, in milliseconds. */
+/** How long to wait for a group that left earlier to confirm that it is no longer needed, in milliseconds. */
 const neededMs = 2_000;
 
-/** How long a group that has left may take to tell others what they need not keep, in milliseconds. */
+/** How long a departed group may take to notify other groups of the data that they can delete, in milliseconds. */
 const releaseMs = 5_000;
 
-/** Shows configuration, groups, sizes, and who waits for whom; returns the exit code. */
+/** Shows the configuration, groups, sizes and pending transfers. Returns the exit code. */
 export async function showShards(target: ControllerTarget, withEach: boolean): Promise<number> {
   const { output, asJson } = target;
   return await withController(target, async (controller, { timeoutMs }) => {
@@ -87,7 +87,7 @@ function severalStoresText(stores: readonly FoundStore[], shown: string): string
   return [`These addresses lead to ${stores.length} sharded stores:`, ...lines, advice].join("\n");
 }
 
-/** Makes an empty controller get the configurations back from the groups, and waits until it has the newest one. */
+/** Makes an empty controller fetch the configurations from the groups, and waits until it has the latest one. */
 export async function recoverController(target: ControllerTarget): Promise<void> {
   const { output, asJson } = target;
   await withController(target, async (controller, limits) => {
@@ -105,8 +105,8 @@ export async function recoverController(target: ControllerTarget): Promise<void>
       }
       if (performance.now() > endMs) {
         throw new CommandFailed(
-          "No group has answered yet. Start the groups' servers with this controller's addresses in --controllers; it takes " +
-            "what they know when they are there",
+          "No group has answered yet. Start the groups' servers with this controller's addresses in --controllers; it fetches " +
+            "their configurations once they are up",
         );
       }
       await new Promise((resolve) => setTimeout(resolve, recoveryPollMs));
@@ -128,7 +128,7 @@ export async function changeShards(
       throw new UsageError(`Cannot use --shards ${shardCount}: there are ${shards.length}, and that cannot be changed`);
     }
     const outcome = await change(controller, limits);
-    if (leaving !== null && outcome.kind === "unknownGroup" && await isNeededYet(controller, leaving)) {
+    if (leaving !== null && outcome.kind === "unknownGroup" && await isStillNeeded(controller, leaving)) {
       output.note(`group ${leaving} has left already, and other groups still need its servers`);
       await controller.passedOn(leaving, { timeoutMs: target.timeoutMs ?? Infinity, onWaiting: limits.onWaiting });
       if (target.asJson) output.result(JSON.stringify({ ok: true, changed: false }));
@@ -139,14 +139,14 @@ export async function changeShards(
   });
 }
 
-/** Whether other groups need the servers of a group that has left, as after a leave that was interrupted. */
-async function isNeededYet(controller: ShardController, group: number): Promise<boolean> {
+/** Returns whether other groups still need the servers of a departed group, for example after an interrupted leave. */
+async function isStillNeeded(controller: ShardController, group: number): Promise<boolean> {
   const known = (await controller.query())?.known[group];
   if (known === undefined || known.givenUpAt > 0) return false;
   return await controller.passedOn(group, { timeoutMs: neededMs }).then(() => false, () => true);
 }
 
-/** Gives a group up; unless the loss is accepted it only says what that means. Returns the exit code. */
+/** Abandons a group. Unless the loss is accepted, only prints what would be lost. Returns the exit code. */
 export async function giveUpGroup(target: ControllerTarget, group: number, isLossAccepted: boolean): Promise<number> {
   const { output, asJson } = target;
   return await withController(target, async (controller, limits) => {
@@ -168,7 +168,7 @@ export async function giveUpGroup(target: ControllerTarget, group: number, isLos
   });
 }
 
-/** Waits for what a change has set going, and says what has come of it. */
+/** Waits for the transfers that a change has started, and prints the outcome. */
 async function finish(
   { output, asJson, timeoutMs }: ControllerTarget,
   controller: ShardController,
@@ -178,8 +178,8 @@ async function finish(
 ): Promise<void> {
   if (outcome.kind === "noGroups" && leaving !== null) {
     throw new CommandFailed(
-      `Cannot let group ${leaving} go: it is the last one, and only its servers have the data. Let another group join first; ` +
-        "to end the store, stop all servers",
+      `Cannot remove group ${leaving}: it is the last one, and only its servers have the data. Let another group join first; ` +
+        "to shut the store down, stop all servers",
     );
   }
   if (outcome.kind !== "changed" && outcome.kind !== "unchanged") throw new CommandFailed(refusalText(outcome));
@@ -193,14 +193,14 @@ async function finish(
     await controller.settled(number, { timeoutMs: timeoutMs ?? Infinity, shards: [...moving, ...lost], onWaiting });
     if (leaving !== null) await controller.passedOn(leaving, { timeoutMs: timeoutMs ?? Infinity, onWaiting });
     if (leaving !== null && !await controller.released(leaving, { timeoutMs: releaseMs })) {
-      output.note(`Keep group ${leaving}'s servers running: a group that does not answer has yet to hear from them`);
+      output.note(`Keep group ${leaving}'s servers running: they still have to notify a group that is unreachable`);
     }
   }
   if (asJson) output.result(JSON.stringify({ ok: true, changed: isChanged, configuration: number, ...more }));
   else output.result(isChanged ? "ok" : "nothing to change");
 }
 
-/** Runs a command with a controller's client; what is waited for meanwhile is shown. */
+/** Runs a command with a controller client, and shows what the command is waiting for. */
 async function withController<Result>(
   { servers, timeoutMs, shardCount, tls, token, output }: ControllerTarget,
   run: (controller: ShardController, limits: ChangeLimits) => Promise<Result>,
@@ -209,7 +209,8 @@ async function withController<Result>(
   const startedMs = performance.now();
   const show = (kind: string, text: string): void => notice.show({ kind, text }, performance.now() - startedMs);
   await using controller = new ShardController(servers, {
-    ...{ tls, token },
+    tls,
+    token,
     ...(typeof shardCount === "number" ? { shardCount } : {}),
     onWaiting: ({ reason, server, detail }) => {
       show(reason, `Waiting for the controller at ${server}${detail === "" ? "" : `: ${detail}`}`);
@@ -219,7 +220,7 @@ async function withController<Result>(
     return await run(controller, {
       timeoutMs: timeoutMs ?? defaultTimeoutMs,
       onWaiting: (waits) => {
-        // Numbers that go down are no news, unless a person looks at them.
+        // Byte counts are left out of `kind`, so that mere progress is shown only on a terminal.
         const kind = waits.map((wait) => `${wait.group} ${wait.for} ${wait.reason}`).join();
         if (waits.length > 0) show(kind, waitingText(waits).replaceAll("\n", "; "));
       },
@@ -229,36 +230,36 @@ async function withController<Result>(
   }
 }
 
-/** Why a change was refused, and what to do. */
+/** Returns the reason why a change was rejected, and the next step. */
 function refusalText(refusal: Exclude<ShardChange, { readonly kind: "changed" | "unchanged" }>): string {
   const seeStatus = "see: balsa shards status";
   switch (refusal.kind) {
     case "noGroups":
-      return "Cannot change the groups: no other group is there to take the shards; let one join first";
+      return "Cannot change the groups: there is no other group to take the shards; let one join first";
     case "alreadyJoined":
-      return `Cannot take group ${refusal.group} in: it is there already; ${seeStatus}`;
+      return `Cannot add group ${refusal.group}: it has already joined; ${seeStatus}`;
     case "unknownGroup":
       return `Cannot use group ${refusal.group}: it is not there; ${seeStatus}`;
     case "noServers":
-      return `Cannot take group ${refusal.group} in: it has no servers; write HOST:PORT,HOST:PORT,…`;
+      return `Cannot add group ${refusal.group}: it has no servers; write HOST:PORT,HOST:PORT,…`;
     case "invalidGroup":
     case "foreignGroup":
-      return `Cannot take group ${refusal.group} in: ${refusal.problem}`;
+      return `Cannot add group ${refusal.group}: ${refusal.problem}`;
     case "silentGroup":
-      return `Cannot take group ${refusal.group} in: ${refusal.problem}. Start its servers, or correct their addresses`;
+      return `Cannot add group ${refusal.group}: ${refusal.problem}. Start its servers, or correct their addresses`;
     case "usedNumber":
-      return `Cannot take group ${refusal.group} in: another group had that number, and its shards may be asked for yet. ` +
+      return `Cannot add group ${refusal.group}: another group had that number, and its shards may be asked for yet. ` +
         "Begin the new group with a number that was never used, and with empty directories";
     case "givenUp":
-      return `Cannot take group ${refusal.group} in: it was given up. Begin a new group on its machines, with a number ` +
+      return `Cannot add group ${refusal.group}: it was given up. Begin a new group on its machines, with a number ` +
         "that was never used, and with empty directories";
     case "livingGroup":
-      return `Cannot give group ${refusal.group} up: a majority of its servers answers. Let it leave: ` +
+      return `Cannot give up group ${refusal.group}: a majority of its servers is reachable. Remove it instead: ` +
         `balsa shards leave ${refusal.group}`;
     case "invalidToken":
       return `Cannot change the tokens: ${refusal.problem}`;
     case "unknownShard":
-      return `Cannot move shard ${refusal.shard}: there is none of that number; ${seeStatus}`;
+      return `Cannot move shard ${refusal.shard}: there is no such shard; ${seeStatus}`;
   }
 }
 
@@ -266,11 +267,11 @@ async function existing(controller: ShardController, timeoutMs: number): Promise
   const configuration = await controller.query(undefined, { timeoutMs });
   if (configuration !== null) return configuration;
   throw new CommandFailed(
-    "There is no sharded store yet: the first group that joins begins it; see: balsa shards join",
+    "There is no sharded store yet: it is created when the first group joins; see: balsa shards join",
   );
 }
 
-/** Whether keys cannot be read, or groups do not follow the controller. */
+/** Returns whether some keys are unreadable or some group is not following the controller. */
 function isImpaired({ number, groups, abandoned }: ShardConfiguration, reports: readonly GroupReport[]): boolean {
   const isUnused = abandoned === null || abandoned.every((group) => group === 0);
   return !isUnused ||

@@ -1,5 +1,5 @@
 /**
- * snapshot save, verify, export and restore: backups of one moment; and the same for a sharded store.
+ * snapshot save, verify, export and restore: point-in-time backups of a cluster or a sharded store.
  *
  * @module
  */
@@ -31,18 +31,18 @@ import { keyLine, openKvLine } from "../commands/import_formats.ts";
 
 const controllerOption: Option = [
   "--servers <addresses:string>",
-  `Addresses of the controller's servers: HOST:PORT,HOST:PORT,…; ${localShards} unless given`,
+  `Addresses of the controller's servers: HOST:PORT,HOST:PORT,…; ${localShards} by default`,
 ];
 
-const prefixOption: Option = ["--prefix <prefix:string>", "Only keys that begin with this"];
+const prefixOption: Option = ["--prefix <prefix:string>", "Only keys with this prefix"];
 
-/** The commands. */
+/** The `snapshot` commands. */
 export const snapshotCommands: readonly Command<Output>[] = [
   { name: "snapshot", description: "Back up a cluster, and start a new one from a backup." },
   {
     name: "snapshot save",
     arguments: "<file:string>",
-    description: "Save all keys, leases and locks of one moment, from a follower, while the cluster runs.",
+    description: "Save a point-in-time copy of all keys, leases and locks, from a follower of a running cluster.",
     options: [...targetOptions.slice(0, 2), jsonOption],
     run: save,
   },
@@ -74,7 +74,7 @@ export const snapshotCommands: readonly Command<Output>[] = [
   },
 ];
 
-/** Those of a sharded store. */
+/** The `shards snapshot` commands. */
 export const shardSnapshotCommands: readonly Command<Output>[] = [
   {
     name: "shards snapshot",
@@ -90,7 +90,7 @@ export const shardSnapshotCommands: readonly Command<Output>[] = [
   {
     name: "shards snapshot save",
     arguments: "<file:string>",
-    description: "Save all shards, those of each group as they are at one moment, while the store runs.",
+    description: "Save all shards of a running store; each group's shards are from one point in time.",
     options: [controllerOption, jsonOption],
     run: saveShards,
   },
@@ -111,18 +111,19 @@ export const shardSnapshotCommands: readonly Command<Output>[] = [
   {
     name: "shards snapshot restore",
     arguments: "<file:string>",
-    description: "Begin a sharded store with these shards. Its controller and groups run, on empty directories.",
+    description:
+      "Create a sharded store from a backup. Its controller and groups must be running on empty directories.",
     options: [
       controllerOption,
-      ["--group <servers:string>", "A group of the new store, NUMBER=HOST:PORT,HOST:PORT,…; once for each", {
+      ["--group <servers:string>", "A group of the new store, NUMBER=HOST:PORT,HOST:PORT,…; repeat for each group", {
         required: true,
         collect: true,
       }],
       [
         "--listen <address:string>",
-        "HOST:PORT of this machine, where the groups fetch the shards; needed if they are on others",
+        "HOST:PORT on this machine from which the groups fetch the shards; required if they are remote",
       ],
-      ["--insecure", "Allow --listen beyond this machine although there is no authentication"],
+      ["--insecure", "Allow --listen on a non-loopback address without authentication"],
     ],
     run: restoreShards,
   },
@@ -137,7 +138,7 @@ async function save(output: Output, flags: Flags, [file = ""]: readonly string[]
   else output.result(`Saved ${describe(saved)} from ${saved.node} in ${file}`);
 }
 
-/** Shows on a terminal how much has been saved. */
+/** Shows the number of bytes saved so far on a terminal. */
 async function withProgress<Result>(
   output: Output,
   run: (onProgress: (bytes: number) => void) => Promise<Result>,
@@ -148,23 +149,25 @@ async function withProgress<Result>(
 }
 
 async function verify(output: Output, flags: Flags, [file = ""]: readonly string[]): Promise<void> {
-  const backup = await openOfCluster(file);
+  const backup = await openClusterBackup(file);
   const contents = await contentsOf(backup).catch((error) => unreadable(file, error));
   if (flags.isSet("json")) return output.result(JSON.stringify({ file, ...backup.info, contents }));
   const held = contents === null ? "a state that only the program that made it can read" : describeContents(contents);
-  output.result(`${file} is whole: ${describe(backup.info)}, with ${held}`);
+  output.result(`${file} is intact: ${describe(backup.info)}, with ${held}`);
 }
 
-/** Opens a backup, unless it is one of a sharded store. */
-async function openOfCluster(file: string): Promise<Backup> {
+/** Opens a single cluster's backup. Throws for a sharded store's backup. */
+async function openClusterBackup(file: string): Promise<Backup> {
   const backup = await openBackup(file);
   if (!isOfShards(backup.info)) return backup;
-  throw new CommandFailed(`Cannot use ${file} here: it is of a sharded store; see: balsa shards snapshot --help`);
+  throw new CommandFailed(
+    `Cannot use ${file} here: it is a backup of a sharded store; see: balsa shards snapshot --help`,
+  );
 }
 
 function unreadable(file: string, error: Error): never {
   throw new CommandFailed(
-    `Cannot use ${file}: its bytes are as they were saved, but its state cannot be read (${error.message}); use ` +
+    `Cannot use ${file}: its checksums are correct, but its state cannot be read (${error.message}); use ` +
       "another backup, and report this",
   );
 }
@@ -175,11 +178,11 @@ function describeContents({ keys, leases, locks, openKvKeys }: BackupContents): 
 }
 
 async function exportKeys(output: Output, flags: Flags, [file = ""]: readonly string[]): Promise<void> {
-  const backup = await openOfCluster(file);
+  const backup = await openClusterBackup(file);
   await printKeys(output, flags, file, (options) => entriesOf(backup, options));
 }
 
-/** Prints those keys of a backup that the flags ask for. */
+/** Prints the keys of a backup that match `--prefix`. */
 async function printKeys(
   output: Output,
   flags: Flags,
@@ -192,7 +195,7 @@ async function printKeys(
     output.result(line);
     keys++;
   };
-  // Keys of Deno.openKv have no prefix that could be typed.
+  // Deno.openKv keys are binary, so --prefix cannot select them.
   const onOpenKvEntry = (entry: OpenKvEntry): void => prefix === "" ? print(openKvLine(entry)) : undefined;
   try {
     for await (const entry of entries({ prefix, onOpenKvEntry })) {
@@ -210,14 +213,14 @@ async function printKeys(
 async function restore(output: Output, flags: Flags, [file = ""]: readonly string[]): Promise<void> {
   const [id, dataDir] = [flags.needed("id"), flags.directory("data")];
   const peers = readPeers(flags.needed("peers"));
-  const backup = await openOfCluster(file);
+  const backup = await openClusterBackup(file);
   await restoreBackup(backup, { id, peers, dataDir, clusterName: flags.needed("cluster") });
   const others = Object.keys(peers).filter((name) => name !== id);
   const next = others.length === 0
     ? ""
     : `, and ${
       others.join(", ")
-    } with EMPTY directories: they get everything from ${id}, which alone has what is written until then`;
+    } with EMPTY directories: they get everything from ${id}, which holds the only copy of new writes until then`;
   output.result(
     `${dataDir} holds ${
       describe(backup.info)
@@ -237,15 +240,15 @@ async function saveShards(output: Output, flags: Flags, [file = ""]: readonly st
   const { servers, tls, token } = await readTarget(flags, output, localShards);
   await withProgress(output, (onProgress) => saveShardsBackup(file, servers, { tls, token, onProgress }));
   const backup = await openShardsBackup(file);
-  if (flags.isSet("json")) output.result(JSON.stringify({ file, ...shownOf(backup) }));
+  if (flags.isSet("json")) output.result(JSON.stringify({ file, ...summaryOf(backup) }));
   else output.result(`Saved ${describeShards(backup)} in ${file}`);
 }
 
 async function verifyShards(output: Output, flags: Flags, [file = ""]: readonly string[]): Promise<void> {
   const backup = await openShardsBackup(file);
   const contents = await contentsOfShards(backup).catch((error) => unreadable(file, error));
-  if (flags.isSet("json")) return output.result(JSON.stringify({ file, ...shownOf(backup), contents }));
-  output.result(`${file} is whole: ${describeShards(backup)}, with ${describeContents(contents)}`);
+  if (flags.isSet("json")) return output.result(JSON.stringify({ file, ...summaryOf(backup), contents }));
+  output.result(`${file} is intact: ${describeShards(backup)}, with ${describeContents(contents)}`);
 }
 
 async function exportShards(output: Output, flags: Flags, [file = ""]: readonly string[]): Promise<void> {
@@ -256,7 +259,9 @@ async function exportShards(output: Output, flags: Flags, [file = ""]: readonly 
 async function restoreShards(output: Output, flags: Flags, [file = ""]: readonly string[]): Promise<void> {
   const groups: Record<string, readonly string[]> = {};
   for (const [group, addresses] of flags.texts("group").map(readGroup)) {
-    if (group in groups) throw new UsageError(`Cannot use --group ${group}=… twice: give all of its servers at once`);
+    if (group in groups) {
+      throw new UsageError(`Cannot use --group ${group}=… twice: give all of its servers in one flag`);
+    }
     groups[group] = addresses;
   }
   const listen = flags.text("listen") ?? undefined;
@@ -265,7 +270,11 @@ async function restoreShards(output: Output, flags: Flags, [file = ""]: readonly
   const notice = new WaitingNotice(output);
   const startedMs = performance.now();
   const { shards } = await restoreShardsBackup(backup, servers, {
-    ...{ groups, listen, tls, token, insecure: flags.isSet("insecure") },
+    groups,
+    listen,
+    tls,
+    token,
+    insecure: flags.isSet("insecure"),
     onWaiting: (waits) => {
       if (waits.length === 0) return;
       const kind = waits.map((wait) => `${wait.group} ${wait.for} ${wait.reason}`).join();
@@ -283,7 +292,7 @@ function readGroup(text: string): [group: string, servers: readonly string[]] {
   throw new UsageError(`Cannot use --group ${text}: write NUMBER=HOST:PORT,HOST:PORT,…`);
 }
 
-function shownOf({ info: { clusterTimeMs, bytes }, configuration }: ShardsBackup) {
+function summaryOf({ info: { clusterTimeMs, bytes }, configuration }: ShardsBackup) {
   return { clusterTimeMs, bytes, configuration: configuration.number, shards: configuration.shards.length };
 }
 

@@ -1,5 +1,5 @@
 /**
- * start and shell: the prompt, on a cluster that is started on this machine or on one that runs already.
+ * start and shell: open the prompt on a new local cluster, or on a running cluster.
  *
  * @module
  */
@@ -9,11 +9,11 @@ import { LocalCluster } from "../process/local_cluster.ts";
 import type { Output } from "../common/output.ts";
 import { palette } from "../common/render.ts";
 import { Announcer, History, historyFile, type ReplEvents, runRepl } from "../repl/repl.ts";
-import { endings } from "../process/run_server.ts";
+import { terminationSignals } from "../process/run_server.ts";
 import { type ClusterTarget, withShell } from "../common/session.ts";
 import { readIdentity, readTarget, readTimeout, targetOptions, timeoutOption } from "../common/target.ts";
 
-/** The command `start`. */
+/** The `start` command. */
 export const startCommand: Command<Output> = {
   name: "start",
   description: "Run three nodes on this machine and a shell; without a terminal, commands come from standard input.",
@@ -32,7 +32,7 @@ export const startCommand: Command<Output> = {
       dataDir,
       firstPort: flags.neededInteger("port", 1, 65_535),
       tls,
-      onLost: (child) => announcer.announce(`Node ${child.settings.id} has ended unexpectedly; see ${child.logFile}`),
+      onLost: (child) => announcer.announce(`Node ${child.settings.id} exited unexpectedly; see ${child.logFile}`),
     });
     const leave = stopOnSignal(cluster);
     if (output.isTerminal) greet(output, cluster, dataDir);
@@ -40,7 +40,7 @@ export const startCommand: Command<Output> = {
   },
 };
 
-/** The command `shell`. */
+/** The `shell` command. */
 export const shellCommand: Command<Output> = {
   name: "shell",
   description: "A shell on a running cluster.",
@@ -48,10 +48,13 @@ export const shellCommand: Command<Output> = {
   run: async (output, flags) => await runShell(await readTarget(flags, output)),
 };
 
-/** Stops a cluster and ends the process at a signal. Returns what closes the prompt before, which restores the terminal's mode. */
+/**
+ * Stops the cluster and exits on a termination signal. The returned signal aborts first, so that the prompt can close
+ * and restore the terminal mode.
+ */
 export function stopOnSignal(cluster: { stop(): Promise<void> }): AbortSignal {
   const leave = new AbortController();
-  for (const [signal, number] of endings) {
+  for (const [signal, number] of terminationSignals) {
     Deno.addSignalListener(signal, () => {
       leave.abort();
       void cluster.stop().finally(() => Deno.exit(128 + number));
@@ -60,7 +63,7 @@ export function stopOnSignal(cluster: { stop(): Promise<void> }): AbortSignal {
   return leave.signal;
 }
 
-/** Runs the shell until the user leaves or the input ends; returns the exit code. */
+/** Runs the shell until the user exits or the input ends. Returns the exit code. */
 export async function runShell(target: ClusterTarget, events: ReplEvents | null = null): Promise<number> {
   return await withShell(target, async (context) => {
     if (!Deno.stdin.isTerminal() || !target.output.isTerminal) return await runBatch(context, Deno.stdin.readable);

@@ -10,12 +10,12 @@ import { type Command, days } from "../common/command.ts";
 import { CommandFailed } from "../common/failure.ts";
 import type { Output } from "../common/output.ts";
 
-/** The commands. */
+/** The `tls` commands. */
 export const tlsCommands: readonly Command<Output>[] = [
   { name: "tls", description: "Create certificates for a cluster that uses TLS." },
   {
     name: "tls init",
-    description: "Create an authority, and certificates for nodes and clients, with openssl. Existing files stay.",
+    description: "Create an authority, and certificates for nodes and clients, with openssl. Keeps existing files.",
     options: [
       ["--peers <list:string>", "The nodes, as in balsa node --peers: n1=HOST:PORT,n2=HOST:PORT,…", { required: true }],
       ["--out <directory:string>", "Directory for the files", { default: "./tls" }],
@@ -30,7 +30,7 @@ export const tlsCommands: readonly Command<Output>[] = [
       }
       output.result(made.map((name) => `${directory}/${name}.crt`).join("\n"));
       output.note(
-        `Copy ca.crt and each node's own .crt and .key to its machine, and keep ca.key where no node runs. A node is started ` +
+        `Copy ca.crt and each node's own .crt and .key to its machine, and keep ca.key off the nodes. Start a node ` +
           `with --tls-cert n1.crt --tls-key n1.key --tls-ca ca.crt; a shell takes client.crt and client.key`,
       );
     },
@@ -47,7 +47,10 @@ interface CertificateOptions {
   readonly days: number;
 }
 
-/** P-256, by its name: LibreSSL before 3.4.1, as on macOS, otherwise writes the curve's numbers, and Deno refuses such a key. */
+/**
+ * Selects P-256 as a named curve. Otherwise LibreSSL before 3.4.1 (macOS) writes explicit parameters, which Deno
+ * rejects.
+ */
 const curve = ["-pkeyopt", "ec_paramgen_curve:P-256", "-pkeyopt", "ec_param_enc:named_curve"];
 
 /** Names that clients on a node's own machine dial. */
@@ -61,7 +64,7 @@ export async function makeCertificates({ directory, peers, days }: CertificateOp
   await Deno.mkdir(directory, { recursive: true, mode: 0o700 });
   const made: string[] = [];
   const make = async (name: string, extensions: string): Promise<void> => {
-    if (await isThere(directory, name)) return;
+    if (await pairExists(directory, name)) return;
     const isAuthority = name === "ca";
     const newKey = ["-newkey", "ec", ...curve, "-nodes", "-keyout", `${name}.key`];
     const subject = ["-subj", isAuthority ? "/CN=balsa authority" : `/CN=${name}`];
@@ -82,12 +85,12 @@ export async function makeCertificates({ directory, peers, days }: CertificateOp
 }
 
 /** Returns whether a certificate and its key exist. Throws if only one does: replacing it could lock nodes out. */
-async function isThere(directory: string, name: string): Promise<boolean> {
+async function pairExists(directory: string, name: string): Promise<boolean> {
   const files = [`${directory}/${name}.crt`, `${directory}/${name}.key`];
   const found = await Promise.all(files.map((file) => Deno.lstat(file).then(() => true, () => false)));
   if (found[0] === found[1]) return found[0] === true;
-  const [there, missing] = found[0] ? files : files.reverse();
-  throw new CommandFailed(`Cannot continue: ${there} exists but ${missing} is missing; restore it, or delete both`);
+  const [present, missing] = found[0] ? files : files.reverse();
+  throw new CommandFailed(`Cannot continue: ${present} exists but ${missing} is missing; restore it, or delete both`);
 }
 
 function alternativeName(address: string): string {
@@ -116,7 +119,7 @@ async function runOpenssl(directory: string, args: readonly string[], input = ""
   }
   const writer = process.stdin.getWriter();
   await writer.write(new TextEncoder().encode(input)).then(() => writer.close()).catch(() => {
-    // openssl exited without reading; its exit code says why.
+    // openssl exited without reading its input. The exit code is checked below.
   });
   const { success, stderr } = await process.output();
   if (success) return;

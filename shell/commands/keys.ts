@@ -53,7 +53,7 @@ export const singleKeyCommands: readonly ShellCommand[] = [
     arguments: "<key> [value]",
     usage: "<key> <value>",
     description: "Replace the value of a key; put KEY < FILE and put KEY - take it from standard input",
-    options: [["--lease <id:integer>", "Delete the key when this lease ends; see: lease grant"], jsonOption],
+    options: [["--lease <id:integer>", "Delete the key when this lease expires; see: lease grant"], jsonOption],
     literalWords: 2,
     readsInput: true,
     run(context, flags, [key = "", word]) {
@@ -76,7 +76,7 @@ export const singleKeyCommands: readonly ShellCommand[] = [
     name: "append",
     arguments: "<key> [value]",
     usage: "<key> <value>",
-    description: "Add to the end of the value of a key; takes it like put",
+    description: "Append to the value of a key; reads standard input like put",
     options: [jsonOption],
     literalWords: 2,
     readsInput: true,
@@ -100,14 +100,14 @@ export const singleKeyCommands: readonly ShellCommand[] = [
     arguments: "[key]",
     usage: "<key>",
     description: "Delete a key, or with --prefix all keys that begin with it",
-    options: [["--prefix <prefix>", "Delete the keys that begin with this"], jsonOption],
+    options: [["--prefix <prefix>", "Delete the keys with this prefix"], jsonOption],
     run: deleteKeys,
   },
   {
     name: "incr",
     arguments: "<key> [by]",
     usage: "<key> [by]",
-    description: "Add to the whole number that a key holds, and print the sum",
+    description: "Add to the integer that a key holds, and print the sum",
     options: [jsonOption],
     run: increment,
   },
@@ -116,13 +116,13 @@ export const singleKeyCommands: readonly ShellCommand[] = [
     usage: "[--prefix P] [--from K] [--to K] [--limit N]",
     description: "Print keys with their values, in order; a terminal shows as much of each as fits",
     options: [
-      ["--prefix <prefix>", "Only keys that begin with this"],
+      ["--prefix <prefix>", "Only keys with this prefix"],
       ["--from <key>", "Only keys from this one on"],
       ["--to <key>", "Only keys before this one"],
       ["--limit <count:integer>", "Maximum number of keys; 100 on a terminal by default, elsewhere all"],
       ["--reverse", "In descending order"],
       ["--keys", "Without the values"],
-      ["--count", "Print only how many there are"],
+      ["--count", "Print only the number of keys"],
       ["--json", "Print JSON Lines"],
       wideOption,
     ],
@@ -131,9 +131,9 @@ export const singleKeyCommands: readonly ShellCommand[] = [
   {
     name: "sizes",
     usage: "[--prefix P] [--separators S] [--limit N]",
-    description: "Print how many keys each prefix has, and how much room they take; the largest first",
+    description: "Print the number of keys and their size for each prefix; the largest first",
     options: [
-      ["--prefix <prefix>", "Only keys that begin with this, by what follows it"],
+      ["--prefix <prefix>", "Only keys with this prefix, grouped by what follows it"],
       ["--separators <characters>", 'A prefix ends with the first of these characters; "/:" by default'],
       ["--limit <count:integer>", "Maximum number of prefixes; 20 on a terminal by default, elsewhere all"],
       jsonOption,
@@ -142,12 +142,12 @@ export const singleKeyCommands: readonly ShellCommand[] = [
   },
 ];
 
-/** Prints the value, or `{"key":…,"value":…,"version":…}`: version 0 is that of a missing key. */
+/** Prints the value, or `{"key":…,"value":…,"version":…}`. A missing key has version 0. */
 async function printKey(context: ShellContext, flags: Flags, [key = ""]: readonly string[]): Promise<void> {
   const level = flags.text("consistency") ?? "linearizable";
   const consistency = consistencies.find((known) => known === level);
   if (consistency === undefined) {
-    throw new UsageError(`Cannot read with --consistency ${level}: there are linearizable, lease and stale`);
+    throw new UsageError(`Cannot read with --consistency ${level}: use linearizable, lease or stale`);
   }
   const found = await call(context, "get", key, (options) => context.store.get(key, { ...options, consistency }));
   const { output } = context;
@@ -156,7 +156,7 @@ async function printKey(context: ShellContext, flags: Flags, [key = ""]: readonl
     const bytes = typeof found.value === "string" ? {} : { bytes: found.value.toHex() };
     return output.result(JSON.stringify({ key, value, ...bytes, version }));
   }
-  // As it is into a pipe or file; a terminal would obey control characters.
+  // Pipes and files get the raw value. A terminal would interpret control characters, so they are escaped.
   if (!output.isTerminal) output.result(value);
   else if (version === 0) output.note(`There is no key ${JSON.stringify(key)}`);
   else output.result(renderForTerminal(value));
@@ -177,10 +177,13 @@ async function write(
   else printDone(context);
 }
 
-/** Returns all of standard input: text if it is UTF-8, bytes otherwise. `isUnasked` if no value was typed. */
-async function readInput({ stdinIsFree, output }: ShellContext, isUnasked: boolean): Promise<Value> {
+/**
+ * Reads all of standard input, as a string if it is UTF-8 and as bytes otherwise. `isImplicit` is true if the value
+ * argument was omitted.
+ */
+async function readInput({ stdinIsFree, output }: ShellContext, isImplicit: boolean): Promise<Value> {
   const isTyped = stdinIsFree && Deno.stdin.isTerminal();
-  if (!stdinIsFree || (isUnasked && isTyped)) throw new UsageError("Missing argument: value");
+  if (!stdinIsFree || (isImplicit && isTyped)) throw new UsageError("Missing argument: value");
   if (isTyped) output.note("Type the value, then Ctrl-D");
   const blocks: Uint8Array[] = [];
   let length = 0;
@@ -188,10 +191,10 @@ async function readInput({ stdinIsFree, output }: ShellContext, isUnasked: boole
     blocks.push(block);
     length += block.length;
     if (length > maxValueBytes) {
-      throw new CommandFailed(`Cannot take the value: it has more than ${maxValueBytes} bytes`);
+      throw new CommandFailed(`Cannot read the value: it has more than ${maxValueBytes} bytes`);
     }
   }
-  // A variable that is not set leaves no word behind, and most programs start others with an empty input.
+  // Probably unintended: an unset shell variable expands to nothing, and most programs spawn children with empty input.
   if (length === 0) {
     throw new UsageError('Missing argument: value; standard input is empty, too; write "" for the empty value');
   }
@@ -216,7 +219,7 @@ async function compareAndSet(context: ShellContext, flags: Flags, words: readonl
   if (rest.length !== count) {
     throw new UsageError(
       count === 2
-        ? "Missing argument: cas takes key, expected value and new value"
+        ? "Missing argument: cas takes a key, the expected value and the new value"
         : "cas takes key and new value here",
     );
   }
@@ -240,7 +243,7 @@ async function deleteKeys(context: ShellContext, flags: Flags, words: readonly s
   const prefix = flags.text("prefix");
   const [key] = words;
   if ((prefix === null) === (key === undefined)) {
-    throw new UsageError("Cannot tell what to delete: give a key, or --prefix and what the keys begin with");
+    throw new UsageError("Cannot delete: give either a key or --prefix");
   }
   const deleted = await call(context, "del", key ?? prefix ?? "", async (options) => {
     if (key === undefined) return await context.clerk.deletePrefix(prefix ?? "", options);
@@ -253,7 +256,7 @@ async function deleteKeys(context: ShellContext, flags: Flags, words: readonly s
 /** `incr KEY [BY]`: prints the sum. */
 async function increment(context: ShellContext, flags: Flags, words: readonly string[]): Promise<void> {
   const [key = "", by = "1"] = words;
-  if (!/^-?\d{1,15}$/.test(by)) throw new UsageError(`Cannot count up by "${by}": give a whole number`);
+  if (!/^-?\d{1,15}$/.test(by)) throw new UsageError(`Cannot increment by "${by}": give a whole number`);
   const sum = await call(context, "incr", key, (options) => context.clerk.increment(key, Number(by), options));
   context.output.result(flags.isSet("json") ? JSON.stringify({ key, value: sum }) : String(sum));
 }
@@ -293,7 +296,7 @@ async function scan(context: ShellContext, flags: Flags): Promise<void> {
     cursor = page.cursor;
     if (cursor === null) break;
     if (left <= 0) {
-      context.output.note(`There are more; go on with: --${range.reverse ? "to" : "from"} and the last key`);
+      context.output.note(`There are more keys; continue with: --${range.reverse ? "to" : "from"} and the last key`);
     }
   }
   if (isTable) printTable(context, flags, shown);
@@ -324,8 +327,8 @@ function printTable(context: ShellContext, flags: Flags, entries: readonly Range
   ]);
   if (rows.length > 0) {
     const table = renderTable(["key", ">version", ...(keysOnly ? [] : ["value"])], rows, colors);
-    const room = columnsFor(context, flags);
-    context.output.result(table.split("\n").map((line, at) => at === 0 ? line : cut(line, room)).join("\n"));
+    const columns = columnsFor(context, flags);
+    context.output.result(table.split("\n").map((line, at) => at === 0 ? line : cut(line, columns)).join("\n"));
   } else context.output.note("No keys");
 }
 
@@ -345,7 +348,7 @@ async function printSizes(context: ShellContext, flags: Flags): Promise<void> {
     .catch((error) => {
       if (!/this query is unknown/.test(String(error))) throw error;
       throw new CommandFailed(
-        "Cannot add up the sizes: the leader runs an older Balsa, which cannot do that; upgrade it",
+        "Cannot add up the sizes: the leader runs an older Balsa, which does not support this; upgrade it",
       );
     });
   const isTable = output.isTerminal && !flags.isSet("json");
@@ -357,11 +360,13 @@ async function printSizes(context: ShellContext, flags: Flags): Promise<void> {
     );
   }
   if (sizes.length === 0) return output.note("No keys");
-  const sum = (figure: "keys" | "bytes"): number => sizes.reduce((total, size) => total + size[figure], 0);
+  const sum = (field: "keys" | "bytes"): number => sizes.reduce((total, size) => total + size[field], 0);
   const allBytes = sum("bytes");
   const rows = shown.map((size) => [
     size.prefix === prefix ? "(other keys)" : renderForTerminal(size.prefix).replaceAll("\n", "\\n"),
-    ...[String(size.keys), renderBytes(size.bytes), `${(100 * size.bytes / allBytes).toFixed(1)} %`],
+    String(size.keys),
+    renderBytes(size.bytes),
+    `${(100 * size.bytes / allBytes).toFixed(1)} %`,
   ]);
   output.result(renderTable(["prefix", ">keys", ">room", ">share"], rows, palette(output.colors)));
   const rest = sizes.length - shown.length;

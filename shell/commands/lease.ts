@@ -22,24 +22,24 @@ const usages: Readonly<Record<string, string>> = {
 
 const actions = Object.keys(usages);
 
-/** The command. */
+/** The `lease` command. */
 export const leaseCommand: ShellCommand = {
   name: "lease",
   arguments: "<action:string:lease> [words...]",
   usage: "grant|put|keep-alive|ttl|revoke|list …",
-  description: "Manage leases: keys put with a lease are deleted when it ends",
+  description: "Manage leases: keys put with a lease are deleted when it expires",
   options: [jsonOption],
   choices: { lease: actions },
   needsOneCluster: true,
   run,
 };
 
-/** The actions as etcdctl names them. */
-const otherNames: Readonly<Record<string, string>> = { timetolive: "ttl", keepalive: "keep-alive" };
+/** etcdctl's names for the actions. */
+const aliases: Readonly<Record<string, string>> = { timetolive: "ttl", keepalive: "keep-alive" };
 
 async function run(context: ShellContext, flags: Flags, words: readonly string[]): Promise<void> {
   const [typed = "", ...rest] = words;
-  const action = otherNames[typed] ?? typed;
+  const action = aliases[typed] ?? typed;
   const usage = usages[action];
   if (usage === undefined) {
     throw new UsageError(`Cannot do "${action}" with leases: use ${actions.join(", ")}`);
@@ -62,8 +62,8 @@ async function run(context: ShellContext, flags: Flags, words: readonly string[]
   }
 }
 
-/** Returns the Clerk of a cluster. In a sharded store, only its holder can use a lease. */
-function wholeClerk({ clerk }: ShellContext): Clerk {
+/** Returns the cluster's Clerk. Throws for a sharded store, where only its holder can use a lease. */
+function clusterClerk({ clerk }: ShellContext): Clerk {
   if (clerk instanceof Clerk) return clerk;
   throw new CommandFailed(
     "Cannot use leases of a sharded store here: they last as long as the program that holds them; see ShardClerk.lease",
@@ -71,11 +71,11 @@ function wholeClerk({ clerk }: ShellContext): Clerk {
 }
 
 async function grant(context: ShellContext, ttlMs: number, asJson: boolean): Promise<void> {
-  const lease = await call(context, "lease", "", (options) => wholeClerk(context).grantLease(ttlMs, options));
+  const lease = await call(context, "lease", "", (options) => clusterClerk(context).grantLease(ttlMs, options));
   context.output.result(asJson ? JSON.stringify({ lease, ttlMs }) : String(lease));
-  // A plain number is in milliseconds, and hands may be used to seconds.
+  // Show the unit: a plain number means milliseconds, but the user may expect seconds.
   if (context.output.isTerminal && !asJson) {
-    context.output.note(`It ends after ${renderDuration(ttlMs)} unless it is kept alive`);
+    context.output.note(`It expires after ${renderDuration(ttlMs)} unless it is kept alive`);
   }
 }
 
@@ -87,8 +87,8 @@ async function actOn(
   asJson: boolean,
 ): Promise<void> {
   const { output } = context;
-  const clerk = wholeClerk(context);
-  if (action === "ttl") return await look(context, lease, asJson);
+  const clerk = clusterClerk(context);
+  if (action === "ttl") return await printTtl(context, lease, asJson);
   if (action === "revoke") {
     const deleted = await call(context, "lease", "", (options) => clerk.revokeLease(lease, options));
     if (asJson) output.result(JSON.stringify({ lease, deleted }));
@@ -101,8 +101,8 @@ async function actOn(
   else printDone(context);
 }
 
-async function look(context: ShellContext, lease: number, asJson: boolean): Promise<void> {
-  const state = await call(context, "look", "", (options) => wholeClerk(context).timeToLive(lease, options));
+async function printTtl(context: ShellContext, lease: number, asJson: boolean): Promise<void> {
+  const state = await call(context, "read", "", (options) => clusterClerk(context).timeToLive(lease, options));
   if (state === null) throw new CommandFailed(`Lease ${lease} does not exist or has ended; see: lease list`);
   if (asJson) context.output.result(jsonOf(state));
   else context.output.result(context.output.isTerminal ? textOf(state) : String(state.remainingMs));
@@ -110,8 +110,8 @@ async function look(context: ShellContext, lease: number, asJson: boolean): Prom
 
 async function list(context: ShellContext, asJson: boolean): Promise<void> {
   const { output } = context;
-  const clerk = wholeClerk(context);
-  const states = await call(context, "look", "", (options) => Array.fromAsync(clerk.leases(options)));
+  const clerk = clusterClerk(context);
+  const states = await call(context, "read", "", (options) => Array.fromAsync(clerk.leases(options)));
   if (asJson) return states.forEach((state) => output.result(jsonOf(state)));
   if (!output.isTerminal) {
     return states.forEach(({ id, remainingMs, ttlMs, keys }) =>
@@ -128,7 +128,7 @@ function jsonOf({ id, remainingMs, ttlMs, keys }: LeaseState): string {
 }
 
 function textOf({ id, remainingMs, ttlMs, keys }: LeaseState): string {
-  return `Lease ${id} lasts ${remainingMs} of ${ttlMs} ms and has ${keys} ${keys === 1 ? "key" : "keys"}`;
+  return `Lease ${id} has ${remainingMs} of ${ttlMs} ms left and ${keys} ${keys === 1 ? "key" : "keys"}`;
 }
 
 function idOf(word: string): number {

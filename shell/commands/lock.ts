@@ -6,10 +6,10 @@
 import { Lock } from "../../mod.ts";
 import { CommandFailed, UsageError } from "../common/failure.ts";
 import { type Flags, milliseconds } from "../common/command.ts";
-import { runProgram } from "../process/run_guarded.ts";
+import { runGuarded } from "../process/run_guarded.ts";
 import { call, type ShellCommand, type ShellContext } from "../common/session.ts";
 
-/** The command. */
+/** The `lock` command. */
 export const lockCommand: ShellCommand = {
   name: "lock",
   arguments: "<name> [command...]",
@@ -25,22 +25,22 @@ export const lockCommand: ShellCommand = {
 /** Passes the lock's fencing token to the program. */
 const tokenVariable = "BALSA_LOCK_TOKEN";
 
-/** The lease by default, in milliseconds. */
+/** Default lease duration in milliseconds. */
 const defaultLeaseMs = 10_000;
 
 /**
- * Acquires the lock, runs the program, releases the lock. Fails with the program's exit code, or with 1 if the lock is lost;
- * the program is ended before that.
+ * Acquires the lock, runs the program and releases the lock. Fails with the program's exit code. If the lock is lost,
+ * terminates the program first and fails with 1.
  */
 async function run(context: ShellContext, flags: Flags, words: readonly string[]): Promise<void> {
   const [name = "", program, ...args] = words;
   if (program === undefined) {
-    throw new UsageError("Cannot tell what to run: type it behind --, as in: lock NAME -- command");
+    throw new UsageError("Missing command: give it after --, as in: lock NAME -- command");
   }
   const leaseMs = flags.amount("lease", milliseconds, 100, Number.MAX_SAFE_INTEGER) ?? defaultLeaseMs;
   const lock = new Lock(context.clerk, name, { leaseMs });
   await using held = await call(context, "lock", name, (options) => lock.acquire(options));
-  const { code, isCutShort } = await runProgram(program, args, {
+  const { code, isLeaseExpiring } = await runGuarded(program, args, {
     env: { [tokenVariable]: String(held.token) },
     stdinIsFree: context.stdinIsFree,
     signals: [held.signal, context.signal],
@@ -48,12 +48,12 @@ async function run(context: ShellContext, flags: Flags, words: readonly string[]
     release: () => held[Symbol.asyncDispose](),
     note: (text) => context.output.note(text),
   });
-  if (held.signal.aborted || isCutShort) {
+  if (held.signal.aborted || isLeaseExpiring) {
     const { reason } = held.signal;
     const problem = reason instanceof Error
       ? reason.message
       : `Lock ${JSON.stringify(name)} could not be renewed in time`;
-    throw new CommandFailed(`${problem}; ${program} was ended`);
+    throw new CommandFailed(`${problem}; ${program} was terminated`);
   }
-  if (code !== 0) throw new CommandFailed(`${program} has ended with exit code ${code}`, code);
+  if (code !== 0) throw new CommandFailed(`${program} exited with code ${code}`, code);
 }

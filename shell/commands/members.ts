@@ -1,5 +1,5 @@
 /**
- * status, leader and member: shows and changes who belongs to a cluster, who leads it, and how its nodes are.
+ * status, leader and member: show node status, and show or change the cluster's leader and membership.
  *
  * @module
  */
@@ -7,10 +7,10 @@ import type { MemberList } from "../../raft/internal.ts";
 import { readAddress } from "../common/addresses.ts";
 import { type Flags, jsonOption, wideOption } from "../common/command.ts";
 import { CommandFailed, exitUnknown, UsageError } from "../common/failure.ts";
-import { judge, palette, renderStatus, renderTable } from "../common/render.ts";
+import { clusterProblems, palette, renderStatus, renderTable } from "../common/render.ts";
 import { columnsFor, Interrupted, type MemberCalls, type ShellCommand, type ShellContext } from "../common/session.ts";
 
-/** The commands. */
+/** The `status`, `leader` and `member` commands. */
 export const memberCommands: readonly ShellCommand[] = [
   {
     name: "status",
@@ -21,7 +21,7 @@ export const memberCommands: readonly ShellCommand[] = [
   },
   {
     name: "leader",
-    description: "Show which node leads",
+    description: "Show the current leader",
     run: printLeader,
   },
   {
@@ -42,7 +42,7 @@ export const memberCommands: readonly ShellCommand[] = [
     description: "Show who belongs to the cluster",
     options: [jsonOption],
     async run(context, flags) {
-      const list = await look(context);
+      const list = await listMembers(context);
       const { output } = context;
       output.result(flags.isSet("json") ? JSON.stringify(list) : renderMembers(list, output.colors));
     },
@@ -51,7 +51,7 @@ export const memberCommands: readonly ShellCommand[] = [
     name: "member add",
     arguments: "<name> <address>",
     usage: "<name> <host:port>",
-    description: "Add a new node, which runs there already, and wait until it votes",
+    description: "Add a node that is already running, and wait until it is a voter",
     run(context, _flags, [name = "", address = ""]) {
       const checked = [readName(name), readAddress("the address", address)] as const;
       return change(context, (members) => members.add(...checked));
@@ -60,7 +60,7 @@ export const memberCommands: readonly ShellCommand[] = [
   {
     name: "member remove",
     arguments: "<name>",
-    description: "Remove a member, and wait until the others decide without it",
+    description: "Remove a member, and wait until the change is committed",
     run(context, _flags, [name = ""]) {
       const checked = readName(name);
       return change(context, (members) => members.remove(checked));
@@ -79,13 +79,13 @@ export const memberCommands: readonly ShellCommand[] = [
 ];
 
 /** Default timeout for reading the members, in milliseconds: longer than an election. */
-const lookTimeoutMs = 5_000;
+const listTimeoutMs = 5_000;
 /** Milliseconds between notices about what a change is waiting for. */
 const noticeMs = 1_000;
 
 /**
- * Prints a line for each server. Fails if none answers; with `--check`, also if there is no leader, a member is down, or a server
- * cannot serve as it should.
+ * Prints a line for each server. Fails if none responds. With `--check`, also fails if there is no leader, a member is
+ * down or a server is unhealthy.
  */
 async function printStatus(context: ShellContext, flags: Flags): Promise<void> {
   const limit = AbortSignal.timeout(context.timeoutMs ?? 2000);
@@ -97,30 +97,29 @@ async function printStatus(context: ShellContext, flags: Flags): Promise<void> {
     throw new CommandFailed("Cannot get the status: no server answers");
   }
   if (!flags.isSet("check")) return;
-  const [problem] = judge(reports);
+  const [problem] = clusterProblems(reports);
   if (problem !== undefined) throw new CommandFailed(problem);
   await checkMembers(context);
 }
 
 /** Fails unless there is a leader that hears from every member. */
 async function checkMembers(context: ShellContext): Promise<void> {
-  const { members } = await look(context);
+  const { members } = await listMembers(context);
   const silent = members.filter(({ isHeard }) => !isHeard).map(({ name, address }) => `${name} at ${address}`);
   if (silent.length > 0) throw new CommandFailed(`The leader does not hear from ${silent.join(", ")}`);
 }
 
-/** Prints which node leads. */
+/** Prints the current leader. */
 async function printLeader(context: ShellContext): Promise<void> {
-  const { members } = await look(context);
+  const { members } = await listMembers(context);
   const leader = members.find(({ isLeader }) => isLeader);
   if (leader === undefined) throw new CommandFailed("There is no leader; see: status");
   context.output.result(`${leader.name} at ${leader.address}`);
 }
 
-/** Reads the members. */
-async function look(context: ShellContext): Promise<MemberList> {
+async function listMembers(context: ShellContext): Promise<MemberList> {
   const { signal, timeoutMs } = context;
-  return await untilAborted(signal, context.members({ signal, timeoutMs: timeoutMs ?? lookTimeoutMs }).list());
+  return await untilAborted(signal, context.members({ signal, timeoutMs: timeoutMs ?? listTimeoutMs }).list());
 }
 
 /** Makes a change, without a timeout by default; shows its progress and what it is waiting for. */
@@ -153,7 +152,7 @@ async function change(context: ShellContext, act: (members: MemberCalls) => Prom
   }
 }
 
-/** Rejects as soon as the signal is aborted; the call itself ends after the request in flight. */
+/** Rejects as soon as `signal` aborts. The underlying call stops only after its request in flight. */
 async function untilAborted<Result>(signal: AbortSignal, result: Promise<Result>): Promise<Result> {
   const { promise, reject } = Promise.withResolvers<never>();
   const onAbort = (): void => reject(signal.reason);
@@ -168,7 +167,7 @@ async function untilAborted<Result>(signal: AbortSignal, result: Promise<Result>
 
 function readName(name: string): string {
   if (name !== "") return name;
-  throw new UsageError("Cannot tell which member is meant: its name is empty");
+  throw new UsageError("Cannot find the member: its name is empty");
 }
 
 function renderMembers({ members }: MemberList, hasColors: boolean): string {

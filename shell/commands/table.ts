@@ -1,5 +1,6 @@
 /**
- * The commands on a cluster and those of the prompt. Line reader, one-shot commands, completion and help are made from this table.
+ * The table of cluster commands and prompt commands. The line parser, one-shot commands, completion and help are
+ * derived from it.
  *
  * @module
  */
@@ -20,11 +21,14 @@ import { columnsFor, type ShellCommand, type ShellContext } from "../common/sess
 /** The commands on keys. */
 export const keyCommands: readonly ShellCommand[] = [
   ...singleKeyCommands,
-  ...[transactionCommand, watchCommand, leaseCommand, lockCommand],
+  transactionCommand,
+  watchCommand,
+  leaseCommand,
+  lockCommand,
   ...transferCommands,
 ];
 
-/** The commands that the command line offers, too: those on keys, and those on the cluster itself. */
+/** The commands that are also available on the command line: key commands and cluster administration. */
 export const clusterCommands: readonly ShellCommand[] = [...keyCommands, ...memberCommands, ...tokenCommands];
 
 /** The commands of the prompt, in the order in which help shows them. */
@@ -60,14 +64,14 @@ export const promptCommands: readonly ShellCommand[] = [
   },
   {
     name: "exit",
-    description: "Leave (so does Ctrl-D)",
+    description: "Exit the shell (or press Ctrl-D)",
     run(context) {
       context.isLeaving = true;
     },
   },
 ];
 
-/** Returns the commands of the prompt that a store has. */
+/** Returns the prompt commands that this kind of store supports. */
 export function commandsFor({ isSharded }: Pick<ShellContext, "isSharded">): readonly ShellCommand[] {
   return promptCommands.filter(({ needsOneCluster = false }) => !(isSharded && needsOneCluster));
 }
@@ -77,11 +81,14 @@ export function usageOf({ usage, arguments: given = "" }: ShellCommand): string 
   return usage ?? given;
 }
 
-/** Prints a line for each command, or for those whose first words are `name`; of a single one, all there is to know. */
+/**
+ * Prints a line for each command, or for each whose first words are `name`. Prints full help if only one command
+ * matches.
+ */
 function printHelp(context: ShellContext, flags: Flags, name: string | undefined): void {
   const { output } = context;
   const colors = palette(output.colors);
-  const room = columnsFor(context, flags);
+  const columns = columnsFor(context, flags);
   const chosen = commandsFor(context).filter((command) =>
     command.run !== undefined && (name === undefined || `${command.name} `.startsWith(`${name.toLowerCase()} `))
   );
@@ -90,7 +97,7 @@ function printHelp(context: ShellContext, flags: Flags, name: string | undefined
     const suggestion = suggestionFor(name ?? "") || "; type help for the list";
     throw new CommandFailed(`There is no command "${name}"${suggestion}`);
   }
-  if (room === Infinity) {
+  if (columns === Infinity) {
     const rows = chosen.map((command) => [
       colors.strong(`${command.name} ${usageOf(command)}`.trim()),
       command.description,
@@ -102,27 +109,29 @@ function printHelp(context: ShellContext, flags: Flags, name: string | undefined
     );
     output.result([
       colors.strong(`${first.name} ${usageOf(first)}`.trim()),
-      ...wrap(first.description, room),
-      ...columnsOf(options, room).map((line) => `  ${line}`),
+      ...wrap(first.description, columns),
+      ...columnsOf(options, columns).map((line) => `  ${line}`),
     ].join("\n"));
   } else {
     const rows = chosen.map((command) => [command.name, command.description.replace(/;.*/, "")] as const);
-    output.result(columnsOf(rows, room, colors.strong).join("\n"));
+    output.result(columnsOf(rows, columns, colors.strong).join("\n"));
   }
   if (name !== undefined) return;
-  if (room < Infinity) output.result("\nhelp COMMAND shows its arguments and options; help --wide those of all.");
-  output.result(`${room < Infinity ? "" : "\n"}Quote words with spaces: put greeting "hello world"`);
+  if (columns < Infinity) {
+    output.result("\nhelp COMMAND shows its arguments and options; help --wide shows all arguments.");
+  }
+  output.result(`${columns < Infinity ? "" : "\n"}Quote words with spaces: put greeting "hello world"`);
 }
 
-/** Formats pairs as two columns, the second one over as many lines as it needs. */
+/** Formats pairs as two columns, wrapping the second. */
 function columnsOf(
   rows: readonly (readonly [left: string, right: string])[],
-  room: number,
+  columns: number,
   paint = (text: string): string => text,
 ): string[] {
   const indent = Math.max(...rows.map(([left]) => width(left))) + 2;
   return rows.flatMap(([left, right]) =>
-    wrap(right, room - indent - 2).map((text, at) =>
+    wrap(right, columns - indent - 2).map((text, at) =>
       (at === 0 ? paint(left) + " ".repeat(indent - width(left)) : " ".repeat(indent)) + text
     )
   );

@@ -1,5 +1,5 @@
 /**
- * token: shows and changes the tokens of a cluster, and their rights.
+ * token: shows and changes a cluster's access tokens and their rights.
  *
  * @module
  */
@@ -10,9 +10,9 @@ import { type Flags, jsonOption } from "../common/command.ts";
 import { palette, renderTable } from "../common/render.ts";
 import type { ShellCommand, ShellContext, TokenCalls } from "../common/session.ts";
 
-/** The commands. */
+/** The `token` commands. */
 export const tokenCommands: readonly ShellCommand[] = [
-  { name: "token", description: "Show and change who may do what" },
+  { name: "token", description: "Show and change access tokens" },
   {
     name: "token list",
     usage: "[--json]",
@@ -29,17 +29,17 @@ export const tokenCommands: readonly ShellCommand[] = [
       ["--read", "Allow reads"],
       ["--write", "Allow writes"],
       ["--admin", "Allow changes of members and tokens, and snapshots"],
-      ["--prefix <prefix>", "Only keys that begin with this"],
+      ["--prefix <prefix>", "Only keys with this prefix"],
     ],
     run: addToken,
   },
   {
     name: "token remove",
     arguments: "<name>",
-    description: "Revoke a token at once",
+    description: "Revoke a token immediately",
     run: (context, _flags, [name = ""]) =>
       call(context, async (tokens, limits) => {
-        if ((await tokens.remove(name, limits)).length === 0) context.output.note(isOpen);
+        if ((await tokens.remove(name, limits)).length === 0) context.output.note(noTokensNote);
       }),
   },
 ];
@@ -47,7 +47,7 @@ export const tokenCommands: readonly ShellCommand[] = [
 /** Default timeout of a call in milliseconds: longer than an election. */
 const defaultTimeoutMs = 10_000;
 
-/** Creates a token and prints it, for the only time. */
+/** Creates a token and prints it. It cannot be retrieved later. */
 async function addToken(context: ShellContext, flags: Flags, [name = ""]: readonly string[]): Promise<void> {
   const [read, write, admin] = [flags.isSet("read"), flags.isSet("write"), flags.isSet("admin")];
   const token: Token = { name, read, write, admin, prefix: flags.text("prefix") };
@@ -67,7 +67,7 @@ async function printTokens(context: ShellContext, flags: Flags): Promise<void> {
   await call(context, async (tokens, limits) => {
     const list = await tokens.list(limits);
     if (flags.isSet("json")) return output.result(JSON.stringify(list));
-    if (list.length === 0) return output.note(isOpen);
+    if (list.length === 0) return output.note(noTokensNote);
     const rows = list.map(({ name, prefix, ...rights }) => [
       name,
       (["read", "write", "admin"] as const).filter((right) => rights[right]).join(", "),
@@ -77,7 +77,7 @@ async function printTokens(context: ShellContext, flags: Flags): Promise<void> {
   });
 }
 
-const isOpen = "There is no token: every client that can connect may do everything";
+const noTokensNote = "There is no token: every client that can connect may do everything";
 
 async function call(
   context: ShellContext,

@@ -1,5 +1,5 @@
 /**
- * txn: compares keys and writes others in one step. A transaction is written as JSON with text values.
+ * txn: compares keys and writes atomically. A transaction is given as JSON with string values.
  *
  * @module
  */
@@ -9,7 +9,7 @@ import { jsonOption } from "../common/command.ts";
 import { didYouMean, UsageError } from "../common/failure.ts";
 import { call, type ShellCommand } from "../common/session.ts";
 
-/** The command. */
+/** The `txn` command. */
 export const transactionCommand: ShellCommand = {
   name: "txn",
   arguments: "<transaction>",
@@ -27,7 +27,7 @@ export const transactionCommand: ShellCommand = {
 const transactionExample =
   '{"compare":[{"key":"a","value":"1"}],"then":[{"kind":"put","key":"a","value":"2"}],"else":[]}';
 
-/** The members of each part; those of operations by their kind. */
+/** The allowed fields of a transaction, of a comparison, and of each kind of operation. */
 const known = {
   transaction: ["compare", "then", "else"],
   comparison: ["key", "value", "version", "absent"],
@@ -37,13 +37,13 @@ const known = {
   increment: ["kind", "key", "by"],
 } as const;
 
-/** Parses a transaction; throws a UsageError if it cannot, or if there is anything in it that would have no effect. */
+/** Parses a transaction. Throws a UsageError if it is malformed or has a field that would be ignored. */
 function readTransaction(text: string): Transaction {
   let parsed: unknown;
   try {
     parsed = JSON.parse(text);
   } catch (error) {
-    throw refusal(error instanceof Error ? error.message : String(error));
+    throw parseError(error instanceof Error ? error.message : String(error));
   }
   const members = new Members(parsed, "it");
   members.check(known.transaction);
@@ -54,7 +54,7 @@ function readTransaction(text: string): Transaction {
   };
 }
 
-/** A value beside a version is one more comparison. */
+/** A comparison with both a value and a version becomes two comparisons. */
 function readComparison(given: unknown): TransactionComparison[] {
   const members = new Members(given, "a comparison");
   members.check(known.comparison);
@@ -65,17 +65,17 @@ function readComparison(given: unknown): TransactionComparison[] {
   ];
   if (members.has("absent")) {
     if (members.get("absent") === true && expected.length === 0) return [{ key, absent: true }];
-    throw refusal(`"absent" of ${JSON.stringify(key)} can only be true, and stand without "value" and "version"`);
+    throw parseError(`"absent" of ${JSON.stringify(key)} can only be true, and excludes "value" and "version"`);
   }
   if (expected.length > 0) return expected;
-  throw refusal(`the comparison of ${JSON.stringify(key)} has neither "value" nor "version" nor "absent":true`);
+  throw parseError(`the comparison of ${JSON.stringify(key)} has neither "value" nor "version" nor "absent":true`);
 }
 
 function readWrite(given: unknown): KeyWrite {
   const members = new Members(given, "an operation");
   const kind = members.get("kind");
   if (kind !== "put" && kind !== "append" && kind !== "delete" && kind !== "increment") {
-    throw refusal('the "kind" of an operation must be put, append, delete or increment');
+    throw parseError('the "kind" of an operation must be put, append, delete or increment');
   }
   members.check(known[kind], kind);
   const key = members.text("key");
@@ -95,23 +95,25 @@ function readWrite(given: unknown): KeyWrite {
   }
 }
 
-/** The members of an object. */
+/** Typed access to the fields of a JSON object. */
 class Members {
   readonly #members: ReadonlyMap<string, unknown>;
   readonly #what: string;
 
   constructor(given: unknown, what: string) {
-    if (typeof given !== "object" || given === null || Array.isArray(given)) throw refusal(`${what} is not an object`);
+    if (typeof given !== "object" || given === null || Array.isArray(given)) {
+      throw parseError(`${what} is not an object`);
+    }
     this.#members = new Map(Object.entries(given));
     this.#what = what;
   }
 
-  /** Refuses members that are not among `names`. */
+  /** Throws for a field that is not in `names`. */
   check(names: readonly string[], what: string = this.#what): void {
     const unknown = [...this.#members.keys()].find((name) => !names.includes(name));
     if (unknown === undefined) return;
     const hint = didYouMean(unknown, names);
-    throw refusal(
+    throw parseError(
       `"${unknown}" is not known in ${what}${hint === "" ? `, which has ${names.join(", ")}` : `;${hint}`}`,
     );
   }
@@ -127,23 +129,23 @@ class Members {
   list(name: string): readonly unknown[] {
     const found = this.#members.get(name) ?? [];
     if (Array.isArray(found)) return found;
-    throw refusal(`"${name}" is not a list`);
+    throw parseError(`"${name}" is not a list`);
   }
 
   text(name: string, what: string = this.#what): string {
     const found = this.#members.get(name);
     if (typeof found === "string") return found;
-    throw refusal(`${what} has no text "${name}"`);
+    throw parseError(`${what} has no string "${name}"`);
   }
 
   number(name: string): number {
     const found = this.#members.get(name);
     if (typeof found === "number") return found;
-    throw refusal(`"${name}" is not a number`);
+    throw parseError(`"${name}" is not a number`);
   }
 }
 
-function refusal(reason: string): UsageError {
+function parseError(reason: string): UsageError {
   return new UsageError(
     `Cannot read the transaction: ${reason}${reason.endsWith("?") ? "" : ";"} write it as '${transactionExample}'`,
   );

@@ -1,6 +1,6 @@
 /**
  * export and import: keys and values as JSON Lines, `{"key":…,"value":…}`, or `{"key":…,"bytes":"<hexadecimal>"}` for a
- * value of bytes. import reads more: see `import_formats.ts`.
+ * binary value. See `import_formats.ts` for the other formats that import reads.
  *
  * @module
  */
@@ -13,13 +13,13 @@ import { type Flags, inputWord } from "../common/command.ts";
 import { clip, renderBar } from "../common/render.ts";
 import { call, type CallOptions, type ShellCommand, type ShellContext } from "../common/session.ts";
 
-/** The commands. */
+/** The `export` and `import` commands. */
 export const transferCommands: readonly ShellCommand[] = [
   {
     name: "export",
     usage: "[--prefix P]",
     description: "Print all keys and values as JSON Lines",
-    options: [["--prefix <prefix>", "Only keys that begin with this"]],
+    options: [["--prefix <prefix>", "Only keys with this prefix"]],
     run: exportKeys,
   },
   {
@@ -31,17 +31,23 @@ export const transferCommands: readonly ShellCommand[] = [
   },
 ];
 
-/** Keys in one batch of an import, and the maximum number of batches in flight: as much as a Clerk sends at once. */
+/**
+ * Keys per import batch, and the maximum number of batches in flight. Together they match what a Clerk sends
+ * concurrently.
+ */
 const batchKeys = 256;
 const maxBatches = 8;
-/** Length of a batch's values from which on it takes no further one: the groups of a sharded store get all batches in flight at once. */
+/**
+ * A batch is closed once its values reach this length, because a sharded store sends all batches in flight to its
+ * groups concurrently.
+ */
 const maxBatchLength = 512 * 1024;
 
-/** Prints all keys of one moment; in a sharded store, each page is of one moment. */
+/** Prints a point-in-time snapshot of all keys. In a sharded store, only each page is consistent. */
 async function exportKeys(context: ShellContext, flags: Flags): Promise<void> {
   const prefix = flags.text("prefix") ?? "";
   const { output, clerk } = context;
-  // Show no bar between keys on a terminal.
+  // A progress bar must not be mixed with keys on the same terminal.
   const isShown = output.isAttended && !output.isTerminal;
   const total = isShown ? await call(context, "export", prefix, (options) => clerk.count({ prefix, ...options })) : 0;
   let [exported, openKvKeys] = [0, 0];
@@ -51,7 +57,7 @@ async function exportKeys(context: ShellContext, flags: Flags): Promise<void> {
     if (isShown) showProgress(context, total === 0 ? 1 : exported / total, `${exported} of ${total} keys exported`);
   };
   if (clerk instanceof Clerk) {
-    await exportMoment(context, clerk, prefix, print, (entry) => {
+    await exportSnapshot(context, clerk, prefix, print, (entry) => {
       output.result(openKvLine(entry));
       openKvKeys++;
     });
@@ -61,30 +67,30 @@ async function exportKeys(context: ShellContext, flags: Flags): Promise<void> {
   if (output.isAttended) output.note(`${exported} keys exported${others}`);
 }
 
-async function exportMoment(
+async function exportSnapshot(
   context: ShellContext,
   clerk: Clerk,
   prefix: string,
   print: (entries: readonly RangeEntry[]) => void,
   printOpenKvEntry: (entry: OpenKvEntry) => void,
 ): Promise<void> {
-  let some: RangeEntry[] = [];
+  let batch: RangeEntry[] = [];
   const flush = (): void => {
-    print(some);
-    some = [];
+    print(batch);
+    batch = [];
   };
   const onOpenKvEntry = (entry: OpenKvEntry): void => {
-    if (some.length > 0) flush();
+    if (batch.length > 0) flush();
     printOpenKvEntry(entry);
   };
   // Keys of Deno.openKv have no prefix that could be typed.
   const entries = clerk.snapshot({ prefix, signal: context.signal, ...(prefix === "" && { onOpenKvEntry }) });
   for (let isOver = false; !isOver && !context.output.isClosed; flush()) {
     await call(context, "export", prefix, async () => {
-      while (some.length < batchKeys && !isOver) {
+      while (batch.length < batchKeys && !isOver) {
         const { done = false, value } = await entries.next();
         isOver = done;
-        if (!done) some.push(value);
+        if (!done) batch.push(value);
       }
     });
   }
@@ -106,10 +112,12 @@ async function exportPages(
   } while (cursor !== null && !context.output.isClosed);
 }
 
-/** Puts all keys of a file or of standard input. Stops at the first line that cannot be read, and says so. */
+/** Imports all keys from a file or from standard input. Stops with an error at the first line that cannot be parsed. */
 async function importKeys(context: ShellContext, _flags: Flags, words: readonly string[]): Promise<void> {
   const path = words[0] === inputWord ? undefined : words[0];
-  if (path === undefined && !context.stdinIsFree) throw new UsageError("Cannot tell what to import: give a file");
+  if (path === undefined && !context.stdinIsFree) {
+    throw new UsageError("Cannot import from standard input here: give a file");
+  }
   const source = path === undefined ? { stream: Deno.stdin.readable, bytes: null } : await open(path);
   const progress = new ImportProgress(context, source.bytes);
   const puts = new Puts(context);
@@ -138,7 +146,9 @@ async function importKeys(context: ShellContext, _flags: Flags, words: readonly 
   if (puts.failures.length > 0) throw puts.failures[0];
 }
 
-/** The puts of an import. It makes those of a batch in one turn of the event loop, so that the Clerk sends them together. */
+/**
+ * Batches an import's puts. It issues a batch within one turn of the event loop, so that the Clerk sends it together.
+ */
 class Puts {
   /** Number of finished puts. */
   done = 0;
@@ -157,11 +167,11 @@ class Puts {
     this.#context = context;
   }
 
-  /** Makes these puts, some of them later, until one has failed. */
+  /** Queues the entries and sends full batches. Stops after the first failure. */
   async putAll(entries: readonly ImportedEntry[]): Promise<void> {
     for (const entry of entries) {
       if (this.failures.length > 0) return;
-      // Keys of Deno.openKv have a table of their own.
+      // Deno.openKv keys have a separate namespace.
       const name = "openKv" in entry ? `openKv ${entry.openKv.key}` : `key ${entry.key}`;
       if (this.#has(name) || this.#names.size >= batchKeys || this.#batchLength >= maxBatchLength) {
         await this.#next(name);
@@ -178,13 +188,13 @@ class Puts {
     return this.#names.has(name) || [...this.#inFlight.values()].some((names) => names.has(name));
   }
 
-  /** Sends the batch, and waits until there is room for another and no put of this key is in flight. */
+  /** Sends the batch, then waits until fewer than `maxBatches` are in flight and none of them contains this key. */
   async #next(name: string): Promise<void> {
     this.#send();
     while (this.#inFlight.size >= maxBatches || this.#has(name)) await Promise.race(this.#inFlight.keys());
   }
 
-  /** Sends the batch, and waits for all of them. */
+  /** Sends the last batch and waits for all batches. */
   async end(): Promise<void> {
     this.#send();
     await Promise.all(this.#inFlight.keys());

@@ -13,14 +13,14 @@ import type { Flags } from "../common/command.ts";
 import { palette, renderField, renderForTerminal, renderPair, renderValue } from "../common/render.ts";
 import type { ShellCommand, ShellContext } from "../common/session.ts";
 
-/** The command. */
+/** The `watch` command. */
 export const watchCommand: ShellCommand = {
   name: "watch",
   arguments: "[key]",
   usage: "[<key>] [--prefix P]",
   description: "Print changes of a key, of the keys with a prefix, or of all, until Ctrl-C",
   options: [
-    ["--prefix <prefix>", "Watch the keys that begin with this"],
+    ["--prefix <prefix>", "Watch the keys with this prefix"],
     ["--from <index:integer>", "Start with the change at this index of the log; by default with the next change"],
     ["--snapshot", "Print the current keys first, and again if the history does not reach back far enough"],
     ["--limit <count:integer>", "Stop after this many changes"],
@@ -29,11 +29,14 @@ export const watchCommand: ShellCommand = {
   run,
 };
 
-/** `watch`, `watch KEY` or `watch --prefix PREFIX`: runs until Ctrl-C, which is no error, or `--limit`. */
+/**
+ * `watch`, `watch KEY` or `watch --prefix PREFIX`. Runs until `--limit` is reached or until Ctrl-C, which is not an
+ * error.
+ */
 async function run(context: ShellContext, flags: Flags, words: readonly string[]): Promise<void> {
   const limit = flags.integer("limit", 1) ?? Infinity;
   const watch = context.clerk.watch(targetOf(flags, words), optionsOf(context, flags));
-  const render = flags.isSet("json") ? jsonOf : context.output.isTerminal ? textForPeople(context) : textOf;
+  const render = flags.isSet("json") ? jsonOf : context.output.isTerminal ? textForTerminal(context) : textOf;
   context.callsInFlight += 1;
   try {
     let count = 0;
@@ -54,16 +57,16 @@ function targetOf(flags: Flags, [key]: readonly string[]): WatchTarget {
   const prefix = flags.text("prefix");
   if (key === undefined) return { prefix: prefix ?? "" };
   if (prefix === null) return { key };
-  throw new UsageError("Cannot tell what to watch: give a key, or --prefix and what the keys begin with, not both");
+  throw new UsageError("Cannot watch: give a key or --prefix, not both");
 }
 
 function optionsOf(context: ShellContext, flags: Flags): WatchOptions {
   const fromIndex = flags.integer("from", 1);
-  const isWhole = flags.isSet("snapshot");
+  const wantsSnapshot = flags.isSet("snapshot");
   return {
     signal: context.signal,
     ...(fromIndex === null ? {} : { fromIndex }),
-    ...(isWhole ? { snapshot: fromIndex === null ? "first" : "ifCompacted" } : {}),
+    ...(wantsSnapshot ? { snapshot: fromIndex === null ? "first" : "ifCompacted" } : {}),
   };
 }
 
@@ -100,7 +103,7 @@ function textOf(event: WatchEvent): string[] {
   }
 }
 
-function textForPeople(context: ShellContext): (event: WatchEvent) => string[] {
+function textForTerminal(context: ShellContext): (event: WatchEvent) => string[] {
   const colors = palette(context.output.colors);
   const line = (text: string): string => renderForTerminal(text).replaceAll("\n", "\\n");
   const entry = ({ key, value, version }: RangeEntry): string =>

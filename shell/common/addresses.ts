@@ -15,7 +15,10 @@ interface HostAndPort {
   readonly port: number;
 }
 
-/** Splits `HOST:PORT`; `[::1]:7001` for IPv6. Returns the problem as the end of a sentence if it cannot. */
+/**
+ * Splits `HOST:PORT`, or `[::1]:7001` for IPv6. For invalid input, returns the problem as a clause for an error
+ * message.
+ */
 export function splitAddress(text: string): HostAndPort | { readonly problem: string } {
   const match = /^(?:\[([0-9a-fA-F:.]+)\]|([^:[\]\s/]+)):(\d+)$/.exec(text);
   const host = match?.[1] ?? match?.[2];

@@ -1,6 +1,6 @@
 /**
- * How a command is declared: as a row of a table, with its name, arguments, options and what runs it. `commands/table.ts` lists
- * those of the prompt, `shell/program.ts` those of the command line.
+ * Command declarations: a command is a table row with a name, arguments, options and a handler. `commands/table.ts`
+ * lists the prompt's commands, and `shell/program.ts` those of the command line.
  *
  * @module
  */
@@ -12,7 +12,7 @@ export type Option = readonly [
   flags: string,
   description: string,
   more?: {
-    /** Whether the command cannot do without it. */
+    /** Whether the option must be given. */
     readonly required?: true;
     /** Its value if it is not given. */
     readonly default?: string | number;
@@ -21,11 +21,11 @@ export type Option = readonly [
   },
 ];
 
-/** One command. `Context` is what it works with. */
+/** A command. `Context` is passed to its handler. */
 export interface Command<Context> {
-  /** What is typed: `put`, or several words such as `member add`, which follow the row `member`. */
+  /** The command's name: `put`, or several words such as `member add`, whose row must follow that of `member`. */
   readonly name: string;
-  /** Its arguments as the parser takes them; none by default. */
+  /** Its arguments in the parser's syntax; none by default. */
   readonly arguments?: string;
   /** Its arguments as the prompt's help shows them; `arguments` by default. */
   readonly usage?: string;
@@ -35,13 +35,13 @@ export interface Command<Context> {
   readonly readsInput?: boolean;
   /** Its options. */
   readonly options?: readonly Option[];
-  /** Options that it shares with the commands that begin with its name. */
+  /** Options that its subcommands inherit. */
   readonly sharedOptions?: readonly Option[];
-  /** The values that completion offers for `<level:string:NAME>`, by that name. */
+  /** Completion values for `<level:string:NAME>`, keyed by NAME. */
   readonly choices?: Readonly<Record<string, readonly string[]>>;
-  /** Examples for `--help`: what for, and the command line. */
+  /** Examples for `--help`: a title and a command line each. */
   readonly examples?: readonly (readonly [title: string, line: string])[];
-  /** Runs it, and returns the exit code if that is not 0. Without it, the name only begins those of other commands. */
+  /** The handler. It may return a non-zero exit code. A command without a handler only groups subcommands. */
   readonly run?: (
     context: Context,
     flags: Flags,
@@ -49,13 +49,13 @@ export interface Command<Context> {
   ) => Promise<number | void> | number | void;
 }
 
-/** A word that cannot be typed. */
+/** Sentinel argument for standard input. It contains NUL, so a user cannot type it. */
 export const inputWord = "\0standard input";
 
-/** The option of every command whose result programs may want to read. */
+/** The `--json` option, for commands whose output scripts may read. */
 export const jsonOption: Option = ["--json", "Print JSON"];
 
-/** The option of what shows less on a terminal, so that it fits. */
+/** The `--wide` option, for commands that shorten their output to fit the terminal. */
 export const wideOption: Option = ["--wide", "Show everything, however wide the terminal is"];
 
 /** The options that were given, and the defaults of others. */
@@ -91,8 +91,8 @@ export class Flags {
   }
 
   /**
-   * Returns the value of an option that names a directory to make. Refuses a name that the user's shell should have completed, such as
-   * `~/data` behind an equals sign, unless there is such a directory.
+   * Returns the value of an option that names a directory to create. Rejects a path that the user's shell should have
+   * expanded, such as `~/data` after an equals sign, unless that directory exists.
    */
   directory(name: string): string {
     const path = this.needed(name);
@@ -101,7 +101,7 @@ export class Flags {
     throw new UsageError(
       `Cannot use --${
         dashed(name)
-      } ${path}: nothing has replaced ${found} in it; write the path itself, or put a space in front of it`,
+      } ${path}: your shell did not expand ${found}; write the full path, or put a space before it`,
     );
   }
 
@@ -112,75 +112,84 @@ export class Flags {
   }
 
   /** Returns the value of an option that takes a whole number in this range, null if it was not given. */
-  integer(name: string, least: number, most: number = Number.MAX_SAFE_INTEGER): number | null {
+  integer(name: string, min: number, max: number = Number.MAX_SAFE_INTEGER): number | null {
     const value = this.#given.get(name);
     if (value === undefined) return null;
-    if (typeof value === "number" && Number.isSafeInteger(value) && value >= least && value <= most) return value;
-    const range = most === Number.MAX_SAFE_INTEGER ? `from ${least} on` : `from ${least} to ${most}`;
+    if (typeof value === "number" && Number.isSafeInteger(value) && value >= min && value <= max) return value;
+    const range = max === Number.MAX_SAFE_INTEGER ? `from ${min} on` : `from ${min} to ${max}`;
     throw new UsageError(`Cannot use --${dashed(name)} ${String(value)}: it takes a whole number ${range}`);
   }
 
   /** Returns the value of an option that takes an amount in this range, null if it was not given. */
-  amount(name: string, scale: Scale, least: number, most: number): number | null {
+  amount(name: string, scale: Scale, min: number, max: number): number | null {
     const text = this.text(name);
-    return text === null ? null : readAmount(`--${dashed(name)}`, text, scale, least, most);
+    return text === null ? null : readAmount(`--${dashed(name)}`, text, scale, min, max);
   }
 
   /** Returns the value of an option that takes an amount in this range, and has a default. */
-  neededAmount(name: string, scale: Scale, least: number, most: number): number {
-    return readAmount(`--${dashed(name)}`, this.needed(name), scale, least, most);
+  neededAmount(name: string, scale: Scale, min: number, max: number): number {
+    return readAmount(`--${dashed(name)}`, this.needed(name), scale, min, max);
   }
 
   /** Returns the value of an option that takes a whole number in this range, and is required or has a default. */
-  neededInteger(name: string, least: number, most: number): number {
-    const value = this.integer(name, least, most);
+  neededInteger(name: string, min: number, max: number): number {
+    const value = this.integer(name, min, max);
     if (value === null) throw new TypeError(`--${dashed(name)} must be required or have a default`);
     return value;
   }
 }
 
-/** Returns the flag, without its first dashes, of an option's name as the parser writes it: `maxRaftState`. */
+/** Converts an option's camel-case name, such as `maxRaftState`, to its flag without the leading dashes. */
 export function dashed(name: string): string {
   return name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
 }
 
-/** How an amount is written. */
+/** The units in which an amount can be written. */
 export interface Scale {
-  /** What one of each unit is, in the unit that the program uses. */
+  /** Each unit's factor, relative to the unit that the program uses. */
   readonly units: Readonly<Record<string, number>>;
-  /** What a number without a unit is. */
+  /** The unit of a number without a suffix. */
   readonly plain: string;
-  /** For messages. */
+  /** Example amounts for error messages. */
   readonly examples: string;
 }
 
 const times = { ms: 1, s: 1_000, m: 60_000, min: 60_000, h: 3_600_000, d: 86_400_000 };
 const sizes = {
-  ...{ B: 1, kB: 1_000, KB: 1_000, MB: 1_000 ** 2, GB: 1_000 ** 3 },
-  ...{ KiB: 1_024, MiB: 1_024 ** 2, GiB: 1_024 ** 3, Ki: 1_024, Mi: 1_024 ** 2, Gi: 1_024 ** 3 },
+  B: 1,
+  kB: 1_000,
+  KB: 1_000,
+  MB: 1_000 ** 2,
+  GB: 1_000 ** 3,
+  KiB: 1_024,
+  MiB: 1_024 ** 2,
+  GiB: 1_024 ** 3,
+  Ki: 1_024,
+  Mi: 1_024 ** 2,
+  Gi: 1_024 ** 3,
 };
 
-/** Times in milliseconds. A plain number has the unit that the option has always had. */
+/** Durations in milliseconds; a plain number means milliseconds. */
 export const milliseconds: Scale = { units: times, plain: "ms", examples: "500ms, 5s or 2m" };
-/** See {@link milliseconds}. */
+/** Durations in milliseconds; a plain number means seconds, for options that have always used them. */
 export const seconds: Scale = { units: times, plain: "s", examples: "30s or 2m" };
-/** Times in days. */
+/** Durations in days. */
 export const days: Scale = { units: { d: 1 }, plain: "d", examples: "90d" };
 /** Sizes in bytes. */
 export const bytes: Scale = { units: sizes, plain: "B", examples: "500kB or 32MiB" };
-/** See {@link bytes}. */
+/** Sizes in bytes; a plain number means MiB. */
 export const mebibytes: Scale = { units: sizes, plain: "MiB", examples: "500MiB or 2GiB" };
 
 /** Reads an amount such as `5s`, in the scale's smallest unit. `what` names it in messages. */
-export function readAmount(what: string, text: string, scale: Scale, least: number, most: number): number {
+export function readAmount(what: string, text: string, scale: Scale, min: number, max: number): number {
   const { units, plain, examples } = scale;
   const plainText = text.replace(/(?<=\d)_(?=\d)/g, "");
   const [, digits = plainText, unit = ""] = /^(\d+(?:\.\d+)?)\s*([a-zA-Z]+)$/.exec(plainText) ?? [];
   const factor = units[unit === "" ? plain : unit];
   const amount = digits.trim() === "" || factor === undefined ? NaN : Math.round(Number(digits) * factor * 1e3) / 1e3;
-  if (Number.isInteger(amount) && amount >= least && amount <= most) return amount;
+  if (Number.isInteger(amount) && amount >= min && amount <= max) return amount;
   const limit = (amount: number): string => `${amount / (units[plain] ?? 1)}${plain}`;
-  const range = most >= 2 ** 31 - 1 ? `${limit(least)} on` : `${limit(least)} to ${limit(most)}`;
+  const range = max >= 2 ** 31 - 1 ? `${limit(min)} on` : `${limit(min)} to ${limit(max)}`;
   throw new UsageError(
     `Cannot use ${what} ${text}: write an amount from ${range}, such as ${examples}; a plain number is in ${plain}`,
   );

@@ -1,8 +1,8 @@
 /**
- * The ways in which a command fails: wrong usage (exit code 2), not done (1), perhaps done (3), or a bug in Balsa, which alone
- * shows a stack trace.
+ * The ways in which a command fails: wrong usage (exit code 2), not done (1), outcome unknown (3), or a bug in Balsa.
+ * Only a bug shows a stack trace.
  *
- * This module imports nothing, because the process of a node uses it as well.
+ * This module imports nothing, because node processes use it as well.
  *
  * @module
  */
@@ -11,12 +11,12 @@
 export const exitOk = 0;
 /** Exit code of a command that failed. */
 export const exitFailed = 1;
-/** Exit code of a wrong command line. */
+/** Exit code for an invalid command line. */
 export const exitUsage = 2;
 /** Exit code of a command that may have taken effect, or may still do so: check before repeating it. */
 export const exitUnknown = 3;
 
-/** A wrong command line; the message says what to write instead. */
+/** An invalid command line. The message explains what to write instead. */
 export class UsageError extends Error {
   /** Shown by `String(error)`. */
   override readonly name = "UsageError";
@@ -47,7 +47,7 @@ export interface Failure {
 /** Names of errors that mean a bug in Balsa. */
 const bugs = new Set(["TypeError", "ReferenceError", "RangeError", "SyntaxError", "AssertionError", "InvariantError"]);
 
-/** Returns the flag for an option that a message names as programs write it, in backticks. */
+/** Returns the flag for a library option, which error messages name in backticks. */
 function flagOf(option: string): string {
   return option === "dataDir" ? "--data" : `--${option}`;
 }
@@ -78,18 +78,18 @@ function isOutcomeUnknown(error: unknown): boolean {
   return ("code" in error && error.code === "unknown") || ("outcome" in error && error.outcome === "unknown");
 }
 
-/** Returns ` did you mean "NAME"?` for the known name that is nearest, or "" if none is near. */
+/** Returns ` did you mean "NAME"?` for the closest known name, or "" if none is close. */
 export function didYouMean(name: string, known: Iterable<string>): string {
   let [nearest, fewest] = ["", Math.max(1, Math.floor(name.length / 3)) + 1];
   for (const candidate of known) {
-    const changes = changesBetween(name, candidate);
+    const changes = editDistance(name, candidate);
     if (changes < fewest) [nearest, fewest] = [candidate, changes];
   }
   return nearest === "" ? "" : ` did you mean "${nearest}"?`;
 }
 
-/** The letters to add, remove, replace or swap with their neighbour to make one word of another (Damerau and Levenshtein). */
-function changesBetween(one: string, other: string): number {
+/** Returns the Damerau-Levenshtein distance: the number of insertions, deletions, substitutions and adjacent swaps. */
+function editDistance(one: string, other: string): number {
   let [before, last]: [number[], number[]] = [[], Array.from({ length: other.length + 1 }, (_, at) => at)];
   for (let i = 1; i <= one.length; i++) {
     const row = [i];

@@ -38,12 +38,12 @@ function writeAll(stream: { writeSync(bytes: Uint8Array): number }, text: string
   return true;
 }
 
-/** Writes to standard error. If that is impossible, as on a full disk, the command goes on: only results must arrive. */
+/** Writes to standard error. A failure, such as a full disk, is ignored: only results must be delivered. */
 function writeNote(text: string): void {
   try {
     writeAll(Deno.stderr, text);
   } catch {
-    // There is no other place to say so.
+    // There is nowhere left to report this.
   }
 }
 
@@ -73,6 +73,6 @@ function terminalColumns(): number {
   try {
     return Deno.consoleSize().columns;
   } catch {
-    return 80; // Not a terminal, or one that does not say.
+    return 80; // Not a terminal, or its size is unknown.
   }
 }

@@ -95,7 +95,7 @@ export interface UnreachableServer {
   readonly reason: string;
 }
 
-/** The columns of the status, and whether they are shown where there is little room. */
+/** The columns of the status table, and whether each is shown on a narrow terminal. */
 const statusColumns: readonly (readonly [
   header: string,
   isNarrow: boolean,
@@ -141,9 +141,10 @@ export function renderStatus(reports: readonly ServerReport[], colors: Palette, 
   const isTooWide = full.split("\n").some((line) => width(line) > columns);
   const down = reports.filter((report) => report.kind === "down")
     .map(({ address, reason }) => `${address}  ${colors.bad("unreachable")}  ${reason}`);
-  const problems = [...judge(reports), ...reports.flatMap(warningsOf)].flatMap((text) => wrap(text, columns)).map((
-    text,
-  ) => colors.bad(text));
+  const problems = [...clusterProblems(reports), ...reports.flatMap(warningsOf)].flatMap((text) => wrap(text, columns))
+    .map((
+      text,
+    ) => colors.bad(text));
   return [...up.length === 0 ? [] : [isTooWide ? table(true) : full], ...down, ...problems].join("\n");
 }
 
@@ -166,7 +167,7 @@ export function cut(line: string, columns: number): string {
   return clip(line, columns) === line ? line : `${clip(line, columns - 1)}…`;
 }
 
-/** Divides a text into lines of at most `columns` characters, where it has spaces. */
+/** Wraps `text` at spaces into lines of at most `columns` terminal columns. */
 export function wrap(text: string, columns: number): string[] {
   const lines = [""];
   for (const word of text.split(" ")) {
@@ -178,7 +179,7 @@ export function wrap(text: string, columns: number): string[] {
   return lines;
 }
 
-/** What a node understands, and what its cluster uses of that while it is less. */
+/** Formats the highest version that a node supports, followed by the cluster version if that is lower. */
 function renderVersion({ version, clusterVersion }: ReachableServer): string {
   return clusterVersion < version ? `${version}, uses ${clusterVersion}` : String(version);
 }
@@ -194,12 +195,12 @@ function renderMs(durationMs: number): string {
   return durationMs.toFixed(durationMs < 10 ? 2 : 0);
 }
 
-/** Returns what keeps a cluster from serving as it should, a sentence each. */
-export function judge(reports: readonly ServerReport[]): string[] {
+/** Returns a sentence for each problem that keeps the cluster from serving normally. */
+export function clusterProblems(reports: readonly ServerReport[]): string[] {
   const up = reports.filter((report): report is ReachableServer => report.kind === "up");
   if (up.length === 0) return ["No server answers; is the cluster running?"];
   const problems = [...clustersOf(up), ...up.flatMap(problemsOf)];
-  // Followers know a leader that is not among these servers, and a node that waits gives its own reason.
+  // The leader may not be among these servers, so rely on the followers. A waiting node reports its own reason.
   const hasLeader = up.some(({ state, leader }) => state === "running" && leader !== null);
   if (!hasLeader && up.some(({ state }) => state !== "waiting")) {
     problems.push("No leader: a majority of the nodes must be up and connected before the cluster can answer.");
@@ -219,23 +220,23 @@ function clustersOf(up: readonly ReachableServer[]): string[] {
   ];
 }
 
-/** What may become an outage. */
+/** Returns warnings about conditions that may lead to an outage. */
 function warningsOf(report: ServerReport): string[] {
   return report.kind === "up" ? report.concerns.map((concern) => `${report.id}: ${concern}.`) : [];
 }
 
 function problemsOf({ id, state, waiting, isDiskFull }: ReachableServer): string[] {
   const problems = waiting === "" ? [] : [waiting];
-  if (isDiskFull) problems.push(`${id} has no room on its disk: it takes no writes until there is some.`);
+  if (isDiskFull) problems.push(`${id} has a full disk: it accepts no writes until space is freed.`);
   if (state === "diverged") {
     problems.push(
-      `${id} has, or may have, another state than the other replicas: it serves nothing. Its log says more.`,
+      `${id} has or may have diverged from the other replicas and serves no requests. See its log for details.`,
     );
   }
   return problems;
 }
 
-/** Returns the leader with the highest term: one of an earlier term does not know yet that it was deposed. */
+/** Returns the leader with the highest term. A leader of an earlier term has not yet learned that it was deposed. */
 export function findLeader(reports: readonly ServerReport[]): ReachableServer | null {
   let leader: ReachableServer | null = null;
   for (const report of reports) {
@@ -251,8 +252,9 @@ export function renderValue(value: string | Uint8Array): string {
 }
 
 /**
- * Formats a key or value as a field of a line for programs. A text with one of the `separators` would look like another line or
- * field, so it becomes a JSON string, and so does a text that could be taken for such a string. All others stay as they are.
+ * Formats a key or value as a field of machine-readable output. A string that contains one of the `separators` would
+ * look like another line or field, so it is JSON-quoted, as is a string that could be mistaken for such a quoted one.
+ * Other strings are unchanged.
  */
 export function renderField(text: string, separators: RegExp): string {
   return isAmbiguous(text, separators) ? JSON.stringify(text) : text;
@@ -285,9 +287,9 @@ export function renderForTerminal(value: string): string {
   );
 }
 
-// Who has which shards.
+// Shard assignments.
 
-/** A line for each group, and one for each that waits; with `withEach` one for each shard, too. */
+/** Formats a line for each group and each pending transfer. With `withEach`, adds a line for each shard. */
 export function renderShards(
   configuration: ShardConfiguration,
   reports: readonly GroupReport[],
@@ -311,22 +313,22 @@ export function renderShards(
   return parts.join("\n");
 }
 
-/** Who waits for whom, a line each, and what to do where nothing comes by itself. */
+/** Formats a line for each pending transfer, plus advice where an operator must intervene. */
 export function waitingText(waits: readonly GroupWait[]): string {
   const silent = new Set(waits.flatMap((wait) => wait.silent ?? []));
   const advice = [...silent].map((group) =>
-    `start group ${group}'s servers on their directories; if those are lost for ever: balsa shards give-up ${group}`
+    `start group ${group}'s servers on their directories; if those are permanently lost: balsa shards give-up ${group}`
   );
   const texts = waits.map((wait) => {
     const { bytes, allBytes } = wait;
     return `${waitText(wait)}${
-      allBytes === 0 ? "" : `, ${renderBytes(bytes)} of about ${renderBytes(allBytes)} are here`
+      allBytes === 0 ? "" : `, ${renderBytes(bytes)} of about ${renderBytes(allBytes)} received`
     }`;
   });
   return [...texts, ...advice].join("\n");
 }
 
-/** What it costs to give a group up. */
+/** Describes the data that is lost if a group is given up. */
 export function lossText(group: number, losses: readonly ShardLoss[]): string {
   const lines: string[] = [];
   const add = (shards: readonly ShardLoss[], text: string): void => {
@@ -342,7 +344,7 @@ export function lossText(group: number, losses: readonly ShardLoss[]): string {
   return lines.length === 0 ? `Nothing is lost: no shard is only at group ${group}` : lines.join("\n");
 }
 
-/** `shards 1-3, 7`. */
+/** Formats shard numbers as ranges: `shards 1-3, 7`. */
 function shardList(shards: readonly number[]): string {
   const ranges: string[] = [];
   for (let at = 0; at < shards.length;) {
@@ -373,17 +375,23 @@ function groupTable(configuration: ShardConfiguration, reports: readonly GroupRe
     if (latest === null) return [String(group), colors.bad(up), "", "", String(owned), "", "", "", ""];
     const leader = servers.find((status) => status?.role === "leader");
     const of = (state: string): readonly ShardStatus[] => latest.shards.filter((shard) => shard.state === state);
-    const sum = (figure: "keys" | "bytes"): number => of("serving").reduce((total, shard) => total + shard[figure], 0);
+    const sum = (field: "keys" | "bytes"): number => of("serving").reduce((total, shard) => total + shard[field], 0);
     return [
-      ...[String(group), answering < servers.length ? colors.bad(up) : up, leader?.id ?? colors.bad("none")],
-      ...[String(latest.number), String(owned), String(sum("keys")), renderBytes(sum("bytes"))],
-      ...[String(of("gaining").length), String(of("lost").length)],
+      String(group),
+      answering < servers.length ? colors.bad(up) : up,
+      leader?.id ?? colors.bad("none"),
+      String(latest.number),
+      String(owned),
+      String(sum("keys")),
+      renderBytes(sum("bytes")),
+      String(of("gaining").length),
+      String(of("lost").length),
     ];
   });
   return renderTable(headers, rows, colors);
 }
 
-/** For each shard whose it is, who has it, and from where it comes. */
+/** Formats each shard's owner, its state, and the group that currently holds its data. */
 function shardTable({ shards }: ShardConfiguration, reports: readonly GroupReport[], colors: Palette): string {
   const copies = Map.groupBy(
     reports.flatMap(({ group, latest }) => (latest?.shards ?? []).map((row) => ({ ...row, group }))),
@@ -395,7 +403,9 @@ function shardTable({ shards }: ShardConfiguration, reports: readonly GroupRepor
     const holder = all.find(({ state }) => state === "serving") ?? all.find(({ state }) => state === "lost");
     const state = own === undefined ? "not known" : own.state === "serving" ? "served" : `waits for group ${own.peer}`;
     return [
-      ...[String(shard), owner === 0 ? "none" : String(owner), own?.state === "serving" ? state : colors.bad(state)],
+      String(shard),
+      owner === 0 ? "none" : String(owner),
+      own?.state === "serving" ? state : colors.bad(state),
       ...(holder === undefined ? ["", "", ""] : [String(holder.group), String(holder.keys), renderBytes(holder.bytes)]),
     ];
   });
@@ -404,7 +414,7 @@ function shardTable({ shards }: ShardConfiguration, reports: readonly GroupRepor
 
 const barWidth = 30;
 
-/** Formats a bar for `share`, from 0 to 1, followed by a text. */
+/** Formats a progress bar for `share`, from 0 to 1, followed by `text`. */
 export function renderBar(share: number, text: string): string {
   const filled = Math.floor(barWidth * Math.min(1, Math.max(0, share)));
   return `[${"#".repeat(filled)}${".".repeat(barWidth - filled)}] ${text}`;

@@ -1,5 +1,5 @@
 /**
- * What the commands on a cluster share: their context, which is opened here, and how each makes a call.
+ * Shared by the cluster commands: the shell's context, and the wrapper through which they make calls.
  *
  * @module
  */
@@ -73,15 +73,15 @@ export interface ShellContext {
   readonly timeoutMs: number | null;
   /** Keys used so far, for completion. */
   readonly recentKeys: Set<string>;
-  /** Cancels the call in flight when aborted; a new one for every line. */
+  /** Cancels the call in flight when aborted. It is replaced for every line. */
   signal: AbortSignal;
-  /** Number of calls without an answer yet. */
+  /** Number of calls in flight. */
   callsInFlight: number;
   /** Whether the time that each call took is shown. */
   showTime: boolean;
   /** Duration of the last successful call in milliseconds. */
   lastCallMs: number;
-  /** Set by `exit`: the shell ends after the current line. */
+  /** Set by `exit`: the shell exits after the current line. */
   isLeaving: boolean;
 }
 
@@ -89,12 +89,15 @@ export interface ShellContext {
 export interface ShellCommand extends Command<ShellContext> {
   /** How many words the prompt takes as keys and values even if they begin with two dashes; 0 by default. */
   readonly literalWords?: number;
-  /** Whether a sharded store lacks it; false by default. */
+  /** True if the command is unavailable in a sharded store; false by default. */
   readonly needsOneCluster?: boolean;
 }
 
-/** Timeout for the servers' status while a call waits, in milliseconds: less than the second between two notices. */
-const surveyTimeoutMs = 800;
+/**
+ * Timeout for polling the servers' status while a call waits, in milliseconds. It is below the one-second interval
+ * between notices.
+ */
+const statusTimeoutMs = 800;
 
 /** How to connect to a cluster. */
 export interface ClusterTarget {
@@ -118,16 +121,17 @@ export interface ClusterTarget {
 
 /** Runs `body` with the context of a shell, then closes the connections. */
 export async function withShell<T>(target: ClusterTarget, body: (context: ShellContext) => Promise<T>): Promise<T> {
-  let isAsking = false;
+  let isPolling = false;
   const { tls, token, clusterName = "" } = target;
   const options: ClerkOptions = {
-    ...{ tls, token },
-    // The shell ends calls itself, and shows what they are waiting for.
+    tls,
+    token,
+    // The shell enforces timeouts itself, and shows what calls are waiting for.
     timeoutMs: Infinity,
     onWaiting: (state) => {
-      if (isAsking) return;
-      isAsking = true;
-      void explainWaiting(context, state).finally(() => isAsking = false);
+      if (isPolling) return;
+      isPolling = true;
+      void explainWaiting(context, state).finally(() => isPolling = false);
     },
   };
   await using clerk = target.isSharded === true
@@ -161,9 +165,9 @@ export async function withShell<T>(target: ClusterTarget, body: (context: ShellC
   return await body(context);
 }
 
-/** Shows what a call is waiting for, judged by all servers and not only the one that the Clerk tried last. */
+/** Shows what a call is waiting for, based on the status of all servers, not only the one that the Clerk tried last. */
 async function explainWaiting(context: ShellContext, state: ClientWaiting): Promise<void> {
-  const reports = await context.askServers(AbortSignal.timeout(surveyTimeoutMs));
+  const reports = await context.askServers(AbortSignal.timeout(statusTimeoutMs));
   // The call may have been answered in the meantime.
   if (context.callsInFlight > 0) context.waiting.show(describeWaiting(state, reports), state.sinceMs);
 }
@@ -186,7 +190,7 @@ function reasonOf(error: unknown, address: string): string {
 /** The user cancelled the call with Ctrl-C. */
 export class Interrupted extends CommandFailed {}
 
-/** The command that makes a call. */
+/** The command that makes a call; `read` stands for the lease queries. */
 type Verb =
   | "get"
   | "put"
@@ -200,7 +204,7 @@ type Verb =
   | "export"
   | "import"
   | "lease"
-  | "look";
+  | "read";
 
 /** Runs one call until it is answered, times out or is cancelled. `key` is "" for calls without one. */
 export async function call<T>(
@@ -220,14 +224,14 @@ export async function call<T>(
     return result;
   } catch (error) {
     // Report the reason of the abort, not the error that it caused.
-    const { fate, exitCode } = describeOutcome(verb, error);
-    if (context.signal.aborted) throw new Interrupted(`Interrupted${fate}`, exitCode);
+    const { suffix, exitCode } = describeOutcome(verb, error);
+    if (context.signal.aborted) throw new Interrupted(`Interrupted${suffix}`, exitCode);
     if (timeout?.aborted) {
       throw new CommandFailed(
         `Cannot ${verb}${key === "" ? "" : ` ${JSON.stringify(key)}`}: no answer within ${context.timeoutMs} ms${
           waitedFor(context)
         }` +
-          `${fate}; see which nodes are up with: status`,
+          `${suffix}; see which nodes are up with: status`,
         exitCode,
       );
     }
@@ -239,19 +243,19 @@ export async function call<T>(
 }
 
 function waitedFor(context: ShellContext): string {
-  const { obstacle } = context.waiting;
-  return obstacle === null ? "" : ` (${obstacle.text})`;
+  const { cause } = context.waiting;
+  return cause === null ? "" : ` (${cause.text})`;
 }
 
 /** Returns the outcome of a cancelled call as the end of a sentence, and the exit code. */
-function describeOutcome(verb: Verb, error: unknown): { readonly fate: string; readonly exitCode: number } {
-  if (verb === "get" || verb === "scan" || verb === "export" || verb === "look") {
-    return { fate: "", exitCode: exitFailed };
+function describeOutcome(verb: Verb, error: unknown): { readonly suffix: string; readonly exitCode: number } {
+  if (verb === "get" || verb === "scan" || verb === "export" || verb === "read") {
+    return { suffix: "", exitCode: exitFailed };
   }
   const isNotDone = error instanceof ClerkError && error.code !== "unknown";
   return isNotDone
-    ? { fate: `; the ${verb} was not carried out`, exitCode: exitFailed }
-    : { fate: `; the ${verb} may still take effect`, exitCode: exitUnknown };
+    ? { suffix: `; the ${verb} was not carried out`, exitCode: exitFailed }
+    : { suffix: `; the ${verb} may still take effect`, exitCode: exitUnknown };
 }
 
 /** Confirms a write on a terminal; scripts use the exit code. */
@@ -265,7 +269,7 @@ export function printTime(context: ShellContext): void {
   if (context.showTime) context.output.note(palette(context.output.colors).faint(renderDuration(context.lastCallMs)));
 }
 
-/** Returns the width that a command's lines may have: that of the terminal, unless `--wide` is given or the lines go elsewhere. */
+/** Returns the maximum line width: the terminal's, or Infinity with `--wide` or if output is not a terminal. */
 export function columnsFor({ output }: Pick<ShellContext, "output">, flags: Flags): number {
   return output.isTerminal && !flags.isSet("wide") ? output.columns : Infinity;
 }

@@ -1,5 +1,5 @@
 /**
- * The options that say which cluster a command is for, and how long it may take.
+ * The options that select a command's cluster and its timeout.
  *
  * @module
  */
@@ -13,7 +13,7 @@ import type { ClusterTarget } from "./session.ts";
 
 /** The options of every command: certificates and a token. */
 export const identityOptions: readonly Option[] = [
-  ["--tls-cert <file:string>", "Speak TLS, with this certificate (PEM); see: balsa tls init"],
+  ["--tls-cert <file:string>", "Use TLS with this certificate (PEM); see: balsa tls init"],
   ["--tls-key <file:string>", "The certificate's private key"],
   ["--tls-ca <file:string>", "The certificate of the cluster's authority"],
   ["--token <token:string>", "The token that balsa token add printed; BALSA_TOKEN hides it from other users"],
@@ -27,7 +27,7 @@ export function readTls(flags: Flags): TlsOptions | undefined {
     .filter(([, path]) => path === null).map(([flag]) => flag);
   if (missing.length === 3) return undefined;
   throw new UsageError(
-    `Cannot speak TLS without ${missing.join(" and ")}: it takes all of --tls-cert, --tls-key, --tls-ca`,
+    `Cannot use TLS without ${missing.join(" and ")}: it takes all of --tls-cert, --tls-key, --tls-ca`,
   );
 }
 
@@ -37,12 +37,12 @@ export function readIdentity(
   servers: readonly string[],
 ): { readonly tls: TlsOptions | undefined; readonly token: string | undefined } {
   const tls = readTls(flags);
-  // A file that it was kept in may have ended in a line feed, or begun with a byte-order mark.
+  // A token read from a file may have a trailing line feed or a leading byte-order mark.
   const token = flags.text("token")?.trim();
   if (token === undefined) return { tls, token };
   if (!/^[\w-]+\.[\da-f]{64}$/.test(token)) {
     throw new UsageError(
-      "Cannot use the token: it is not of the form that balsa token add prints, NAME. and 64 digits",
+      "Cannot use the token: it is not of the form that balsa token add prints: a name, a dot and 64 hex digits",
     );
   }
   const problem = exposureProblem(servers, tls);
@@ -50,25 +50,25 @@ export function readIdentity(
   throw new UsageError(`Cannot send the token: ${problem}; add --tls-cert, --tls-key and --tls-ca`);
 }
 
-/** Where the first server of `balsa start` listens, and that of `balsa shards start`. */
+/** Default address of the first server of `balsa start`. */
 export const localCluster = "127.0.0.1:7001";
-/** See {@link localCluster}. */
+/** Default address of the first server of `balsa shards start`. */
 export const localShards = "127.0.0.1:7101";
 
-/** How `--timeout` is declared. */
+/** The `--timeout` option. */
 export const timeoutOption: Option = [
   "--timeout <time:string>",
-  "Give up after this time, such as 5s; by default, calls on keys and changes of members never do",
+  "Give up after this time, such as 5s; by default, key operations and membership changes have no timeout",
 ];
 
-/** The options that name a cluster, and limit what is asked of it. */
+/** The options that select a cluster and a timeout. */
 export const targetOptions: readonly Option[] = [
-  ["--servers <addresses:string>", `Addresses of some nodes: HOST:PORT,HOST:PORT,…; ${localCluster} unless given`],
+  ["--servers <addresses:string>", `Addresses of some nodes: HOST:PORT,HOST:PORT,…; ${localCluster} by default`],
   ["--cluster <name:string>", "The cluster's name; nodes of another cluster refuse the call"],
   timeoutOption,
 ];
 
-/** Reads {@link targetOptions}; throws a {@link UsageError} that says what to write instead. `local` is asked unless others are given. */
+/** Reads {@link targetOptions}; `local` is the default server. Throws {@link UsageError} for invalid options. */
 export async function readTarget(flags: Flags, output: Output, local: string = localCluster): Promise<ClusterTarget> {
   const addresses = await findServers(flags, local);
   return {
@@ -80,13 +80,13 @@ export async function readTarget(flags: Flags, output: Output, local: string = l
   };
 }
 
-/** Returns the servers to ask: those of `--servers`, or the one at `local` if it runs. */
+/** Returns the servers given with `--servers`, or else `local` if it is running. */
 export async function findServers(flags: Flags, local: string): Promise<readonly string[]> {
   const servers = flags.text("servers");
   if (servers !== null) return readServers(servers);
   const [hostname = "", port] = local.split(":");
   try {
-    // A call would wait for a server that is not there, and the user may have forgotten to name another one.
+    // Fail fast: a call would wait forever for a missing server, and the user may have forgotten --servers.
     (await Deno.connect({ hostname, port: Number(port) })).close();
     return [local];
   } catch {

@@ -1,23 +1,23 @@
 /**
- * Shows what a call is waiting for: on a terminal as a temporary line, elsewhere as a line on standard error each time the kind
- * of obstacle changes.
+ * Shows what a call is waiting for: on a terminal as a temporary line, elsewhere as a line on standard error whenever
+ * the kind of reason changes.
  *
  * @module
  */
 import type { ClientWaiting } from "../../kv/internal.ts";
 import type { Output } from "./output.ts";
-import { findLeader, palette, type ServerReport } from "./render.ts";
+import { clip, findLeader, palette, type ServerReport } from "./render.ts";
 
 /** The reason why a call is waiting. */
-interface Obstacle {
-  /** Equal for obstacles that differ only in details. */
+interface WaitCause {
+  /** Equal for causes that differ only in details. */
   readonly kind: string;
   /** A sentence without a full stop. */
   readonly text: string;
 }
 
 /** Returns what a Clerk in `state` is waiting for, given the status of its servers. */
-export function describeWaiting(state: ClientWaiting, reports: readonly ServerReport[]): Obstacle {
+export function describeWaiting(state: ClientWaiting, reports: readonly ServerReport[]): WaitCause {
   const up = reports.filter((report) => report.kind === "up");
   const down = reports.filter((report) => report.kind === "down");
   if (up.length === 0) {
@@ -36,12 +36,14 @@ export function describeWaiting(state: ClientWaiting, reports: readonly ServerRe
   const members = Math.max(...up.map((report) => report.peers.length + 1));
   const majority = Math.floor(members / 2) + 1;
   const answering = `${up.length} of ${members} nodes ${up.length === 1 ? "answers" : "answer"}`;
-  if (up.length >= majority) return { kind: "election", text: `Waiting for a leader: ${answering}, none leads yet` };
+  if (up.length >= majority) {
+    return { kind: "election", text: `Waiting for a leader: ${answering}, none is leader yet` };
+  }
   const missing = down.length === 0 ? "" : `; not reachable: ${down.map((report) => report.address).join(", ")}`;
   return { kind: "minority", text: `Waiting for a leader: ${answering}, ${majority} are needed${missing}` };
 }
 
-/** Returns what the client itself knows about it: "Waiting …". */
+/** Describes the wait from the client's own state alone, as "Waiting …". */
 export function describeReason({ reason, server, detail }: ClientWaiting): string {
   const more = detail === "" ? "" : ` (${detail})`;
   switch (reason) {
@@ -50,13 +52,13 @@ export function describeReason({ reason, server, detail }: ClientWaiting): strin
     case "unreachable":
       return `Waiting for a server: ${server} cannot be reached${more}`;
     case "noLeader":
-      return `Waiting for the leader: ${server} does not lead${more}`;
+      return `Waiting for the leader: ${server} is not the leader${more}`;
     case "noReply":
       return `Waiting for an answer from ${server}${more}`;
     case "overloaded":
       return `Waiting: ${server} is overloaded${more}`;
     case "diskFull":
-      return `Waiting for room: the disk of ${server} is full${more}`;
+      return `Waiting for free space: the disk of ${server} is full${more}`;
     case "unavailable":
       return `Waiting: ${server} cannot serve the call now${more}`;
   }
@@ -65,7 +67,7 @@ export function describeReason({ reason, server, detail }: ClientWaiting): strin
 /** The notice about a waiting call. */
 export class WaitingNotice {
   readonly #output: Output;
-  #obstacle: Obstacle | null = null;
+  #cause: WaitCause | null = null;
   #isShown = false;
 
   /** `output` receives the notice. */
@@ -74,31 +76,29 @@ export class WaitingNotice {
   }
 
   /** What the call in flight is waiting for, or null. */
-  get obstacle(): Obstacle | null {
-    return this.#obstacle;
+  get cause(): WaitCause | null {
+    return this.#cause;
   }
 
   /** Shows that the call in flight has been waiting for `waitedMs`. */
-  show(obstacle: Obstacle, waitedMs: number): void {
-    const isNews = obstacle.kind !== this.#obstacle?.kind;
-    this.#obstacle = obstacle;
+  show(cause: WaitCause, waitedMs: number): void {
+    const hasChanged = cause.kind !== this.#cause?.kind;
+    this.#cause = cause;
     if (this.#output.isTerminal) {
       // Only the current line can be cleared.
-      const notice = `${Math.round(waitedMs / 1000)} s, Ctrl-C gives up: ${obstacle.text}`.slice(
-        0,
-        this.#output.columns - 1,
-      );
+      const text = `${Math.round(waitedMs / 1000)} s, Ctrl-C gives up: ${cause.text}`;
+      const notice = clip(text, this.#output.columns - 1);
       // Replace the previous notice: carriage return, then clear to the end of the line.
       this.#output.control(`\r\x1b[K${palette(this.#output.colors).faint(notice)}`);
       this.#isShown = true;
-    } else if (isNews) {
-      this.#output.note(obstacle.text);
+    } else if (hasChanged) {
+      this.#output.note(cause.text);
     }
   }
 
   /** Removes the notice when the call ends. */
   clear(): void {
-    this.#obstacle = null;
+    this.#cause = null;
     if (!this.#isShown) return;
     this.#isShown = false;
     this.#output.control("\r\x1b[K");

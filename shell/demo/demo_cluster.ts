@@ -1,5 +1,6 @@
 /**
- * The cluster of the demo: nodes with real files and sockets in one process, and a proxy on each link that can cut it.
+ * The demo's cluster: nodes with real files and sockets in one process, and a proxy on each link to simulate
+ * partitions.
  *
  * @module
  */
@@ -7,15 +8,15 @@ import { Clerk, KvServer, type KvStatus } from "../../mod.ts";
 import { choosePorts } from "../process/local_cluster.ts";
 
 /**
- * A TCP proxy on the link from one node to another, which can cut the link. As in a network partition, neither end gets an error:
- * bytes wait, and flow again when the link is restored.
+ * A TCP proxy that can cut the link from one node to another. As in a network partition, neither end gets an error:
+ * bytes are held back until the link is restored.
  */
 export class LinkProxy implements Disposable {
   readonly #listener: Deno.TcpListener;
   readonly #connections = new Set<Deno.Conn>();
   /** Resolves when the link is not cut. */
   #open: Promise<void> = Promise.resolve();
-  #mend: (() => void) | null = null;
+  #reopen: (() => void) | null = null;
 
   private constructor(listener: Deno.TcpListener) {
     this.#listener = listener;
@@ -35,23 +36,23 @@ export class LinkProxy implements Disposable {
 
   /** Cuts the link in both directions. Does nothing if it is cut. */
   cut(): void {
-    if (this.#mend !== null) return;
+    if (this.#reopen !== null) return;
     const { promise, resolve } = Promise.withResolvers<void>();
     this.#open = promise;
-    this.#mend = resolve;
+    this.#reopen = resolve;
   }
 
   /** Restores the link. */
-  mend(): void {
-    this.#mend?.();
-    this.#mend = null;
+  restore(): void {
+    this.#reopen?.();
+    this.#reopen = null;
   }
 
   /** Closes the port and every connection. */
   [Symbol.dispose](): void {
     this.#listener.close();
     for (const connection of this.#connections) close(connection);
-    this.mend();
+    this.restore();
   }
 
   async #accept(target: () => number): Promise<void> {
@@ -69,7 +70,7 @@ export class LinkProxy implements Disposable {
       await this.#open;
       far = await Deno.connect({ hostname: "127.0.0.1", port });
       this.#connections.add(far);
-      // Send each message at once, without waiting for the acknowledgement of the previous one.
+      // Disable Nagle's algorithm, so that small messages are not delayed.
       near.setNoDelay(true);
       far.setNoDelay(true);
       await Promise.race([this.#pump(near, far), this.#pump(far, near)]);
@@ -114,7 +115,7 @@ export class DemoCluster implements AsyncDisposable {
   readonly ids: readonly string[];
   readonly #directory: string;
   readonly #nodes: ReadonlyMap<string, DemoNode>;
-  /** The link from one node to another, under `from>to`. */
+  /** The link from one node to another, keyed by `from>to`. */
   readonly #links: ReadonlyMap<string, LinkProxy>;
 
   private constructor(directory: string, nodes: ReadonlyMap<string, DemoNode>, links: ReadonlyMap<string, LinkProxy>) {
@@ -163,7 +164,7 @@ export class DemoCluster implements AsyncDisposable {
     });
   }
 
-  /** Stops a node; its data directory stays. */
+  /** Stops a node and keeps its data directory. */
   async stopNode(id: string): Promise<void> {
     const node = this.#node(id);
     const server = node.server;
@@ -173,8 +174,8 @@ export class DemoCluster implements AsyncDisposable {
 
   /** Returns a Clerk on the nodes `ids`, all by default. */
   clerk(ids: readonly string[] = this.ids): Clerk {
-    // Servers name the leader by the address that they dial, whose link may be cut. On loopback, a server that does not
-    // answer within this time is down.
+    // Servers redirect to the leader by the address that they dial, and that link may be cut. On loopback, a server
+    // that does not respond within this timeout is down.
     return new Clerk(ids.map((id) => `127.0.0.1:${this.#node(id).port}`), {
       attemptTimeoutMs: 400,
       timeoutMs: Infinity,
@@ -205,7 +206,7 @@ export class DemoCluster implements AsyncDisposable {
 
   /** Restores every link. */
   heal(): void {
-    for (const link of this.#links.values()) link.mend();
+    for (const link of this.#links.values()) link.restore();
   }
 
   /** Stops the nodes, closes the links and deletes the data. */

@@ -8,7 +8,7 @@ import { type DemoCluster, timeUntil } from "./demo_cluster.ts";
 import type { Output } from "../common/output.ts";
 import { type Palette, palette, renderBytes, renderDuration, renderTable } from "../common/render.ts";
 
-/** Prints chapters, sentences and checked claims, and counts these. */
+/** Prints chapters, sentences and checked claims, and counts the claims. */
 export class Narrator {
   /** Colours for words in a sentence. */
   readonly colors: Palette;
@@ -55,13 +55,13 @@ export class Narrator {
     this.#claims += 1;
     if (!isTrue) this.#failed += 1;
     this.#output.result(
-      isTrue ? `   ${this.colors.good("✓")} ${claim}` : `   ${this.colors.bad(`✗ NOT SO: ${claim}`)}`,
+      isTrue ? `   ${this.colors.good("✓")} ${claim}` : `   ${this.colors.bad(`✗ FALSE: ${claim}`)}`,
     );
   }
 }
 
 /** Timeout for every expected event, in milliseconds. */
-const patienceMs = 8000;
+const timeoutMs = 8000;
 
 /** The arguments of a chapter. */
 export interface Stage {
@@ -77,7 +77,7 @@ export interface Stage {
 export async function electLeader({ narrator, cluster }: Stage): Promise<void> {
   narrator.chapter("Five nodes elect a leader");
   narrator.say(`${cluster.ids.join(", ")} listen on loopback, each with a log on disk; none of them leads yet.`);
-  const tookMs = await timeUntil(() => cluster.leader() !== null, patienceMs);
+  const tookMs = await timeUntil(() => cluster.leader() !== null, timeoutMs);
   const leader = cluster.leader();
   if (leader === null || tookMs === null) return narrator.claim(false, "a majority follows one leader");
   narrator.claim(true, `${leader.id} leads term ${leader.term}, elected ${renderDuration(tookMs)} later`);
@@ -124,24 +124,24 @@ export async function loseLeader({ narrator, cluster, clerk }: Stage): Promise<v
   const old = cluster.leader();
   if (old === null) return narrator.claim(false, "there is a leader to stop");
   await clerk.put("before", "acknowledged by a majority");
-  narrator.say(`${old.id} leads term ${old.term}. It is stopped in the middle of its work…`);
+  narrator.say(`${old.id} leads term ${old.term}. It is stopped while it is serving…`);
   const start = performance.now();
   await cluster.stopNode(old.id);
   const value = await clerk.get("before");
   await clerk.put("after", "written under the new leader");
   const tookMs = performance.now() - start;
   const successor = cluster.leader();
-  narrator.say(`…and the client, which just asks again, is answered after ${renderDuration(tookMs)}.`);
+  narrator.say(`…and the client, which simply retries, gets its answer after ${renderDuration(tookMs)}.`);
   narrator.claim(
     successor !== null && successor.id !== old.id && successor.term > old.term,
-    `${successor?.id ?? "no node"} leads term ${successor?.term ?? "?"} by itself, without an operator`,
+    `${successor?.id ?? "no node"} leads term ${successor?.term ?? "?"}, without an operator's help`,
   );
-  narrator.claim(value === "acknowledged by a majority", "what the old leader had acknowledged is still there");
+  narrator.claim(value === "acknowledged by a majority", "the write that the old leader acknowledged has survived");
   await cluster.startNode(old.id);
-  const caughtUpMs = await timeUntil(() => haveCaughtUp(cluster), patienceMs);
+  const caughtUpMs = await timeUntil(() => haveCaughtUp(cluster), timeoutMs);
   narrator.claim(
     caughtUpMs !== null,
-    `${old.id} is started again, reads its log and has caught up ${renderDuration(caughtUpMs ?? patienceMs)} later`,
+    `${old.id} restarts, replays its log and has caught up ${renderDuration(caughtUpMs ?? timeoutMs)} later`,
   );
 }
 
@@ -149,9 +149,9 @@ export async function loseLeader({ narrator, cluster, clerk }: Stage): Promise<v
 export async function concurrentClients({ narrator, cluster }: Stage): Promise<void> {
   const clientCount = 8;
   const appendCount = 50;
-  narrator.chapter(`${clientCount} clients at once`);
+  narrator.chapter(`${clientCount} concurrent clients`);
   narrator.say(`Each appends ${appendCount} marks to the same key. Half-way, the leader's links are cut: clients that`);
-  narrator.say("get no answer cannot know whether their append was done, and send it again to the next leader.");
+  narrator.say("get no answer cannot know whether their append was applied, and retry it on the next leader.");
   const clerks = Array.from({ length: clientCount }, () => cluster.clerk());
   try {
     let done = 0;
@@ -163,14 +163,14 @@ export async function concurrentClients({ narrator, cluster }: Stage): Promise<v
     });
     const all = Promise.all(writers);
     all.catch(() => {}); // Reported when it is awaited below.
-    await timeUntil(() => done >= (clientCount * appendCount) / 2, patienceMs);
+    await timeUntil(() => done >= (clientCount * appendCount) / 2, timeoutMs);
     const old = cluster.leader();
     if (old !== null) cluster.isolate([old.id]);
     const others = cluster.ids.filter((id) => id !== old?.id);
-    const failoverMs = await timeUntil(() => cluster.leader(others) !== null, patienceMs);
+    const failoverMs = await timeUntil(() => cluster.leader(others) !== null, timeoutMs);
     narrator.say(
       `${old?.id} is cut off at ${done} of ${clientCount * appendCount} marks; ` +
-        `${cluster.leader(others)?.id} leads ${renderDuration(failoverMs ?? patienceMs)} later.`,
+        `${cluster.leader(others)?.id} leads ${renderDuration(failoverMs ?? timeoutMs)} later.`,
     );
     cluster.heal();
     await all;
@@ -194,13 +194,13 @@ function checkMarks(narrator: Narrator, value: string, clientCount: number, appe
     const own = marks.filter((mark) => mark.startsWith(`${client}.`)).map((mark) => Number(mark.split(".")[1]));
     return own.every((number, index) => number === index);
   });
-  narrator.claim(isInOrder, "the marks of each client stand in the order in which it made them");
+  narrator.claim(isInOrder, "each client's marks are in the order in which it appended them");
 }
 
 /** The network splits in two; only the side with a majority answers. */
 export async function splitNetwork({ narrator, cluster, clerk }: Stage): Promise<void> {
   narrator.chapter("The network splits");
-  await timeUntil(() => cluster.leader() !== null, patienceMs);
+  await timeUntil(() => cluster.leader() !== null, timeoutMs);
   const old = cluster.leader();
   const companion = cluster.ids.find((id) => id !== old?.id);
   if (old === null || companion === undefined) return narrator.claim(false, "there is a leader to cut off");
@@ -219,18 +219,18 @@ export async function splitNetwork({ narrator, cluster, clerk }: Stage): Promise
   );
   await askMinority(narrator, cluster, minority);
   cluster.heal();
-  const healedMs = await timeUntil(() => haveCaughtUp(cluster), patienceMs);
-  const heads = cluster.statuses().filter((status) => status.role === "leader");
+  const healedMs = await timeUntil(() => haveCaughtUp(cluster), timeoutMs);
+  const leaders = cluster.statuses().filter((status) => status.role === "leader");
   narrator.claim(
-    healedMs !== null && heads.length === 1,
-    `the links are restored: all follow ${heads[0]?.id ?? "no node"} and are level ${
-      renderDuration(healedMs ?? patienceMs)
+    healedMs !== null && leaders.length === 1,
+    `the links are restored: all follow ${leaders[0]?.id ?? "no node"} and have caught up ${
+      renderDuration(healedMs ?? timeoutMs)
     } later`,
   );
   await using minorityClerk = cluster.clerk(minority);
   narrator.claim(
     await minorityClerk.get("side") === "written by the majority",
-    "what the majority wrote is what every client reads",
+    "every client reads what the majority wrote",
   );
 }
 
@@ -243,14 +243,14 @@ async function askMinority(narrator: Narrator, cluster: DemoCluster, minority: r
     "a client of the minority gets no answer rather than an outdated one",
   );
   const stale = await clerk.get("side", { consistency: "stale", signal: AbortSignal.timeout(2000) });
-  narrator.claim(stale === "before the split", `unless it asks for a stale read, which says: ${stale}`);
+  narrator.claim(stale === "before the split", `unless it asks for a stale read, which returns: ${stale}`);
 }
 
 /** All replicas are equal. */
 export async function compareReplicas({ narrator, cluster, clerk }: Stage): Promise<void> {
   narrator.chapter("Five equal replicas");
   await clerk.put("end", "of the demo");
-  await timeUntil(() => haveCaughtUp(cluster), patienceMs);
+  await timeUntil(() => haveCaughtUp(cluster), timeoutMs);
   const statuses = cluster.statuses();
   const table = renderTable(
     ["node", "role", ">term", ">lastApplied", ">keys", ">log", "hash of all keys and values"],
@@ -268,7 +268,7 @@ export async function compareReplicas({ narrator, cluster, clerk }: Stage): Prom
   for (const line of table.split("\n")) narrator.say(line);
   narrator.claim(
     statuses.length === cluster.ids.length && new Set(statuses.map((status) => status.hash)).size === 1,
-    "the same hash on every node, through all of the above",
+    "every node has the same hash, despite all of the above",
   );
 }
 

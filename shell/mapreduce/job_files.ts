@@ -28,18 +28,18 @@ function noFile(pattern: string, [match]: readonly string[]): JobError {
     );
   }
   const hint = isDirectory(match)
-    ? `for the files in a directory say '${match.replace(/\/+$/, "")}/*'`
-    : "that is no regular file, or a link to nothing";
+    ? `to select the files in a directory, write '${match.replace(/\/+$/, "")}/*'`
+    : "it is not a regular file, or is a broken link";
   return new JobError(`Cannot find input: "${pattern}" matches no file, only ${match}; ${hint}`);
 }
 
-/** Checks that each file is small enough to be one text. Returns the bytes of the largest. */
+/** Checks that each file fits in a single string. Returns the size of the largest in bytes. */
 export function checkTexts(files: readonly InputFile[]): number {
   let largest = 0;
   for (const { path, textBytes } of files) {
     if (textBytes > maxTextBytes) {
       throw new JobError(
-        `Cannot read the input file ${path}: map gets it as one text, of ${maxTextBytes} bytes at most, and it has ` +
+        `Cannot read the input file ${path}: map gets it as one string of at most ${maxTextBytes} bytes, and it has ` +
           `${textBytes}; split it into several files, or export mapLine instead of map`,
       );
     }
@@ -98,7 +98,7 @@ export function checkOutput(output: string): string {
   if (names.length > 0) throw cannot("the directory is not empty; remove it, or give --output another one");
   const target = Deno.realPathSync(path);
   if (target !== Deno.realPathSync(".")) return target;
-  throw cannot("it is the directory that you are in, and would be replaced; give --output another one, such as ./out");
+  throw cannot("it is the current directory, and would be replaced; give --output another one, such as ./out");
 }
 
 /**
@@ -111,24 +111,24 @@ export function makeWorkDirectory(path: string, outputDirectory: string): void {
   } catch (error) {
     throw new JobError(
       error instanceof Deno.errors.AlreadyExists
-        ? `Cannot run the job: its work directory ${path} exists; another run is using it, or one was killed and has left ` +
-          "it: remove it, or give --output another directory"
-        : `Cannot run the job: its work directory is beside its output: ${
+        ? `Cannot run the job: its work directory ${path} exists; another run is using it, or one was killed and left ` +
+          "it behind: remove it, or give --output another directory"
+        : `Cannot run the job: cannot create its work directory beside its output: ${
           reasonOf(error)
         }; give --output a directory ` +
-          "that can be made",
+          "that can be created",
     );
   }
-  const isThere = entriesOf(outputDirectory) !== null;
+  const outputExists = entriesOf(outputDirectory) !== null;
   const trial = `${path}/trial`;
   try {
     Deno.mkdirSync(trial);
     Deno.renameSync(trial, outputDirectory);
-    if (!isThere) Deno.removeSync(outputDirectory);
+    if (!outputExists) Deno.removeSync(outputDirectory);
   } catch (error) {
     Deno.removeSync(path, { recursive: true });
     throw new JobError(
-      `Cannot write output to ${outputDirectory}: its directory is made elsewhere and gets this name when it is complete, ` +
+      `Cannot write output to ${outputDirectory}: the output is written elsewhere and renamed when it is complete, ` +
         `which is not possible here: ${
           reasonOf(error)
         }; if it is a mount point, give --output a directory in it, such as ` +
@@ -137,8 +137,8 @@ export function makeWorkDirectory(path: string, outputDirectory: string): void {
   }
 }
 
-/** Whether the directory contains output. */
-export function isFilled(output: string): boolean {
+/** Returns whether the directory contains output. */
+export function hasOutput(output: string): boolean {
   try {
     return (entriesOf(output) ?? []).length > 0;
   } catch {

@@ -31,40 +31,41 @@ import type { Output } from "../common/output.ts";
 import { renderBar } from "../common/render.ts";
 
 /**
- * Notices that no worker asks for tasks: a job that uses running coordinators may wait for workers that another user must start.
+ * Detects that no worker is requesting tasks. A job on shared coordinators may be waiting for workers that someone else
+ * must start.
  */
 class SilentWorkers {
-  readonly #patienceMs: number;
+  readonly #timeoutMs: number;
   readonly #onProblem: (text: string) => void;
-  #heardMs = -1;
+  #lastSeenMs = -1;
   #sinceMs = 0;
-  #isTold = false;
+  #isReported = false;
 
-  /** `patienceMs` must be longer than a worker with a task is ever silent. */
-  constructor(patienceMs: number, onProblem: (text: string) => void) {
-    this.#patienceMs = patienceMs;
+  /** `timeoutMs` must exceed the longest silence of a busy worker. */
+  constructor(timeoutMs: number, onProblem: (text: string) => void) {
+    this.#timeoutMs = timeoutMs;
     this.#onProblem = onProblem;
   }
 
-  /** Checks a status. Reports once each time the workers have become silent. */
-  look({ nowMs, workers }: MapReduceStatus): void {
-    const heardMs = Math.max(0, ...workers.map(({ silentMs }) => nowMs - silentMs));
-    if (heardMs !== this.#heardMs) {
-      this.#heardMs = heardMs;
+  /** Checks a status, and reports once for each period of silence. */
+  check({ nowMs, workers }: MapReduceStatus): void {
+    const lastSeenMs = Math.max(0, ...workers.map(({ silentMs }) => nowMs - silentMs));
+    if (lastSeenMs !== this.#lastSeenMs) {
+      this.#lastSeenMs = lastSeenMs;
       this.#sinceMs = performance.now();
-      this.#isTold = false;
+      this.#isReported = false;
     }
-    if (this.#isTold || (heardMs > 0 && performance.now() - this.#sinceMs < this.#patienceMs)) return;
-    this.#isTold = true;
+    if (this.#isReported || (lastSeenMs > 0 && performance.now() - this.#sinceMs < this.#timeoutMs)) return;
+    this.#isReported = true;
     this.#onProblem(
-      `the job waits for workers: ${
-        heardMs === 0 ? "none has asked for work" : `none was heard from for ${this.#patienceMs / 1000} s`
+      `the job is waiting for workers: ${
+        lastSeenMs === 0 ? "none has asked for work" : `none was heard from for ${this.#timeoutMs / 1000} s`
       }; start some with "balsa mapreduce worker", or add --workers 2`,
     );
   }
 }
 
-/** Sends a command to coordinators that may have ended: waits only briefly, and ignores failures. */
+/** Sends a command to coordinators that may have exited. Uses a short timeout and ignores failures. */
 export async function notifyCoordinators(cluster: ClusterSettings, command: Command): Promise<void> {
   await using client = new CoordinatorClient(cluster.servers, { ...cluster, timeoutMs: 2000 });
   await client.command(command).catch(() => {});
@@ -74,13 +75,13 @@ export async function notifyCoordinators(cluster: ClusterSettings, command: Comm
 export interface LocalJobOptions {
   /** The job's module: a path or a URL. */
   readonly module: string;
-  /** What the job may read besides its inputs and its module's directory. */
+  /** Paths that the job may read besides its inputs and its module's directory. */
   readonly read: readonly string[];
   /** Hosts that the job may load modules from, besides its own. */
   readonly importHosts: readonly string[];
   /** Patterns of input files. */
   readonly inputs: readonly string[];
-  /** Reduce tasks, and so output files. */
+  /** Number of reduce tasks, and so of output files. */
   readonly reduces: number;
   /** The output directory; must be missing or empty. */
   readonly output: string;
@@ -104,7 +105,7 @@ export interface LocalJobOptions {
   readonly keepLogs: boolean;
   /** Called with each line that the job's code writes. */
   readonly onOutput: (line: string) => void;
-  /** Called with problems that do not end the job. */
+  /** Called for non-fatal problems. */
   readonly onProblem: (text: string) => void;
   /** Called regularly with the job's status. */
   readonly onStatus: (status: JobStatus) => void;
@@ -112,13 +113,13 @@ export interface LocalJobOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** How often to ask for the job's status, in milliseconds. */
+/** Polling interval for the job's status, in milliseconds. */
 const pollMs = 100;
-/** With more input files than this, a worker may read their directories instead of the single files. */
+/** With more input files than this, workers get read permission for the directories instead of for each file. */
 const maxListedInputs = 64;
 /** How long a job's module and its imports may take to load, in milliseconds. */
-const loadPatienceMs = 60_000;
-/** Workers end when no coordinator answers for this long, in milliseconds; longer than any election. */
+const loadTimeoutMs = 60_000;
+/** Workers exit when no coordinator responds for this long, in milliseconds; longer than any election. */
 const giveUpMs = 60_000;
 
 /** A running job. */
@@ -205,7 +206,7 @@ export class LocalJob implements AsyncDisposable {
     return this.#workers?.pids ?? [];
   }
 
-  /** Resolves when a worker has ended because no task was left. Never resolves without own workers. */
+  /** Resolves when a worker exits because no task is left. Never resolves if the job started no workers. */
   get firstWorkerDone(): Promise<void> {
     return this.#workers?.firstDone ?? new Promise(() => {});
   }
@@ -213,8 +214,8 @@ export class LocalJob implements AsyncDisposable {
   /** Waits until the job is done, and returns its last status. Rejects with {@link JobError} if it fails. */
   async finished(): Promise<JobStatus> {
     const { onStatus, onProblem, signal, leaseMs } = this.#options;
-    let hopeless: string | null = null;
-    void this.#workers?.hopeless.then((reason) => hopeless = reason);
+    let fatalError: string | null = null;
+    void this.#workers?.fatalError.then((reason) => fatalError = reason);
     const silent = new SilentWorkers(Math.max(leaseMs, defaultLeaseMs), onProblem);
     let [doneBefore, problemBefore] = [-1, ""];
     for (;;) {
@@ -233,8 +234,8 @@ export class LocalJob implements AsyncDisposable {
       if (status.phase === "failed") throw new JobError(`The job has failed: ${status.message}`);
       if (status.problem !== problemBefore && !this.#isOver) onProblem(`${status.problem}\nit is attempted again`);
       problemBefore = status.problem;
-      if (this.coordinators === null) silent.look(answer);
-      if (hopeless !== null) throw new JobError(`The job cannot be done: ${hopeless}`);
+      if (this.coordinators === null) silent.check(answer);
+      if (fatalError !== null) throw new JobError(`The job cannot be done: ${fatalError}`);
       await new Promise((resolve) => setTimeout(resolve, pollMs));
     }
   }
@@ -243,13 +244,13 @@ export class LocalJob implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     if (this.#isDisposed) return;
     this.#isDisposed = true;
-    if (!this.#isOver && this.coordinators === null) await this.#tell({ kind: "cancel", job: this.job });
+    if (!this.#isOver && this.coordinators === null) await this.#notify({ kind: "cancel", job: this.job });
     await Promise.all([this.#workers, this.#client, this.coordinators].map((part) => part?.[Symbol.asyncDispose]()));
     if (!this.#options.keep) await Deno.remove(this.workDirectory, { recursive: true });
   }
 
-  /** Cancels the job. The coordinators may be unreachable, so this waits only briefly. */
-  async #tell(command: Command): Promise<void> {
+  /** Notifies the coordinators. They may be unreachable, so this uses a short timeout. */
+  async #notify(command: Command): Promise<void> {
     await notifyCoordinators(this.#cluster, command);
   }
 
@@ -286,7 +287,7 @@ export class LocalJob implements AsyncDisposable {
         exitWhenIdle: true,
       },
       // The coordinators record the problem, so the next status reports it.
-      onLost: (worker, how) => void this.#tell({ kind: "gone", worker, message: how }),
+      onLost: (worker, how) => void this.#notify({ kind: "gone", worker, message: how }),
     });
   }
 }
@@ -311,25 +312,23 @@ function workerAccess(
 }
 
 /**
- * Whether the job maps lines instead of whole files. Rejects with {@link JobError} if the module is not a job. It is
- * loaded in another process, because it is not trusted.
+ * Returns whether the job maps lines instead of whole files. Rejects with {@link JobError} if the module is not a job.
+ * The module is untrusted, so it is loaded in another process.
  */
 async function mapsLines(module: string, access: WorkerAccess, signal: AbortSignal | undefined): Promise<boolean> {
-  const patience = AbortSignal.timeout(loadPatienceMs);
+  const timeout = AbortSignal.timeout(loadTimeoutMs);
   const { success, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
     args: checkCommandLine(module, access),
     stdin: "null",
     stdout: "piped",
     stderr: "piped",
     env: { NO_COLOR: "1" },
-    signal: signal === undefined ? patience : AbortSignal.any([signal, patience]),
+    signal: signal === undefined ? timeout : AbortSignal.any([signal, timeout]),
   }).output();
   signal?.throwIfAborted();
-  if (patience.aborted) {
+  if (timeout.aborted) {
     throw new JobError(
-      `Cannot load the job ${module}: that has not ended within ${
-        loadPatienceMs / 1000
-      } s; see what it does beside its functions`,
+      `Cannot load the job ${module}: it did not load within ${loadTimeoutMs / 1000} s; check its top-level code`,
     );
   }
   const decoder = new TextDecoder();
@@ -365,18 +364,18 @@ export class ProgressBar {
 
 function barOf(status: JobStatus): string {
   const total = status.maps + status.reduces;
-  return renderBar((status.mapsDone + status.reducesDone) / total, figuresOf(status));
+  return renderBar((status.mapsDone + status.reducesDone) / total, renderTaskCounts(status));
 }
 
-/** The text changes with each quarter of a phase, so that logs stay short. */
+/** Rounds progress down to 25% steps, so that logs stay short. */
 function lineOf(status: JobStatus): string {
   const quarters = (done: number, of: number): string => `${25 * Math.floor(4 * done / of)}%`;
   return `${status.job}: map ${quarters(status.mapsDone, status.maps)}, ` +
     `reduce ${quarters(status.reducesDone, status.reduces)}`;
 }
 
-/** Returns a job's progress in numbers. */
-export function figuresOf(status: JobStatus): string {
+/** Formats a job's task counts. */
+export function renderTaskCounts(status: JobStatus): string {
   const repeated = status.repeated === 0 ? "" : `, ${status.repeated} attempts repeated`;
   return `map ${status.mapsDone}/${status.maps}, reduce ${status.reducesDone}/${status.reduces}${repeated}`;
 }

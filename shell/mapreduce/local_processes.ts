@@ -1,5 +1,5 @@
 /**
- * The processes of a local job: coordinators, which are started again when they end, and workers, which are replaced.
+ * The processes of a local job: coordinators, which are restarted when they exit, and workers, which are replaced.
  *
  * @module
  */
@@ -16,10 +16,10 @@ import {
 } from "./settings.ts";
 import type { NodeSettings } from "../process/node_settings.ts";
 
-/** A coordinator that has ended this often before it listens is not restarted. */
+/** Coordinators are no longer restarted after this many consecutive exits before listening. */
 const maxFailedStarts = 5;
 
-/** What {@link LocalCoordinators} works with. */
+/** Options of {@link LocalCoordinators}. */
 interface LocalCoordinatorsOptions {
   /** The parent of their data directories. */
   readonly directory: string;
@@ -27,11 +27,11 @@ interface LocalCoordinatorsOptions {
   readonly logDirectory: string;
   /** Number of coordinators. */
   readonly count: number;
-  /** Called when one has ended. */
+  /** Called when a coordinator exits. */
   readonly onProblem: (text: string) => void;
 }
 
-/** Coordinators that run until their job has ended. */
+/** Coordinators that run for the duration of one job. */
 export class LocalCoordinators implements AsyncDisposable {
   /** Their addresses. */
   readonly addresses: readonly string[];
@@ -71,7 +71,7 @@ export class LocalCoordinators implements AsyncDisposable {
     }
   }
 
-  /** Process ids of the running ones, by address. */
+  /** Process ids of the running coordinators, by address. */
   get pids(): ReadonlyMap<string, number> {
     return new Map(this.#settings.flatMap(({ id, listen }) => {
       const child = this.#children.get(id);
@@ -79,7 +79,7 @@ export class LocalCoordinators implements AsyncDisposable {
     }));
   }
 
-  /** Ends the coordinators. All acknowledged writes are on disk, and their job has ended. */
+  /** Kills the coordinators. That is safe: all acknowledged writes are on disk, and their job is over. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#isStopping = true;
     await Promise.all([...this.#children.values()].map((child) => child.end()));
@@ -99,19 +99,19 @@ export class LocalCoordinators implements AsyncDisposable {
       if (this.#children.get(id) === child) this.#children.delete(id);
       if (this.#isStopping) return;
       if (!hasListened && ++this.#failedStarts >= maxFailedStarts) {
-        return onProblem(`coordinator ${id} cannot be started any more: ${child.lastLines}`);
+        return onProblem(`coordinator ${id} cannot be restarted: ${child.lastLines}`);
       }
-      onProblem(`coordinator ${id} has ended with code ${code}; it is started again`);
+      onProblem(`coordinator ${id} exited with code ${code}; restarting it`);
       this.#start(settings);
     });
     return child;
   }
 }
 
-/** After this many lost workers in a row without progress, the job is given up. */
+/** The job fails after this many consecutive workers are lost without progress. */
 const maxLossesInARow = 20;
 
-/** What {@link LocalWorkers} works with. */
+/** Options of {@link LocalWorkers}. */
 interface LocalWorkersOptions {
   /** Number of workers. */
   readonly count: number;
@@ -129,16 +129,16 @@ interface LocalWorkersOptions {
   readonly onLost: (worker: string, how: string) => void;
 }
 
-/** Workers that are replaced when they end, until the job has. */
+/** Workers that are replaced when they die, until the job is over. */
 export class LocalWorkers implements AsyncDisposable {
-  /** Resolves when a worker has ended because no task was left. */
+  /** Resolves when a worker exits because no task is left. */
   readonly firstDone: Promise<void>;
   /** Resolves to an explanation when too many workers were lost in a row. */
-  readonly hopeless: Promise<string>;
+  readonly fatalError: Promise<string>;
   readonly #options: LocalWorkersOptions;
   readonly #children = new Set<Child<WorkerSettings>>();
   readonly #done = Promise.withResolvers<void>();
-  readonly #hopeless = Promise.withResolvers<string>();
+  readonly #fatalError = Promise.withResolvers<string>();
   #started = 0;
   #losses = 0;
   #isStopping = false;
@@ -146,7 +146,7 @@ export class LocalWorkers implements AsyncDisposable {
   constructor(options: LocalWorkersOptions) {
     this.#options = options;
     this.firstDone = this.#done.promise;
-    this.hopeless = this.#hopeless.promise;
+    this.fatalError = this.#fatalError.promise;
     for (let index = 0; index < options.count; index++) this.#start();
   }
 
@@ -160,7 +160,9 @@ export class LocalWorkers implements AsyncDisposable {
     this.#losses = 0;
   }
 
-  /** Ends the workers at once: the job's code may block the thread, and incomplete attempts do not count. */
+  /**
+   * Kills the workers immediately: the job's code may be blocking the thread, and incomplete attempts are discarded.
+   */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#isStopping = true;
     await Promise.all([...this.#children].map((child) => child.end()));
@@ -177,23 +179,23 @@ export class LocalWorkers implements AsyncDisposable {
       if (this.#isStopping) return;
       if (code === 0) return this.#done.resolve();
       if (++this.#losses >= maxLossesInARow) {
-        return this.#hopeless.resolve(
+        return this.#fatalError.resolve(
           `${maxLossesInARow} workers in a row were lost, the last one with:\n${child.lastLines}`,
         );
       }
-      onLost(own.worker, howEnded(code));
+      onLost(own.worker, describeExit(code));
       this.#start();
     });
   }
 }
 
-/** Whether a worker's exit code means that the job's code has ended the process. */
-export function isRuined(code: number): boolean {
+/** Returns whether a worker's exit code means that the job's code blocked the process or got it killed. */
+export function isKilledByJob(code: number): boolean {
   return code === exitStuck || code > 128;
 }
 
-/** Describes how a worker's process has ended. */
-export function howEnded(code: number): string {
-  if (code === exitStuck) return "its worker's process had to be ended, because the job's code blocked it";
-  return `its worker's process has ended with code ${code}${code > 128 ? ": it was killed, or ran out of memory" : ""}`;
+/** Describes why a worker process exited. */
+export function describeExit(code: number): string {
+  if (code === exitStuck) return "its worker's process had to be terminated, because the job's code blocked it";
+  return `its worker's process exited with code ${code}${code > 128 ? ": it was killed, or ran out of memory" : ""}`;
 }

@@ -11,10 +11,10 @@ import type { TlsOptions } from "../../mod.ts";
 import { netPermission, type NodeSettings, toArguments } from "../process/node_settings.ts";
 import { runScript, threadSources } from "../scripts.ts";
 
-/** The default cluster name. It differs from the key/value store's, so that the two refuse each other. */
+/** The default cluster name. It differs from the key/value store's, so that neither accepts the other's connections. */
 export const defaultMapReduceClusterName = "balsa-mapreduce";
 
-/** Exit code of a worker whose job's code blocks it (EX_TEMPFAIL). Another worker replaces it. */
+/** Exit code of a worker that is blocked by the job's code (EX_TEMPFAIL). Another worker replaces it. */
 export const exitStuck = 75;
 
 /** The coordinators and how to connect to them. */
@@ -33,9 +33,9 @@ export interface WorkerSettings extends ClusterSettings {
   readonly worker: string;
   /** See `WorkerOptions.job`; null for any job. */
   readonly job: string | null;
-  /** Whether it ends when no job is running. */
+  /** Whether it exits when no job is running. */
   readonly exitWhenIdle: boolean;
-  /** It ends when no coordinator answers for this long, in milliseconds. */
+  /** It exits when no coordinator responds for this long, in milliseconds. */
   readonly giveUpMs: number;
   /** See `WorkerOptions.bufferBytes`; null for the default. */
   readonly bufferBytes: number | null;
@@ -51,29 +51,29 @@ export interface WorkerAccess {
   readonly importHosts: readonly string[];
 }
 
-/** What determines a worker's memory. */
+/** The inputs that determine a worker's heap size. */
 interface WorkerLoad {
-  /** Bytes of the largest text that `map` gets as a whole; 0 if the job maps lines. */
+  /** Size in bytes of the largest file that `map` receives as one string; 0 if the job maps lines. */
   readonly largestTextBytes: number;
   /** See `WorkerOptions.bufferBytes`. */
   readonly bufferBytes: number;
 }
 
-/** A worker's memory besides its load, in MiB: code, and a block of each file of a merge. */
+/** A worker's base heap size, in MiB: code, and one block for each file in a merge. */
 const idleHeapMebibytes = 40;
 /**
- * Memory for short-lived objects, in MiB; V8 uses three times that. V8's own choice makes a worker larger than
- * necessary. With half of this value a worker takes a sixth longer, because more objects are copied twice.
+ * Semi-space size for short-lived objects, in MiB; V8 uses three times this amount. V8's default makes a worker larger
+ * than necessary. With half this value a worker is a sixth slower, because more objects are copied twice.
  */
 const semiSpaceMebibytes = 16;
 
 /**
- * Returns the memory for long-lived objects, in MiB. V8 collects garbage late, so a worker grows to this size. It must
- * not be larger than the load requires.
+ * Returns the old-space size for long-lived objects, in MiB. V8 collects garbage lazily, so a worker grows to this
+ * size. It should therefore be no larger than the load requires.
  */
 export function heapMebibytesFor({ largestTextBytes, bufferBytes }: WorkerLoad): number {
-  // A text beyond Latin-1 has two bytes per character, and `map` may create as much again. The buffer's size is an
-  // estimate; with some garbage it needs twice as much.
+  // A string with characters beyond Latin-1 takes two bytes per character, and `map` may allocate as much again. The
+  // buffer size is an estimate; with garbage, it takes twice as much.
   const loadMebibytes = (4 * largestTextBytes + 2 * bufferBytes) / 1024 / 1024;
   return idleHeapMebibytes + Math.ceil(loadMebibytes);
 }

@@ -15,13 +15,13 @@ import { untilInputEnds } from "../process/run_server.ts";
 import { scriptAt } from "../scripts.ts";
 
 /**
- * Executes tasks until there are none, or until it is asked to stop. It then does not wait for the job's code, which
- * may take long: an incomplete attempt does not count, and another worker repeats it.
+ * Executes tasks until none are left or the worker is asked to stop. On a stop it does not wait for the job's code,
+ * which may run for a long time: the incomplete attempt is discarded, and another worker repeats it.
  */
 async function work(settings: WorkerSettings): Promise<void> {
   const { worker } = settings;
   const log = (text: string): void => console.error(`${new Date().toISOString()} ${worker}: ${text}`);
-  log(`asks ${settings.servers.join(", ")} for tasks`);
+  log(`requesting tasks from ${settings.servers.join(", ")}`);
   const working = runWorker({
     servers: settings.servers,
     clusterName: settings.clusterName,
@@ -37,11 +37,11 @@ async function work(settings: WorkerSettings): Promise<void> {
   await Promise.race([working, untilStopped()]);
 }
 
-/** Resolves when the worker is asked to stop, or when its parent has ended. */
+/** Resolves when the worker is asked to stop, or when its parent exits. */
 async function untilStopped(): Promise<void> {
   const stopped = Promise.withResolvers<void>();
   Deno.addSignalListener("SIGTERM", stopped.resolve);
-  // The terminal sends these to all its processes. The parent decides what they mean.
+  // The terminal sends these signals to the whole process group. The parent handles them.
   for (const signal of ["SIGINT", "SIGHUP"] as const) Deno.addSignalListener(signal, () => {});
   await Promise.race([stopped.promise, untilInputEnds()]);
 }
@@ -51,7 +51,6 @@ export async function runWorkerProcess(): Promise<never> {
   const [what, argument = ""] = Deno.args;
   try {
     if (what === "check") console.log((await loadJob(argument)).mapLine === null ? "files" : "lines");
-    // The parent has already reported it.
     else await work(JSON.parse(argument) as WorkerSettings);
     Deno.exit(exitOk);
   } catch (error) {

@@ -1,29 +1,29 @@
 /**
- * The processes that the shell starts: nodes, coordinators and workers. None outlives the shell: each ends when its standard input
- * closes, which the shell holds open.
+ * The processes that the shell starts: nodes, coordinators and workers. None outlives the shell: the shell holds each
+ * child's standard input open, and the child exits when it closes.
  *
  * @module
  */
 import { eachLine } from "../../raft/internal.ts";
 import { CommandFailed } from "../common/failure.ts";
 
-/** Milliseconds that a process has to stop before it is killed. Acknowledged writes are on disk either way. */
+/** Grace period in milliseconds before a stopping process is killed. Acknowledged writes are on disk either way. */
 const stopTimeoutMs = 5000;
 
-/** How many of the last lines on standard error are kept, to explain why a process has ended. */
+/** Number of trailing lines of standard error that are kept to explain why a process exited. */
 const keptLines = 12;
 
-/** What a {@link Child} is started with. */
+/** Options of a {@link Child}. */
 interface ChildOptions<Settings> {
-  /** What it is told, as its parent knows it. */
+  /** The settings that `args` encode, kept for the parent's use. */
   readonly settings: Settings;
   /** The arguments of `deno`. */
   readonly args: readonly string[];
-  /** Path of its log, which all that it writes is appended to. */
+  /** Path of the log file to which all its output is appended. */
   readonly logFile: string;
   /** Called with each line of its standard output. */
   readonly onOutput?: (line: string) => void;
-  /** Called if it ends after it has listened, and was not told to. */
+  /** Called if it exits unexpectedly after it has started listening. */
   readonly onLost?: (child: Child<Settings>) => void;
 }
 
@@ -33,16 +33,16 @@ export class Child<Settings> {
   readonly settings: Settings;
   /** Path of its log. */
   readonly logFile: string;
-  /** Resolves when it listens; rejects with its last words if it ends before. */
+  /** Resolves when it listens. Rejects with its last error output if it exits first. */
   readonly listening: Promise<void>;
-  /** Resolves to its exit code when it has ended and its log is written. */
+  /** Resolves to its exit code once it has exited and its log is written. */
   readonly ended: Promise<number>;
   readonly #process: Deno.ChildProcess;
   readonly #input: WritableStreamDefaultWriter<Uint8Array>;
   readonly #lastLines: string[] = [];
   #isStopping = false;
 
-  /** Starts it. */
+  /** Spawns the process. */
   constructor({ settings, args, logFile, onOutput = () => {}, onLost = () => {} }: ChildOptions<Settings>) {
     this.settings = settings;
     this.logFile = logFile;
@@ -60,21 +60,21 @@ export class Child<Settings> {
     this.listening = listening.promise;
     this.listening.catch(() => {});
     const logged = Promise.all([
-      keep(this.#process.stdout, log, (line) => {
-        if (saysItListens(line)) {
+      copyToLog(this.#process.stdout, log, (line) => {
+        if (isListeningEvent(line)) {
           isListening = true;
           listening.resolve();
         }
         onOutput(line);
       }),
-      keep(this.#process.stderr, log, (line) => {
+      copyToLog(this.#process.stderr, log, (line) => {
         this.#lastLines.push(line);
         if (this.#lastLines.length > keptLines) this.#lastLines.shift();
       }),
     ]).finally(() => log.close());
     this.ended = this.#process.status.then(async ({ code }) => {
       await logged;
-      listening.reject(new CommandFailed(this.lastLines || `The process has ended with code ${code}; see ${logFile}`));
+      listening.reject(new CommandFailed(this.lastLines || `The process exited with code ${code}; see ${logFile}`));
       await this.#input.close().catch(() => {});
       if (isListening && !this.#isStopping) onLost(this);
       return code;
@@ -91,7 +91,7 @@ export class Child<Settings> {
     return this.#lastLines.join("\n");
   }
 
-  /** Stops it, and kills it if it does not stop in time. Does nothing if it has ended. */
+  /** Sends SIGTERM, then SIGKILL after a grace period. Does nothing if the process has exited. */
   async stop(): Promise<void> {
     this.#isStopping = true;
     this.#kill("SIGTERM");
@@ -100,7 +100,7 @@ export class Child<Settings> {
     clearTimeout(timer);
   }
 
-  /** Ends it at once. Its unfinished work must not matter. */
+  /** Kills the process immediately. Use this only if its unfinished work does not matter. */
   async end(): Promise<void> {
     this.#isStopping = true;
     this.#kill("SIGKILL");
@@ -116,24 +116,26 @@ export class Child<Settings> {
   }
 }
 
-/** Returns whether a line of a server's log says that it listens. */
-function saysItListens(line: string): boolean {
+/** Returns whether a line of a server's log is the `listening` event. */
+function isListeningEvent(line: string): boolean {
   return /^\S+ info \S+ listening: /.test(line);
 }
 
-async function keep(
+async function copyToLog(
   stream: ReadableStream<Uint8Array>,
   log: LogFile,
   onLine: (line: string) => void,
 ): Promise<void> {
-  // A log may have any bytes.
+  // The output may not be valid UTF-8.
   for await (const line of eachLine(stream, { onInvalid: () => {} })) {
     log.write(line);
     onLine(line);
   }
 }
 
-/** A log that loses lines while its disk is full, and says so when there is room again. The process that it is of goes on. */
+/**
+ * A log that drops lines while the disk is full, and notes the gap once writes succeed again. The child keeps running.
+ */
 class LogFile {
   readonly #file: Deno.FsFile;
   readonly #encoder = new TextEncoder();

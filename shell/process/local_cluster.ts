@@ -21,15 +21,15 @@ export function startNode(settings: NodeSettings, onLost?: (child: NodeChild) =>
 
 const firstSearchedPort = 22_000;
 const searchedPorts = 10_000;
-/** Start of the next search. Random, since the workers of a process share its id. */
+/** Start of the next search. It is random, not derived from the process id, which Web Workers share. */
 let searched = Math.floor(Math.random() * searchedPorts);
 
 /**
  * Returns free ports on loopback: `firstPort` and its successors, with others in place of those in use.
  *
- * Child processes use the ports some time after they are found. So the search stays below the range of outgoing connections (32768 and
- * up on Linux), which may take a free port at any moment. Each process and each worker starts at a random port, so that two searches
- * at the same time do not find the same ones.
+ * Child processes bind the ports some time after they are found. The search therefore stays below the ephemeral range
+ * (32768 and up on Linux), where an outgoing connection may take a free port at any moment. Each process and each
+ * worker starts at a random port, so that concurrent searches do not collide.
  */
 export function choosePorts(firstPort: number, count: number): number[] {
   const held: Deno.Listener[] = [];
@@ -54,7 +54,7 @@ function listenAnywhere(): Deno.TcpListener {
   throw new Error(`Cannot find a free port from ${firstSearchedPort} on: close programs that listen, or name a port`);
 }
 
-/** Listens on a port of loopback; returns null if it is in use or reserved. */
+/** Listens on a loopback port. Returns null if it is in use or reserved. */
 export function tryListen(port: number): Deno.TcpListener | null {
   if (port > 65_535) return null;
   try {
@@ -68,7 +68,7 @@ export function tryListen(port: number): Deno.TcpListener | null {
 
 /** The smallest cluster that survives the loss of one node. */
 const nodeCount = 3;
-/** The pages that show the cluster are at so much higher ports: 7081 for a node at 7001. */
+/** Offset from a node's port to the port of its status page: 7081 for a node at 7001. */
 const pageOffset = 80;
 
 /** Options of {@link LocalCluster.start}. */
@@ -79,7 +79,7 @@ interface LocalClusterOptions {
   readonly firstPort: number;
   /** Files for TLS between the nodes; none by default. */
   readonly tls?: TlsOptions | undefined;
-  /** Called when a node ends unexpectedly. */
+  /** Called when a node exits unexpectedly. */
   readonly onLost: (child: NodeChild) => void;
 }
 
@@ -155,25 +155,25 @@ interface LocalShardsOptions {
   readonly dataDir: string;
   /** The first server's port; the others follow. A port that is taken is replaced by any free one. */
   readonly firstPort: number;
-  /** Groups. */
+  /** Number of groups. */
   readonly groups: number;
-  /** Servers of each group and of the controller. */
+  /** Number of servers in each group and in the controller. */
   readonly nodes: number;
-  /** Shards, if the data directory holds none yet. */
+  /** Number of shards, if the data directory is new. */
   readonly shardCount: number;
-  /** What lets groups join; for a store that has tokens. */
+  /** Access token for joining groups, if the store requires one. */
   readonly token?: string | undefined;
-  /** Called when a server has ended without being asked to, and again if it cannot be started anew, with the reason. */
+  /** Called when a server exits unexpectedly, and again, with a reason, if it cannot be restarted. */
   readonly onLost: (child: NodeChild, reason?: string) => void;
 }
 
-/** Where the ports of an earlier start are kept: groups are known by their addresses. */
+/** The file that keeps the ports across restarts, because groups are identified by their addresses. */
 const portsFile = "ports.json";
 
-/** Pause before a server that has ended is started again, in milliseconds. */
+/** Delay before a server that has exited is restarted, in milliseconds. */
 const restartPauseMs = 1_000;
 
-/** A controller and groups, which run until they are stopped. A server that ends by itself is started again. */
+/** A controller and groups, which run until they are stopped. A server that exits unexpectedly is restarted. */
 export class LocalShards implements AsyncDisposable {
   readonly #controllers: NodeChild[] = [];
   readonly #groups = new Map<number, NodeChild[]>();
@@ -195,7 +195,7 @@ export class LocalShards implements AsyncDisposable {
     return this.#groups;
   }
 
-  /** Where the controller's servers listen. */
+  /** Addresses of the controller's servers. */
   get servers(): string[] {
     return this.controllers.map((child) => child.settings.listen);
   }
@@ -205,27 +205,31 @@ export class LocalShards implements AsyncDisposable {
     return [...this.controllers, ...[...this.groups.values()].flat()];
   }
 
-  /** Starts the servers and waits until each one listens; stops them all again if one cannot. */
+  /** Starts the servers and waits until all listen. Stops all of them if one fails to start. */
   static async start(options: LocalShardsOptions): Promise<LocalShards> {
     const { dataDir, nodes } = options;
     await makeDirectory(dataDir);
     const ports = await portsOf(options);
     const cluster = new LocalShards(options);
-    const take = (prefix: string, shards?: ShardSettings): NodeChild[] => {
+    const startGroup = (prefix: string, shards?: ShardSettings): NodeChild[] => {
       const ids = Array.from({ length: nodes }, (_, at) => `${prefix}${at + 1}`);
       const peers = Object.fromEntries(ids.map((id) => [id, `127.0.0.1:${ports.shift()}`]));
       return ids.map((id) =>
         cluster.#start({
-          ...{ id, listen: peers[id] ?? "", peers, dataDir: `${dataDir}/${id}`, isInsecure: false },
+          id,
+          listen: peers[id] ?? "",
+          peers,
+          dataDir: `${dataDir}/${id}`,
+          isInsecure: false,
           clusterName: "shard-controller",
           shards,
         })
       );
     };
-    cluster.#controllers.push(...take("c"));
+    cluster.#controllers.push(...startGroup("c"));
     const controllers = cluster.servers;
     for (let group = 1; group <= options.groups; group++) {
-      cluster.#groups.set(group, take(`g${group}-`, { group, controllers }));
+      cluster.#groups.set(group, startGroup(`g${group}-`, { group, controllers }));
     }
     try {
       await Promise.all(cluster.children.map((child) => child.listening));
@@ -236,7 +240,7 @@ export class LocalShards implements AsyncDisposable {
     return cluster;
   }
 
-  /** Has the groups join that have not yet, and waits until all shards are where they belong. */
+  /** Adds the groups that have not joined yet, and waits until all shards have moved. */
   async join(): Promise<ShardConfiguration> {
     await using controller = new ShardController(this.servers, {
       shardCount: this.#options.shardCount,
@@ -244,18 +248,18 @@ export class LocalShards implements AsyncDisposable {
       timeoutMs: Infinity,
     });
     const configuration = await controller.query();
-    const isThere = (group: number): boolean => Object.hasOwn(configuration?.groups ?? {}, group);
-    const joining = [...this.groups].filter(([group]) => !isThere(group))
+    const hasJoined = (group: number): boolean => Object.hasOwn(configuration?.groups ?? {}, group);
+    const joining = [...this.groups].filter(([group]) => !hasJoined(group))
       .map(([group, children]) => [group, children.map((child) => child.settings.listen)]);
     if (joining.length > 0) await controller.join(Object.fromEntries(joining));
     return await controller.settled();
   }
 
   #start(settings: NodeSettings): NodeChild {
-    return startNode(settings, (child) => this.#lost(child));
+    return startNode(settings, (child) => this.#onLost(child));
   }
 
-  #lost(child: NodeChild): void {
+  #onLost(child: NodeChild): void {
     const { onLost } = this.#options;
     onLost(child);
     this.#restarts.add(setTimeout(() => {
@@ -269,7 +273,7 @@ export class LocalShards implements AsyncDisposable {
     }, restartPauseMs));
   }
 
-  /** Stops the servers, each cleanly if it can. */
+  /** Stops the servers, gracefully if possible. */
   async stop(): Promise<void> {
     this.#isStopping = true;
     for (const restart of this.#restarts) clearTimeout(restart);
@@ -282,7 +286,7 @@ export class LocalShards implements AsyncDisposable {
   }
 }
 
-/** The ports of an earlier start in this directory, or free ones, which are kept for the next. */
+/** Returns the ports saved by an earlier start in this directory, or chooses and saves free ones. */
 async function portsOf({ dataDir, firstPort, groups, nodes }: LocalShardsOptions): Promise<number[]> {
   const count = (groups + 1) * nodes;
   const path = `${dataDir}/${portsFile}`;

@@ -27,7 +27,7 @@ export interface NodeSettings {
   readonly dataDir: string;
   /** The cluster's name; nodes of different clusters refuse each other. */
   readonly clusterName: string;
-  /** Whether it may listen beyond this machine without authentication. */
+  /** Whether it may listen on a non-loopback address without authentication. */
   readonly isInsecure: boolean;
   /** Address of its HTTP endpoints, `HOST:PORT`. */
   readonly http?: string | undefined;
@@ -55,7 +55,7 @@ export interface ShardSettings {
   readonly controllers: readonly string[];
 }
 
-/** The cluster's name by default. */
+/** The default cluster name. */
 export const defaultClusterName = "balsa";
 
 const logFormats = ["text", "json"] as const;
@@ -68,13 +68,13 @@ export const serverOptionRows: readonly Option[] = [
   ["--log-level <level:string:log-level>", "Lowest level that the log shows: info, warn or error"],
 ];
 
-/** The option of nodes that hold keys. */
+/** The `--upgrade-after` option of key/value nodes. */
 export const upgradeOption: Option = [
   "--upgrade-after <time:string>",
-  "How long all nodes must have run a new release before going back is over; 10m by default",
+  "How long all nodes must have run a new release before a rollback is no longer possible; 10m by default",
 ];
 
-/** What completion offers for {@link serverOptionRows}. */
+/** Completion values for {@link serverOptionRows}. */
 export const serverChoices: Readonly<Record<string, readonly string[]>> = {
   "log-format": logFormats,
   "log-level": eventLevels,
@@ -165,7 +165,10 @@ export function toArguments(settings: NodeSettings): string[] {
     shards,
   } = settings;
   return [
-    ...[`--id=${id}`, `--listen=${listen}`, `--data=${dataDir}`, `--cluster=${clusterName}`],
+    `--id=${id}`,
+    `--listen=${listen}`,
+    `--data=${dataDir}`,
+    `--cluster=${clusterName}`,
     ...(peers === undefined ? [] : [`--peers=${Object.entries(peers).map((pair) => pair.join("=")).join(",")}`]),
     ...(join === undefined ? [] : [`--join=${join.join(",")}`]),
     ...(isInsecure ? ["--insecure"] : []),
@@ -201,26 +204,34 @@ export function fromArguments(args: readonly string[]): NodeSettings {
 
 /** Options with a value, as {@link Flags} names them. */
 const namesWithValue = [
-  ...["id", "listen", "peers", "join", "data", "cluster", "http", "maxConnections", "logFormat", "logLevel"],
-  ...[
-    "backups",
-    "backupEvery",
-    "backupKeep",
-    "maxRaftState",
-    "upgradeAfter",
-    "tlsCert",
-    "tlsKey",
-    "tlsCa",
-    "group",
-    "controllers",
-  ],
+  "id",
+  "listen",
+  "peers",
+  "join",
+  "data",
+  "cluster",
+  "http",
+  "maxConnections",
+  "logFormat",
+  "logLevel",
+  "backups",
+  "backupEvery",
+  "backupKeep",
+  "maxRaftState",
+  "upgradeAfter",
+  "tlsCert",
+  "tlsKey",
+  "tlsCa",
+  "group",
+  "controllers",
 ];
 
-/** Reads flags without the parser of `balsa`, which the process of a node does not load. */
+/** Parses flags without Cliffy, which a node process does not load. */
 function readFlags(args: readonly string[]): Readonly<Record<string, unknown>> {
   const options = {
     ...Object.fromEntries(namesWithValue.map((name) => [dashed(name), { type: "string" } as const])),
-    ...{ insecure: { type: "boolean" }, [untilInputEndsFlag.slice(2)]: { type: "boolean" } } as const,
+    insecure: { type: "boolean" } as const,
+    [untilInputEndsFlag.slice(2)]: { type: "boolean" } as const,
   };
   try {
     const { values } = parseArgs({ args: [...args], options });
@@ -247,18 +258,18 @@ export function nodeCommandLine(settings: NodeSettings): string[] {
 /**
  * Flags for `deno run`.
  *
- * Only V8's major collections free overwritten values, because these are old by then. By default, V8 collects when the heap is three
- * or four times as large as after the last collection. A node that overwrote a million keys of 100 bytes used 1.25 GiB of memory for
- * 0.45 GiB of data. These flags let the heap grow by half, from at least 192 MiB, so that V8 does not collect a small state all the
- * time: 0.7 GiB at the same speed.
+ * Only V8's major collections free overwritten values, because they are in the old generation by then. By default, V8
+ * collects when the heap has grown to three or four times its size after the last collection: a node that overwrote a
+ * million keys of 100 bytes used 1.25 GiB of memory for 0.45 GiB of data. These flags limit the growth to 50%, starting
+ * from 192 MiB so that V8 does not collect a small state constantly. The same node then used 0.7 GiB at the same speed.
  *
- * V8 optimizes a function fully after 3,000 calls at the earliest. A node with one put at a time was still slow after 20 s of them.
- * With 300, a put takes 0.8 of the time there, and nodes 0.75 of the processors'.
+ * By default, V8 fully optimizes a function only after 3,000 calls. A node that served one put at a time was still slow
+ * after 20 s. With a threshold of 300, such a put has 0.8 times the latency, and the nodes use 0.75 times the CPU time.
  *
  * Programs that embed a node must pass the flags themselves.
  *
- * V8 takes compiled code from Deno's cache only if its flags are the same. The shell has others, so it and its nodes would replace each
- * other's code at every start, which costs more than the cache saves.
+ * V8 uses Deno's code cache only if its flags are the same. The shell runs with different flags, so it and its nodes
+ * would overwrite each other's cached code at every start, which costs more than the cache saves.
  */
 export const nodeFlags: readonly string[] = [
   "--v8-flags=--heap-growing-percent=50,--initial-heap-size=192,--invocation-count-for-turbofan=300",
@@ -269,8 +280,8 @@ export const nodeFlags: readonly string[] = [
 const loopbackHosts = ["127.0.0.1", "localhost", "[::1]"];
 
 /**
- * Returns the network permission of a node on this machine: every port of loopback and of the hosts in its settings, since
- * members may join later. Nodes on other machines could not reach it.
+ * Returns the network permission of a local node: every port on loopback and on the hosts in its settings, because
+ * members may join later. Nodes on other machines could not reach it anyway.
  */
 export function netPermission({ listen, peers = {}, join = [], shards }: NodeSettings): string {
   const addresses = [listen, ...Object.values(peers), ...join, ...shards?.controllers ?? []];

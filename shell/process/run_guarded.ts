@@ -1,15 +1,18 @@
 /**
- * Runs a program of the user for as long as something is held for it: a lock, or an open port. All that the program starts ends
- * with it, so that no other holder begins while a part of it still runs.
+ * Runs a user's program while a resource is held for it: a lock, or an open port. The program's descendants are
+ * terminated with it, so that the next holder never starts while any of them is still running.
  *
- * **Without a terminal** (systemd, cron, a script) the program leads a process group of its own, which gets every signal that this
- * process gets. What the program leaves in the background belongs to it: the group counts as running until all of it has ended.
+ * **Without a terminal** (systemd, cron, a script), the program leads its own process group, to which this process
+ * forwards its signals. Background processes count as part of the program: it is running until the whole group has
+ * exited.
  *
- * **With a terminal** the program stays in this process's group. Only so can it read the terminal, and does Ctrl-C also reach the script
- * that both belong to. Ctrl-C reaches the program by itself; other signals are passed on to it and its descendants.
+ * **With a terminal**, the program stays in this process's group. Otherwise it could not read the terminal, and Ctrl-C
+ * would not reach a calling script. Ctrl-C reaches the program directly; other signals are forwarded to it and its
+ * descendants.
  *
- * **If this process dies** or is stopped, it can end nothing. So a guard runs beside it, a small shell script in a session of its own.
- * It is told until when the program may run, kills it at that time unless it is told a later one, and ends it when this process ends.
+ * **If this process dies** or is suspended, it cannot terminate anything. A guard therefore runs alongside it: a small
+ * shell script in a separate session. The guard receives a deadline and kills the program unless the deadline is
+ * extended in time. It also terminates the program when this process exits.
  *
  * @module
  */
@@ -17,25 +20,25 @@ import { existsSync } from "node:fs";
 import process from "node:process";
 import { CommandFailed } from "../common/failure.ts";
 
-/** How a program is run. */
+/** Options for running a program. */
 export interface RunOptions {
   /** Variables that are added to its environment. */
   readonly env: Readonly<Record<string, string>>;
   /** Whether it may read the standard input. */
   readonly stdinIsFree: boolean;
-  /** Ends it when one of them is aborted, with SIGTERM. */
+  /** The program gets SIGTERM when one of these is aborted. */
   readonly signals: readonly AbortSignal[];
-  /** How long it may run, if not for ever. */
+  /** Limits how long the program may run; no limit by default. */
   readonly lease?: Lease;
-  /** Gives back what is held for it, once all of it has ended. Signals that it would get do not interrupt this. */
+  /** Releases the resource after the program and its descendants have exited. Forwarded signals do not interrupt it. */
   readonly release?: () => Promise<void>;
-  /** Tells the user something. */
+  /** Shows a message to the user. */
   readonly note: (text: string) => void;
 }
 
-/** What a program may run under: it gets SIGTERM when a fifth of the lease is left, and SIGKILL when a tenth is. */
+/** A program's lease. The program gets SIGTERM when a fifth of the lease is left, and SIGKILL when a tenth is left. */
 interface Lease {
-  /** Its length, in milliseconds. */
+  /** The lease duration in milliseconds. */
   readonly durationMs: number;
   /** Returns how many milliseconds are left unless it is renewed. */
   readonly remainingMs: () => number;
@@ -45,45 +48,45 @@ function killMsOf({ durationMs }: Lease): number {
   return durationMs / 10;
 }
 
-function isEnding({ durationMs, remainingMs }: Lease): boolean {
+function isExpiring({ durationMs, remainingMs }: Lease): boolean {
   return remainingMs() <= durationMs / 5;
 }
 
-/** How a program has ended. */
-interface Ended {
-  /** Its exit code; 128 and the number of the signal that ended it. */
+/** How a program exited. */
+interface ProgramExit {
+  /** Its exit code, or 128 plus the number of the signal that terminated it. */
   readonly code: number;
-  /** Whether it was ended because its lease would have expired. */
-  readonly isCutShort: boolean;
+  /** Whether it was terminated because its lease was about to expire. */
+  readonly isLeaseExpiring: boolean;
 }
 
-/** Runs a program with its arguments until all of it has ended, and releases what is held for it. */
-export async function runProgram(program: string, args: readonly string[], options: RunOptions): Promise<Ended> {
+/** Runs a program until it and its descendants have exited, then releases the resource. */
+export async function runGuarded(program: string, args: readonly string[], options: RunOptions): Promise<ProgramExit> {
   const hasGroup = !hasTerminal();
   const { lease = forever } = options;
   const guard = new Guard(hasGroup, lease);
   const child = guard.start(program, args, options);
-  // Not earlier: the program inherits which signals are ignored, as nohup wants.
-  const stopListening = passSignals((signal) => guard.send(signal), hasGroup);
+  // Install listeners only after the spawn, so that the program inherits ignored signals, as nohup requires.
+  const stopListening = forwardSignals((signal) => guard.send(signal), hasGroup);
   const watch = new LeaseWatch(lease, guard);
-  const end = (): void => {
+  const terminate = (): void => {
     guard.send("SIGTERM");
-    watch.look();
+    watch.check();
   };
-  for (const signal of options.signals) signal.addEventListener("abort", end, { once: true });
+  for (const signal of options.signals) signal.addEventListener("abort", terminate, { once: true });
   try {
     guard.letRun();
-    if (options.signals.some(({ aborted }) => aborted)) end();
-    else watch.look();
+    if (options.signals.some(({ aborted }) => aborted)) terminate();
+    else watch.check();
     const { code, signal } = await child.status;
-    if (guard.hasMissed()) throw missingError(program);
-    const isCutShort = watch.hasAsked || (code !== 0 && isEnding(watch.lease));
-    // What runs in the background ignores Ctrl-C.
+    if (guard.isProgramMissing()) throw missingError(program);
+    const isLeaseExpiring = watch.hasSentSigterm || (code !== 0 && isExpiring(watch.lease));
+    // Background processes ignore Ctrl-C.
     if (signal !== null) guard.send("SIGTERM");
     if (hasGroup) await untilGroupEnds(child.pid, () => options.note(`${program} ${leftBehind}`));
-    return { code, isCutShort };
+    return { code, isLeaseExpiring };
   } finally {
-    for (const signal of options.signals) signal.removeEventListener("abort", end);
+    for (const signal of options.signals) signal.removeEventListener("abort", terminate);
     watch[Symbol.dispose]();
     await guard.dismiss();
     await options.release?.();
@@ -92,10 +95,10 @@ export async function runProgram(program: string, args: readonly string[], optio
 }
 
 const leftBehind =
-  "has ended, but not what it left in the background: waiting for that, too. To let a program stay, start it " +
+  "has exited, but its background processes are still running: waiting for them. To detach a process, start it " +
   "with setsid";
 
-/** Returns whether this process has a terminal, which its standard input need not be. */
+/** Returns whether this process has a controlling terminal, even if standard input is redirected. */
 function hasTerminal(): boolean {
   try {
     Deno.openSync("/dev/tty").close();
@@ -106,8 +109,9 @@ function hasTerminal(): boolean {
 }
 
 /**
- * Becomes the program, which is in the arguments, once a file has its process id as its name. So the program never runs before the
- * guard knows it, nor before this process listens for signals. If this process dies first, the guard removes the directory.
+ * Waits for a file named after its process id, then execs the program in its arguments. The program therefore never
+ * runs before the guard knows its id and this process listens for signals. If this process dies first, the guard
+ * removes the directory.
  */
 const startScript = `
 command -v "$1" >/dev/null || { : >"$0/missing"; exit 127; }
@@ -116,10 +120,11 @@ exec "$@"
 `;
 
 /**
- * Reads what to do, line by line: a signal to send, the seconds after which to kill the program, or `dismissed`. Its arguments are the
- * directory with the program's process id, `group` if the program leads one, and the first such seconds. Uses only what POSIX has, but for
- * fractions of a second and `pgrep`, which macOS has; on Linux, the kernel lists the children of a process. The guard is no child of this
- * process, so that what ends a process with its children leaves it alone.
+ * Reads one command per line: a signal to send, the number of seconds until the program is killed, or `dismissed`. Its
+ * arguments are the directory that holds the program's process id, `group` if the program leads a process group, and
+ * the initial deadline in seconds. It uses only POSIX features, except for fractional `sleep` and `pgrep`, which macOS
+ * has; on Linux, it reads a process's children from `/proc`. The guard is not a child of this process, so it survives a
+ * kill of the process tree.
  */
 const guardScript = `
 children() { cat "/proc/$1/task/"*/children 2>/dev/null || pgrep -P "$1"; }
@@ -128,7 +133,7 @@ send() {
   program=$(ls "$directory")
   if [ "$kind" = group ]; then kill -s "$1" -- "-$program"; return; fi
   all=$(tree "$program")
-  if [ "$1" = KILL ]; then # What is stopped starts nothing that would be missed.
+  if [ "$1" = KILL ]; then # Stop the tree first, so that no new child escapes.
     stopped=
     while [ "$all" != "$stopped" ]; do kill -s STOP $all; stopped=$all; all=$(tree "$program"); done
   fi
@@ -141,7 +146,7 @@ allow() {
 }
 end() { rm -rf "$directory"; kill -s KILL 0; } # The guard's own group.
 guard() {
-  trap '' HUP INT TERM # Who ends all processes of a service ends the program, too.
+  trap '' HUP INT TERM # A signal to the whole service reaches the program directly.
   directory=$1 kind=$2 timer=
   [ "$3" = forever ] || allow "$3"
   while read -r order; do
@@ -159,17 +164,22 @@ exec 3<&0
 guard "$@" <&3 3<&- &
 `;
 
-/** What a guard needs: an image of a container may have no shell, and no place for a file. */
+/**
+ * A running guard's resources. They may be unavailable: a container image may have no shell and no writable directory.
+ */
 interface GuardParts {
-  /** Has a file whose name is the program's process id, and `missing` if there is no such program. */
+  /** Contains a file named after the program's process id, and a file `missing` if the program does not exist. */
   readonly directory: string;
   readonly orders: WritableStreamDefaultWriter<Uint8Array>;
 }
 
-/** Starts a program, and sends signals to it and all that it has started, also when this process has died. */
+/** Starts a program and signals it and its descendants, even after this process has died. */
 class Guard {
   readonly #hasGroup: boolean;
-  /** Null where there can be none: then signals reach the program's group, or else the program only, and not after this process. */
+  /**
+   * Null if no guard could be started. Signals then reach only the program, or its group if it has one, and only while
+   * this process lives.
+   */
   readonly #parts: GuardParts | null;
   #child: Deno.ChildProcess | null = null;
 
@@ -193,40 +203,43 @@ class Guard {
     }
   }
 
-  /** Tells the guard the program's process id, by an empty file, which a full disk allows. The program runs from then on. */
+  /**
+   * Passes the program's process id to the guard, which lets the program run. An empty file is used because it works on
+   * a full disk.
+   */
   letRun(): void {
     if (this.#parts !== null) Deno.writeTextFileSync(`${this.#parts.directory}/${this.#child?.pid}`, "");
   }
 
-  /** Returns whether there was no such program. */
-  hasMissed(): boolean {
+  /** Returns whether the program was not found. */
+  isProgramMissing(): boolean {
     return this.#parts !== null && existsSync(`${this.#parts.directory}/missing`);
   }
 
-  /** Sends a signal to all of the program. */
+  /** Sends a signal to the program and its descendants. */
   send(signal: Deno.Signal): void {
     this.#order(signal.slice("SIG".length)).catch(() => {
       const id = this.#child?.pid;
       try {
         if (id !== undefined) Deno.kill(this.#hasGroup ? -id : id, signal);
       } catch {
-        // It has already ended.
+        // The program has already exited.
       }
     });
   }
 
-  /** Lets the program run for this time, and not longer unless this is called again. */
+  /** Sets the deadline at which the guard kills the program to `durationMs` from now. */
   allow(durationMs: number): void {
     this.#order(inSeconds(durationMs)).catch(() => {});
   }
 
-  /** Ends the guard. The program must have ended. */
+  /** Stops the guard. The program must have exited. */
   async dismiss(): Promise<void> {
     await this.#order("dismissed").catch(() => {});
     await this.#parts?.orders.close().catch(() => {});
   }
 
-  /** Rejects without a guard. */
+  /** Sends a command to the guard. Rejects if there is no guard. */
   #order(line: string): Promise<void> {
     if (this.#parts === null) return Promise.reject(new Error("there is no guard"));
     return this.#parts.orders.write(new TextEncoder().encode(`${line}\n`));
@@ -251,34 +264,34 @@ function missingError(program: string): CommandFailed {
   return new CommandFailed(`Cannot run ${JSON.stringify(program)}: there is no such program`);
 }
 
-/** Returns a time as `sleep` takes it. */
+/** Formats a duration for `sleep`. */
 function inSeconds(ms: number): string {
   return (Math.max(0, ms) / 1000).toFixed(3);
 }
 
 const forever: Lease = { durationMs: 0, remainingMs: () => Infinity };
 
-/** Ends a program before its lease does. */
+/** Terminates a program before its lease expires. */
 class LeaseWatch implements Disposable {
   readonly lease: Lease;
-  /** Whether the program was asked to end. */
-  hasAsked = false;
+  /** Whether the program was asked to terminate. */
+  hasSentSigterm = false;
   readonly #guard: Guard;
-  /** Milliseconds that are left when the program is killed, and between two looks. */
+  /** Remaining lease time at which the program is killed, in milliseconds. It is also the check interval. */
   readonly #killMs: number;
   readonly #timer: ReturnType<typeof setInterval> | undefined;
-  /** Until when the guard lets the program run, in monotonic milliseconds. */
+  /** The guard's current deadline, in monotonic milliseconds. */
   #allowedMs = 0;
 
   constructor(lease: Lease, guard: Guard) {
     this.lease = lease;
     this.#guard = guard;
     this.#killMs = killMsOf(lease);
-    if (lease.durationMs > 0) this.#timer = setInterval(() => this.look(), this.#killMs);
+    if (lease.durationMs > 0) this.#timer = setInterval(() => this.check(), this.#killMs);
   }
 
-  /** Does what is due. */
-  look(): void {
+  /** Extends the guard's deadline or signals the program, depending on the remaining lease time. */
+  check(): void {
     const leftMs = this.lease.remainingMs() - this.#killMs;
     if (leftMs <= 0) return this.#guard.send("SIGKILL");
     if (leftMs === Infinity) return;
@@ -287,8 +300,8 @@ class LeaseWatch implements Disposable {
       this.#guard.allow(leftMs);
       this.#allowedMs = untilMs;
     }
-    if (!isEnding(this.lease) || this.hasAsked) return;
-    this.hasAsked = true;
+    if (!isExpiring(this.lease) || this.hasSentSigterm) return;
+    this.hasSentSigterm = true;
     this.#guard.send("SIGTERM");
   }
 
@@ -297,8 +310,11 @@ class LeaseWatch implements Disposable {
   }
 }
 
-/** Passes signals on to the program. Ignores those that the terminal sends to the program as well. */
-function passSignals(send: (signal: Deno.Signal) => void, hasGroup: boolean): () => void {
+/**
+ * Forwards signals to the program, except those that the terminal sends to it directly. Returns a function that stops
+ * forwarding.
+ */
+function forwardSignals(send: (signal: Deno.Signal) => void, hasGroup: boolean): () => void {
   const passed: readonly Deno.Signal[] = ["SIGTERM", "SIGHUP"];
   const typed: readonly Deno.Signal[] = ["SIGINT", "SIGQUIT"];
   const listeners = [...passed, ...typed].map((signal) => {
@@ -313,28 +329,28 @@ function passSignals(send: (signal: Deno.Signal) => void, hasGroup: boolean): ()
   };
 }
 
-/** Milliseconds between two looks at what a program has left behind. */
+/** Polling interval for a program's remaining processes, in milliseconds. */
 const pollMs = 50;
-/** Milliseconds after which the user is told what is waited for. */
-const patienceMs = 1_000;
+/** Delay before the user is notified of the wait, in milliseconds. */
+const noticeDelayMs = 1_000;
 /**
- * Milliseconds to wait for processes that have ended, and whose exit code was not asked for. Until then others see them, with
- * `kill -0`. The first process of a machine asks within seconds, that of a container perhaps never.
+ * How long to wait for zombies to be reaped, in milliseconds. Until then, `kill -0` still finds them. A machine's init
+ * process reaps them within seconds; a container's may never do so.
  */
-const collectedMs = 3_000;
+const reapTimeoutMs = 3_000;
 
-/** Resolves when no process of a group is left. Calls `onWaiting` if one runs on. */
+/** Resolves when the process group is empty. Calls `onWaiting` if a process keeps running. */
 async function untilGroupEnds(group: number, onWaiting: () => void): Promise<void> {
-  for (let [ranMs, endedMs] = [0, 0]; endedMs < collectedMs;) {
+  for (let [ranMs, endedMs] = [0, 0]; endedMs < reapTimeoutMs;) {
     const left = stateOf(group);
     if (left === "gone") return;
     if (left === "ended") endedMs += pollMs;
-    else if ((ranMs += pollMs) === patienceMs) onWaiting();
+    else if ((ranMs += pollMs) === noticeDelayMs) onWaiting();
     await new Promise((resolve) => setTimeout(resolve, pollMs));
   }
 }
 
-/** Returns whether a process of a group runs, or has ended without having been asked for its exit code, or whether there is none. */
+/** Returns whether a process group has a running process, only zombies (`ended`), or no process at all. */
 function stateOf(group: number): "running" | "ended" | "gone" {
   try {
     process.kill(-group, 0);
@@ -344,11 +360,11 @@ function stateOf(group: number): "running" | "ended" | "gone" {
   try {
     return [...Deno.readDirSync("/proc")].some(({ name }) => runsIn(group, name)) ? "running" : "ended";
   } catch {
-    return "running"; // Not Linux, whose first process asks at once.
+    return "running"; // Not Linux: there, init reaps zombies immediately.
   }
 }
 
-/** Returns whether a process runs and belongs to a group. `/proc/ID/stat` is: id, (name), state, parent, group, … */
+/** Returns whether a process is running and belongs to `group`. `/proc/ID/stat` is: id, (name), state, parent, group, … */
 function runsIn(group: number, id: string): boolean {
   if (!/^\d+$/.test(id)) return false;
   try {
@@ -356,6 +372,6 @@ function runsIn(group: number, id: string): boolean {
     const [state = "", , of] = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
     return Number(of) === group && !/[ZX]/.test(state);
   } catch {
-    return false; // It has ended.
+    return false; // It has exited.
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Runs a server in this process until a signal stops it, its parent ends or it fails. Its log goes to standard output, warnings and
- * errors to standard error.
+ * Runs a server in this process until a signal stops it, its parent exits or it fails. Its log goes to standard output;
+ * warnings and errors go to standard error.
  *
  * @module
  */
@@ -18,7 +18,7 @@ export async function untilInputEnds(): Promise<void> {
   }
 }
 
-/** Converts settings to a server's options. The server writes events to the log, and calls `onStopped` when it ends. */
+/** Converts settings to a server's options. The server writes events to the log, and calls `onStopped` when it stops. */
 export function serverOptions(
   { isInsecure: insecure, log, shards: _shards, ...settings }: NodeSettings,
   onStopped: (reason: Error | null) => void,
@@ -26,7 +26,10 @@ export function serverOptions(
   return { ...settings, insecure, onStopped, onEvent: consoleLog(log) };
 }
 
-/** Milliseconds that a stopping node has to finish its start, so that it can still report a failure to start. */
+/**
+ * Milliseconds that a node stopped during startup may take to finish starting, so that it can still report a startup
+ * failure.
+ */
 const startTimeoutMs = 1000;
 
 /** Starts a server. */
@@ -61,32 +64,32 @@ async function runUntilInputEnds(settings: NodeSettings, start: StartServer): Pr
 
 /** Runs a server until `stop` or SIGTERM; returns the exit code. Rejects if it fails to start. */
 export async function runServer(settings: NodeSettings, start: StartServer, stop: AbortSignal): Promise<number> {
-  const { tell } = new EventLog({ node: settings.id, clock: realClock, onEvent: consoleLog(settings.log) });
+  const { tell: emit } = new EventLog({ node: settings.id, clock: realClock, onEvent: consoleLog(settings.log) });
   const terminated = new AbortController();
   const onTerminated = (): void => terminated.abort();
   Deno.addSignalListener("SIGTERM", onTerminated);
   try {
-    const reason = await runOnce(settings, start, AbortSignal.any([stop, terminated.signal]), tell);
-    if (reason === null) tell("stopping", "has stopped, as it was told to");
-    else tell("failed", `takes no further part: ${reason.message}`);
+    const reason = await runOnce(settings, start, AbortSignal.any([stop, terminated.signal]), emit);
+    if (reason === null) emit("stopping", "has stopped on request");
+    else emit("failed", `takes no further part: ${reason.message}`);
     return reason === null ? exitOk : exitFailed;
   } finally {
     Deno.removeSignalListener("SIGTERM", onTerminated);
   }
 }
 
-/** Runs a server. Returns null after `stop`, or the reason of its failure. */
+/** Runs a server. Returns null after `stop`, or the error with which it failed. */
 async function runOnce(
   settings: NodeSettings,
   start: StartServer,
   stop: AbortSignal,
-  tell: Tell,
+  emit: Tell,
 ): Promise<Error | null> {
   const ended = Promise.withResolvers<Error | null>();
   stop.addEventListener("abort", () => ended.resolve(null), { once: true });
   if (stop.aborted) ended.resolve(null);
   const starting = start(serverOptions(settings, ended.resolve));
-  // A start can take long: with a damaged directory, the node first looks for a leader.
+  // Startup can take a long time: with a damaged directory, the node first searches for a leader.
   let isStarting = true;
   const started = starting.finally(() => isStarting = false);
   await Promise.race([started, ended.promise.then(() => waitMs(startTimeoutMs))]);
@@ -95,7 +98,7 @@ async function runOnce(
     return null;
   }
   await using server = await started;
-  tell("listening", `listens on ${server.address}, data in ${settings.dataDir}`);
+  emit("listening", `listens on ${server.address}, data in ${settings.dataDir}`);
   return await ended.promise;
 }
 
@@ -104,6 +107,7 @@ function waitMs(durationMs: number): Promise<void> {
 }
 
 /**
- * The signals that end a process: Ctrl-C, a termination request, and a closed terminal. The process exits with 128 plus the number.
+ * The termination signals and their numbers: Ctrl-C, SIGTERM and a closed terminal. The exit code is 128 plus the
+ * number.
  */
-export const endings = [["SIGINT", 2], ["SIGTERM", 15], ["SIGHUP", 1]] as const;
+export const terminationSignals = [["SIGINT", 2], ["SIGTERM", 15], ["SIGHUP", 1]] as const;

@@ -1,6 +1,6 @@
 /**
- * Runs lines of input, of the prompt or of a pipe: reads the words, runs the command, reports what went wrong. An error never ends
- * the shell.
+ * Runs lines from the prompt or from a pipe: tokenizes each line, runs the command and reports errors. An error never
+ * exits the shell.
  *
  * @module
  */
@@ -9,7 +9,7 @@ import { promptCommands, usageOf } from "../commands/table.ts";
 import { addCommands, explain, findCommand, hideWord, markValues } from "./parser.ts";
 import { eachLine, TextError } from "../../raft/internal.ts";
 import { CommandFailed, exitFailed, exitOk, exitUnknown, exitUsage } from "../common/failure.ts";
-import { meantWords, suggestionFor, unknownCommand } from "../common/suggestions.ts";
+import { normalizeWords, suggestionFor, unknownCommand } from "../common/suggestions.ts";
 import { palette, wrap } from "../common/render.ts";
 import { Interrupted, type ShellContext } from "../common/session.ts";
 import { tokenize } from "./tokenize.ts";
@@ -30,16 +30,16 @@ export class LineRunner {
   }
 
   /**
-   * Runs `line` and returns the exit code that it would have as a process of its own. `place` names the line in
-   * complaints, where it is not the one just typed.
+   * Runs `line` and returns the exit code that it would have as a one-shot command. `place` identifies the line in
+   * error messages; it is empty at the prompt.
    */
   async run(line: string, place = ""): Promise<number> {
     const tokens = tokenize(line);
     if (tokens.kind === "unreadable") {
-      this.#complain(place + tokens.message);
+      this.#reportError(place + tokens.message);
       return exitUsage;
     }
-    const words = meantWords(tokens.words, known);
+    const words = normalizeWords(tokens.words, known);
     try {
       await this.#runWords(words);
       return exitOk;
@@ -48,7 +48,7 @@ export class LineRunner {
         ? { message: "Interrupted", exitCode: 1 }
         : explain(error);
       const hint = failure.exitCode === exitUsage ? usageHint(words) : "";
-      this.#complain(
+      this.#reportError(
         place + failure.message + (hint === "" ? "" : /[?!]$/.test(failure.message) ? ` (${hint})` : `; ${hint}`),
       );
       return failure.exitCode;
@@ -69,19 +69,19 @@ export class LineRunner {
     await this.#tree.parse([first, ...rest.slice(0, literalWords).map(hideWord), ...marked]);
   }
 
-  #complain(message: string): void {
+  #reportError(message: string): void {
     const { output } = this.#context;
     output.note(output.isTerminal ? palette(output.colors).bad(wrap(message, output.columns).join("\n")) : message);
   }
 }
 
-/** Says how to write it instead. */
+/** Returns a usage hint for a rejected command. */
 function usageHint(words: readonly string[]): string {
   const line = `${words.join(" ")} `;
   const command = promptCommands.findLast(({ name }) => line.startsWith(`${name} `));
   if (command === undefined) return suggestionFor(words[0] ?? "") === "" ? "type help for the list of commands" : "";
   if (command.run === undefined) return `type help ${command.name} for what can follow`;
-  if (command.name === "get" && words.includes("--prefix")) return "keys that begin with it: scan --prefix";
+  if (command.name === "get" && words.includes("--prefix")) return "to read by prefix: scan --prefix";
   const usage = usageOf(command);
   const value = words.slice(2).join(" ");
   const quoting = usage.includes("<value>") && words.length > 3 && !words.some((word) => word.startsWith("--"))
@@ -92,7 +92,7 @@ function usageHint(words: readonly string[]): string {
   return `usage: ${command.name} ${usage}`.trimEnd() + quoting;
 }
 
-/** Most bytes of a line: enough for a value of the greatest length, however its characters are written. */
+/** Maximum length of a line in bytes: enough for the largest value, however it is escaped. */
 const maxLineBytes = 16 * 1024 * 1024;
 
 /** The shell without a terminal: runs every line of `input`, even after one fails; returns {@link exitUnknown} or {@link exitFailed} if any did. */

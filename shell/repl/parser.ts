@@ -1,5 +1,5 @@
 /**
- * Turns a table of commands into the tree that the parser of command lines understands, and its errors into ours.
+ * Converts a command table into Cliffy's command tree, and Cliffy's errors into the shell's.
  *
  * @module
  */
@@ -25,7 +25,7 @@ export function addCommands<Context>(
   }
 }
 
-/** Returns what can follow the words of a name, such as "list" after "member". */
+/** Returns the subcommands of `name`, such as "list" for "member". */
 export function partsOf(name: string, commands: readonly Pick<Command<unknown>, "name">[]): string[] {
   const parts = commands.flatMap((command) =>
     command.name.startsWith(`${name} `) ? command.name.slice(name.length + 1).split(" ", 1) : []
@@ -49,7 +49,7 @@ function parserOf<Context>(
       const parts = partsOf(name, commands);
       const last = parts.pop();
       throw new UsageError(
-        `Cannot run ${name} alone: say ${name} ${parts.length === 0 ? "" : `${parts.join(", ")} or `}${last}`,
+        `Cannot run ${name} alone: use ${name} ${parts.length === 0 ? "" : `${parts.join(", ")} or `}${last}`,
       );
     });
   }
@@ -65,7 +65,7 @@ function parserOf<Context>(
   );
 }
 
-/** A command line, taken apart. */
+/** A command line, split into the command's name and the remaining words. */
 export interface CommandLine {
   /** The command that it names. */
   readonly command: Parser;
@@ -75,7 +75,7 @@ export interface CommandLine {
   readonly rest: readonly string[];
 }
 
-/** Finds the command that a command line names; options may stand before its name, or between the words of it. */
+/** Finds the command that a command line names. Options may come before the name or between its words. */
 export function findCommand(root: Parser, words: readonly string[]): CommandLine {
   let command = root;
   const places: number[] = [];
@@ -98,17 +98,20 @@ function takesValue(command: Parser, flag: string): boolean {
   return Boolean(command.getOptions(true).find(({ flags }) => flags.includes(flag))?.typeDefinition);
 }
 
-/** Whether an option takes a value that stands before the name of the command it belongs to, such as `--servers`. */
+/**
+ * Returns whether `flag` takes a value in this command or any subcommand. A flag such as `--servers` may precede its
+ * command's name.
+ */
 function takesValueBelow(command: Parser, flag: string): boolean {
   return takesValue(command, flag) || command.getCommands(true).some((below) => takesValueBelow(below, flag));
 }
 
-// The parser leaves out what is empty, and takes what begins with a dash for an option. So values get a NUL in front before they are
-// parsed, and lose it afterwards. No operating system permits NUL in a command line.
+// The parser drops empty words and treats words with a leading dash as options. Values are therefore prefixed with NUL
+// before parsing, and the prefix is removed afterwards. No operating system permits NUL in a command line.
 
 const mark = "\0";
 
-/** Marks a word, so that the parser takes it for neither an option nor a missing argument. */
+/** Marks a word, so that the parser treats it neither as an option nor as a missing argument. */
 export function hideWord(word: string): string {
   return mark + word;
 }
@@ -124,10 +127,10 @@ export function revealWords(message: string): string {
 }
 
 /**
- * Returns the words for the parser. Refuses options with an empty value, such as a variable that is not set: without its value, an
- * option would mean something else, often all keys. Marks the arguments of commands on keys that look like options: those after a lone
- * `--`, and those with one dash that are longer than a short option (`-green`, `-17`). Words with two dashes stay options, so that the
- * parser reports a misspelt one.
+ * Returns the words for the parser. Rejects options with an empty value, such as an unset shell variable: without its
+ * value, an option would mean something else, often all keys. Marks the arguments of key commands that look like
+ * options: those after a lone `--`, and those with one dash that are longer than a short option (`-green`, `-17`).
+ * Words with two dashes remain options, so that the parser reports a misspelt one.
  */
 export function markValues({ command, names, rest }: CommandLine): string[] {
   const isOnKeys = keyCommands.some(({ name }) => name === (names[0] === "shards" ? names[1] : names[0]));
@@ -149,7 +152,8 @@ export function markValues({ command, names, rest }: CommandLine): string[] {
     if (given === "") {
       throw new UsageError(`Cannot use ${flag}: its value is empty; leave ${flag} out, or give it a value`);
     }
-    // A value with one dash would be taken for an option; two dashes are one, and the value was forgotten.
+    // Join flag and value, so that a value with one dash is not parsed as an option. Two dashes mean that the value is
+    // missing.
     marked.push(
       ...(given === undefined
         ? [flag]
@@ -161,7 +165,7 @@ export function markValues({ command, names, rest }: CommandLine): string[] {
   return [...names, ...marked];
 }
 
-/** Returns the message and the exit code for an error, also for one of the parser. */
+/** Returns the message and the exit code for any error, including the parser's. */
 export function explain(error: unknown): Failure {
   if (!(error instanceof ValidationError)) return describeFailure(error);
   const message = revealWords(error.message).replace(/[.\s]+$/, "");

@@ -1,7 +1,8 @@
 /**
  * The shell on a terminal: a prompt with line editing, history and completion.
  *
- * Ctrl-C cancels the line or the call in flight, Ctrl-R searches the history, Ctrl-D leaves. Errors and Ctrl-C never end the shell.
+ * Ctrl-C cancels the line or the call in flight, Ctrl-R searches the history, and Ctrl-D exits. Errors and Ctrl-C never
+ * exit the shell.
  *
  * @module
  */
@@ -14,11 +15,14 @@ import { LineRunner } from "./line_runner.ts";
 import { palette } from "../common/render.ts";
 import type { ShellCommand, ShellContext } from "../common/session.ts";
 
-/** Shows messages, such as the end of a node, without disturbing what is typed at the prompt, once there is one. */
+/**
+ * Shows asynchronous messages, such as a node's exit. Once the prompt is open, they do not disturb the line being
+ * typed.
+ */
 export class Announcer {
   #show: (text: string) => void;
 
-  /** `show` shows messages until {@link hand} replaces it. */
+  /** `show` shows messages until {@link redirect} replaces it. */
   constructor(show: (text: string) => void) {
     this.#show = show;
   }
@@ -29,15 +33,18 @@ export class Announcer {
   }
 
   /** Replaces the function that shows messages. */
-  hand(show: (text: string) => void): void {
+  redirect(show: (text: string) => void): void {
     this.#show = show;
   }
 }
 
-/** Maximum number of lines; older ones are dropped when the file is read. */
+/** Maximum number of history lines; older ones are dropped when the file is read. */
 export const maxHistoryLines = 1000;
 
-/** Returns the path that the XDG base directory specification gives, or null if the user has no home. */
+/**
+ * Returns the history file's path according to the XDG base directory specification, or null if the user has no home
+ * directory.
+ */
 export function historyFile(environment: (name: string) => string | undefined): string | null {
   const state = environment("XDG_STATE_HOME");
   if (state !== undefined && state.startsWith("/")) return `${state}/balsa/history`;
@@ -46,8 +53,8 @@ export function historyFile(environment: (name: string) => string | undefined): 
 }
 
 /**
- * The lines of earlier prompts in a file, oldest first. Several shells may append to it at the same time. The shell works without it
- * if the file cannot be read or written.
+ * The command history, stored in a file, oldest first. Several shells may append to it concurrently. The shell works
+ * without it if the file cannot be read or written.
  */
 export class History {
   readonly #path: string | null;
@@ -87,20 +94,20 @@ export class History {
     try {
       Deno.writeTextFileSync(this.#path, `${line}\n`, { append: true, mode: 0o600 });
     } catch {
-      // The disk is full or the directory was deleted: later prompts lack the line.
+      // The disk is full or the directory was deleted. The line is not saved.
     }
   }
 }
 
 /** Events from outside the prompt. */
 export interface ReplEvents {
-  /** Ends the prompt when aborted. */
+  /** Closes the prompt when aborted. */
   readonly leave: AbortSignal;
   /** Messages to show without disturbing the line being typed. */
   readonly announcer: Announcer;
 }
 
-/** Runs the prompt until the user leaves. */
+/** Runs the prompt until the user exits. */
 export function runRepl(context: ShellContext, history: History, events: ReplEvents | null): Promise<number> {
   return new Promise((resolve) => new Repl(context, history, () => resolve(exitOk)).start(events));
 }
@@ -127,7 +134,7 @@ function following(
   const command = commands.findLast(({ name }) => `${line} `.startsWith(`${name} `));
   const { name = "", arguments: expected = "", options = [], choices = {} } = command ?? {};
   const flags = options.map(([definition]) => definition);
-  /** The values for what a definition such as `<level:string:consistency>` names. */
+  /** Returns the completion values for a definition such as `<level:string:consistency>`. */
   const choicesIn = (definition: string): readonly string[] =>
     choices[/^[^>]*:string:([\w-]+)/.exec(definition)?.[1] ?? ""] ?? [];
   const values = choicesIn(flags.find((definition) => definition.startsWith(`${words.at(-1)} `)) ?? "");
@@ -147,7 +154,7 @@ interface Key {
   readonly meta?: boolean | undefined;
 }
 
-/** A line that is typed, and the prompt before it. */
+/** An input line and its prompt. */
 interface Typed {
   readonly prompt: string;
   readonly line: string;
@@ -156,18 +163,18 @@ interface Typed {
 /** Searches the history backwards, as Ctrl-R does in Unix shells. */
 export class HistorySearch {
   readonly #lines: readonly string[];
-  /** What was typed before the search. */
+  /** The input line before the search started. */
   readonly #line: string;
   #query = "";
   #at = -1;
 
-  /** `lines` are the newest first. */
+  /** `lines` is the history, newest first. */
   constructor(lines: readonly string[], line: string) {
     this.#lines = lines;
     this.#line = line;
   }
 
-  /** What to show at first. */
+  /** The prompt and the line to display. */
   get shown(): Typed {
     const found = this.#lines[this.#at];
     const isMissing = this.#query !== "" && found === undefined;
@@ -177,7 +184,7 @@ export class HistorySearch {
     };
   }
 
-  /** Takes a key; returns what to show, or the line with which the search ends. */
+  /** Handles a key press. Returns what to display, or the resulting line if the search is over. */
   press(text: string | undefined, { name, ctrl = false, meta = false }: Key): Typed | { readonly end: string } {
     if (ctrl && name === "r") this.#find(this.#at + 1);
     else if (name === "backspace") {
@@ -195,12 +202,12 @@ export class HistorySearch {
     const older = this.#query === ""
       ? -1
       : this.#lines.findIndex((line, at) => at >= from && line.includes(this.#query));
-    // Without an older line, Ctrl-R stays where it is.
+    // If there is no older match, Ctrl-R keeps the current one.
     if (older !== -1 || !this.#lines[this.#at]?.includes(this.#query) || this.#query === "") this.#at = older;
   }
 }
 
-/** The parts of node:readline that its own prompt uses for the same, beside those with types. */
+/** The internals of node:readline that the search needs and its type declarations do not expose. */
 interface Terminal {
   line: string;
   cursor: number;
@@ -231,7 +238,7 @@ class Repl {
       output: process.stdout,
       terminal: true,
       prompt,
-      // readline wants the newest first.
+      // readline expects the newest line first.
       history: [...history.lines].reverse(),
       historySize: maxHistoryLines,
       removeHistoryDuplicates: true,
@@ -248,12 +255,12 @@ class Repl {
     this.#interface.on("SIGINT", () => this.#interrupt());
     this.#interface.on("close", () => this.#close());
     events?.leave.addEventListener("abort", () => this.#interface.close(), { once: true });
-    events?.announcer.hand((text) => this.#announce(text));
+    events?.announcer.redirect((text) => this.#announce(text));
     this.#searchOnRequest();
     this.#interface.prompt();
   }
 
-  /** Lets Ctrl-R begin a search, which gets all keys until it ends. */
+  /** Makes Ctrl-R start a search, which receives all key presses until it ends. */
   #searchOnRequest(): void {
     const terminal = this.#interface as unknown as Terminal;
     const write = terminal._ttyWrite?.bind(terminal);
@@ -290,7 +297,7 @@ class Repl {
     }
     this.#inFlight = null;
     if (this.#isClosed) this.#leave();
-    else this.#interface.prompt(true); // What was typed meanwhile stays, with the cursor where it was.
+    else this.#interface.prompt(true); // Keeps the type-ahead and the cursor position.
   }
 
   /** Shows a message above the line being typed. */
@@ -308,7 +315,7 @@ class Repl {
     }
     const colors = palette(this.#context.output.colors);
     const isEmpty = this.#interface.line === "";
-    this.#context.output.control(isEmpty ? `\n${colors.faint("Ctrl-D or exit leaves")}\n` : "^C\n");
+    this.#context.output.control(isEmpty ? `\n${colors.faint("Use Ctrl-D or exit to quit")}\n` : "^C\n");
     // Delete the line: to its end, then back to its start.
     this.#interface.write(null, { ctrl: true, name: "e" });
     this.#interface.write(null, { ctrl: true, name: "u" });

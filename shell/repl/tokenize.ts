@@ -1,15 +1,15 @@
 /**
- * Splits a line into words, with quotes as in a Unix shell; but JSON, paths and apostrophes can be typed as they are.
+ * Splits a line into words, with quoting as in a Unix shell, except that JSON, paths and apostrophes need no escaping.
  *
  * - Spaces and tabs separate words. A line that begins with `#` is a comment.
- * - Quotes count at the start of a word, or of an option's value: `--prefix="my keys"`. Between single quotes every character stands
- *   for itself. Between double quotes `\"`, `\\`, `\n`, `\r` and `\t` are a quote, a backslash, a line feed, a carriage return and a
- *   tab. Another piece in quotes may follow at once: `'it'"'"'s'`, `'it'\''s'`.
- * - In a word without quotes at its start, a backslash escapes a space, a quote or a backslash, if all of its backslashes do.
- *   Otherwise the word stands for itself: `{"name":"Ada"}`, `C:\temp\new`, `\d+`.
+ * - Quotes are special at the start of a word or of an option's value: `--prefix="my keys"`. Within single quotes,
+ *   every character is literal. Within double quotes, `\"`, `\\`, `\n`, `\r` and `\t` are a quote, a backslash, a line
+ *   feed, a carriage return and a tab. Adjacent quoted parts are joined: `'it'"'"'s'`, `'it'\''s'`.
+ * - In an unquoted word, backslashes are escapes if every one of them precedes a space, a quote or a backslash.
+ *   Otherwise the word is literal: `{"name":"Ada"}`, `C:\temp\new`, `\d+`.
  * - JSON may have spaces: `{"name": "Ada Lovelace"}` is one word.
  *
- * A word that could mean two things is refused, with the way to write either.
+ * An ambiguous word is rejected, with advice on how to quote it.
  *
  * @module
  */
@@ -29,8 +29,8 @@ export type Tokens =
     readonly message: string;
   };
 
-/** A word, and the offset behind it. */
-interface Piece {
+/** A word and the offset just past its end. */
+interface Word {
   readonly text: string;
   readonly end: number;
 }
@@ -65,8 +65,8 @@ function isBlank(character: string): boolean {
   return character === " " || character === "\t";
 }
 
-/** Returns an object or an array of JSON with spaces in it; null if there is none. */
-function readJson(line: string, start: number): Piece | null {
+/** Reads a JSON object or array, which may contain spaces. Returns null if there is none. */
+function readJson(line: string, start: number): Word | null {
   if (!/[[{]/.test(line.charAt(start))) return null;
   let depth = 0;
   for (const { 0: found, index } of line.slice(start).matchAll(/"[^"\\]*(?:\\.[^"\\]*)*"|[[\]{}]/g)) {
@@ -90,21 +90,21 @@ function isJson(text: string): boolean {
 }
 
 /** Returns an option whose value is in quotes, `--prefix="my keys"`; null if there is none. */
-function readOption(line: string, start: number): Piece | null {
+function readOption(line: string, start: number): Word | null {
   const [flag] = /--[\w-]+=(?=["'])/y.exec(line.slice(start)) ?? [];
   if (flag === undefined) return null;
   const { text, end } = readQuoted(line, start + flag.length);
   return { text: flag + text, end };
 }
 
-function readWord(line: string, start: number): Piece {
+function readWord(line: string, start: number): Word {
   return /["']/.test(line.charAt(start)) ? readQuoted(line, start) : readPlain(line, start);
 }
 
 const escapes: Readonly<Record<string, string>> = { '"': '"', "\\": "\\", n: "\n", r: "\r", t: "\t" };
 
-/** Reads pieces in quotes up to the next blank. */
-function readQuoted(line: string, start: number): Piece {
+/** Reads adjacent quoted parts up to the next blank. */
+function readQuoted(line: string, start: number): Word {
   let text = "";
   let at = start;
   while (at < line.length && !isBlank(line.charAt(at))) {
@@ -118,7 +118,7 @@ function readQuoted(line: string, start: number): Piece {
       const rest = line.slice(at).split(/[ \t]/, 1)[0] ?? "";
       const word = line.slice(start, at) + rest;
       throw new Unreadable(
-        `${rest} follows a closing quote at once; put a space between them, or quotes around all of it: ${
+        `${rest} directly follows a closing quote; put a space between them, or quotes around all of it: ${
           word.includes("'") ? `"${word.replaceAll('"', '\\"')}"` : `'${word}'`
         }`,
       );
@@ -145,7 +145,7 @@ function unescaped(content: string): string {
 }
 
 /** Reads a word that does not begin with a quote. */
-function readPlain(line: string, start: number): Piece {
+function readPlain(line: string, start: number): Word {
   const [written = ""] = /[^ \t\\]*(?:\\[ \t]?[^ \t\\]*)*/y.exec(line.slice(start)) ?? [];
   const end = start + written.length;
   const escaped = written.match(/\\./gs) ?? [];
@@ -165,13 +165,13 @@ function readPlain(line: string, start: number): Piece {
   );
 }
 
-/** A quote within a word that another word closes may have been meant to hold them together. */
+/** Rejects a quote inside a word if a later word closes it: the user may have meant to join them. */
 function checkQuotes(line: string, written: string, end: number): void {
   for (const quote of ['"', "'"]) {
     const isOdd = written.replaceAll(`\\${quote}`, "").split(quote).length % 2 === 0;
     if (!isOdd || !line.slice(end).includes(quote)) continue;
     throw new Unreadable(
-      `the quote within ${written} does not hold words together; put quotes around all that belongs together`,
+      `the quote within ${written} does not join words; put quotes around the whole value`,
     );
   }
 }

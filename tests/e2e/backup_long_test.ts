@@ -46,7 +46,7 @@ Deno.test("backups: a backup taken under load is restored as a new three-node cl
     for (let at = 0; at < 500; at++) assertEquals(lines.get(`a${at}`), lines.get(`z${at}`), "a torn transaction");
     await clerk.put("later", "lost");
   }
-  assertMatch(await machines.balsaOk("snapshot", "verify", file), /is whole: .* with 1004 keys, 1 leases, 1 locks$/);
+  assertMatch(await machines.balsaOk("snapshot", "verify", file), /is intact: .* with 1004 keys, 1 leases, 1 locks$/);
   await machines.lose("n1", "n2", "n3");
 
   const restore = ["snapshot", "restore", file, ...machines.peersFlag(["n1", "n2", "n3"])];

@@ -114,7 +114,7 @@ Deno.test("lock: a signal to balsa terminates the program and its children befor
     await job.next(work);
     const { code: found, stderr } = await process.output();
     assertEquals(found, code);
-    assertStringIncludes(new TextDecoder().decode(stderr), `sh has ended with exit code ${code}`);
+    assertStringIncludes(new TextDecoder().decode(stderr), `sh exited with code ${code}`);
   }
 });
 
@@ -168,7 +168,7 @@ Deno.test("lock: a program's background processes keep the lock, unless they wer
   await job.next(work);
   const { code, stderr } = await process.output();
   assertEquals(code, 0);
-  assertStringIncludes(new TextDecoder().decode(stderr), "has ended, but not what it left in the background");
+  assertStringIncludes(new TextDecoder().decode(stderr), "has exited, but its background processes are still running");
   const daemon = await job.run('setsid sleep 60 2> /dev/null & sleep 0.5; echo $! > "$0"');
   assertEquals((await daemon.process.output()).code, 0);
   assert(daemon.work.every(isRunning));

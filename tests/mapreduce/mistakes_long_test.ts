@@ -171,7 +171,7 @@ Deno.test("mistakes: a job without workers is reported", async () => {
     stdout: "null",
     stderr: "piped",
   }).spawn();
-  const expected = "the job waits for workers: none has asked for work";
+  const expected = "the job is waiting for workers: none has asked for work";
   let stderr = "";
   // Stop reading at the expected line, because the run would wait forever.
   for await (const line of eachLine(run.stderr)) {

@@ -1,4 +1,4 @@
-/** What becomes of the words of a command line before the parser sees them. */
+/** Tests how the words of a command line are marked before the parser sees them. */
 import { Command as Parser } from "@cliffy/command";
 import { assertEquals, assertThrows } from "@std/assert";
 import type { Option } from "../../shell/common/command.ts";
@@ -32,13 +32,13 @@ for (const [words, expected] of cases) {
   Deno.test(`words: ${JSON.stringify(words)}`, () => assertEquals(mark(words), expected));
 }
 
-Deno.test("words: an option with an empty value is refused, of every command", () => {
+Deno.test("words: an option with an empty value is rejected by every command", () => {
   const lines = [["get", "k", "--servers", ""], ["get", "k", "--servers="], ["token", "add", "app", "--prefix", ""]];
   for (const words of lines) assertThrows(() => mark(words), UsageError, "its value is empty; leave --");
-  assertEquals(mark(["put", "--", "--servers", ""]), ["put", hidden("--servers"), hidden("")], "no option, but a key");
+  assertEquals(mark(["put", "--", "--servers", ""]), ["put", hidden("--servers"), hidden("")], "a key, not an option");
 });
 
-Deno.test("what was marked comes back as it was", () => {
+Deno.test("words: marking a word round-trips", () => {
   for (const word of ["", "-", "--help", "plain", "\0"]) assertEquals(revealWord(hideWord(word)), word);
   assertEquals(revealWords(`Too many arguments: ${hideWord("-x")}`), "Too many arguments: -x");
 });

@@ -1,5 +1,5 @@
 /**
- * Stand-ins for a terminal and a cluster, for tests of the shell.
+ * Fakes of a terminal and a cluster, for the shell's tests.
  *
  * @module
  */
@@ -10,7 +10,7 @@ import type { ReachableServer, ServerReport } from "../../shell/common/render.ts
 import type { CallOptions, MemberCallOptions, MemberCalls, ShellContext, Store } from "../../shell/common/session.ts";
 import { WaitingNotice } from "../../shell/common/waiting.ts";
 
-/** An output that remembers what was written. */
+/** An output that records everything written to it. */
 export class RecordedOutput implements Output {
   readonly isTerminal: boolean;
   readonly isClosed: boolean = false;
@@ -39,27 +39,27 @@ export class RecordedOutput implements Output {
   }
 }
 
-/** Keys and values in memory; the key "stuck" answers only when the call is given up, "broken" fails. */
+/** An in-memory store. A call on the key "stuck" hangs until it is aborted; a call on "broken" fails. */
 export class FakeStore implements Store {
   readonly values = new Map<string, string>();
 
   async get(...[key, options]: Parameters<Store["get"]>): Promise<ReadResult> {
-    await this.#meet(key, options);
+    await this.#injectFault(key, options);
     const value = this.values.get(key);
     return { value: value ?? "", version: value === undefined ? 0 : 1 };
   }
 
   async put(key: string, value: Value, options?: CallOptions): Promise<void> {
-    await this.#meet(key, options);
+    await this.#injectFault(key, options);
     this.values.set(key, String(value));
   }
 
   async append(key: string, value: Value, options?: CallOptions): Promise<void> {
-    await this.#meet(key, options);
+    await this.#injectFault(key, options);
     this.values.set(key, (this.values.get(key) ?? "") + String(value));
   }
 
-  #meet(key: string, options?: CallOptions): Promise<void> {
+  #injectFault(key: string, options?: CallOptions): Promise<void> {
     if (key === "broken") return Promise.reject(new Error("Cannot reach the key: it is broken"));
     if (key !== "stuck") return Promise.resolve();
     return new Promise((_resolve, reject) => {
@@ -70,13 +70,13 @@ export class FakeStore implements Store {
   }
 }
 
-/** A member that leads and one that is gone, and what has been asked for, in order. */
+/** A members client for a cluster with a leader and an unreachable voter. It records the requested changes in order. */
 export class FakeMembers implements MemberCalls {
   readonly asked: string[] = [];
-  /** What the calls were limited by. */
+  /** The options of each call. */
   readonly options: MemberCallOptions[] = [];
 
-  /** What a shell's context opens for each call. */
+  /** Implements `ShellContext.members`. */
   open(options: MemberCallOptions): MemberCalls {
     this.options.push(options);
     return this;
@@ -104,30 +104,30 @@ export class FakeMembers implements MemberCalls {
   }
 
   add(name: string, address: string): Promise<void> {
-    return this.#ask(`add ${name} ${address}`);
+    return this.#record(`add ${name} ${address}`);
   }
 
   remove(name: string): Promise<void> {
-    return this.#ask(`remove ${name}`);
+    return this.#record(`remove ${name}`);
   }
 
   move(name: string, address: string): Promise<void> {
-    return this.#ask(`move ${name} ${address}`);
+    return this.#record(`move ${name} ${address}`);
   }
 
   lead(name = "any"): Promise<void> {
-    return this.#ask(`lead ${name}`);
+    return this.#record(`lead ${name}`);
   }
 
-  /** What is asked of the member "stuck" is never done. */
-  #ask(what: string): Promise<void> {
+  /** Records a change. A change to the member "stuck" never completes. */
+  #record(what: string): Promise<void> {
     this.asked.push(what);
     this.options.at(-1)?.onProgress?.(`${what}: done`);
     return what.includes("stuck") ? new Promise(() => {}) : Promise.resolve();
   }
 }
 
-/** What a healthy leader says. */
+/** The status of a healthy leader. */
 export const someLeader: ReachableServer = {
   kind: "up",
   address: "127.0.0.1:7001",
@@ -164,7 +164,7 @@ export const someLeader: ReachableServer = {
   peers: [{ id: "n2", address: "127.0.0.1:7002", connected: false }],
 };
 
-/** What a healthy leader and a dead follower would say. */
+/** The reports for a healthy leader and a dead follower. */
 export const someReports: readonly ServerReport[] = [
   someLeader,
   { kind: "down", address: "127.0.0.1:7002", reason: "connection refused" },
@@ -184,7 +184,7 @@ export function fakeContext(
   const store = new FakeStore();
   const context: ShellContext = {
     store,
-    // Connects only when it is used; tests that use it bring their own.
+    // The default Clerk connects lazily; tests that need a Clerk pass their own.
     clerk: options.clerk ?? new Clerk(["127.0.0.1:1"]),
     isSharded: options.clerk instanceof ShardClerk,
     stdinIsFree: false,

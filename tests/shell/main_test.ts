@@ -23,7 +23,7 @@ async function balsa(...words: string[]) {
   return await runScript("shell/main.ts", words, stdout.trim().split(/\s+/).filter((word) => word !== ""));
 }
 
-Deno.test("the process exits with 2 and keeps standard output clean after a mistake", async () => {
+Deno.test("the process exits with 2 and keeps standard output clean after a usage error", async () => {
   const { code, stdout, stderr } = await balsa("get", "k", "--servers", "nowhere");
   assertEquals({ code, stdout }, { code: 2, stdout: "" });
   assertEquals(
@@ -41,7 +41,7 @@ Deno.test("--help lists every command and exits with 0", async () => {
   }
 });
 
-Deno.test("completions are made for bash", async () => {
+Deno.test("completions are generated for bash", async () => {
   const { code, stdout } = await balsa("completions", "bash");
   assertEquals(code, 0);
   assertStringIncludes(stdout, "complete -F _balsa");
@@ -58,7 +58,7 @@ Deno.test("completions for bash offer commands, options and the values of both",
     ["lease r", "revoke"],
     ["node --id n1 --log-format j", "json"],
   ];
-  // The script that the real package makes asks `balsa` for values.
+  // The real package's script calls `balsa` to get the values.
   const program = `balsa() { "${Deno.execPath()}" run -qA ${config.trim()} shell/main.ts "$@"; }
     ${script}
     complete_line() {
@@ -71,7 +71,7 @@ Deno.test("completions for bash offer commands, options and the values of both",
   assertEquals(new TextDecoder().decode(stdout).trim().split("\n"), tried.map(([, expected]) => expected));
 });
 
-Deno.test("put takes a value from standard input: text, bytes, and nothing only if it is typed", async () => {
+Deno.test("put reads text or bytes from standard input, and rejects empty or oversized input", async () => {
   const dataDir = await Deno.makeTempDir();
   {
     await using server = await KvServer.start({
@@ -87,7 +87,10 @@ Deno.test("put takes a value from standard input: text, bytes, and nothing only 
     const put = async (input: Uint8Array, ...words: string[]): Promise<string> => {
       const process = new Deno.Command(Deno.execPath(), {
         args: ["run", "-qA", ...config, "shell/main.ts", ...words, "--servers", server.address],
-        ...{ cwd: root, stdin: "piped", stdout: "piped", stderr: "piped" } as const,
+        cwd: root,
+        stdin: "piped",
+        stdout: "piped",
+        stderr: "piped",
       }).spawn();
       const writer = process.stdin.getWriter();
       await writer.write(input);
@@ -101,14 +104,14 @@ Deno.test("put takes a value from standard input: text, bytes, and nothing only 
       await put(new Uint8Array(), "put", "nothing"),
       "2 balsa: Missing argument: value; standard input is empty",
     );
-    assertStringIncludes(await put(new Uint8Array(1024 * 1024 + 1), "put", "large"), "1 balsa: Cannot take the value");
+    assertStringIncludes(await put(new Uint8Array(1024 * 1024 + 1), "put", "large"), "1 balsa: Cannot read the value");
     assertEquals([await clerk.get("text"), await clerk.getBytes("bytes")], ["grün\n", new Uint8Array([255, 0])]);
     assertEquals(await clerk.count(), 2);
   }
   await Deno.remove(dataDir, { recursive: true });
 });
 
-Deno.test("without --servers, the local cluster is asked if it runs", async () => {
+Deno.test("without --servers, the local cluster is used if it is running", async () => {
   const listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   const local = `127.0.0.1:${listener.addr.port}`;
   assertEquals(await findServers(new Flags({}), local), [local]);

@@ -1,4 +1,4 @@
-import { assert, assertEquals, assertStringIncludes } from "@std/assert";
+import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { runProgram } from "../../shell/program.ts";
 import { RecordedOutput } from "./fakes.ts";
 
@@ -10,7 +10,7 @@ async function run(...words: string[]): Promise<{ exitCode: number; results: str
 
 const nodeWords = ["node", "--data", "./never-created"];
 
-const mistakes: readonly (readonly [words: readonly string[], ...complaints: string[]])[] = [
+const usageErrors: readonly (readonly [words: readonly string[], ...messages: string[]])[] = [
   [["frobnicate"], 'Unknown command "frobnicate"', "See: balsa --help"],
   [["get", "k", "--frobnicate", "--servers", "a:1"], "--frobnicate", "See: balsa get --help"],
   [["get", "--servers", "a:1"], "key"],
@@ -23,7 +23,7 @@ const mistakes: readonly (readonly [words: readonly string[], ...complaints: str
   [["get", "k", "--servers", "a:1", "--timeout", "0"], "--timeout 0: write an amount from 1ms on, such as 500ms, 5s"],
   [
     ["get", "k", "--servers", "a:1", "--consistency", "fresh"],
-    "--consistency fresh: there are linearizable, lease and",
+    "--consistency fresh: use linearizable, lease or stale",
   ],
   [["status", "--servers", "::1:7001"], "between brackets"],
   [["start", "--port", "70000"], "a whole number from 1 to 65535"],
@@ -37,7 +37,7 @@ const mistakes: readonly (readonly [words: readonly string[], ...complaints: str
     [...nodeWords, "--id", "n1", "--listen", "127.0.0.1:1", "--peers", "n1=a:1", "--join", "a:1"],
     "with both --peers and --join",
   ],
-  [["member"], "say member list, add, remove or move"],
+  [["member"], "use member list, add, remove or move"],
   [["member", "lst"], 'Unknown command "lst"', "See: balsa member --help"],
   [["member", "add", "n4", "--servers", "a:1"], "Missing argument: address"],
   [["member", "add", "n4", "a", "--servers", "a:1"], '"a" has no port'],
@@ -54,24 +54,19 @@ const mistakes: readonly (readonly [words: readonly string[], ...complaints: str
   ],
 ];
 
-for (const [words, ...complaints] of mistakes) {
-  Deno.test(`balsa ${words.join(" ")} is refused with exit code 2`, async () => {
+for (const [words, ...messages] of usageErrors) {
+  Deno.test(`balsa ${words.join(" ")} is rejected with exit code 2`, async () => {
     const { exitCode, results, notes } = await run(...words);
-    for (const complaint of complaints) assertStringIncludes(notes, complaint);
+    for (const message of messages) assertStringIncludes(notes, message);
     assert(!notes.includes("\n    at "), "an expected error shows no stack trace");
     assertEquals({ exitCode, results }, { exitCode: 2, results: "" });
   });
 }
 
-Deno.test("nothing is left behind by a node that was refused", async () => {
-  await run(...nodeWords, "--id", "n9", "--listen", "127.0.0.1:1", "--peers", "n1=a:1");
-  let isThere = true;
-  try {
-    await Deno.stat("./never-created");
-  } catch (error) {
-    isThere = !(error instanceof Deno.errors.NotFound);
-  }
-  assertEquals(isThere, false);
+Deno.test("a node with invalid settings creates no data directory", async () => {
+  const { exitCode } = await run(...nodeWords, "--id", "n9", "--listen", "127.0.0.1:1", "--peers", "n1=a:1");
+  assertEquals(exitCode, 2);
+  await assertRejects(() => Deno.stat("./never-created"), Deno.errors.NotFound);
 });
 
 Deno.test("--version prints the version in deno.json", async () => {
@@ -86,7 +81,7 @@ Deno.test("status prints every server that cannot be reached, and fails", async 
   assertStringIncludes(notes, "no server answers");
 });
 
-Deno.test("get gives up after its timeout and says what it was waiting for", async () => {
+Deno.test("get fails after its timeout, and names the key and the timeout", async () => {
   const { exitCode, results, notes } = await run("get", "k", "--servers", "127.0.0.1:1", "--timeout", "300");
   assertEquals({ exitCode, results }, { exitCode: 1, results: "" });
   assertStringIncludes(notes, 'Cannot get "k": no answer within 300 ms');

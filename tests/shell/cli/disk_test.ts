@@ -26,7 +26,7 @@ async function startServer(
   return await KvServer.start({ id: "n1", listen: "127.0.0.1:0", dataDir, ...flags });
 }
 
-Deno.test("balsa disk: a directory in use, a sound one, a damaged one and none at all", async () => {
+Deno.test("balsa disk: a locked, an intact, a damaged and a missing directory", async () => {
   const parent = await Deno.makeTempDir({ prefix: "balsa-disk-" });
   const directory = `${parent}/n1`;
   try {
@@ -44,7 +44,7 @@ Deno.test("balsa disk: a directory in use, a sound one, a damaged one and none a
     assertMatch(sound.results, /is sound: \d+ records in 1 segments, 0 snapshots, the log ends with entry \d+/);
     const inspected = await run("disk", "inspect", directory);
     assertEquals(inspected.exitCode, 0);
-    for (const part of ["member n1#", "hardState", "vote for n1", "the sync marker knows of batch"]) {
+    for (const part of ["member n1#", "hardState", "vote for n1", "the sync marker records batch"]) {
       assertStringIncludes(inspected.results, part);
     }
 
@@ -82,7 +82,7 @@ Deno.test("balsa disk: a directory in use, a sound one, a damaged one and none a
   }
 });
 
-Deno.test("balsa disk recover: says what would be lost, and makes a cluster of one only if that is accepted", async () => {
+Deno.test("balsa disk recover: reports what would be lost, and recovers only with --accept-loss", async () => {
   const parent = await Deno.makeTempDir({ prefix: "balsa-recover-" });
   const [port1, port2] = choosePorts(0, 2);
   const peers = { n1: `127.0.0.1:${port1}`, n2: `127.0.0.1:${port2}` };
@@ -105,13 +105,13 @@ Deno.test("balsa disk recover: says what would be lost, and makes a cluster of o
     const asked = await run("disk", "recover", directory);
     assertEquals([asked.exitCode, asked.results], [2, ""]);
     assertMatch(asked.notes, /^Nothing has been changed\. .* up to entry \d+/);
-    assertStringIncludes(asked.notes, "n2 will not belong to it any more");
+    assertStringIncludes(asked.notes, "n2 will no longer belong to it");
     assertStringIncludes(asked.notes, `balsa disk recover ${directory} --accept-loss`);
     assertEquals(await Deno.readFile(`${directory}/meta`), meta);
 
     const recovered = await run("disk", "recover", "--accept-loss", directory);
     assertEquals([recovered.exitCode, recovered.notes], [0, ""]);
-    assertMatch(recovered.results, /^n1 is a cluster of its own now\. Everything up to entry \d+ of its log is kept/);
+    assertMatch(recovered.results, /^n1 is now a single-node cluster\. Everything up to entry \d+ of its log is kept/);
     assertStringIncludes(
       recovered.results,
       "Start n2 with EMPTY directories, then run for each: balsa member add NAME",
@@ -124,7 +124,7 @@ Deno.test("balsa disk recover: says what would be lost, and makes a cluster of o
   }
 });
 
-Deno.test("balsa disk: nothing can be decided about what is no data directory, or has never been in a cluster", async () => {
+Deno.test("balsa disk: recover and adopt fail without a data directory; recover also if the node never joined a cluster", async () => {
   const directory = await Deno.makeTempDir({ prefix: "balsa-none-" });
   try {
     for (const words of [["recover"], ["recover", "--accept-loss"], ["adopt"]]) {
@@ -157,7 +157,7 @@ Deno.test("balsa disk adopt: a copy can be started", async () => {
     await assertRejects(() => startServer(`${parent}/copy`), Error, "balsa disk adopt");
     const adopted = await run("disk", "adopt", `${parent}/copy`);
     assertEquals([adopted.exitCode, adopted.notes], [0, ""]);
-    assertStringIncludes(adopted.results, `${parent}/copy is the directory of n1 now, up to entry`);
+    assertStringIncludes(adopted.results, `${parent}/copy is now the directory of n1, up to entry`);
     await using copy = await startServer(`${parent}/copy`);
     await using reader = copy.clerk();
     assertEquals(await reader.get("color"), "blue");
@@ -166,15 +166,18 @@ Deno.test("balsa disk adopt: a copy can be started", async () => {
   }
 });
 
-Deno.test("balsa disk verify: of several directories, it names the one with the latest term, not the longest log", async () => {
+Deno.test("balsa disk verify: given several directories, it picks the one with the latest term, not the longest log", async () => {
   const parent = await Deno.makeTempDir({ prefix: "balsa-disk-" });
   const fileSystem = (name: string) => new RealFileSystem(`${parent}/${name}`);
   const entry = (index: number, term: number): Entry => ({ kind: "noop", index, term, clusterTimeMs: 0 });
-  /** Writes a log of entries 1 to 2 in term 1, and more. */
+  /** Writes a log with entries 1 and 2 in term 1, followed by `more`. */
   const write = async (name: string, clusterId: string, ...more: Entry[]): Promise<void> => {
     const newMemberId = `${name}#abc`;
     await using storage = await FileStorage.open({
-      ...{ fileSystem: fileSystem(name), clusterName: "balsa", newMemberId, clock: realClock },
+      fileSystem: fileSystem(name),
+      clusterName: "balsa",
+      newMemberId,
+      clock: realClock,
     });
     await storage.meta.update(() => ({ clusterId }));
     const entries = [entry(1, 1), entry(2, 1), ...more];

@@ -1,4 +1,4 @@
-/** `balsa node --check` says what a node would stumble over, and leaves everything as it is. */
+/** `balsa node --check` reports what would keep a node from starting, and changes nothing. */
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { KvServer } from "../../../kv/mod.ts";
 import { checkNode } from "../../../raft/mod.ts";
@@ -7,13 +7,13 @@ import { freePorts } from "../../support/free_ports.ts";
 import { balsa } from "../../support/machines.ts";
 import { RecordedOutput } from "../fakes.ts";
 
-/** Checks a node with this file of settings, in which `DIR` is a new directory. */
+/** Checks a node with this settings file. In the returned notes, the temporary directory is replaced with `DIR`. */
 async function check(file: (directory: string) => string): Promise<{ code: number; results: string[]; notes: string }> {
   const directory = await Deno.makeTempDir();
   await Deno.writeTextFile(`${directory}/n1.conf`, file(directory));
   const output = new RecordedOutput();
   const code = await runProgram(["node", "--check", "--config", `${directory}/n1.conf`], output);
-  assertEquals([...Deno.readDirSync(directory)].map(({ name }) => name), ["n1.conf"], "it has written something");
+  assertEquals([...Deno.readDirSync(directory)].map(({ name }) => name), ["n1.conf"], "the check wrote a file");
   await Deno.remove(directory, { recursive: true });
   return { code, results: output.results, notes: output.notes.join("\n").replaceAll(directory, "DIR") };
 }
@@ -28,7 +28,7 @@ Deno.test("node --check: a node that could start", async () => {
   assertEquals(notes, "DIR/new/data has no data: the node would start empty");
 });
 
-Deno.test("node --check: every problem, with its line and what to do", async () => {
+Deno.test("node --check: reports every problem with its line number and a remedy", async () => {
   const { code, results, notes } = await check((directory) =>
     [
       'id = "n1"',
@@ -47,7 +47,7 @@ Deno.test("node --check: every problem, with its line and what to do", async () 
   assertStringIncludes(notes, "DIR/n1.conf, line 6: Cannot read the certificate DIR/cert: there is no such file");
 });
 
-Deno.test("node --check: beside the running node, for another name, and with a host that nobody knows", async () => {
+Deno.test("node --check: while the node runs, with a different node name, and with an unresolvable host", async () => {
   const dataDir = await Deno.makeTempDir();
   const options = { id: "n1", listen: `127.0.0.1:${other}`, peers: { n1: `127.0.0.1:${other}` }, dataDir };
   await using _server = await KvServer.start({ ...options, onEvent: () => {} });
@@ -64,7 +64,7 @@ Deno.test("node --check: beside the running node, for another name, and with a h
   await Deno.remove(dataDir, { recursive: true });
 });
 
-Deno.test("node --check: a certificate that others would refuse", async () => {
+Deno.test("node --check: a certificate that peers would reject", async () => {
   const directory = await Deno.makeTempDir();
   for (const name of ["one", "two"]) {
     const init = ["tls", "init", "--peers", `n1=127.0.0.1:${port}`, "--out", `${directory}/${name}`, "--days", "1"];
@@ -72,7 +72,10 @@ Deno.test("node --check: a certificate that others would refuse", async () => {
   }
   const found = async (host: string, authority: string): Promise<string> => {
     const { problems, remarks } = await checkNode({
-      ...{ id: "n1", listen: `127.0.0.1:${port}`, peers: { n1: `${host}:${port}` }, dataDir: `${directory}/n1` },
+      id: "n1",
+      listen: `127.0.0.1:${port}`,
+      peers: { n1: `${host}:${port}` },
+      dataDir: `${directory}/n1`,
       tls: { cert: `${directory}/one/n1.crt`, key: `${directory}/one/n1.key`, ca: `${directory}/${authority}/ca.crt` },
     });
     return [...problems.map((problem) => problem.join(": ")), ...remarks].join("\n");
@@ -83,7 +86,7 @@ Deno.test("node --check: a certificate that others would refuse", async () => {
   await Deno.remove(directory, { recursive: true });
 });
 
-Deno.test("node --check: with no more permissions than the node has", async () => {
+Deno.test("node --check: needs no more permissions than the node itself", async () => {
   const directory = await Deno.makeTempDir();
   const allowed = ["--allow-env", "--allow-net", `--allow-read=${directory}`, `--allow-write=${directory}/data`];
   const node = ["node", "--check", "--id", "n1", "--listen", `127.0.0.1:${port}`, "--peers", `n1=127.0.0.1:${port}`];

@@ -1,4 +1,4 @@
-/** Flags that stand in a file or in the environment. */
+/** Tests flags that come from a file or from the environment. */
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { runProgram } from "../../../shell/program.ts";
 import type { SettingsSources } from "../../../shell/cli/settings.ts";
@@ -13,8 +13,8 @@ data = ./never-created
 servers = nowhere
 `;
 
-/** Runs a command that cannot work, and returns why: that shows what it was told. */
-async function complaintOf(
+/** Runs a command that must fail, and returns its error message, which reveals the settings that it received. */
+async function errorOf(
   words: string,
   variables: Readonly<Record<string, string>> = {},
   files: Readonly<Record<string, string>> = { "node.conf": nodeFile },
@@ -33,7 +33,7 @@ async function complaintOf(
   return output.notes.join("\n");
 }
 
-const told: readonly (readonly [words: string, variables: Readonly<Record<string, string>>, complaint: string])[] = [
+const cases: readonly (readonly [words: string, variables: Readonly<Record<string, string>>, message: string])[] = [
   ["node --config node.conf", {}, "--peers names n1, n2; add n9"],
   ["node --config=node.conf", {}, "--peers names n1, n2; add n9"],
   ["--config node.conf node", {}, "--peers names n1, n2; add n9"],
@@ -49,25 +49,25 @@ const told: readonly (readonly [words: string, variables: Readonly<Record<string
     { BALSA_INSECURE: "perhaps" },
     'Cannot use BALSA_INSECURE: it is "perhaps"; write true or false',
   ],
-  ["node --config node.conf", { BALSA_TLS_CA: "ca.crt" }, "Cannot speak TLS without --tls-cert and --tls-key"],
+  ["node --config node.conf", { BALSA_TLS_CA: "ca.crt" }, "Cannot use TLS without --tls-cert and --tls-key"],
   ["get k", { BALSA_SERVERS: "nowhere" }, 'Cannot read --servers "nowhere"'],
   ["get k --config node.conf", {}, 'Cannot read --servers "nowhere"'],
   ["member list", { BALSA_SERVERS: "nowhere" }, 'Cannot read --servers "nowhere"'],
   ["put k -- --config node.conf", { BALSA_SERVERS: "nowhere" }, "Too many arguments"],
   ["--config node.conf put k -17", {}, 'Cannot read --servers "nowhere"'],
-  // What is to be done to which keys is typed.
-  ["del", { BALSA_SERVERS: "a:1", BALSA_PREFIX: "users/" }, "Cannot tell what to delete"],
-  ["shards del", { BALSA_SERVERS: "a:1", BALSA_PREFIX: "users/" }, "Cannot tell what to delete"],
+  // Flags that select keys are accepted only on the command line.
+  ["del", { BALSA_SERVERS: "a:1", BALSA_PREFIX: "users/" }, "Cannot delete: give either"],
+  ["shards del", { BALSA_SERVERS: "a:1", BALSA_PREFIX: "users/" }, "Cannot delete: give either"],
 ];
 
-for (const [words, variables, complaint] of told) {
+for (const [words, variables, message] of cases) {
   const given = Object.entries(variables).map((pair) => pair.join("=")).join(" ");
   Deno.test(`settings: ${given} balsa ${words}`.replace("  ", " "), async () => {
-    assertStringIncludes(await complaintOf(words, variables), complaint);
+    assertStringIncludes(await errorOf(words, variables), message);
   });
 }
 
-const quoted: readonly (readonly [line: string, variable: string, complaint: string])[] = [
+const quoted: readonly (readonly [line: string, variable: string, message: string])[] = [
   ['id = "n7"', "", "add n7"],
   ["id = 'n7' # the seventh", "", "add n7"],
   ["id = n7 # the seventh", "", "add n7"],
@@ -77,25 +77,25 @@ const quoted: readonly (readonly [line: string, variable: string, complaint: str
   ["", '"n7"', "add n7"],
   ["", "'n7' # the seventh", "add n7"],
   ["", "n7 # the seventh", "add n7"],
-  ["", '"n7', "Cannot use BALSA_ID: the quote at its start is never closed"],
-  ['id = "n7"8', "", 'Cannot use f, line 1: there is "8" behind the closing quote'],
-  ['id = "C:\\new\\p"', "", "\\p means nothing between double quotes in TOML; use single quotes"],
-  ['id = """n7"""', "", "write the value in one line"],
+  ["", '"n7', "Cannot use BALSA_ID: its opening quote is never closed"],
+  ['id = "n7"8', "", 'Cannot use f, line 1: there is "8" after the closing quote'],
+  ['id = "C:\\new\\p"', "", "\\p is not a valid escape in TOML; use single quotes"],
+  ['id = """n7"""', "", "write the value on one line"],
   ["id = { name = 1 }", "", "it is a table"],
-  ["[node]", "", "begins a section, and settings have none"],
+  ["[node]", "", "starts a section, and sections are not supported"],
   ["id =", "", "id is empty; give it a value"],
   ["BALSA_ID = n7", "", 'there is no setting "BALSA_ID"; did you mean "id"?'],
   ["tls_crt = a", "", 'there is no setting "tls_crt"; did you mean "tls-cert"?'],
 ];
 
-for (const [line, variable, complaint] of quoted) {
+for (const [line, variable, message] of quoted) {
   Deno.test(`settings: ${line === "" ? `BALSA_ID=${variable}` : line} is read by the rules of its format`, async () => {
     const text = `${line}\nlisten = "127.0.0.1:1"\npeers = ["n1=a:1", "n2=b:2"]\ndata = ./never-created\n`;
-    assertStringIncludes(await complaintOf("node --config f", { BALSA_ID: variable }, { f: text }), complaint);
+    assertStringIncludes(await errorOf("node --config f", { BALSA_ID: variable }, { f: text }), message);
   });
 }
 
-Deno.test("settings: a directory that an earlier release has made of quotes and comments is found again", async () => {
+Deno.test("settings: detects a directory that an earlier release named with quotes or a comment", async () => {
   for (const written of ['"/srv/a b"', "/srv/a b # the large disk"]) {
     const text = `id = n1\nlisten = 127.0.0.1:1\npeers = n2=a:1\ndata = ${written}\n`;
     const run = async (directories: readonly string[]): Promise<string> => {
@@ -106,12 +106,12 @@ Deno.test("settings: a directory that an earlier release has made of quotes and 
       return output.notes.join("\n");
     };
     const found = await run([written]);
-    assertStringIncludes(found, "Cannot use data in f, line 4: it means the directory /srv/a b, but there is one");
+    assertStringIncludes(found, "Cannot use data in f, line 4: it means the directory /srv/a b, but a directory named");
     assertStringIncludes(await run(["/srv/a b"]), "--peers names n2; add n1");
   }
 });
 
-Deno.test("settings: a variable that is nearly one is named, and others are left alone", async () => {
+Deno.test("settings: a misspelt variable is reported, and unrelated ones are ignored", async () => {
   const output = new RecordedOutput();
   const variables = [
     "BALSA_SERVRS",
@@ -124,18 +124,18 @@ Deno.test("settings: a variable that is nearly one is named, and others are left
   const sources = { variable: () => undefined, variables: () => variables, readFile: () => "" };
   await runProgram(["get", "k", "--servers", "nowhere"], output, sources);
   assertEquals(output.notes.slice(0, -1), [
-    'balsa: The variable BALSA_SERVRS is no setting and has no effect; did you mean "BALSA_SERVERS"?',
+    'balsa: The variable BALSA_SERVRS is not a setting and has no effect; did you mean "BALSA_SERVERS"?',
   ]);
 });
 
-Deno.test("settings: a directory that no shell has completed is refused", async () => {
+Deno.test("settings: a directory with an unexpanded tilde or variable is rejected", async () => {
   for (const path of ["~/data", "$HOME/data", "${HOME}/data"]) {
     const words = `node --id n1 --listen 127.0.0.1:1 --peers n1=a:1 --data=${path}`;
-    assertStringIncludes(await complaintOf(words), `Cannot use --data ${path}: nothing has replaced`);
+    assertStringIncludes(await errorOf(words), `Cannot use --data ${path}: your shell did not expand`);
   }
 });
 
-const files: readonly (readonly [text: string, complaint: string])[] = [
+const files: readonly (readonly [text: string, message: string])[] = [
   ["listn = a:1", 'Cannot use f, line 1: there is no setting "listn"'],
   ["\n--listen a:1", 'Cannot use f, line 2: it is "--listen a:1"; write NAME = "VALUE"'],
   ["id = a\nid = b", "Cannot use f, line 2: id is set twice"],
@@ -143,27 +143,27 @@ const files: readonly (readonly [text: string, complaint: string])[] = [
   ["\0\0\0", 'write NAME = "VALUE"'],
 ];
 
-for (const [text, complaint] of files) {
-  Deno.test(`settings: a file with ${JSON.stringify(text)} is refused`, async () => {
-    assertStringIncludes(await complaintOf("node --config f", {}, { f: text }), complaint);
+for (const [text, message] of files) {
+  Deno.test(`settings: a file with ${JSON.stringify(text)} is rejected`, async () => {
+    assertStringIncludes(await errorOf("node --config f", {}, { f: text }), message);
   });
 }
 
-Deno.test("settings: a complaint of a value says where it is from", async () => {
-  const complaint = await complaintOf("node --config node.conf", { BALSA_LISTEN: "127.0.0.1" });
-  assertStringIncludes(complaint, 'Cannot read --listen "127.0.0.1"');
-  assertStringIncludes(complaint, "\n--listen is from BALSA_LISTEN\n");
-  assertStringIncludes(await complaintOf("get k --config node.conf"), "\n--servers is from node.conf, line 7\n");
+Deno.test("settings: an error about a value names its source", async () => {
+  const message = await errorOf("node --config node.conf", { BALSA_LISTEN: "127.0.0.1" });
+  assertStringIncludes(message, 'Cannot read --listen "127.0.0.1"');
+  assertStringIncludes(message, "\n--listen is from BALSA_LISTEN\n");
+  assertStringIncludes(await errorOf("get k --config node.conf"), "\n--servers is from node.conf, line 7\n");
 });
 
-Deno.test("settings: --check of a node is typed, never set", async () => {
-  const complaint = await complaintOf("node --config f", { BALSA_CHECK: "1" }, { f: `${nodeFile}check = true\n` });
-  assertStringIncludes(complaint, "Cannot start node n9: --peers names n1, n2; add n9");
+Deno.test("settings: node --check is accepted only on the command line", async () => {
+  const message = await errorOf("node --config f", { BALSA_CHECK: "1" }, { f: `${nodeFile}check = true\n` });
+  assertStringIncludes(message, "Cannot start node n9: --peers names n1, n2; add n9");
 });
 
-Deno.test("settings: a file that cannot be read is named", async () => {
+Deno.test("settings: the error for an unreadable file names it", async () => {
   assertEquals(
-    await complaintOf("node --config nowhere.conf"),
+    await errorOf("node --config nowhere.conf"),
     "balsa: Cannot read --config nowhere.conf: there is no such file\nSee: balsa node --help",
   );
 });

@@ -1,4 +1,4 @@
-/** The table of shards, who waits for whom, and what a group costs that is given up. */
+/** Tests the output of `shards status` and `shards give-up`. */
 import { assertEquals } from "@std/assert";
 import type { GroupReport, GroupStatus, ShardConfiguration, ShardStatus } from "../../../kv/mod.ts";
 import { lossText, palette, renderShards } from "../../../shell/common/render.ts";
@@ -41,7 +41,7 @@ function render(reports: readonly GroupReport[], withEach = false): string[] {
   return renderShards(configuration, reports, palette(false), withEach).split("\n");
 }
 
-Deno.test("shards status: groups, sizes, who has each shard, and how far a move has come", () => {
+Deno.test("shards status: shows groups, sizes, shard owners and the progress of a transfer", () => {
   const from = status(1, { shards: [row(0, "serving", 3, 2048), row(1, "serving", 0, 0), row(2, "lost", 9, 4096, 2)] });
   const to = status(2, { shards: [row(2, "gaining", 0, 1024, 1)] });
   assertEquals(render([report(1, [from, null]), report(2, [to])], true), [
@@ -53,11 +53,11 @@ Deno.test("shards status: groups, sizes, who has each shard, and how far a move 
     "    0      1  served                   1     3  2.0 KiB",
     "    1      1  served                   1     0      0 B",
     "    2      2  waits for group 1        1     9  4.0 KiB",
-    "group 2 waits for shard 2 of group 1, 1.0 KiB of about 4.0 KiB are here",
+    "group 2 waits for shard 2 of group 1, 1.0 KiB of about 4.0 KiB received",
   ]);
 });
 
-Deno.test("shards status: a group of which no server answers, those that wait for it, and what to do", () => {
+Deno.test("shards status: shows an unreachable group, the groups that wait for it, and advice", () => {
   const waiting = status(2, { number: 6, shards: [row(1, "gaining", 0, 0, 1), row(2, "gaining", 0, 0, 1)] });
   assertEquals(render([report(1, [null, null]), report(2, [waiting])]).slice(2), [
     "    1  0 of 2                               2",
@@ -65,11 +65,11 @@ Deno.test("shards status: a group of which no server answers, those that wait fo
     "group 1: none of its servers answers",
     "group 2: it is at configuration 6, not 7",
     "group 2 waits for 2 shards (1, 2) of group 1: none of its servers answers",
-    "start group 1's servers on their directories; if those are lost for ever: balsa shards give-up 1",
+    "start group 1's servers on their directories; if those are permanently lost: balsa shards give-up 1",
   ]);
 });
 
-Deno.test("shards status: when the last group has left, it says where the data is, and not that all is well", () => {
+Deno.test("shards status: after the last group has left, it shows where the data is instead of reporting success", () => {
   const abandoned = { ...configuration, shards: [0, 0, 0], groups: {}, abandoned: [2, 2, 2] };
   const kept = status(2, { shards: [0, 1, 2].map((shard) => row(shard, "lost", 1, 10)) });
   assertEquals(renderShards(abandoned, [report(2, [kept])], palette(false), false).split("\n").slice(3), [
@@ -77,17 +77,17 @@ Deno.test("shards status: when the last group has left, it says where the data i
   ]);
 });
 
-Deno.test("shards status: a group that knows a newer configuration than the controller", () => {
-  const ahead = status(1, { number: 9 });
+Deno.test("shards status: a group with a newer configuration than the controller", () => {
+  const newer = status(1, { number: 9 });
   assertEquals(
-    render([report(1, [ahead]), report(2, [status(2, {})])]).at(-1),
+    render([report(1, [newer]), report(2, [status(2, {})])]).at(-1),
     [
       "group 1: it is at configuration 9, but the controller is only at 7",
     ].join(),
   );
 });
 
-Deno.test("shards give-up: says for each shard whether all of it is lost, a part, or perhaps nothing", () => {
+Deno.test("shards give-up: reports each shard's loss as total, partial or uncertain", () => {
   const loss = (shard: number, from: number | null, isUncertain = false) => ({ shard, from, isUncertain });
   assertEquals(lossText(3, [loss(1, null), loss(2, null), loss(4, 2), loss(5, null), loss(9, 1, true)]).split("\n"), [
     "shards 1-2, 5: all data is LOST with group 3",

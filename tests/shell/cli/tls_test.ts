@@ -17,7 +17,7 @@ async function directory(): Promise<{ readonly path: string } & AsyncDisposable>
   return { path, [Symbol.asyncDispose]: () => Deno.remove(path, { recursive: true }) };
 }
 
-Deno.test("tls init: makes what is missing, and never replaces what others rely on", async () => {
+Deno.test("tls init: creates missing certificates, and never replaces existing ones", async () => {
   await using place = await directory();
   const out = `${place.path}/tls`;
   const init = (peers: string) => balsa("tls", "init", "--out", out, "--peers", peers);
@@ -38,7 +38,7 @@ Deno.test("tls init: makes what is missing, and never replaces what others rely 
   assertEquals([exitCode, await Deno.readTextFile(`${out}/ca.crt`)], [1, authority]);
 });
 
-Deno.test("tls init: without openssl it says what to install", async () => {
+Deno.test("tls init: without openssl the error explains what to install", async () => {
   await using place = await directory();
   const path = Deno.env.get("PATH") ?? "";
   Deno.env.set("PATH", place.path);
@@ -51,7 +51,7 @@ Deno.test("tls init: without openssl it says what to install", async () => {
   }
 });
 
-Deno.test("files that cannot be used are named, with what to do, before anything is dialled", async () => {
+Deno.test("unusable TLS files are reported with a remedy before any connection is made", async () => {
   await using place = await directory();
   const { path } = place;
   await balsa("tls", "init", "--out", path, "--peers", "n1=127.0.0.1:1");
@@ -70,7 +70,7 @@ Deno.test("files that cannot be used are named, with what to do, before anything
     "weak.crt",
   ];
   await new Deno.Command("openssl", { args: weak, cwd: path, stderr: "null" }).output();
-  const cases: readonly (readonly [cert: string, key: string, ca: string, complaint: string])[] = [
+  const cases: readonly (readonly [cert: string, key: string, ca: string, message: string])[] = [
     ["nowhere", "client.key", "ca.crt", `Cannot read the certificate ${path}/nowhere: `],
     ["ca.crt/x", "client.key", "ca.crt", `Cannot read the certificate ${path}/ca.crt/x: `],
     ["client.crt", "weak.key", "ca.crt", `Cannot use ${path}/client.crt with ${path}/weak.key: the key belongs`],
@@ -86,22 +86,22 @@ Deno.test("files that cannot be used are named, with what to do, before anything
       `the certificate of "n1" is not an authority's; give the file of the authority`,
     ],
   ];
-  for (const [cert, key, ca, complaint] of cases) {
+  for (const [cert, key, ca, message] of cases) {
     const files = ["--tls-cert", `${path}/${cert}`, "--tls-key", `${path}/${key}`, "--tls-ca", `${path}/${ca}`];
     for (const command of [["get", "k", "--servers", "127.0.0.1:1"], ["member", "list", "--servers", "127.0.0.1:1"]]) {
       const { exitCode, notes } = await balsa(...command, ...files);
       assertEquals([exitCode, notes.split("\n").length], [1, 1], notes);
-      assertStringIncludes(notes, complaint);
+      assertStringIncludes(notes, message);
     }
     const node = ["node", "--id=n1", "--listen=127.0.0.1:0", "--peers=n1=127.0.0.1:1", `--data=${path}/data`];
-    assertStringIncludes((await balsa(...node, ...files)).notes, complaint);
+    assertStringIncludes((await balsa(...node, ...files)).notes, message);
   }
-  assertEquals([...Deno.readDirSync(path)].some(({ name }) => name === "data"), false, "a data directory was made");
+  assertEquals([...Deno.readDirSync(path)].some(({ name }) => name === "data"), false, "a data directory was created");
 });
 
 const docs = new URL("../../../docs/", import.meta.url);
 
-Deno.test("docs/tls.md: its openssl commands make certificates that are accepted", async () => {
+Deno.test("docs/tls.md: its openssl commands create valid certificates", async () => {
   await using place = await directory();
   const guide = await Deno.readTextFile(new URL("tls.md", docs));
   const commands = guide.split("```").find((block) => block.startsWith("sh\n# The authority")) ?? "";
@@ -113,27 +113,27 @@ Deno.test("docs/tls.md: its openssl commands make certificates that are accepted
   }
 });
 
-Deno.test("docs/deploy: its files name settings that there are", async () => {
+Deno.test("docs/deploy: its files use only existing settings", async () => {
   const conf = await Deno.readTextFile(new URL("deploy/balsa.conf", docs));
-  const complaintAbout = async (settings: string): Promise<string> => {
+  const errorFor = async (settings: string): Promise<string> => {
     const output = new RecordedOutput();
     const sources = { variable: () => undefined, readFile: () => settings };
     await runProgram(["node", "--config", "balsa.conf"], output, sources);
     return output.notes.join();
   };
-  assertStringIncludes(await complaintAbout(conf), "Cannot read the certificate /etc/balsa/n1.crt");
+  assertStringIncludes(await errorFor(conf), "Cannot read the certificate /etc/balsa/n1.crt");
   const files = ["deploy.md", "tls.md", "deploy/Dockerfile", "deploy/kubernetes.yaml"];
   const text = (await Promise.all(files.map((file) => Deno.readTextFile(new URL(file, docs))))).join();
   const variables = new Set(text.match(/\bBALSA_[A-Z_]+\b/g)).difference(new Set(["BALSA_CONFIG", "BALSA_PORT"]));
   const lines = [...variables].map((name) => `${name.slice(6).toLowerCase().replaceAll("_", "-")} = 0`);
   const settings = [...lines, "no-such-flag = 0"].join("\n");
-  assertStringIncludes(await complaintAbout(settings), 'there is no setting "no-such-flag"');
+  assertStringIncludes(await errorFor(settings), 'there is no setting "no-such-flag"');
 });
 
-Deno.test("tls init: keys can be used although openssl would leave out the name of their curve, as an older LibreSSL does", async () => {
+Deno.test("tls init: keys use a named curve even if openssl defaults to explicit parameters, like older LibreSSL", async () => {
   await using place = await directory();
   const path = Deno.env.get("PATH") ?? "";
-  // Asks for the curve's numbers wherever a curve is given; what follows may overrule that.
+  // A wrapper that requests explicit parameters whenever a curve is given. Later options can override that.
   const script = `#!/bin/bash
     for word; do words+=("$word"); [[ $word == ec_paramgen_curve:* ]] && words+=(-pkeyopt ec_param_enc:explicit); done
     PATH='${path}' exec openssl "\${words[@]}"`;
@@ -147,10 +147,10 @@ Deno.test("tls init: keys can be used although openssl would leave out the name 
   new TlsFiles({ cert: `${place.path}/n1.crt`, key: `${place.path}/n1.key`, ca: `${place.path}/ca.crt` });
 });
 
-Deno.test("docs/deploy: systemd does not give up, and Kubernetes is told where the image is", async () => {
+Deno.test("docs/deploy: systemd restarts without limit, and the Kubernetes image has a registry and a version", async () => {
   const read = (name: string) => Deno.readTextFile(new URL(`../../../docs/deploy/${name}`, import.meta.url));
   // By default a unit that fails five times within ten seconds stays down.
   assertStringIncludes((await read("balsa.service")).split("[Service]")[0] ?? "", "\nStartLimitIntervalSec=0\n");
-  // A name without a host is one of Docker Hub's, and one without a version is always the newest.
+  // An image name without a host refers to Docker Hub, and one without a version to the latest.
   assertMatch(await read("kubernetes.yaml"), /^ +image: [\w-]+(?:\.[\w-]+)+\/balsa:\d/m);
 });

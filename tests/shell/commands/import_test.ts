@@ -1,4 +1,4 @@
-/** What import takes, as people have it, and what it refuses. */
+/** Tests the file formats that import accepts, and the input that it rejects. */
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { contentsOf, KvServer } from "../../../kv/mod.ts";
 import { openBackup, saveBackup } from "../../../raft/mod.ts";
@@ -41,25 +41,25 @@ const gzip = await new Response(
 ).bytes();
 
 const forms: readonly (readonly [name: string, text: string | Uint8Array, form: string, keys?: readonly string[]])[] = [
-  ["lines of JSON", '{"key":"color","value":"blue"}\n{"key":"size","value":"5","version":7}\n', ""],
-  ["a number is text, as it was written", '{"key":"price","value":1.10}\n{"key":"on","value":true}', "", [
+  ["JSON Lines", '{"key":"color","value":"blue"}\n{"key":"size","value":"5","version":7}\n', ""],
+  ["a number keeps its source text", '{"key":"price","value":1.10}\n{"key":"on","value":true}', "", [
     "on=true",
     "price=1.10",
   ]],
-  ["an array in one line", '[{"key":"color","value":"blue"},{"key":"size","value":"5"}]', ""],
+  ["an array on one line", '[{"key":"color","value":"blue"},{"key":"size","value":"5"}]', ""],
   [
     "an array over many lines",
     '\n[\n  {\n    "key": "color",\n    "value": "blue"\n  },\n  { "key": "size", "value": "5" }\n]\n',
     "",
   ],
-  ["texts with brackets and quotes", '[{"key":"a","value":"}]\\"\\\\"},{"key":"b","value":"["}]', "", [
+  ["strings with brackets and quotes", '[{"key":"a","value":"}]\\"\\\\"},{"key":"b","value":"["}]', "", [
     'a=}]"\\',
     "b=[",
   ]],
   ["an object", '{\n  "color": "blue",\n  "size": 5\n}', "an object: "],
-  ["the answer of etcd", `{"header":{"revision":7},"kvs":[${etcd}],"count":1}`, "etcd: ", ["color=blue"]],
+  ["an etcd response", `{"header":{"revision":7},"kvs":[${etcd}],"count":1}`, "etcd: ", ["color=blue"]],
   [
-    "entries of etcd, one a line",
+    "etcd entries, one per line",
     `${etcd}\n${etcd.replace("Y29sb3I=", "YQ==").replace("Ymx1ZQ==", "/w==")}`,
     "etcd: ",
     [
@@ -68,7 +68,7 @@ const forms: readonly (readonly [name: string, text: string | Uint8Array, form: 
     ],
   ],
   [
-    "an empty value of etcd, which leaves it out",
+    "an etcd entry whose empty value is omitted",
     `{"key":"YQ==","create_revision":2,"mod_revision":2,"version":1}`,
     "etcd: ",
     [
@@ -77,20 +77,20 @@ const forms: readonly (readonly [name: string, text: string | Uint8Array, form: 
   ],
   ["consul kv export", `[\n\t${consul.replace("},{", "},\n\t{")}\n]`, "Consul: "],
   [
-    "the HTTP API of Consul",
+    "a response of Consul's HTTP API",
     '[{"LockIndex":0,"Key":"a","Flags":0,"Value":null,"CreateIndex":1,"ModifyIndex":1}]',
     "Consul: ",
     [
       "a=",
     ],
   ],
-  ["CSV with names", "key,value\ncolor,blue\nsize,5\n", "CSV: "],
+  ["CSV with a header", "key,value\ncolor,blue\nsize,5\n", "CSV: "],
   ["CSV with the columns the other way round", "Value,Key\nblue,color\n5,size\n", "CSV: "],
-  ["CSV without names", "color,blue\nsize,5\n", "CSV: "],
-  ["CSV of a spreadsheet: UTF-16, semicolons, line ends of Windows", utf16, "CSV: "],
+  ["CSV without a header", "color,blue\nsize,5\n", "CSV: "],
+  ["CSV from a spreadsheet: UTF-16, semicolons, CRLF", utf16, "CSV: "],
   ["CSV with empty rows and columns", "sep=;\r\nkey;value;;\r\ncolor;blue;;\r\n;;;\r\nsize;5;;\r\n", "CSV: "],
-  ["CSV with spaces behind its commas", "key, value\ncolor, blue\nsize, 5\n   \n", "CSV: "],
-  ["CSV of old Macs", "key,value\rcolor,blue\rsize,5\r", "CSV: "],
+  ["CSV with spaces after its commas", "key, value\ncolor, blue\nsize, 5\n   \n", "CSV: "],
+  ["CSV with CR line endings", "key,value\rcolor,blue\rsize,5\r", "CSV: "],
   ["a gzip file", gzip, ""],
   ["CSV with quotes and line feeds", 'key,value\n"a,b","say ""hi""\nyou"\n', "CSV: ", ['a,b=say "hi"\nyou']],
 ];
@@ -107,28 +107,28 @@ const first = '{"key":"a","value":"1"}';
 const refused: readonly (readonly [text: string | Uint8Array, problem: string])[] = [
   [
     `${first}\n{"key":"b","value":"1","ttl":60}`,
-    'line 2: "ttl" is not known, and would be lost; keys that end are put with a lease',
+    'line 2: "ttl" is not known, and would be lost; expiring keys need a lease',
   ],
   [`${first}\n{"key":"b","vaule":"1"}`, 'line 2: "vaule" is not known, and would be lost; did you mean "value"?'],
   [`${first}\n{"name":"b"}`, 'line 2: it has no "key"'],
   [`{"name":"b"}\n${first}`, 'line 1: it has no "key"'],
   [`${first}\n{"key":"b","value":{}}`, "line 2: it must be"],
-  [`${first}\n{"key":"b","value":"1}`, "line 2: a text in it has no closing quote"],
+  [`${first}\n{"key":"b","value":"1}`, "line 2: a string has no closing quote"],
   [`${first}\n{"key":"b",}`, "line 2: it is not JSON"],
-  ['{"a":{"b":1}}', 'the value of "a" is an object; write it as text'],
-  [`[${first},\n${first}`, "line 1: what begins there never ends"],
+  ['{"a":{"b":1}}', 'the value of "a" is an object; write it as a string'],
+  [`[${first},\n${first}`, "line 1: the value that starts there never ends"],
   ['{"key":"a","flags":0,"value":"blue!"}', 'the value of "a" is not base64, as Consul writes it'],
-  ['{"key":"/w==","mod_revision":1,"value":""}', "the key of etcd is not text in UTF-8"],
-  ["SQLite format 3\0", "Cannot import this file: it is a database of SQLite, as Deno.openKv makes it"],
+  ['{"key":"/w==","mod_revision":1,"value":""}', "the etcd key is not valid UTF-8"],
+  ["SQLite format 3\0", "Cannot import this file: it is an SQLite database, such as Deno.openKv creates"],
   ["color blue", 'line 1: it is "color blue"; it must be'],
-  ["key\tvalue\na\tb", "line 1: its columns are divided by tabs; save it as CSV"],
+  ["key\tvalue\na\tb", "line 1: its columns are separated by tabs; save it as CSV"],
   ["key,value,notes\na,b,c", 'line 1: it has 3 columns: "key,value,notes"; keep two'],
   ["key,value\n,b", "line 2: the key is empty"],
-  ["a,b;c", "comma or semicolon could divide its columns"],
+  ["a,b;c", "the delimiter could be a comma or a semicolon"],
   ["key,value\na,1,2", "line 2: it has 3 columns"],
   ['key,value\npipe,5" wide\n', "line 2: a quote that is opened there is never closed"],
-  ['key,value\npipe,5" or 6"\n', "line 2: a quote stands within a cell"],
-  ["my keys,\nkey,value\na,1", "line 2: the names of the columns must stand in the first line"],
+  ['key,value\npipe,5" or 6"\n', "line 2: a cell contains a quote"],
+  ["my keys,\nkey,value\na,1", "line 2: the header must be the first line"],
   [
     Uint8Array.from("key,value\nCaf\xe9,1\n", (c) => c.charCodeAt(0)),
     "Cannot import FILE: line 2 is not UTF-8: the byte 0xe9",
@@ -136,24 +136,24 @@ const refused: readonly (readonly [text: string | Uint8Array, problem: string])[
 ];
 
 for (const [text, problem] of refused) {
-  Deno.test(`import: refuses ${JSON.stringify(typeof text === "string" ? text : "Latin-1")}`, async () => {
+  Deno.test(`import: rejects ${JSON.stringify(typeof text === "string" ? text : "Latin-1")}`, async () => {
     const { code, notes } = await imported(text);
     assertEquals(code, 1);
     assertStringIncludes(notes, problem);
   });
 }
 
-Deno.test("import: says what it could not take over", async () => {
+Deno.test("import: reports what it could not import", async () => {
   const leased = etcd.replace('"version"', '"lease":77,"version"');
   const { notes } = await imported(`{"header":{},"kvs":[${leased}],"more":true}`);
   assertEquals(notes.split("\n"), [
     "etcd: 1 key imported",
-    "etcd has more keys than this answer: export them without --limit",
-    "Keys that had a lease, and stay until they are deleted: 1",
+    "etcd has more keys than this response contains: export them without --limit",
+    "Keys that had a lease, and no longer expire: 1",
   ]);
 });
 
-Deno.test("export and import keep what was written through Deno.openKv, with its types and its end", async () => {
+Deno.test("export and import preserve Deno.openKv entries with their types and expiry times", async () => {
   const entries = [
     { key: "\x02users\0\x02Ad\xc3\xa1\0", data: new Uint8Array([255, 15, 73, 2]), encoding: "v8", expiresAtMs: 0 },
     { key: "\x02visits\0", data: new Uint8Array(8).fill(1), encoding: "le64", expiresAtMs: 4_000_000_000_000 },

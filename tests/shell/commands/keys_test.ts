@@ -7,7 +7,7 @@ import { complete } from "../../../shell/repl/repl.ts";
 import { FakeCluster } from "../../kv/fake_cluster.ts";
 import { fakeContext, RecordedOutput } from "../fakes.ts";
 
-/** Runs lines of a REPL; each gives its exit code and what it printed. */
+/** Passes `body` a function that runs a REPL line and returns its exit code and output. */
 async function withLines(
   isTerminal: boolean,
   body: (run: (line: string) => Promise<{ code: number; results: string[]; notes: string }>) => Promise<void>,
@@ -27,7 +27,7 @@ async function withLines(
   });
 }
 
-Deno.test("cas replaces what is as expected, and fails otherwise", async () => {
+Deno.test("cas replaces a value that matches, and fails otherwise", async () => {
   await withLines(false, async (run) => {
     const done = { code: 0, results: [], notes: "" };
     assertEquals(await run("cas color blue -green"), done);
@@ -65,7 +65,7 @@ Deno.test("incr prints the sum", async () => {
   });
 });
 
-Deno.test("scan prints lines for programs, JSON Lines if asked, and a table for people", async () => {
+Deno.test("scan prints plain lines to a pipe, JSON Lines with --json, and a table on a terminal", async () => {
   await withLines(false, async (run) => {
     assertEquals((await run("scan")).results, ["bytes\t0x00ff", "color\tblue", "count\t5"]);
     assertEquals((await run("scan --from color --to count --json")).results, [
@@ -94,7 +94,7 @@ Deno.test("scan prints lines for programs, JSON Lines if asked, and a table for 
   });
 });
 
-Deno.test("sizes tells which prefixes are large: lines for programs, and a table for people", async () => {
+Deno.test("sizes prints the largest prefixes: plain lines to a pipe, and a table on a terminal", async () => {
   const fill = async (run: (line: string) => Promise<unknown>): Promise<void> => {
     for (const key of ["photos/1", "users/ann", "users/bob"]) await run(`cas --absent ${key} ${key[0]?.repeat(300)}`);
   };
@@ -132,17 +132,17 @@ Deno.test("txn takes a transaction as JSON and prints its branch", async () => {
   });
 });
 
-const mistakes: readonly (readonly [line: string, ...complaints: string[]])[] = [
+const usageErrors: readonly (readonly [line: string, ...messages: string[]])[] = [
   ["cas color", "Missing argument"],
-  ["cas color blue", "expected value and new value"],
-  ["cas a b c d", "expected value and new value"],
+  ["cas color blue", "the expected value and the new value"],
+  ["cas a b c d", "the expected value and the new value"],
   ["cas --absent --version 1 a b", "--absent and --version together"],
   ["cas --version -1 a b", "from 0 on"],
-  ["del", "give a key, or --prefix"],
-  ["del a --prefix b", "give a key, or --prefix"],
+  ["del", "give either a key or --prefix"],
+  ["del a --prefix b", "give either a key or --prefix"],
   ["incr a b", 'by "b"'],
   ["incr a 1.5", "whole number"],
-  ["scan x", "x"],
+  ["scan x", "No arguments allowed"],
   ["scan --limit 0", "from 1 on"],
   ["scan --frobnicate", "--frobnicate"],
   ["txn", "transaction"],
@@ -158,7 +158,7 @@ const mistakes: readonly (readonly [line: string, ...complaints: string[]])[] = 
   [`txn '{"compare":[{"key":"a","absent":true,"value":"x"}]}'`, '"absent" of "a" can only be true'],
   ["scan --count --limit 5", "--count with --limit"],
   [`txn '{"then":{}}'`, '"then" is not a list'],
-  [`txn '{"then":[{"kind":"put","key":"a"}]}'`, 'put has no text "value"'],
+  [`txn '{"then":[{"kind":"put","key":"a"}]}'`, 'put has no string "value"'],
   [`txn '{"then":[{"kind":"cut","key":"a"}]}'`, "put, append, delete or increment"],
   [`txn '{"compare":[{"key":"a"}]}'`, 'neither "value" nor "version"'],
   [`txn '{"compare":[{"key":"a","version":"1"}]}'`, '"version" is not a number'],
@@ -167,11 +167,11 @@ const mistakes: readonly (readonly [line: string, ...complaints: string[]])[] = 
   ["lock --lease 5 name -- true", "from 100ms on"],
 ];
 
-for (const [line, ...complaints] of mistakes) {
-  Deno.test(`${JSON.stringify(line)} is explained, with exit code 2, and ends nothing`, async () => {
+for (const [line, ...messages] of usageErrors) {
+  Deno.test(`${JSON.stringify(line)} fails with a message and exit code 2, and the shell continues`, async () => {
     await withLines(false, async (run) => {
       const { code, results, notes } = await run(line);
-      for (const complaint of complaints) assertStringIncludes(notes, complaint);
+      for (const message of messages) assertStringIncludes(notes, message);
       assert(!notes.includes("\0") && !notes.includes("    at "), notes);
       assertEquals({ code, results }, { code: 2, results: [] });
       assertEquals((await run("scan --count")).results, ["3"]);
@@ -179,7 +179,7 @@ for (const [line, ...complaints] of mistakes) {
   });
 }
 
-Deno.test("one-shot: every command beside the REPL, on a real server", async () => {
+Deno.test("one-shot: key commands work outside the REPL, on a real server", async () => {
   const dataDir = await Deno.makeTempDir();
   await using server = await KvServer.start({ id: "n1", listen: "127.0.0.1:0", peers: { n1: "127.0.0.1:0" }, dataDir });
   const run = async (...words: string[]): Promise<{ code: number; results: string[]; notes: string }> => {
@@ -199,7 +199,7 @@ Deno.test("one-shot: every command beside the REPL, on a real server", async () 
   await Deno.remove(dataDir, { recursive: true });
 });
 
-Deno.test("lock runs a program under the lock, with its token, and passes its exit code on", async () => {
+Deno.test("lock runs a program under the lock, with the fencing token, and returns its exit code", async () => {
   const dataDir = await Deno.makeTempDir();
   await using server = await KvServer.start({ id: "n1", listen: "127.0.0.1:0", peers: { n1: "127.0.0.1:0" }, dataDir });
   const tokenFile = await Deno.makeTempFile();
@@ -216,11 +216,11 @@ Deno.test("lock runs a program under the lock, with its token, and passes its ex
   assertEquals(both, [{ code: 0, notes: "" }, { code: 0, notes: "" }]);
   const failed = await run("Deno.exit(3)");
   assertEquals(failed.code, 3);
-  assertStringIncludes(failed.notes, "has ended with exit code 3");
+  assertStringIncludes(failed.notes, "exited with code 3");
   const output = new RecordedOutput();
   assertEquals(await runProgram(["lock", "l", "--servers", server.address, "--", "no-such-program"], output), 1);
   assertStringIncludes(output.notes.join(), 'Cannot run "no-such-program": there is no such program');
-  // While another process has it, waiting ends with the timeout.
+  // While another process holds the lock, the wait times out.
   const holding = run("setTimeout(() => {}, 3000)");
   for (let held = false; !held;) {
     const probe = await run("Deno.exit(0)", "--timeout", "400");
@@ -231,7 +231,7 @@ Deno.test("lock runs a program under the lock, with its token, and passes its ex
   await Deno.remove(dataDir, { recursive: true });
 });
 
-Deno.test("export and import bring keys from one cluster to another, texts and bytes", async () => {
+Deno.test("export and import round-trip strings and bytes", async () => {
   const path = await Deno.makeTempFile();
   await withLines(false, async (run) => {
     for (let n = 0; n < 1500; n++) await run(`incr many${n} ${n}`);
@@ -263,7 +263,7 @@ Deno.test("export and import bring keys from one cluster to another, texts and b
   await Deno.remove(path);
 });
 
-Deno.test("help and completion know the commands", async () => {
+Deno.test("help lists the key commands", async () => {
   await withLines(false, async (run) => {
     const help = (await run("help")).results.join("\n");
     for (const { name } of keyCommands) assertStringIncludes(help, `\n${name} `);
@@ -271,7 +271,7 @@ Deno.test("help and completion know the commands", async () => {
   });
 });
 
-Deno.test("import shows a bar to people, by the bytes of the file", async () => {
+Deno.test("import shows a progress bar on a terminal, based on the bytes read", async () => {
   await using cluster = await FakeCluster.start(1);
   await using clerk = cluster.clerk();
   const { context, output } = fakeContext({ isTerminal: true, clerk });
@@ -288,7 +288,7 @@ Deno.test("import shows a bar to people, by the bytes of the file", async () => 
   }
 });
 
-Deno.test("watch prints what happens: lines, JSON Lines, or text for people, until its limit or Ctrl-C", async () => {
+Deno.test("watch prints changes as lines, JSON Lines or terminal text, until its limit or Ctrl-C", async () => {
   await using cluster = await FakeCluster.start(1);
   await using clerk = cluster.clerk();
   const run = async (line: string, isTerminal = false): Promise<{ code: number; results: string[]; notes: string }> => {
@@ -328,12 +328,16 @@ Deno.test("watch prints what happens: lines, JSON Lines, or text for people, unt
   await cluster.clock.advance(100);
   assertEquals(output.results, ["put\tk\tv"]);
   interrupt.abort();
-  assertEquals([await watching, output.notes, context.callsInFlight], [0, [], 0], "Ctrl-C is its proper end");
+  assertEquals([await watching, output.notes, context.callsInFlight], [0, [], 0], "Ctrl-C is not an error");
 
-  assertEquals((await run("watch --from 1 --limit 1")).results, ["put\ta/1\tx y"], "without a key, all of them");
+  assertEquals(
+    (await run("watch --from 1 --limit 1")).results,
+    ["put\ta/1\tx y"],
+    "without a key, it watches all keys",
+  );
   const both = await run("watch k --prefix k");
   assertEquals(both.code, 2);
-  assertStringIncludes(both.notes, "give a key, or --prefix");
+  assertStringIncludes(both.notes, "give a key or --prefix, not both");
   assertStringIncludes((await run("watch k --from 0")).notes, "from 1 on");
   cluster.machine = cluster.newMachine({ maxEvents: 2 });
   for (let n = 0; n < 5; n++) await clerk.put("k", String(n));
@@ -349,26 +353,28 @@ Deno.test("lease grants, puts, keeps alive, shows, lists and revokes", async () 
   for (const isTerminal of [false, true]) {
     await withLines(isTerminal, async (run) => {
       const [lease = ""] = (await run("lease grant 60000")).results;
-      const said = async (line: string): Promise<string[]> => (await run(line)).results;
+      const resultsOf = async (line: string): Promise<string[]> => (await run(line)).results;
       const ok = isTerminal ? ["ok"] : [];
-      assertEquals(await said(`lease put ${lease} job "to do"`), ok);
-      assertEquals(await said(`lease keep-alive ${lease}`), ok);
-      assertEquals(await said(`lease put ${lease} other -17 --json`), [`{"lease":${lease},"ok":true}`]);
-      assertEquals(await said("incr other"), ["-16"]);
-      assertEquals(await said(`lease ttl ${lease}`), [
-        isTerminal ? `Lease ${lease} lasts 60000 of 60000 ms and has 2 keys` : "60000",
+      assertEquals(await resultsOf(`lease put ${lease} job "to do"`), ok);
+      assertEquals(await resultsOf(`lease keep-alive ${lease}`), ok);
+      assertEquals(await resultsOf(`lease put ${lease} other -17 --json`), [`{"lease":${lease},"ok":true}`]);
+      assertEquals(await resultsOf("incr other"), ["-16"]);
+      assertEquals(await resultsOf(`lease ttl ${lease}`), [
+        isTerminal ? `Lease ${lease} has 60000 of 60000 ms left and 2 keys` : "60000",
       ]);
       const json = `{"lease":${lease},"remainingMs":60000,"ttlMs":60000,"keys":2}`;
-      assertEquals([await said(`lease ttl --json ${lease}`), await said("lease list --json")], [[json], [json]]);
-      const [table = ""] = await said("lease list");
+      assertEquals([await resultsOf(`lease ttl --json ${lease}`), await resultsOf("lease list --json")], [[json], [
+        json,
+      ]]);
+      const [table = ""] = await resultsOf("lease list");
       if (isTerminal) assertStringIncludes(table.replaceAll(/ +/g, " "), `${lease} 60000 60000 2`);
       else assertEquals(table, `${lease}\t60000\t60000\t2`);
       assertEquals(
-        await said(`txn '{"then":[{"kind":"put","key":"third","value":"x","lease":${lease}}]}'`),
+        await resultsOf(`txn '{"then":[{"kind":"put","key":"third","value":"x","lease":${lease}}]}'`),
         ["then"],
       );
-      assertEquals(await said(`lease revoke ${lease} --json`), [`{"lease":${lease},"deleted":3}`]);
-      assertEquals(await said("scan --count --prefix job"), ["0"]);
+      assertEquals(await resultsOf(`lease revoke ${lease} --json`), [`{"lease":${lease},"deleted":3}`]);
+      assertEquals(await resultsOf("scan --count --prefix job"), ["0"]);
       for (const line of [`lease ttl ${lease}`, `lease revoke ${lease}`, `lease keep-alive 7`, "lease put 7 a b"]) {
         const { code, notes } = await run(line);
         assertEquals(code, 1, line);
@@ -381,7 +387,7 @@ Deno.test("lease grants, puts, keeps alive, shows, lists and revokes", async () 
   }
 });
 
-Deno.test("the shell of a sharded store does not offer leases, and says why", async () => {
+Deno.test("the shell of a sharded store does not offer leases, and explains why", async () => {
   await using clerk = new ShardClerk(["127.0.0.1:1"]);
   const { context, output } = fakeContext({ clerk });
   for (const line of ["lease list", "lease grant 500", "lease put 7 a b"]) {
@@ -395,38 +401,39 @@ Deno.test("the shell of a sharded store does not offer leases, and says why", as
   assertEquals(complete("l", [])[0], ["leader ", "lease ", "lock "]);
 });
 
-Deno.test("import has only a few large values in flight: a sharded store gets them all at once", async () => {
+Deno.test("import limits the large values in flight, because a sharded store sends them all concurrently", async () => {
   await using cluster = await FakeCluster.start(1);
   await using clerk = cluster.clerk();
   const put = clerk.put.bind(clerk);
-  let [inFlight, most] = [0, 0];
+  let [inFlight, maxInFlight] = [0, 0];
   clerk.put = (...words) => {
-    most = Math.max(most, ++inFlight);
+    maxInFlight = Math.max(maxInFlight, ++inFlight);
     return put(...words).finally(() => inFlight--);
   };
   const file = await Deno.makeTempFile();
   const lines = Array.from({ length: 30 }, (_, at) => JSON.stringify({ key: `k${at}`, value: "x".repeat(1_000_000) }));
   await Deno.writeTextFile(file, lines.join("\n"));
   assertEquals(await new LineRunner(fakeContext({ clerk }).context).run(`import ${file}`), 0);
-  assert(most <= 16, `${most} in flight`);
+  assert(maxInFlight <= 16, `${maxInFlight} in flight`);
   await Deno.remove(file);
 });
 
-Deno.test("no key or value looks like another entry in a pipe, and what is unambiguous stays as it is", async () => {
-  const texts = ["two\nlines\tcolor", '"two\\nlines"', '"a string"', '{"a": 1}', "C:\\new", '"'];
+Deno.test("piped output quotes ambiguous keys and values, and leaves the others unchanged", async () => {
+  const samples = ["two\nlines\tcolor", '"two\\nlines"', '"a string"', '{"a": 1}', "C:\\new", '"'];
   await using cluster = await FakeCluster.start(1);
   await using clerk = cluster.clerk();
   const { context, output } = fakeContext({ isTerminal: false, clerk });
-  for (const text of texts) await clerk.put(`value of ${text}`, text);
+  for (const text of samples) await clerk.put(`value of ${text}`, text);
   await new LineRunner(context).run("scan");
-  await new LineRunner(context).run(`watch --prefix "value of" --from 1 --limit ${texts.length}`);
-  // As docs/shell.md says: a JSON string where the text has a line break, or would look like such a string.
+  await new LineRunner(context).run(`watch --prefix "value of" --from 1 --limit ${samples.length}`);
+  // As specified in docs/shell.md: a field is JSON-quoted if it has a line break, or would look like such a quoted
+  // field.
   const hasBreak = (text: string): boolean =>
     text.includes("\n") || (/^".*"$/.test(text) && hasBreak(JSON.parse(text)));
   const readField = (field: string): string => /^".+"$/.test(field) && hasBreak(field) ? JSON.parse(field) : field;
-  const [scanned, watched] = [output.results.slice(0, texts.length), output.results.slice(texts.length)];
+  const [scanned, watched] = [output.results.slice(0, samples.length), output.results.slice(samples.length)];
   const values = scanned.map((line) => readField(line.slice(line.indexOf("\t") + 1)));
-  assertEquals(values.sort(), [...texts].sort());
+  assertEquals(values.sort(), [...samples].sort());
   assertEquals(watched.map((line) => line.replace("put\t", "")).sort(), scanned.sort());
   assert(output.results.every((line) => !line.includes("\n")));
   assert(scanned.includes("value of C:\\new\tC:\\new") && scanned.includes('value of "a string"\t"a string"'));

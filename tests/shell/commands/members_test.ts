@@ -1,5 +1,5 @@
 /**
- * member and leader: what they print on a cluster that answers at once, and what they do to real nodes.
+ * Tests `member` and `leader`: their output with a fake client, and their effect on real nodes.
  */
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { KvServer } from "../../../kv/mod.ts";
@@ -9,7 +9,7 @@ import { runProgram } from "../../../shell/program.ts";
 import { until } from "../../support/until.ts";
 import { fakeContext, RecordedOutput } from "../fakes.ts";
 
-Deno.test("members: a table of names, addresses, roles, who answers and how far the logs are; or JSON", async () => {
+Deno.test("members: list prints names, addresses, roles, liveness and log positions, as a table or JSON", async () => {
   const { context, output } = fakeContext();
   const runner = new LineRunner(context);
   assertEquals(await runner.run("member list"), 0);
@@ -22,7 +22,7 @@ Deno.test("members: a table of names, addresses, roles, who answers and how far 
   assertEquals(JSON.parse(output.results[1] ?? "").members[1].name, "n2");
 });
 
-Deno.test("members: changes tell on standard error how far they are, and take what they take", async () => {
+Deno.test("members: changes report progress on standard error, and have no timeout", async () => {
   const { context, output, members } = fakeContext();
   const runner = new LineRunner(context);
   for (const line of ["member add n4 a:4", "member move n4 b:4", "member remove n4", "leader transfer n2"]) {
@@ -31,16 +31,21 @@ Deno.test("members: changes tell on standard error how far they are, and take wh
   const asked = ["add n4 a:4", "move n4 b:4", "remove n4", "lead n2"];
   assertEquals(members.asked, asked);
   assertEquals(output.notes, asked.map((what) => `${what}: done`));
-  assertEquals(output.results, ["n1 at 127.0.0.1:7001"], "who leads after the transfer");
+  assertEquals(output.results, ["n1 at 127.0.0.1:7001"], "the leader after the transfer");
   assertEquals(await runner.run("leader transfer"), 0);
   assertEquals(members.asked.at(-1), "lead any");
   assertEquals(members.options.map(({ timeoutMs }) => timeoutMs), [
-    ...[Infinity, Infinity, Infinity],
-    ...[Infinity, 5_000, Infinity, 5_000],
+    Infinity,
+    Infinity,
+    Infinity,
+    Infinity,
+    5_000,
+    Infinity,
+    5_000,
   ]);
 });
 
-Deno.test("members: Ctrl-C gives a change up at once, and says that it may still be made", async () => {
+Deno.test("members: Ctrl-C stops waiting for a change, and reports that it may still take effect", async () => {
   const { context, output } = fakeContext();
   const interrupt = new AbortController();
   context.signal = interrupt.signal;
@@ -56,7 +61,7 @@ async function balsa(...words: string[]): Promise<{ exitCode: number; results: s
   return { exitCode, results: output.results.join("\n"), notes: output.notes.join("\n") };
 }
 
-Deno.test("members: a cluster grows, a member moves, and others leave; what makes no sense changes nothing", async () => {
+Deno.test("members: add, move and remove on real nodes; invalid changes have no effect", async () => {
   const dir = await Deno.makeTempDir({ prefix: "balsa-members-" });
   const addresses = choosePorts(0, 4).map((port) => `127.0.0.1:${port}`);
   const [n1 = "", n2 = "", moved = "", nowhere = ""] = addresses;
@@ -70,7 +75,7 @@ Deno.test("members: a cluster grows, a member moves, and others leave; what make
   try {
     await using _first = await start("n1", n1);
     await using second = await start("n2", n2);
-    await until("n2 to know what it waits for", () => second.status().waiting.includes("member add"));
+    await until("n2 to report that it must be added", () => second.status().waiting.includes("member add"));
     const status = await balsa("status", "--servers", n2);
     assertStringIncludes(
       status.results,

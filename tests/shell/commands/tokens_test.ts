@@ -1,4 +1,4 @@
-/** token, --token and BALSA_TOKEN: what is typed wrongly, and what is printed. */
+/** Tests `token`, `--token` and BALSA_TOKEN: usage errors and output. */
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { KvServer } from "../../../kv/mod.ts";
 import { runProgram } from "../../../shell/program.ts";
@@ -12,8 +12,8 @@ async function balsa(words: string, variables: Readonly<Record<string, string>> 
 }
 
 const someToken = `ops.${"7f".repeat(32)}`;
-const mistakes: readonly (readonly [words: string, complaint: string])[] = [
-  ["token", "say token list, add or remove"],
+const usageErrors: readonly (readonly [words: string, message: string])[] = [
+  ["token", "use token list, add or remove"],
   ["token add ops --servers 127.0.0.1:1", "it has no rights; add --read, --write or --admin"],
   ["token add a.b --read --servers 127.0.0.1:1", "its name must be 1 to 64 letters"],
   ["token add ops --admin --prefix a --servers 127.0.0.1:1", "leave the prefix out, or admin"],
@@ -22,21 +22,21 @@ const mistakes: readonly (readonly [words: string, complaint: string])[] = [
   [`get k --token ${someToken} --servers 127.0.0.1:1,10.0.0.1:1`, "on its way to 10.0.0.1:1"],
 ];
 
-for (const [words, complaint] of mistakes) {
-  Deno.test(`tokens: balsa ${words.replace(someToken, "TOKEN")} says what to do`, async () => {
-    const [, result, note = ""] = await balsa(words);
-    assertEquals(result, "");
-    assertStringIncludes(note, complaint);
-    assertEquals(note.includes("7f7f"), false, "a secret is not repeated");
+for (const [words, message] of usageErrors) {
+  Deno.test(`tokens: balsa ${words.replace(someToken, "TOKEN")} fails with advice`, async () => {
+    const [code, result, note = ""] = await balsa(words);
+    assertEquals([code === "0", result], [false, ""]);
+    assertStringIncludes(note, message);
+    assertEquals(note.includes("7f7f"), false, "the message must not echo the secret");
   });
 }
 
-Deno.test("tokens: rights are typed, and never found in the environment", async () => {
+Deno.test("tokens: rights come only from the command line, never from the environment", async () => {
   const variables = { BALSA_ADMIN: "true", BALSA_READ: "true", BALSA_SERVERS: "127.0.0.1:1" };
   assertStringIncludes((await balsa("token add ops", variables))[2] ?? "", "it has no rights");
 });
 
-Deno.test("tokens: add prints the secret alone, list shows rights, and the last one opens the cluster when it goes", async () => {
+Deno.test("tokens: add prints only the secret, list shows rights, and removing the last token opens the cluster", async () => {
   const dataDir = await Deno.makeTempDir({ prefix: "balsa-tokens-" });
   {
     const listen = "127.0.0.1:0";
@@ -52,7 +52,7 @@ Deno.test("tokens: add prints the secret alone, list shows rights, and the last 
       "ops   admin        all",
       'app   read, write  "app/"',
     ]);
-    // As files and "docker run --env-file" pass it on.
+    // The forms in which files and "docker run --env-file" pass the token.
     for (const written of [`\ufeff${ops}\r\n`, `"${ops}"`]) {
       assertEquals((await balsa("token list", { ...env, BALSA_TOKEN: written }))[0], "0");
     }

@@ -21,17 +21,17 @@ const badAddresses: readonly (readonly [address: string, problem: string])[] = [
 ];
 
 for (const [address, problem] of badAddresses) {
-  Deno.test(`splitAddress says what is wrong with ${JSON.stringify(address)}`, () => {
+  Deno.test(`splitAddress explains the error in ${JSON.stringify(address)}`, () => {
     assertEquals(splitAddress(address), { problem });
   });
 }
 
-Deno.test("readAddress takes port 0 only where the system may choose", () => {
+Deno.test("readAddress accepts port 0 only if it is allowed", () => {
   assertEquals(readAddress("--listen", "127.0.0.1:0", true), "127.0.0.1:0");
   assertThrows(() => readAddress("--listen", "127.0.0.1:0"), UsageError, "port 0 cannot be dialled");
 });
 
-Deno.test("readServers reads a list, ignores spaces and drops what is named twice", () => {
+Deno.test("readServers reads a list, ignores spaces and removes duplicates", () => {
   assertEquals(readServers("a:1, b:2,a:1"), ["a:1", "b:2"]);
 });
 
@@ -44,7 +44,7 @@ Deno.test("readPeers reads ids and addresses", () => {
   assertEquals({ ...readPeers("n1=a:1, n2=[::1]:2") }, { n1: "a:1", n2: "[::1]:2" });
 });
 
-const badPeers: readonly (readonly [list: string, complaint: string])[] = [
+const badPeers: readonly (readonly [list: string, message: string])[] = [
   ["n1=a:1,n2", '"n2" has no id'],
   ["n1=a:1,n2=b", '"b" has no port; write n2=HOST:PORT, such as n2=127.0.0.1:7001'],
   ["n1=a:1,=b:2", '"=b:2" has no id before the ='],
@@ -54,12 +54,12 @@ const badPeers: readonly (readonly [list: string, complaint: string])[] = [
   [`${"x".repeat(65)}=a:1`, "is 65 characters long"],
 ];
 
-for (const [list, complaint] of badPeers) {
-  Deno.test(`readPeers says what is wrong with ${JSON.stringify(list.slice(0, 24))}`, () => {
-    assertThrows(() => readPeers(list), UsageError, complaint);
+for (const [list, message] of badPeers) {
+  Deno.test(`readPeers explains the error in ${JSON.stringify(list.slice(0, 24))}`, () => {
+    assertThrows(() => readPeers(list), UsageError, message);
   });
 }
 
-Deno.test("readPeers keeps ids apart from what every object has", () => {
+Deno.test("readPeers accepts ids that are property names of Object.prototype", () => {
   assertEquals(Object.keys(readPeers("constructor=a:1,__proto__=b:2")), ["constructor", "__proto__"]);
 });

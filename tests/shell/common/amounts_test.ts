@@ -1,4 +1,4 @@
-/** Amounts with units; a plain number means what it has always meant. */
+/** Tests amounts with units. A plain number keeps the unit that its option has always had. */
 import { assertEquals, assertThrows } from "@std/assert";
 import {
   bytes,
@@ -11,7 +11,7 @@ import {
 } from "../../../shell/common/command.ts";
 import { UsageError } from "../../../shell/common/failure.ts";
 
-const most = Number.MAX_SAFE_INTEGER;
+const max = Number.MAX_SAFE_INTEGER;
 
 const amounts: readonly (readonly [text: string, scale: Scale, amount: number])[] = [
   ["500", milliseconds, 500],
@@ -36,13 +36,13 @@ const amounts: readonly (readonly [text: string, scale: Scale, amount: number])[
 
 for (const [text, scale, amount] of amounts) {
   Deno.test(`amount: ${text}, plain numbers in ${scale.plain}`, () => {
-    assertEquals(readAmount("it", text, scale, 1, most), amount);
+    assertEquals(readAmount("it", text, scale, 1, max), amount);
   });
 }
 
-Deno.test("amount: what is ambiguous or out of range is refused", () => {
+Deno.test("amount: ambiguous and out-of-range amounts are rejected", () => {
   for (const text of ["", "soon", "-5", "5 years", "5M", "0.5", "0", "5S"]) {
-    assertThrows(() => readAmount("--timeout", text, milliseconds, 1, most), UsageError, "write an amount from 1ms on");
+    assertThrows(() => readAmount("--timeout", text, milliseconds, 1, max), UsageError, "write an amount from 1ms on");
   }
   assertThrows(() => readAmount("--heap", "32M", mebibytes, 1024 ** 2, 1024 ** 3), UsageError, "from 1MiB to 1024MiB");
 });

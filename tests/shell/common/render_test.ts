@@ -39,37 +39,37 @@ Deno.test("renderStatus lays out one line for each server", () => {
   );
 });
 
-Deno.test("renderStatus says when there is no leader", () => {
+Deno.test("renderStatus reports when there is no leader", () => {
   assertEquals(
     renderStatus([follower], plain).split("\n").at(-1),
     "No leader: a majority of the nodes must be up and connected before the cluster can answer.",
   );
 });
 
-Deno.test("renderStatus says when no server answers", () => {
+Deno.test("renderStatus reports when no server answers", () => {
   assertEquals(renderStatus(someReports.slice(1), plain).split("\n"), [
     "127.0.0.1:7002  unreachable  connection refused",
     "No server answers; is the cluster running?",
   ]);
 });
 
-Deno.test("renderStatus shows that a node does not take part any more in place of the role it had", () => {
+Deno.test("renderStatus shows a failed node's state instead of its last role", () => {
   const lines = renderStatus([{ ...someLeader, state: "failed" }], plain).split("\n");
   assertStringIncludes(lines[1] ?? "", "failed");
   assertEquals(lines.length, 3);
 });
 
-Deno.test("renderStatus says what is wrong with a server that answers", () => {
+Deno.test("renderStatus reports the problems of a reachable server", () => {
   const lines = renderStatus([{ ...someLeader, isDiskFull: true }, { ...follower, state: "diverged" }], plain).split(
     "\n",
   );
   assertEquals(lines.slice(3), [
-    "n1 has no room on its disk: it takes no writes until there is some.",
-    "n3 has, or may have, another state than the other replicas: it serves nothing. Its log says more.",
+    "n1 has a full disk: it accepts no writes until space is freed.",
+    "n3 has or may have diverged from the other replicas and serves no requests. See its log for details.",
   ]);
 });
 
-Deno.test("renderStatus says what a node waits for that is in no cluster", () => {
+Deno.test("renderStatus shows what a node without a cluster is waiting for", () => {
   const waiting: ReachableServer = {
     ...follower,
     id: "n4",
@@ -81,11 +81,11 @@ Deno.test("renderStatus says what a node waits for that is in no cluster", () =>
   assertEquals(lines.slice(2), ["n4 waits: run: balsa member add n4"]);
 });
 
-Deno.test("renderStatus misses no leader that a follower knows", () => {
+Deno.test("renderStatus does not report a missing leader if a follower has one", () => {
   assertEquals(renderStatus([{ ...follower, leader: "n1" }], plain).split("\n").length, 2);
 });
 
-Deno.test("findLeader believes the leader of the highest term", () => {
+Deno.test("findLeader picks the leader with the highest term", () => {
   const deposed: ReachableServer = { ...follower, id: "old", role: "leader", term: 2 };
   const present: ReachableServer = { ...follower, id: "new", role: "leader", term: 5 };
   assertEquals(findLeader([deposed, present])?.id, "new");
@@ -93,7 +93,7 @@ Deno.test("findLeader believes the leader of the highest term", () => {
   assertEquals(findLeader([follower]), null);
 });
 
-Deno.test("renderTable aligns colored cells by what is seen", () => {
+Deno.test("renderTable aligns colored cells by their visible width", () => {
   const colored = palette(true);
   const lines = renderTable(["a", "b"], [[colored.bad("xy"), "1"], ["x", "2"]], plain).split("\n");
   assertEquals(lines, ["a   b", "\x1b[31mxy\x1b[39m  1", "x   2"]);
@@ -117,7 +117,7 @@ Deno.test("renderBytes and renderDuration choose the unit", () => {
   ]);
 });
 
-Deno.test("renderForTerminal shows control characters instead of obeying them", () => {
+Deno.test("renderForTerminal escapes control characters", () => {
   assertEquals(renderForTerminal("a\tb\nc\x1b[2Jd\re\x9b"), "a\tb\nc\\x1b[2Jd\\x0de\\x9b");
   assertEquals(renderForTerminal("grün 👍"), "grün 👍");
 });

@@ -15,14 +15,14 @@ function follower(address: string): ReachableServer {
   return { ...someLeader, address, role: "follower", leader: null, peers };
 }
 
-Deno.test("waiting for servers, none of which answers", () => {
+Deno.test("waiting when no server is reachable", () => {
   assertEquals(
     describeWaiting(state, [down("a:1"), down("b:2")]).text,
     "Waiting for a server: a:1, b:2 cannot be reached (connection refused)",
   );
 });
 
-Deno.test("waiting for nodes that are missing for a majority", () => {
+Deno.test("waiting without a quorum", () => {
   assertEquals(
     describeWaiting(state, [down("a:1"), follower("b:2"), down("c:3")]).text,
     "Waiting for a leader: 1 of 3 nodes answers, 2 are needed; not reachable: a:1, c:3",
@@ -39,34 +39,34 @@ Deno.test("the cluster may be larger than the list of servers", () => {
 Deno.test("waiting for an election", () => {
   assertEquals(
     describeWaiting(state, [down("a:1"), follower("b:2"), follower("c:3")]).text,
-    "Waiting for a leader: 2 of 3 nodes answer, none leads yet",
+    "Waiting for a leader: 2 of 3 nodes answer, none is leader yet",
   );
 });
 
-Deno.test("waiting for a node that is in no cluster: it says itself what to do", () => {
+Deno.test("waiting for a node that is in no cluster shows the node's own advice", () => {
   const waiting: ReachableServer = { ...follower("b:2"), state: "waiting", waiting: "n4 waits: run this" };
   assertEquals(describeWaiting(state, [down("a:1"), waiting]).text, "n4 waits: run this");
   assertEquals(describeWaiting(state, [someLeader, waiting]).text, "Waiting for an answer from a:1");
 });
 
-Deno.test("waiting for a leader that is there but does not answer", () => {
+Deno.test("waiting for a leader that is up but does not answer", () => {
   assertEquals(describeWaiting(state, [someLeader]).text, "Waiting for an answer from a:1");
 });
 
-Deno.test("without a terminal a notice is shown once for each kind of obstacle", () => {
+Deno.test("without a terminal a notice is shown once for each kind of cause", () => {
   const output = new RecordedOutput();
   const notice = new WaitingNotice(output);
   notice.show({ kind: "silence", text: "first" }, 1000);
   notice.show({ kind: "silence", text: "first, in other words" }, 2000);
   notice.show({ kind: "election", text: "second" }, 3000);
-  assertEquals(notice.obstacle?.text, "second");
+  assertEquals(notice.cause?.text, "second");
   notice.clear();
-  assertEquals(notice.obstacle, null);
+  assertEquals(notice.cause, null);
   assertEquals(output.notes, ["first", "second"]);
   assertEquals(output.controls, []);
 });
 
-Deno.test("on a terminal each notice replaces the one before it, and the last one goes away", () => {
+Deno.test("on a terminal each notice replaces the previous one, and the last one is cleared", () => {
   const output = new RecordedOutput(true);
   const notice = new WaitingNotice(output);
   notice.show({ kind: "election", text: "Waiting for a leader" }, 1000);
@@ -75,13 +75,13 @@ Deno.test("on a terminal each notice replaces the one before it, and the last on
   assertEquals(output.controls, ["\r\x1b[K1 s, Ctrl-C gives up: Waiting for a leader", "\r\x1b[K"]);
 });
 
-Deno.test("a notice is cut to the width of the terminal, or it could not be replaced", () => {
+Deno.test("a notice is truncated to the terminal's width, so that it can be replaced", () => {
   const output = new RecordedOutput(true);
   new WaitingNotice(output).show({ kind: "silence", text: "x".repeat(200) }, 1000);
   assertEquals(output.controls.map((control) => control.length), ["\r\x1b[K".length + output.columns - 1]);
 });
 
-Deno.test("waiting for a leader that only the other nodes reach: the cluster is well", () => {
+Deno.test("waiting for a leader that only the other nodes can reach does not blame the cluster", () => {
   const detail = "the leader is at n2.inside:1, which this client cannot reach: no such name";
   const far: ClientWaiting = { ...state, reason: "unreachable", server: "n2.inside:1", detail };
   assertEquals(

@@ -23,13 +23,13 @@ const allSettings: readonly NodeSettings[] = [
 ];
 
 for (const settings of allSettings) {
-  Deno.test(`a process is told ${Object.keys(settings).join(", ")} as they are`, () => {
-    // Without the properties that are undefined.
+  Deno.test(`child arguments round-trip ${Object.keys(settings).join(", ")}`, () => {
+    // The JSON round trip drops undefined properties.
     assertEquals(JSON.parse(JSON.stringify(fromArguments(toArguments(settings)))), settings);
   });
 }
 
-const mistakes: readonly (readonly [args: string, complaint: string])[] = [
+const usageErrors: readonly (readonly [args: string, message: string])[] = [
   ["n1 127.0.0.1:1", "Unexpected argument 'n1'"],
   ["--id n1 --listen 127.0.0.1:1 --join a:1", "--data are needed"],
   ["--id n1 --listen 127.0.0.1:1 --data d", "without --peers or --join"],
@@ -46,13 +46,13 @@ const mistakes: readonly (readonly [args: string, complaint: string])[] = [
   ],
 ];
 
-for (const [args, complaint] of mistakes) {
-  Deno.test(`a process cannot be told ${args}`, () => {
-    assertThrows(() => fromArguments(args.split(" ")), UsageError, complaint);
+for (const [args, message] of usageErrors) {
+  Deno.test(`a child process rejects ${args}`, () => {
+    assertThrows(() => fromArguments(args.split(" ")), UsageError, message);
   });
 }
 
-Deno.test("a node of this machine may reach every port of it, for members may join later, and no other host", () => {
+Deno.test("a local node may reach every local port, because members may join later, but no other host", () => {
   const { listen } = node;
   const permission = nodeCommandLine({ ...node, peers: { n1: listen, n2: "127.0.0.2:2" } })
     .find((word) => word.startsWith("--allow-net"));

@@ -1,6 +1,5 @@
 /**
- * What becomes of a server that stops, by itself or because it is told to: the same for nodes, coordinators and members of
- * shard groups.
+ * Tests how a server exits after a failure or on request. Nodes, coordinators and shard servers share this code.
  */
 import { assertEquals } from "@std/assert";
 import { choosePorts } from "../../../shell/process/local_cluster.ts";
@@ -9,11 +8,15 @@ import { nodeCommandLine, untilInputEndsFlag } from "../../../shell/process/node
 import { runServer, type StartServer } from "../../../shell/process/run_server.ts";
 
 const settings = {
-  ...{ id: "n1", listen: "127.0.0.1:7001", peers: { n1: "127.0.0.1:7001" } },
-  ...{ dataDir: "data", clusterName: "balsa", isInsecure: false },
+  id: "n1",
+  listen: "127.0.0.1:7001",
+  peers: { n1: "127.0.0.1:7001" },
+  dataDir: "data",
+  clusterName: "balsa",
+  isInsecure: false,
 };
 
-/** Starts servers that call `onRunning` as soon as they run, and counts them. */
+/** Returns a start function for fake servers that call `onRunning` immediately, and counts of starts and disposals. */
 function counted(onRunning: (onStopped: (reason: Error) => void) => void) {
   const counts = { started: 0, disposed: 0 };
   const start: StartServer = ({ onStopped }) => {
@@ -30,13 +33,13 @@ function counted(onRunning: (onStopped: (reason: Error) => void) => void) {
   return { counts, start };
 }
 
-Deno.test("server: one that has failed is not started again, and the exit code says so", async () => {
+Deno.test("server: after a failure it is not restarted, and the exit code is 1", async () => {
   const { counts, start } = counted((onStopped) => onStopped(new Error("the disk is full")));
   assertEquals(await runServer(settings, start, new AbortController().signal), 1);
   assertEquals(counts, { started: 1, disposed: 1 });
 });
 
-Deno.test("server: one that is told to stop is disposed of, which hands leadership over, and the exit code is 0", async () => {
+Deno.test("server: on a stop request it is disposed of, which transfers leadership, and the exit code is 0", async () => {
   const stop = new AbortController();
   const { counts, start } = counted(() => stop.abort());
   assertEquals(await runServer(settings, start, stop.signal), 0);
@@ -44,7 +47,7 @@ Deno.test("server: one that is told to stop is disposed of, which hands leadersh
 });
 
 for (const signal of ["SIGTERM", "SIGINT"] as const) {
-  Deno.test(`server: one that a supervisor runs, with nothing on standard input, runs until ${signal} and exits with 0`, async () => {
+  Deno.test(`server: under a supervisor, with empty standard input, it runs until ${signal} and exits with 0`, async () => {
     const dataDir = await Deno.makeTempDir({ prefix: "balsa-stop-" });
     const address = `127.0.0.1:${choosePorts(0, 1)[0]}`;
     const args = nodeCommandLine({ ...settings, listen: address, peers: { n1: address }, dataDir })

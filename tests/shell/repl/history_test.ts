@@ -10,7 +10,7 @@ async function inDirectory(body: (directory: string) => void): Promise<void> {
   }
 }
 
-Deno.test("the history file stands where XDG says, or below the home directory", () => {
+Deno.test("the history file is in XDG_STATE_HOME, or else under the home directory", () => {
   const lookUp = (values: Record<string, string>) => (name: string) => values[name];
   assertEquals(historyFile(lookUp({ XDG_STATE_HOME: "/s", HOME: "/h" })), "/s/balsa/history");
   assertEquals(historyFile(lookUp({ XDG_STATE_HOME: "relative", HOME: "/h" })), "/h/.local/state/balsa/history");
@@ -18,7 +18,7 @@ Deno.test("the history file stands where XDG says, or below the home directory",
   assertEquals(historyFile(lookUp({})), null);
 });
 
-Deno.test("lines are kept between runs, in a file that only its owner reads", () =>
+Deno.test("lines are kept between runs, in a file that only its owner can read", () =>
   inDirectory((directory) => {
     const path = `${directory}/state/balsa/history`;
     const first = History.open(path);
@@ -38,9 +38,9 @@ Deno.test("old lines are dropped", () =>
     assertEquals(Deno.readTextFileSync(path).split("\n").length, maxHistoryLines + 1);
   }));
 
-Deno.test("a file that cannot be used is no obstacle", () =>
+Deno.test("an unusable history file is ignored", () =>
   inDirectory((directory) => {
-    // A file stands where a directory would have to be: fails for every user, the administrator too.
+    // A file in place of a directory fails for every user, including root.
     Deno.writeTextFileSync(`${directory}/blocked`, "");
     for (const path of [`${directory}/blocked/balsa/history`, directory, null]) {
       const history = History.open(path);
@@ -49,7 +49,7 @@ Deno.test("a file that cannot be used is no obstacle", () =>
     }
   }));
 
-Deno.test("Ctrl-R finds older lines with the same text, and any other key takes the line", () => {
+Deno.test("Ctrl-R finds older lines that match, and a non-text key accepts the line", () => {
   const lines = ["get color", "put color blue", "status", "put size 5"];
   const press = (search: HistorySearch, keys: string): unknown[] =>
     [...keys].map((key) =>

@@ -17,7 +17,7 @@ Deno.test("a batch prints results only", async () => {
   assertEquals(output.notes, []);
 });
 
-Deno.test("a get asks for the consistency that it was given, and for a linearizable answer unless it was", async () => {
+Deno.test("get uses the given consistency level, and linearizable by default", async () => {
   const { context, store } = fakeContext();
   const asked: unknown[] = [];
   store.get = (_key, options) => {
@@ -31,7 +31,7 @@ Deno.test("a get asks for the consistency that it was given, and for a lineariza
   assertEquals(asked, ["linearizable", "stale", "lease"]);
 });
 
-Deno.test("a batch goes on after an error, names the line and fails in the end", async () => {
+Deno.test("a batch continues after an error, names the line, and exits with 1", async () => {
   const { context, output } = fakeContext();
   const exitCode = await runBatch(context, streamOf("put a 1\nget broken\nfrobnicate\n\nget a"));
   assertEquals(exitCode, 1);
@@ -41,13 +41,13 @@ Deno.test("a batch goes on after an error, names the line and fails in the end",
   assertStringIncludes(output.notes[1] ?? "", 'line 3: Unknown command "frobnicate"');
 });
 
-Deno.test("a batch ends at exit", async () => {
+Deno.test("a batch stops at exit", async () => {
   const { context, output } = fakeContext();
   assertEquals(await runBatch(context, streamOf("get a\nexit\nget b\n")), 0);
   assertEquals(output.results.length, 1);
 });
 
-Deno.test("a batch may have a byte-order mark and the line ends of Windows; what is not UTF-8 is refused", async () => {
+Deno.test("a batch may have a byte-order mark and CRLF line endings; invalid UTF-8 is rejected", async () => {
   const { context, output } = fakeContext();
   assertEquals(await runBatch(context, streamOf("\ufeffput color grün\r\nget color\r\n")), 0);
   assertEquals(output.results, ["grün"]);
@@ -55,13 +55,13 @@ Deno.test("a batch may have a byte-order mark and the line ends of Windows; what
   await assertRejects(() => runBatch(context, latin1), CommandFailed, "Cannot read the commands: line 1 is not UTF-8");
 });
 
-Deno.test("a batch prints values as they are, control characters too", async () => {
+Deno.test("a batch prints values unchanged, including control characters", async () => {
   const { context, output } = fakeContext();
   await runBatch(context, streamOf("put a \x1b[31m\nget a\n"));
   assertEquals(output.results, ["\x1b[31m"]);
 });
 
-Deno.test("readLines joins lines and characters that were cut in two", async () => {
+Deno.test("eachLine joins lines and characters that are split across chunks", async () => {
   const bytes = new TextEncoder().encode("grün\r\nblau\n\nrot");
   const cut = bytes.indexOf(0xc3) + 1;
   const lines = [];
@@ -69,7 +69,7 @@ Deno.test("readLines joins lines and characters that were cut in two", async () 
   assertEquals(lines, ["grün", "blau", "", "rot"]);
 });
 
-Deno.test("on a terminal writes are confirmed and values are harmless", async () => {
+Deno.test("on a terminal writes are confirmed and control characters are escaped", async () => {
   const { context, output } = fakeContext({ isTerminal: true });
   const runner = new LineRunner(context);
   assertEquals(await runner.run("put a \x1b[2J"), 0);
@@ -77,11 +77,11 @@ Deno.test("on a terminal writes are confirmed and values are harmless", async ()
   assertEquals(output.results, ["ok", "\\x1b[2J"]);
 });
 
-const mistakes: readonly (readonly [line: string, ...complaints: string[]])[] = [
+const usageErrors: readonly (readonly [line: string, ...messages: string[]])[] = [
   ["frobnicate", 'Unknown command "frobnicate"', "type help"],
   ["get", "key", "usage: get <key>"],
   ["get a b", "Too many arguments: b"],
-  ["get a --consistency fresh", "Cannot read with --consistency fresh: there are linearizable, lease and stale"],
+  ["get a --consistency fresh", "Cannot read with --consistency fresh: use linearizable, lease or stale"],
   ["get a --consistncy stale", "--consistncy"],
   ["put a", "value", "usage: put <key> <value>"],
   ["put a b c", "Too many arguments: c", 'put a "b c"'],
@@ -89,19 +89,19 @@ const mistakes: readonly (readonly [line: string, ...complaints: string[]])[] = 
   ["time maybe", 'Cannot set time to "maybe"', "time on"],
   ["help frobnicate", 'no command "frobnicate"'],
   ["status --jsno", "--jsno"],
-  ["member", "say member list, add, remove or move", "type help member"],
+  ["member", "use member list, add, remove or move", "type help member"],
   ["member add n4", "Missing argument: address", "usage: member add <name> <host:port>"],
   ["member add n4 4", '"4" has no port'],
   ["leader n2", 'Unknown command "n2"'],
   ["leader transfer n1 n2", "Too many arguments: n2", "usage: leader transfer [<name>]"],
 ];
 
-for (const [line, ...complaints] of mistakes) {
-  Deno.test(`${JSON.stringify(line)} is explained and ends nothing`, async () => {
+for (const [line, ...messages] of usageErrors) {
+  Deno.test(`${JSON.stringify(line)} fails with a message, and the shell continues`, async () => {
     const { context, output } = fakeContext();
     const runner = new LineRunner(context);
     assert(await runner.run(line) !== 0);
-    for (const complaint of complaints) assertStringIncludes(output.notes.join("\n"), complaint);
+    for (const message of messages) assertStringIncludes(output.notes.join("\n"), message);
     assert(!output.notes.join("\n").includes("\0"));
     assert(!output.notes.join("\n").includes("    at "), "an expected error shows no stack trace");
     assertEquals(output.results, []);
@@ -119,7 +119,7 @@ Deno.test("keys and values may look like options or be empty", async () => {
   assertEquals([...store.values], [["-k", "--v-5"], ["--", "-h"], ["", ""], ["--help", "x"]]);
 });
 
-Deno.test("aborting the signal gives up the call in flight and says that a write may still take effect", async () => {
+Deno.test("aborting the signal cancels the call in flight and reports that a write may still take effect", async () => {
   const { context, output } = fakeContext();
   const abort = new AbortController();
   context.signal = abort.signal;
@@ -129,7 +129,7 @@ Deno.test("aborting the signal gives up the call in flight and says that a write
   assertEquals(output.notes, ["Interrupted; the put may still take effect"]);
 });
 
-Deno.test("a call that outlasts the timeout says so and what it waited for", async () => {
+Deno.test("a call that times out reports what it was waiting for", async () => {
   const { context, output } = fakeContext({ timeoutMs: 5 });
   context.waiting.show({ kind: "silence", text: "Waiting for a server" }, 1000);
   assertEquals(await new LineRunner(context).run("get stuck"), 1);
@@ -139,7 +139,7 @@ Deno.test("a call that outlasts the timeout says so and what it waited for", asy
   );
 });
 
-Deno.test("time on shows how long a call takes, apart from the results", async () => {
+Deno.test("time on shows the duration of each call on standard error", async () => {
   const { context, output } = fakeContext();
   const runner = new LineRunner(context);
   await runner.run("time on");
@@ -199,7 +199,7 @@ Deno.test("completion offers commands, keys used before and settings", () => {
   assertEquals(complete("help pu", []), [["put "], "pu"]);
 });
 
-const habits: readonly (readonly [line: string, complaint: string])[] = [
+const foreignCommands: readonly (readonly [line: string, message: string])[] = [
   ["set color red", 'here it is "put"'],
   ["KEYS users:*", 'here it is "scan", as in: scan --prefix users:'],
   ["delete color", 'here it is "del"'],
@@ -212,15 +212,15 @@ const habits: readonly (readonly [line: string, complaint: string])[] = [
   ["scna", 'did you mean "scan"?'],
 ];
 
-for (const [line, complaint] of habits) {
-  Deno.test(`${line}: what other shells have leads to what is here`, async () => {
+for (const [line, message] of foreignCommands) {
+  Deno.test(`${line}: the error suggests Balsa's equivalent`, async () => {
     const { context, output } = fakeContext();
     assertEquals(await new LineRunner(context).run(line), 2);
-    assertStringIncludes(output.notes.join("\n"), complaint);
+    assertStringIncludes(output.notes.join("\n"), message);
   });
 }
 
-Deno.test("capitals, copied prompts and words for help and exit work", async () => {
+Deno.test("upper case, pasted prompts and aliases for help and exit are accepted", async () => {
   const { context, output, store } = fakeContext();
   const runner = new LineRunner(context);
   const lines = [
@@ -237,7 +237,7 @@ Deno.test("capitals, copied prompts and words for help and exit work", async () 
   assertEquals([await runner.run("\\q"), context.isLeaving], [0, true]);
 });
 
-Deno.test("a missing key is told from an empty value, and bytes from their digits", async () => {
+Deno.test("a missing key is distinguished from an empty value, and bytes from a hex string", async () => {
   const terminal = fakeContext({ isTerminal: true });
   const runner = new LineRunner(terminal.context);
   await runner.run('put empty ""');
@@ -256,7 +256,7 @@ Deno.test("a missing key is told from an empty value, and bytes from their digit
   ]);
 });
 
-Deno.test("status and help fit on a terminal of 80 columns, unless all is asked for", async () => {
+Deno.test("status and help fit on a terminal of 80 columns, unless --wide is given", async () => {
   for (
     const [line, isNarrow] of [["status", true], ["help", true], ["help scan", true], ["status --wide", false]] as const
   ) {

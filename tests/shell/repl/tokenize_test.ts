@@ -1,4 +1,4 @@
-/** Lines as hands type them: what is one word, and what is refused because it could be two things. */
+/** Tests how typed lines are split into words, and which ambiguous ones are rejected. */
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { tokenize } from "../../../shell/repl/tokenize.ts";
 
@@ -24,7 +24,7 @@ const readable: readonly (readonly [line: string, words: readonly string[]])[] =
   ["  # a comment with an 'open quote", []],
   ["put tag #1", ["put", "tag", "#1"]],
   ["put emoji 👍🏽é", ["put", "emoji", "👍🏽é"]],
-  // What stands for itself.
+  // Literal words.
   ["put a it's", ["put", "a", "it's"]],
   ['put pipe 5"', ["put", "pipe", '5"']],
   ['put user {"name":"Ada"}', ["put", "user", '{"name":"Ada"}']],
@@ -56,22 +56,22 @@ const unreadable: readonly (readonly [line: string, message: string])[] = [
   ["put a 'abc", "the quote opened at column 7 is never closed; close it, or escape it as \\'"],
   ['put "abc\\"', "never closed"],
   ['put "abc\\', "never closed"],
-  ['put csv "a","b"', ',"b" follows a closing quote at once'],
-  ['put a b"c d"', 'the quote within b"c does not hold words together'],
-  ["put don't won't", "does not hold words together"],
+  ['put csv "a","b"', ',"b" directly follows a closing quote'],
+  ['put a b"c d"', 'the quote within b"c does not join words'],
+  ["put don't won't", "does not join words"],
   ["put p \\\\server\\share", "write '\\\\server\\share' if all of them belong to the word"],
   ["put p C:\\my\\ files", "only some of the backslashes"],
   ['put p "C:\\temp\\new"', "write 'C:\\temp\\new' for the path"],
 ];
 
 for (const [line, message] of unreadable) {
-  Deno.test(`tokenize refuses ${JSON.stringify(line)}`, () => {
+  Deno.test(`tokenize rejects ${JSON.stringify(line)}`, () => {
     const tokens = tokenize(line);
     assertStringIncludes(tokens.kind === "unreadable" ? tokens.message : JSON.stringify(tokens), message);
   });
 }
 
-Deno.test("tokenize reads a value of the greatest length, however it is written", () => {
+Deno.test("tokenize reads a value of the maximum length, however it is quoted", () => {
   const value = "x".repeat(1024 * 1024);
   for (const written of [value, `"${value}"`, `'${value}'`, JSON.stringify({ value })]) {
     const tokens = tokenize(`put key ${written}`);
