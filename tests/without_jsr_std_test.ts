@@ -1,11 +1,9 @@
-/** The stand-ins for `@std` packages behave as the real ones, in the part that Balsa uses: what passes here passes with both. */
+/** The stand-ins for `@std` packages behave like the real ones in the part that Balsa uses: these tests pass with both. */
 import {
   assert,
   assertAlmostEquals,
   assertArrayIncludes,
   assertEquals,
-  assertExists,
-  assertFalse,
   assertGreater,
   assertGreaterOrEqual,
   assertInstanceOf,
@@ -14,15 +12,11 @@ import {
   assertLessOrEqual,
   assertMatch,
   assertNotEquals,
-  assertNotMatch,
   assertNotStrictEquals,
-  assertObjectMatch,
   assertRejects,
   assertStrictEquals,
   assertStringIncludes,
   assertThrows,
-  fail,
-  unreachable,
 } from "@std/assert";
 import { unicodeWidth } from "@std/cli/unicode-width";
 import { decodeBase64 } from "@std/encoding/base64";
@@ -37,7 +31,6 @@ class Odd extends Error {
 
 Deno.test("@std/assert: each assertion passes where it should", async () => {
   assert(true);
-  assertFalse(0);
   assertEquals({ a: [1, { b: new Uint8Array([2]) }], c: undefined }, {
     a: [1, { b: new Uint8Array([2]) }],
     c: undefined,
@@ -47,7 +40,6 @@ Deno.test("@std/assert: each assertion passes where it should", async () => {
   assertNotEquals<unknown>({ a: undefined }, {});
   assertStrictEquals("a", "a");
   assertNotStrictEquals([1], [1]);
-  assertObjectMatch({ a: 1, b: { c: 2, d: 3 } }, { b: { c: 2 } });
   assertArrayIncludes([{ a: 1 }, { a: 2 }], [{ a: 2 }]);
   assertAlmostEquals(0.1 + 0.2, 0.3);
   assertAlmostEquals(1, 1.4, 0.5);
@@ -56,7 +48,6 @@ Deno.test("@std/assert: each assertion passes where it should", async () => {
   assertLess("a", "b");
   assertLessOrEqual(1, 1);
   assertMatch("abc", /b/);
-  assertNotMatch("abc", /x/);
   assertStringIncludes("abc", "bc");
   const error = assertThrows(
     () => {
@@ -82,30 +73,32 @@ Deno.test("@std/assert: each assertion passes where it should", async () => {
 
 const failing: [name: string, run: () => unknown, message: string][] = [
   ["assert", () => assert(0, "words"), "words"],
-  ["assertFalse", () => assertFalse(1, "words"), "words"],
   ["assertEquals", () => assertEquals([1, { a: 2 }], [1, { a: 3 }], "words"), "Values are not equal: words"],
   ["assertEquals of classes", () => assertEquals<unknown>(new Odd(1), { value: 1 }), "Values are not equal."],
   ["assertNotEquals", () => assertNotEquals({ a: 1 }, { a: 1 }, "words"), "words"],
   ["assertStrictEquals", () => assertStrictEquals([1], [1]), "same structure but are not reference-equal."],
   ["assertStrictEquals of strings", () => assertStrictEquals("a", "b"), "Values are not strictly equal."],
   ["assertNotStrictEquals", () => assertNotStrictEquals(1, 1), "not be strictly equal to: 1"],
-  ["assertObjectMatch", () => assertObjectMatch({ a: 1 }, { a: 2 }), "Values are not equal."],
   ["assertArrayIncludes", () => assertArrayIncludes([1, 2], [2, 3], "words"), "words"],
   ["assertAlmostEquals", () => assertAlmostEquals(1, 1.1), "to be close to"],
-  ["assertExists", () => assertExists(null), 'Expected actual: "null" to not be null or undefined.'],
   ["assertGreater", () => assertGreater(1, 1), "Expect 1 > 1"],
   ["assertGreaterOrEqual", () => assertGreaterOrEqual(1, 2), "Expect 1 >= 2"],
   ["assertLess", () => assertLess(1, 1), "Expect 1 < 1"],
   ["assertLessOrEqual", () => assertLessOrEqual(2, 1), "Expect 2 <= 1"],
   ["assertMatch", () => assertMatch("a", /b/), 'Expected actual: "a" to match: "/b/".'],
-  ["assertNotMatch", () => assertNotMatch("a", /a/), 'Expected actual: "a" to not match: "/a/".'],
   ["assertStringIncludes", () => assertStringIncludes("a", "b"), 'Expected actual: "a" to contain: "b".'],
   ["assertInstanceOf", () => assertInstanceOf({}, Odd), 'to be an instance of "Odd" but was "Object".'],
   ["assertThrows", () => assertThrows(() => {}), "Expected function to throw."],
-  ["assertThrows by class", () => assertThrows(() => fail(), Odd), 'to be instance of "Odd", but was "AssertionError"'],
-  ["assertThrows by message", () => assertThrows(() => fail("a"), Error, "b"), 'message to include "b", but got'],
-  ["fail", () => fail("words"), "Failed assertion: words"],
-  ["unreachable", () => unreachable(), "Unreachable."],
+  [
+    "assertThrows by class",
+    () => assertThrows(() => assert(false), Odd),
+    'to be instance of "Odd", but was "AssertionError"',
+  ],
+  [
+    "assertThrows by message",
+    () => assertThrows(() => assert(false, "a"), Error, "b"),
+    'message to include "b", but got',
+  ],
 ];
 
 for (const [name, run, message] of failing) {

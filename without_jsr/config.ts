@@ -1,7 +1,7 @@
 /**
- * Prints the flag that makes Deno use the stand-ins of this folder where JSR cannot be reached, and nothing where it can:
- * `deno run $(deno run -qA without_jsr/config.ts) …`. Packages that are in Deno's cache already need no network.
- * With the argument `shell`, it asks for the packages of the shell only, and not for those of the tests.
+ * Prints the flag that makes Deno use this folder's stand-ins if JSR cannot be reached, and nothing otherwise: `deno
+ * run $(deno run -qA without_jsr/config.ts) …`. Packages that are already in Deno's cache need no network. With the
+ * argument `shell`, it checks only the shell's packages, not those of the tests.
  */
 const shellPackages = [
   "jsr:@cliffy/command@^1.2.0",
@@ -18,10 +18,10 @@ const testPackages = [
   "jsr:@std/testing@^1.0.0/bdd",
 ];
 
-/** How long JSR may take to answer before it counts as out of reach. */
-const patienceMs = 1_500;
+/** JSR counts as unreachable if it does not respond within this time. */
+const timeoutMs = 1_500;
 
-/** Whether a program that imports the packages starts when it may not use the network. */
+/** Returns whether a program that imports the packages can start without network access. */
 async function areCached(packages: string[]): Promise<boolean> {
   const program = packages.map((name) => `import "${name}";`).join("");
   const { success } = await new Deno.Command(Deno.execPath(), {
@@ -43,9 +43,9 @@ async function areCached(packages: string[]): Promise<boolean> {
 async function isReachable(): Promise<boolean> {
   const registry = Deno.env.get("JSR_URL") ?? "https://jsr.io";
   try {
-    const signal = AbortSignal.timeout(patienceMs);
+    const signal = AbortSignal.timeout(timeoutMs);
     const response = await fetch(new URL("/@cliffy/command/meta.json", registry), { signal });
-    // A page saying that the site is blocked may well come with status 200; only the package's own page names versions.
+    // A proxy's block page may have status 200, but only the real metadata lists versions.
     return response.ok && "versions" in await response.json();
   } catch {
     return false;

@@ -1,27 +1,154 @@
-import { CommandBuilder } from "./builder.ts";
-import type * as inferred from "./inferred_types.ts";
+import {
+  type ArgumentDefinition,
+  type OptionDefinition,
+  type OptionSettings,
+  parseArgument,
+  parseOption,
+} from "./definition.ts";
+import { helpText } from "./help_text.ts";
+import { CommandNode, type Complete, type Handler } from "./node.ts";
+import { runCommand } from "./run.ts";
 
-/** A command, with the types of its options and arguments as its definitions imply them. */
-export type Command<
-  ParentGlobals = void,
-  ParentTypes = void,
-  Options = void,
-  Arguments extends unknown[] = [],
-  Globals = void,
-  Types = void,
-  GlobalTypes = void,
-  Parent = undefined,
-> = inferred.Command<
-  ParentGlobals,
-  ParentTypes,
-  Options,
-  Arguments,
-  Globals,
-  Types,
-  GlobalTypes,
-  Parent
->;
+/**
+ * A command and its builder. After `command(…)`, the chained calls configure the subcommand, until `reset()`.
+ *
+ * The real class infers the types of options and arguments from string literals. The shell builds its commands from tables, where
+ * nothing can be inferred, so an action receives `unknown` values here.
+ */
+export class Command {
+  readonly #node = new CommandNode<Command>(this);
+  #selected = this.#node;
 
-// The one place where types are asserted: what TypeScript reads out of "--id <id:string>" the running code cannot know.
-/** Makes commands. */
-export const Command: inferred.CommandConstructor = CommandBuilder as unknown as inferred.CommandConstructor;
+  name(name: string): this {
+    this.#selected.name = name;
+    return this;
+  }
+
+  version(version: string): this {
+    this.#selected.version = version;
+    return this;
+  }
+
+  description(description: string | (() => string)): this {
+    this.#selected.description = description;
+    return this;
+  }
+
+  example(name: string, description: string): this {
+    this.#selected.examples.push({ name, description });
+    return this;
+  }
+
+  /** Throws validation errors instead of printing them and exiting. */
+  throwErrors(): this {
+    this.#selected.throws = true;
+    return this;
+  }
+
+  /** Never exits the process, not even after `--help`. */
+  noExit(): this {
+    this.#selected.exits = false;
+    return this.throwErrors();
+  }
+
+  /** Inherits no options except `--help`. */
+  noGlobals(): this {
+    this.#selected.takesGlobals = false;
+    return this;
+  }
+
+  arguments(definitions: string): this {
+    this.#selected.arguments = definitions.trim().split(/ +/).map(parseArgument);
+    return this;
+  }
+
+  /** Registers completion values for definitions such as `<level:string:NAME>`, in this command and its subcommands. */
+  globalComplete(name: string, complete: Complete): this {
+    this.#selected.completions.set(name, complete);
+    return this;
+  }
+
+  option(flags: string, description: string, settings: OptionSettings = {}): this {
+    const option = parseOption(flags, description, settings);
+    if (this.#selected.options.some((one) => one.name === option.name)) {
+      const path = this.#selected.getPath();
+      throw new Error(`An option with name '--${option.name}' is already registered on command '${path}'.`);
+    }
+    this.#selected.options.push(option);
+    return this;
+  }
+
+  /** Adds an option that subcommands inherit. */
+  globalOption(flags: string, description: string, settings: OptionSettings = {}): this {
+    return this.option(flags, description, { ...settings, global: true });
+  }
+
+  /** Adds a subcommand and selects it. */
+  command(name: string, command: Command): this {
+    if (this.#node.getCommand(name)) throw new Error(`Duplicate command name "${name}".`);
+    const node = command.reset().#node;
+    node.name = name;
+    node.parent = this.#node;
+    this.#node.commands.push(node);
+    this.#selected = node;
+    return this;
+  }
+
+  reset(): this {
+    this.#selected = this.#node;
+    return this;
+  }
+
+  action(handler: Handler): this {
+    this.#selected.handler = handler;
+    return this;
+  }
+
+  /** Parses a command line and runs the command that it names. */
+  parse(commandLine: string[]): Promise<unknown> {
+    return runCommand(this.reset().#node, commandLine);
+  }
+
+  showHelp(): void {
+    console.log(helpText(this.#node));
+  }
+
+  getName(): string {
+    return this.#node.name;
+  }
+
+  getPath(): string {
+    return this.#node.getPath();
+  }
+
+  getArguments(): ArgumentDefinition[] {
+    return this.#node.arguments;
+  }
+
+  getCompletion(name: string): { complete: Complete } | undefined {
+    const complete = this.#node.nearest((one) => one.completions.get(name));
+    return complete && { complete };
+  }
+
+  // The stand-in has no hidden options or commands, so the getters ignore `hidden`.
+
+  getOptions(_hidden?: boolean): OptionDefinition[] {
+    return this.#node.getOptions();
+  }
+
+  getCommands(_hidden?: boolean): Command[] {
+    return this.#node.commands.map((one) => one.owner);
+  }
+
+  getCommand(name: string, _hidden?: boolean): Command | undefined {
+    return this.#node.getCommand(name)?.owner;
+  }
+
+  getMainCommand(): Command {
+    return this.#node.root().owner;
+  }
+
+  getGlobalParent(): Command | undefined {
+    return this.#node.parent?.owner;
+  }
+}

@@ -5,12 +5,9 @@
  */
 import { Command } from "./command.ts";
 
-type AnyCommand = Pick<Command, "getOptions" | "getArguments" | "getCompletion"> & {
-  getCommands(): (AnyCommand & Pick<Command, "getName">)[];
-};
-
-/** What may follow the names of a command, which are joined with spaces. */
-interface Offer {
+/** The completions that are available after a command. */
+interface Candidates {
+  /** The command's names, joined with spaces. */
   readonly path: string;
   /** Commands, options, and values of the first argument. */
   readonly words: readonly string[];
@@ -18,9 +15,9 @@ interface Offer {
   readonly values: ReadonlyMap<string, readonly string[]>;
 }
 
-function offersOf(command: AnyCommand, path = ""): Offer[] {
+function candidatesOf(command: Command, path = ""): Candidates[] {
   const valuesOf = (action: string | undefined): string[] =>
-    action === undefined ? [] : (command.getCompletion(action)?.complete() ?? []).map(String);
+    action === undefined ? [] : command.getCompletion(action)?.complete() ?? [];
   const options = command.getOptions();
   const names = command.getCommands().map((one) => one.getName());
   const words = [...names, ...valuesOf(command.getArguments()[0]?.action), ...options.flatMap(({ flags }) => flags)];
@@ -28,18 +25,18 @@ function offersOf(command: AnyCommand, path = ""): Offer[] {
     options.flatMap(({ flags, argument }) => flags.map((flag) => [flag, valuesOf(argument?.action)] as const))
       .filter(([, found]) => found.length > 0),
   );
-  const below = command.getCommands().flatMap((one) => offersOf(one, `${path} ${one.getName()}`.trim()));
+  const below = command.getCommands().flatMap((one) => candidatesOf(one, `${path} ${one.getName()}`.trim()));
   return [{ path, words, values }, ...below];
 }
 
 /**
- * Functions for bash and zsh. Each sets `candidates`, or fails: one for the names of a command, the other for these and a
- * flag.
+ * Returns two functions for bash and zsh. Each sets `candidates` or fails: the first for a command path, the second for
+ * a command path followed by a flag.
  */
-function functions(id: string, command: AnyCommand): string {
-  const offers = offersOf(command);
-  const words = offers.map(({ path, words }) => `    "${path}") candidates="${words.join(" ")}" ;;`);
-  const values = offers.flatMap(({ path, values }) =>
+function functions(id: string, command: Command): string {
+  const all = candidatesOf(command);
+  const words = all.map(({ path, words }) => `    "${path}") candidates="${words.join(" ")}" ;;`);
+  const values = all.flatMap(({ path, values }) =>
     [...values].map(([flag, found]) => `    "${path} ${flag}") candidates="${found.join(" ")}" ;;`)
   );
   return `_${id}_words() {
@@ -56,7 +53,10 @@ ${values.join("\n")}
 }`;
 }
 
-/** Follows the words before the cursor from command to command; what names none is a value. */
+/**
+ * Returns shell code that walks the words before the cursor down the command tree. A word that is not a command is a
+ * value.
+ */
 function search(id: string, wordsBefore: string): string {
   return `  local word next candidates="" names="" previous=""
   for word in "${wordsBefore}"; do
@@ -67,7 +67,7 @@ function search(id: string, wordsBefore: string): string {
   _${id}_values "$names $previous" || _${id}_words "$names"`;
 }
 
-function bashScript(name: string, command: AnyCommand): string {
+function bashScript(name: string, command: Command): string {
   const id = name.replace(/\W/g, "_");
   return `# bash completion for ${name}
 ${functions(id, command)}
@@ -78,7 +78,7 @@ ${search(id, "${COMP_WORDS[@]:1:COMP_CWORD-1}")}
 complete -F _${id} -o bashdefault -o default ${name}`;
 }
 
-function zshScript(name: string, command: AnyCommand): string {
+function zshScript(name: string, command: Command): string {
   const id = name.replace(/\W/g, "_");
   return `#compdef ${name}
 ${functions(id, command)}
@@ -89,8 +89,8 @@ ${search(id, "${(@)words[2,CURRENT-1]}")}
 compdef _${id} ${name}`;
 }
 
-function fishScript(name: string, command: AnyCommand): string {
-  const lines = offersOf(command).flatMap(({ path, words, values }) => {
+function fishScript(name: string, command: Command): string {
+  const lines = candidatesOf(command).flatMap(({ path, words, values }) => {
     const condition = path === "" ? "__fish_use_subcommand" : `__fish_seen_subcommand_from ${path.split(" ").at(-1)}`;
     const start = `complete -c ${name} -n '${condition}'`;
     return [
@@ -103,7 +103,7 @@ function fishScript(name: string, command: AnyCommand): string {
 }
 
 /** `completions bash|fish|zsh`: prints a script that completes the names of commands and options. */
-export class CompletionsCommand extends Command<void, void, void, [], { name: string }> {
+export class CompletionsCommand extends Command {
   constructor() {
     super();
     this.description(() => {
@@ -119,13 +119,14 @@ export class CompletionsCommand extends Command<void, void, void, [], { name: st
         zsh: zshScript,
       })
     ) {
-      this.command(shell, `Generate shell completions for ${shell}.`)
+      const command = new Command().description(`Generate shell completions for ${shell}.`)
         .noGlobals()
         .option("-n, --name <command-name>", "The name of the main command.")
         .action(({ name }) => {
           const main = this.getMainCommand();
-          console.log(script(name ?? main.getName(), main));
+          console.log(script(String(name ?? main.getName()), main));
         });
+      this.command(shell, command);
     }
     this.reset();
   }

@@ -1,25 +1,12 @@
 import { closest } from "npm:fastest-levenshtein@1.0.16";
 
-/** What a {@link ValidationError} may be given. */
-export interface ValidationErrorOptions extends ErrorOptions {
-  /** What the process exits with when the command shows the error itself. */
-  exitCode?: number;
-}
-
-/** The user has given the command something it cannot take. */
+/** An invalid command line. */
 export class ValidationError extends Error {
-  /** What the process exits with. */
-  readonly exitCode: number;
-  /** The command that was given it. */
-  cmd?: unknown;
-
-  constructor(message: string, options: ValidationErrorOptions = {}) {
-    super(message, options.cause === undefined ? {} : { cause: options.cause });
-    this.exitCode = options.exitCode ?? 2;
-  }
+  /** The process's exit code. */
+  readonly exitCode: number = 2;
 }
 
-/** A name as it is typed on the command line: `-i`, `--id`. */
+/** Formats a name as a flag: `-i`, `--id`. */
 export function flagOf(name: string): string {
   if (name.startsWith("-")) return name;
   return name.length > 1 ? `--${name}` : `-${name}`;
@@ -32,14 +19,14 @@ function didYouMean(kind: string, given: string, known: string[]): string {
   return nearest === undefined ? "" : ` Did you mean ${kind} "${nearest}"?`;
 }
 
-/** The error for a command that does not exist; suggests the nearest one that does. */
+/** Returns the error for an unknown command, with the closest known one as a suggestion. */
 export function unknownCommand(name: string, known: string[]): ValidationError {
   return new ValidationError(
     `Unknown command "${name}".${didYouMean("command", name, known)}`,
   );
 }
 
-/** The error for a flag that no option has, with the nearest one that an option has; or for a value it cannot take. */
+/** Returns the error for an unknown flag, with a suggestion, or for a value given to a flag that takes none. */
 export function unusableFlag(text: string, known: string[]): ValidationError {
   const [flag = "", value] = text.split(/=(.*)/s);
   if (value !== undefined && known.includes(flag)) {

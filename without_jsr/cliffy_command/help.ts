@@ -6,14 +6,15 @@
 import { Command } from "./command.ts";
 import { unknownCommand } from "./errors.ts";
 
-/** `help [command]`: shows the help of its parent, or of a command beside it. */
-export class HelpCommand extends Command<void, void, void, [commandName?: string]> {
+/** `help [command]`: shows the help of its parent, or of a sibling command. */
+export class HelpCommand extends Command {
   constructor() {
     super();
     this.arguments("[command:string]")
       .description("Show this help or the help of a sub-command.")
       .noGlobals()
-      .action((_, name) => {
+      .action((_, given) => {
+        const name = given === undefined ? undefined : String(given);
         const parent = this.getGlobalParent();
         const command = name === undefined ? parent : parent?.getCommand(name);
         if (command) return command.showHelp();

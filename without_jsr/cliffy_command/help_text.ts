@@ -1,7 +1,7 @@
 import type { OptionDefinition } from "./definition.ts";
 import type { CommandNode } from "./node.ts";
 
-/** Rows of cells as aligned lines, indented by two spaces. */
+/** Formats rows as aligned lines, indented by two spaces. */
 function table(rows: string[][]): string {
   const widths: number[] = [];
   for (const row of rows) {
@@ -17,27 +17,23 @@ function section(title: string, body: string): string {
   return body === "" ? "" : `\n${title}:\n\n${body}\n`;
 }
 
-/** `<key:string>` as help shows it: `<key>`. */
+/** Formats `<key:string>` as `<key>`. */
 function withoutTypes(definition: string): string {
-  return definition.replace(/:[^\]>\s]*(\[\])?(?=[\]>])/g, "");
+  return definition.replace(/:[^\]>\s]*(?=[\]>])/g, "");
 }
 
 function hints(option: OptionDefinition): string {
   const found: string[] = [];
   if (option.required) found.push("required");
-  const value = typeof option.default === "function" ? option.default() : option.default;
-  const shown = typeof option.defaultText === "function" ? option.defaultText(value) : option.defaultText ?? value;
-  if (shown !== undefined) found.push(`Default: ${JSON.stringify(shown)}`);
+  if (option.default !== undefined) found.push(`Default: ${JSON.stringify(option.default)}`);
   return found.length === 0 ? "" : `(${found.join(", ")})`;
 }
 
-/** The help page of a command. */
-export function helpText<Face>(command: CommandNode<Face>): string {
-  const facts = Object.entries(command.meta).map(([name, value]) => `${name}: ${value}\n`).join("");
+/** Returns a command's help page. */
+export function helpText(command: CommandNode): string {
   const version = command.getVersion();
   return `\nUsage:   ${`${command.getPath()} ${withoutTypes(command.getUsage())}`.trimEnd()}\n` +
     (version === undefined ? "" : `Version: ${version}\n`) +
-    (facts === "" ? "" : `\n${facts}`) +
     section(
       "Description",
       command.getDescription().trim().split("\n").map((line) => `  ${line}`.trimEnd()).join("\n"),
@@ -56,8 +52,8 @@ export function helpText<Face>(command: CommandNode<Face>): string {
     section(
       "Commands",
       table(
-        command.getCommands().map((one) => [
-          [one.name, ...one.aliases].join(", "),
+        command.commands.map((one) => [
+          one.name,
           withoutTypes(one.getArgumentsDefinition()),
           `- ${one.getShortDescription()}`,
         ]),

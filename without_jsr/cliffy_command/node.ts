@@ -1,128 +1,79 @@
 import { type ArgumentDefinition, type OptionDefinition, parseOption } from "./definition.ts";
-import { Type, type TypeOrTypeHandler } from "./value_types.ts";
 
-/** What runs when a command is called. */
-export type Handler<Face> = (this: Face, options: Record<string, unknown>, ...args: unknown[]) => unknown;
+/** A command's action. */
+export type Handler = (options: Record<string, unknown>, ...args: unknown[]) => unknown;
 
-/** Returns the values that completion offers. */
-export type Complete = () => (string | number | boolean)[];
+/** Returns completion values. */
+export type Complete = () => string[];
 
-/** Is told every error before it is thrown or shown. */
-export type ErrorHandler<Face> = (error: Error, command: Face) => unknown;
-
-/**
- * A command in the tree of commands: what was said about it, and what follows from its place in the tree.
- * `Face` is the object that the program holds of it.
- */
-export class CommandNode<Face> {
-  readonly face: Face;
-  parent: CommandNode<Face> | undefined;
-  calledThrough: CommandNode<Face> | undefined;
-  isCalledDirectly = false;
+/** A node of the command tree: a command's definition, and what it inherits. `Owner` is the public `Command` object. */
+export class CommandNode<Owner = unknown> {
+  readonly owner: Owner;
+  parent: CommandNode<Owner> | undefined;
   name = "COMMAND";
-  version: string | (() => string) | undefined;
+  version: string | undefined;
   description: string | (() => string) = "";
-  usage: string | undefined;
-  isHidden = false;
-  stopsEarly = false;
-  defaultCommand: string | undefined;
   throws: true | undefined;
   exits: false | undefined;
   takesGlobals = true;
-  errorHandler: ErrorHandler<Face> | undefined;
-  handler: Handler<Face> | undefined;
+  handler: Handler | undefined;
   arguments: ArgumentDefinition[] = [];
-  readonly aliases: string[] = [];
-  readonly meta: Record<string, string> = {};
   readonly examples: { name: string; description: string }[] = [];
   readonly options: OptionDefinition[] = [];
-  readonly types = new Map<string, { handler: TypeOrTypeHandler<unknown>; isGlobal: boolean }>();
-  readonly completions = new Map<string, { complete: Complete; isGlobal: boolean }>();
-  readonly commands: CommandNode<Face>[] = [];
+  readonly completions = new Map<string, Complete>();
+  readonly commands: CommandNode<Owner>[] = [];
 
-  constructor(face: Face) {
-    this.face = face;
+  constructor(owner: Owner) {
+    this.owner = owner;
   }
 
-  /** The first answer that is not `undefined`, asking this command and then its parents. */
-  nearest<Answer>(ask: (command: CommandNode<Face>) => Answer | undefined): Answer | undefined {
-    return ask(this) ?? this.parent?.nearest(ask);
+  /** Returns the first defined result of `get` for this command or one of its ancestors. */
+  nearest<Value>(get: (command: CommandNode<Owner>) => Value | undefined): Value | undefined {
+    return get(this) ?? this.parent?.nearest(get);
   }
 
-  /** Whether it has this name, or this alias. */
-  answersTo(name: string): boolean {
-    return this.name === name || this.aliases.includes(name);
-  }
-
-  /** The root of the tree. */
-  root(): CommandNode<Face> {
+  root(): CommandNode<Owner> {
     return this.parent?.root() ?? this;
   }
 
-  /** A type its options and arguments may name. */
-  findType(name: string, onlyGlobal = false): TypeOrTypeHandler<unknown> | undefined {
-    const found = this.types.get(name);
-    if (found && (!onlyGlobal || found.isGlobal)) return found.handler;
-    return this.parent?.findType(name, true);
-  }
-
-  /** The values that a completion offers; a type with values is one as well. */
-  complete(name: string, onlyGlobal = false): (string | number | boolean)[] {
-    const found = this.completions.get(name);
-    if (found && (!onlyGlobal || found.isGlobal)) return found.complete();
-    const type = this.types.get(name);
-    if (type?.handler instanceof Type && (!onlyGlobal || type.isGlobal)) return type.handler.complete?.() ?? [];
-    return this.parent?.complete(name, true) ?? [];
-  }
-
-  /** Its name after those of its parents. */
+  /** Returns the names of the command's ancestors, followed by its own. */
   getPath(): string {
-    return this.parent && !this.isCalledDirectly ? `${this.parent.getPath()} ${this.name}` : this.name;
+    return this.parent ? `${this.parent.getPath()} ${this.name}` : this.name;
   }
 
-  /** Its version, or its parent's. */
   getVersion(): string | undefined {
-    const version = this.nearest((one) => one.version);
-    return typeof version === "function" ? version() : version;
+    return this.nearest((one) => one.version);
   }
 
-  /** The whole description. */
   getDescription(): string {
-    return typeof this.description === "function" ? this.description.call(this.face) : this.description;
+    return typeof this.description === "function" ? this.description() : this.description;
   }
 
-  /** The first line of the description. */
+  /** Returns the first line of the description. */
   getShortDescription(): string {
     return this.getDescription().trim().split("\n", 1)[0]?.trim() ?? "";
   }
 
-  /** The definitions of its arguments, as they were written. */
   getArgumentsDefinition(): string {
     return this.arguments.map((one) => one.raw).join(" ");
   }
 
-  /** What stands after the path in the usage line. */
+  /** Returns the usage line after the path: arguments and required options. */
   getUsage(): string {
     const required = this.getOptions().filter((option) => option.required);
     const flags = required.map((one) => `${one.flags.find((flag) => flag.startsWith("--"))} ${one.typeDefinition}`);
-    return this.usage ?? [this.getArgumentsDefinition(), ...flags].join(" ").trim();
+    return [this.getArgumentsDefinition(), ...flags].join(" ").trim();
   }
 
-  /** Its sub-commands. */
-  getCommands(hidden = false): CommandNode<Face>[] {
-    return this.commands.filter((one) => hidden || !one.isHidden);
+  getCommand(name: string): CommandNode<Owner> | undefined {
+    return this.commands.find((one) => one.name === name);
   }
 
-  /** A sub-command, by name or alias. */
-  getCommand(name: string, hidden = false): CommandNode<Face> | undefined {
-    return this.getCommands(hidden).find((one) => one.answersTo(name));
-  }
-
-  /** Its options, after those that it takes from its parents. */
-  getOptions(hidden = false): OptionDefinition[] {
+  /** Returns the inherited options, followed by the command's own. */
+  getOptions(): OptionDefinition[] {
     const own = [...this.#standardOptions(), ...this.options];
     const inherited = this.#inheritedOptions().filter((one) => !own.some(({ name }) => name === one.name));
-    return [...inherited, ...own].filter((one) => hidden || !one.hidden);
+    return [...inherited, ...own];
   }
 
   #inheritedOptions(onlyHelp = !this.takesGlobals): OptionDefinition[] {
@@ -133,7 +84,7 @@ export class CommandNode<Face> {
     return [...further, ...offered.filter((one) => one.global && (!onlyHelp || one.name === "help"))];
   }
 
-  /** `--help`, and `--version` where there is one; they belong to the root. */
+  /** Returns the root's `--help`, and its `--version` if it has a version. */
   #standardOptions(): OptionDefinition[] {
     if (this.parent) return [];
     const help = parseOption("-h, --help", "Show this help.", { standalone: true, global: true });

@@ -2,23 +2,23 @@ import { Command as Commander, CommanderError } from "npm:commander@15.1.0";
 import type { OptionDefinition } from "./definition.ts";
 import { flagOf, ValidationError } from "./errors.ts";
 
-/** An option found on the command line, and the text of its value if it had one. */
+/** An option on the command line, with its raw value if it has one. */
 export interface Occurrence {
   option: OptionDefinition;
   text: string | undefined;
 }
 
-/** A command line, taken apart. */
+/** A tokenized command line. */
 export interface Tokens {
   /** The options, in order. */
   occurrences: Occurrence[];
-  /** All else, in order; flags that no option has are among it. */
+  /** All other words in order, including unknown flags. */
   words: string[];
 }
 
 /**
- * Takes a command line apart with commander: `--id=n1`, `--id n1`, `-i n1`, `-jq` are its business.
- * With `stopAtFirstWord`, everything from the first word that is no option stays as it is.
+ * Tokenizes a command line with commander, which handles `--id=n1`, `--id n1`, `-i n1` and `-jq`. With
+ * `stopAtFirstWord`, everything from the first non-option word on is left unparsed.
  */
 export function tokenize(
   commandLine: string[],
@@ -32,14 +32,14 @@ export function tokenize(
   }).helpOption(false);
   commander.enablePositionalOptions().passThroughOptions(stopAtFirstWord);
   for (const option of options) {
-    const value = option.argument ? (option.argument.optional ? " [value]" : " <value>") : "";
+    const value = option.argument ? " <value>" : "";
     commander.option(option.flags.join(", ") + value);
     commander.on(`option:${option.name}`, (text: string | null | undefined) => {
       occurrences.push({ option, text: text ?? undefined });
     });
   }
   try {
-    // commander takes "-p=7001" for the value "=7001" of -p; Cliffy takes it for "7001".
+    // commander parses "-p=7001" as the value "=7001"; Cliffy parses it as "7001".
     const words = commandLine.map((word) => flags.has(word.slice(0, 2)) ? word.replace(/^(-\w)=/, "$1") : word);
     const { operands, unknown } = commander.parseOptions(words);
     return { occurrences, words: [...operands, ...unknown] };
@@ -48,7 +48,7 @@ export function tokenize(
       !(error instanceof CommanderError) ||
       error.code !== "commander.optionMissingArgument"
     ) throw error;
-    // commander names the flags as they were defined, so that the last one is the option's name.
+    // commander lists the flags in definition order, so the last one is the option's name.
     const name = /'(?:.*, )?(-+[^ ']+)[^']*'/.exec(error.message)?.[1] ??
       error.message;
     throw new ValidationError(`Missing value for option "${flagOf(name)}".`, {

@@ -1,20 +1,20 @@
 import { inspect } from "node:util";
 
-/** What every assertion throws. A class of its own, as in the real package, and not the one of `node:assert`. */
+/** Thrown by every assertion. As in the real package, it is distinct from the class in `node:assert`. */
 export class AssertionError extends Error {
-  /** Says what was asserted and what was found instead. */
+  /** `message` describes the expected and the actual value. */
   constructor(message: string, options?: ErrorOptions) {
     super(message, options);
     this.name = "AssertionError";
   }
 }
 
-/** How the caller's own words end an error message. */
+/** Returns the end of an error message: the caller's message, or a full stop. */
 export function suffix(message: string | undefined): string {
   return message ? `: ${message}` : ".";
 }
 
-/** A value as error messages show it. */
+/** Formats a value for an error message. */
 export function format(value: unknown): string {
   return inspect(value, { depth: 20, maxArrayLength: 200, sorted: true });
 }

@@ -86,15 +86,3 @@ export function assertMatch(
     `Expected actual: "${actual}" to match: "${expected}"${suffix(message)}`,
   );
 }
-
-/** Asserts that a string does not match a pattern. */
-export function assertNotMatch(
-  actual: string,
-  expected: RegExp,
-  message?: string,
-): void {
-  if (!expected.test(actual)) return;
-  throw new AssertionError(
-    `Expected actual: "${actual}" to not match: "${expected}"${suffix(message)}`,
-  );
-}

@@ -1,9 +1,9 @@
-import assert, { AssertionError as NodeAssertionError } from "node:assert";
+import { AssertionError as NodeAssertionError } from "node:assert";
 import { isDeepStrictEqual } from "node:util";
 import { AssertionError, format, suffix } from "./assertion_error.ts";
 
-/** Whether two values are deeply equal. */
-export function equal(a: unknown, b: unknown): boolean {
+/** Returns whether two values are deeply equal. */
+function equal(a: unknown, b: unknown): boolean {
   return isDeepStrictEqual(a, b);
 }
 
@@ -33,7 +33,7 @@ export function assertNotEquals<T>(
   );
 }
 
-/** Asserts that `actual` holds every item of `expected`, in any order. */
+/** Asserts that `actual` contains every item of `expected`, in any order. */
 export function assertArrayIncludes<T>(
   actual: ArrayLike<T> & object,
   expected: ArrayLike<T> & object,
@@ -46,20 +46,4 @@ export function assertArrayIncludes<T>(
     `Expected actual: "${format(actual)}" to include: "${format(expected)}"${suffix(message)}\n` +
       `missing: ${format(missing)}`,
   );
-}
-
-/** Asserts that `actual` has every property of `expected`, at every depth; it may have more. */
-export function assertObjectMatch(
-  actual: Record<PropertyKey, unknown>,
-  expected: Record<PropertyKey, unknown>,
-  message?: string,
-): void {
-  try {
-    assert.partialDeepStrictEqual(actual, expected);
-  } catch (error) {
-    const difference = error instanceof Error ? error.message : String(error);
-    throw new AssertionError(
-      `Values are not equal${suffix(message)}\n${difference}`,
-    );
-  }
 }

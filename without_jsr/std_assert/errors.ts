@@ -7,8 +7,8 @@ function isErrorClass<E extends Error>(value: unknown): value is ErrorClass<E> {
   return typeof value === "function";
 }
 
-/** Asserts that `error` is of the class, and that its message includes or matches what was given. */
-export function assertIsError<E extends Error = Error>(
+/** Asserts that `error` is an instance of the class, and that its message includes or matches `expectedMessage`. */
+function assertIsError<E extends Error = Error>(
   error: unknown,
   expectedClass?: ErrorClass<E>,
   expectedMessage?: string | RegExp,
@@ -38,7 +38,7 @@ export function assertIsError<E extends Error = Error>(
   );
 }
 
-/** Checks what `assertThrows` and `assertRejects` have caught, against the rest of their arguments. */
+/** Checks the error that `assertThrows` or `assertRejects` caught against their remaining arguments. */
 function checkCaught<E extends Error>(
   error: unknown,
   verb: "thrown" | "rejected",
@@ -82,8 +82,8 @@ export function assertThrows<E extends Error = Error>(
       message,
     );
   }
-  const words = typeof classOrMessage === "string" ? classOrMessage : message;
-  throw new AssertionError(`Expected function to throw${suffix(words)}`);
+  const detail = typeof classOrMessage === "string" ? classOrMessage : message;
+  throw new AssertionError(`Expected function to throw${suffix(detail)}`);
 }
 
 /** Asserts that the promise `run` returns rejects; resolves to the error. */
@@ -104,19 +104,19 @@ export async function assertRejects<E extends Error = Error>(
   messageIncludes?: string,
   message?: string,
 ): Promise<unknown> {
-  const words = typeof classOrMessage === "string" ? classOrMessage : message;
+  const detail = typeof classOrMessage === "string" ? classOrMessage : message;
   let promise: PromiseLike<unknown>;
   try {
     promise = run();
   } catch (error) {
     throw new AssertionError(
-      `Function throws when expected to reject${suffix(words)}`,
+      `Function throws when expected to reject${suffix(detail)}`,
       { cause: error },
     );
   }
   if (typeof promise?.then !== "function") {
     throw new AssertionError(
-      `Function throws when expected to reject${suffix(words)}`,
+      `Function throws when expected to reject${suffix(detail)}`,
     );
   }
   try {
@@ -130,5 +130,5 @@ export async function assertRejects<E extends Error = Error>(
       message,
     );
   }
-  throw new AssertionError(`Expected function to reject${suffix(words)}`);
+  throw new AssertionError(`Expected function to reject${suffix(detail)}`);
 }

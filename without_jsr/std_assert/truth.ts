@@ -5,28 +5,6 @@ export function assert(value: unknown, message = ""): asserts value {
   if (!value) throw new AssertionError(message);
 }
 
-/** What `assertFalse` lets through. */
-export type Falsy = false | 0 | 0n | "" | null | undefined;
-
-/** Asserts that a value is falsy. */
-export function assertFalse(
-  value: unknown,
-  message = "",
-): asserts value is Falsy {
-  if (value) throw new AssertionError(message);
-}
-
-/** Asserts that a value is neither null nor undefined. */
-export function assertExists<T>(
-  actual: T,
-  message?: string,
-): asserts actual is NonNullable<T> {
-  if (actual !== undefined && actual !== null) return;
-  throw new AssertionError(
-    `Expected actual: "${actual}" to not be null or undefined${suffix(message)}`,
-  );
-}
-
 /** Asserts that two values are the same, by `Object.is`. */
 export function assertStrictEquals<T>(
   actual: unknown,
@@ -73,26 +51,4 @@ export function assertInstanceOf<T>(
   throw new AssertionError(
     `Expected object to be an instance of "${expectedClass.name}" but was "${nameOfType(actual)}"${suffix(message)}`,
   );
-}
-
-/** Asserts that a value is not an instance of a class. */
-export function assertNotInstanceOf<A, T>(
-  actual: A,
-  unexpectedClass: abstract new (...args: never[]) => T,
-  message?: string,
-): asserts actual is Exclude<A, T> {
-  if (!(actual instanceof unexpectedClass)) return;
-  throw new AssertionError(
-    `Expected object to not be an instance of "${unexpectedClass.name}"${suffix(message)}`,
-  );
-}
-
-/** Fails at once. */
-export function fail(message?: string): never {
-  throw new AssertionError(`Failed assertion${suffix(message)}`);
-}
-
-/** Fails where the program should never come. */
-export function unreachable(message?: string): never {
-  throw new AssertionError(`Unreachable${suffix(message)}`);
 }
