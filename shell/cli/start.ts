@@ -10,8 +10,15 @@ import type { Output } from "../common/output.ts";
 import { palette } from "../common/render.ts";
 import { Announcer, History, historyFile, type ReplEvents, runRepl } from "../repl/repl.ts";
 import { terminationSignals } from "../process/run_server.ts";
-import { type ClusterTarget, withShell } from "../common/session.ts";
-import { readIdentity, readTarget, readTimeout, targetOptions, timeoutOption } from "../common/target.ts";
+import { withShell } from "../common/session.ts";
+import {
+  type ClusterTarget,
+  readIdentity,
+  readTarget,
+  readTimeout,
+  targetOptions,
+  timeoutOption,
+} from "../common/target.ts";
 
 /** The `start` command. */
 export const startCommand: Command<Output> = {

@@ -12,7 +12,6 @@ import {
   type ReadResult,
   realPlatform,
   ShardClerk,
-  type TlsOptions,
   TokensClient,
   type Value,
 } from "../../mod.ts";
@@ -22,6 +21,7 @@ import type { Command, Flags } from "./command.ts";
 import { CommandFailed, exitFailed, exitUnknown } from "./failure.ts";
 import type { Output } from "./output.ts";
 import { palette, renderDuration, type ServerReport } from "./render.ts";
+import type { ClusterTarget } from "./target.ts";
 import { describeWaiting, WaitingNotice } from "./waiting.ts";
 
 /** Options of a call on a {@link Store}. */
@@ -98,26 +98,6 @@ export interface ShellCommand extends Command<ShellContext> {
  * between notices.
  */
 const statusTimeoutMs = 800;
-
-/** How to connect to a cluster. */
-export interface ClusterTarget {
-  /** Addresses of its nodes, `HOST:PORT`. */
-  readonly servers: readonly string[];
-  /** Its name; nodes of another cluster refuse every call. Any cluster by default. */
-  readonly clusterName?: string;
-  /** Files for TLS; none by default. */
-  readonly tls?: TlsOptions | undefined;
-  /** The caller's token, for a cluster that has tokens. */
-  readonly token?: string | undefined;
-  /** Timeout of one call in milliseconds; null for none. */
-  readonly timeoutMs: number | null;
-  /** Receives results and messages. */
-  readonly output: Output;
-  /** See {@link ShellContext}; false by default. */
-  readonly stdinIsFree?: boolean;
-  /** Whether `servers` are the controller of a sharded store; false by default. */
-  readonly isSharded?: boolean;
-}
 
 /** Runs `body` with the context of a shell, then closes the connections. */
 export async function withShell<T>(target: ClusterTarget, body: (context: ShellContext) => Promise<T>): Promise<T> {

@@ -9,7 +9,26 @@ import { readServers } from "./addresses.ts";
 import { UsageError } from "./failure.ts";
 import { type Flags, milliseconds, type Option } from "./command.ts";
 import type { Output } from "./output.ts";
-import type { ClusterTarget } from "./session.ts";
+
+/** How to connect to a cluster. */
+export interface ClusterTarget {
+  /** Addresses of its nodes, `HOST:PORT`. */
+  readonly servers: readonly string[];
+  /** Its name; nodes of another cluster refuse every call. Any cluster by default. */
+  readonly clusterName?: string;
+  /** Files for TLS; none by default. */
+  readonly tls?: TlsOptions | undefined;
+  /** The caller's token, for a cluster that has tokens. */
+  readonly token?: string | undefined;
+  /** Timeout of one call in milliseconds; null for none. */
+  readonly timeoutMs: number | null;
+  /** Receives results and messages. */
+  readonly output: Output;
+  /** See `ShellContext.stdinIsFree`; false by default. */
+  readonly stdinIsFree?: boolean;
+  /** Whether `servers` are the controller of a sharded store; false by default. */
+  readonly isSharded?: boolean;
+}
 
 /** The options of every command: certificates and a token. */
 export const identityOptions: readonly Option[] = [
