@@ -1,6 +1,6 @@
 /**
- * The process of a node that takes snapshots all the time. With `unsynced` as its first argument it loses what was not
- * synced when it is killed: see `unsynced_file_system.ts`.
+ * A node process that takes snapshots frequently. If its first argument is `unsynced`, it loses all unsynced writes
+ * when it is killed; see `unsynced_file_system.ts`.
  *
  * @module
  */
@@ -17,13 +17,13 @@ await KvServer.start({
     console.error(`${settings.id} has stopped: ${reason}`);
     Deno.exit(1);
   }),
-  // Small, so that segments and snapshots come and go.
+  // Small, so that segments and snapshots are created and deleted often.
   maxRaftState: 100_000,
   ...(kind === "unsynced"
     ? { platform: { ...realPlatform, fileSystem: (directory: string) => new UnsyncedFileSystem(directory) } }
     : {}),
 });
 console.log(`${settings.id} listens`);
-// It ends with the process that started it.
+// Exit when the parent process does.
 for await (const _ of Deno.stdin.readable) { /* Nothing arrives. */ }
 Deno.exit(0);

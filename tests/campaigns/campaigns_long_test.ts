@@ -1,5 +1,5 @@
 /**
- * A small share of `deno task kill-campaign`, for every change.
+ * A short version of `deno task kill-campaign` that runs with the other tests.
  *
  * @module
  */
@@ -20,13 +20,13 @@ Deno.test("2 power losses of the whole cluster: nothing acknowledged is lost, an
   assert(acknowledged > 40, `only ${acknowledged} writes`);
 });
 
-Deno.test("EIO and ENOSPC at every 37th of the first 500 file operations: it stops or goes on, and nothing is lost", async () => {
+Deno.test("EIO and ENOSPC at every 37th of the first 500 file operations: the node stops or continues, and nothing is lost", async () => {
   const { injected, stopped, survived, problems } = await runIoCampaign({ from: 3, to: 500, step: 37 });
   assertEquals(problems, []);
   assert(injected === 28 && stopped > 0 && survived > 0, `${injected}, ${stopped}, ${survived}`);
 });
 
-Deno.test("what was not synced is gone with the process, what was is there", async () => {
+Deno.test("UnsyncedFileSystem: only synced changes outlive the process", async () => {
   const directory = await Deno.makeTempDir({ prefix: "balsa-unsynced-" });
   try {
     const open = async (): Promise<UnsyncedFileSystem> => {

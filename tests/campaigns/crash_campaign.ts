@@ -1,6 +1,6 @@
 /**
- * Real processes killed under load, one at a time or all at once, as often as asked for: every acknowledged write must be
- * there in the end, each once, and the history linearizable.
+ * Kills real processes under load, one at a time or all together. At the end, every acknowledged write must be present
+ * exactly once, and the history must be linearizable.
  *
  * @module
  */
@@ -10,25 +10,25 @@ import { Load, type LoadReport } from "./load.ts";
 import { ProcessCluster, type ProcessClusterOptions } from "../support/process_cluster.ts";
 import { until } from "../support/until.ts";
 
-/** What a campaign is to do. */
+/** Options of {@link runCrashCampaign}. */
 export interface CrashCampaign {
-  /** How many times one process is killed by SIGKILL. */
+  /** The number of times that a single process is killed with SIGKILL. */
   readonly kills: number;
-  /** How many times all lose power: what was not synced is gone. */
+  /** The number of times that all nodes lose power, and with it their unsynced writes. */
   readonly powerLosses: number;
-  /** Draws moments and victims. */
+  /** Determines the timing and the victims. */
   readonly seed: number;
-  /** How the nodes are started; as `campaign_node.ts` unless given. */
+  /** How to start the nodes; by default they run `campaign_node.ts`. */
   readonly nodes?: ProcessClusterOptions;
-  /** Told how far it is. */
+  /** Called after each fault. */
   readonly onProgress?: (done: number, acknowledged: number) => void;
 }
 
-/** How it went. */
+/** The result of a campaign. */
 export interface CrashReport extends LoadReport {
-  /** Processes killed one by one. */
+  /** Processes killed individually. */
   readonly kills: number;
-  /** Of those, leaders. */
+  /** How many of those were leaders. */
   readonly leaderKills: number;
   /** Power losses of the whole cluster. */
   readonly powerLosses: number;
@@ -37,10 +37,13 @@ export interface CrashReport extends LoadReport {
 /** Longest pause between two kills, in milliseconds. */
 const maxPauseMs = 400;
 
-/** Writes that must have been acknowledged since the last kill before every other one: what kills nothing under way proves nothing. */
+/**
+ * Before every second kill, this many writes must be acknowledged since the last one: killing an idle node proves
+ * nothing.
+ */
 const writesBefore = 30;
 
-/** Longest time for which a killed node stays away, in milliseconds. */
+/** Maximum downtime of a killed node, in milliseconds. */
 const maxAwayMs = 300;
 
 /** See `campaign_node.ts`. */
@@ -66,7 +69,7 @@ export async function runCrashCampaign(campaign: CrashCampaign): Promise<CrashRe
     // On a busy machine kills could follow each other so fast that nothing is ever acknowledged.
     if (done % 2 === 0) await until("writes", () => load.acknowledged > before + writesBefore);
     before = load.acknowledged;
-    // Every other time the leader, if there is one.
+    // Every second kill targets the leader, if there is one.
     const leader = done % 2 === 0 ? await nodes.leader(5_000).catch(() => "") : "";
     const victim = leader === "" ? random.pick(nodes.ids) : leader;
     if (leader !== "") leaderKills++;
@@ -76,7 +79,7 @@ export async function runCrashCampaign(campaign: CrashCampaign): Promise<CrashRe
     onProgress?.(done + 1, load.acknowledged);
   }
   for (let done = 0; done < powerLosses; done++) {
-    // Something must have been acknowledged since the last one.
+    // Wait until writes have been acknowledged since the last power loss.
     await until("writes", () => load.acknowledged > before + writesBefore);
     before = load.acknowledged;
     await pause(random.between(0, 2 * maxPauseMs));

@@ -1,10 +1,10 @@
 /**
- * Real processes of `replicate()` under calls: `edited_nodes.ts OLD_CHECKOUT SECONDS`.
+ * Upgrades and kills real `replicate()` processes under load: `edited_nodes.ts OLD_CHECKOUT SECONDS`.
  *
- * 1. Nodes of an older release are replaced by this one, one after the other; one of them goes back for a while.
- * 2. Then the leader is killed every two seconds, and comes back with another version of the program.
+ * 1. The nodes are upgraded from an older release to this one, one at a time; one of them is temporarily rolled back.
+ * 2. Then the leader is killed every two seconds and restarted with another version of the program.
  *
- * At the end each call that was answered must count exactly once, and all replicas must be equal.
+ * At the end, each acknowledged call must have been applied exactly once, and all replicas must be equal.
  *
  * @module
  */
@@ -17,14 +17,16 @@ interface Calls {
   readonly call: { add(argument: { readonly caller: string; readonly number: number }): Promise<number> };
 }
 
-/** The program of a node. From version 1 on it does what differs between nodes, which old log entries do not allow. */
+/**
+ * The program of a node. From version 1 on its command is nondeterministic, which the old log format does not allow.
+ */
 const program = (checkout: string): string => `
 import { replicate } from "file://${checkout}/mod.ts";
 const [id, version, peersText, web, folder] = Deno.args;
 const peers = JSON.parse(peersText);
 let count = 0;
 const app = await replicate({
-  ...{ id, listen: peers[id], peers, dataDir: folder + "/" + id, maxRaftState: 1_000_000, upgradeAfterMs: 3_000 },
+  id, listen: peers[id], peers, dataDir: folder + "/" + id, maxRaftState: 1_000_000, upgradeAfterMs: 3_000,
   state: () => ({ callers: {}, versions: {}, recent: [] }),
   commands: {
     add(state, { caller, number }) {
@@ -61,14 +63,14 @@ function start(id: string, release: "old" | "now", version: number): void {
   nodes.spawn(id, { args: ["run", "-qA", "--no-check", "--no-config", ...args], stderr: "inherit" });
 }
 
-async function ask(id: string, path: string): Promise<string> {
+async function httpGet(id: string, path: string): Promise<string> {
   const response = await fetch(`http://127.0.0.1:${web.get(id)}${path}`, { signal: AbortSignal.timeout(10_000) });
   return await response.text();
 }
 
 const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 const statusOf = async (id: string): Promise<{ role?: string; clusterVersion?: number }> =>
-  JSON.parse(await ask(id, "/status").catch(() => "{}"));
+  JSON.parse(await httpGet(id, "/status").catch(() => "{}"));
 
 let isOver = false;
 const latencies: number[] = [];
@@ -77,32 +79,32 @@ async function callAll(caller: string): Promise<number> {
   await using client = connect<Calls>(Object.values(peers), { timeoutMs: 60_000 });
   for (let number = 1;; number++) {
     if (isOver) return number - 1;
-    const begunMs = performance.now();
+    const startMs = performance.now();
     const calls = await client.call.add({ caller, number });
-    latencies.push(performance.now() - begunMs);
-    if (calls !== number) problems.push(`${caller}'s call ${number} is the ${calls}th that counts`);
+    latencies.push(performance.now() - startMs);
+    if (calls !== number) problems.push(`${caller}'s call ${number} was applied as number ${calls}`);
   }
 }
 
 try {
   for (const id of ids) start(id, "old", 0);
-  await until("a node serves", async () => (await statusOf("n1")).role !== undefined);
+  await until("n1 to serve", async () => (await statusOf("n1")).role !== undefined);
   const callers = Array.from({ length: 16 }, (_, at) =>
     callAll(`c${at}`).catch((error) => {
       problems.push(`c${at}: ${error}`);
       return 0;
     }));
-  await until("the first calls are answered", () => latencies.length > 1000);
-  // The third step goes back to the old release.
+  await until("the first calls to complete", () => latencies.length > 1000);
+  // The third step is a rollback to the old release.
   for (const [id, release] of [["n1", "now"], ["n2", "now"], ["n1", "old"], ["n1", "now"], ["n3", "now"]] as const) {
     await nodes.stop(id);
     start(id, release, 0);
     const before = latencies.length;
-    await until(`${id} runs ${release}`, async () => (await statusOf(id)).role !== undefined);
-    await until("calls go on", () => latencies.length > before + 500);
+    await until(`${id} to run the release "${release}"`, async () => (await statusOf(id)).role !== undefined);
+    await until("the callers to make progress", () => latencies.length > before + 500);
   }
   const upgradedCalls = latencies.length;
-  await until("version 4 is used", async () => (await statusOf("n1")).clusterVersion === 4);
+  await until("cluster version 4", async () => (await statusOf("n1")).clusterVersion === 4);
   await sleep(2000);
   let kills = 0;
   for (const endMs = Date.now() + 1000 * Number(seconds); Date.now() < endMs; await sleep(2000)) {
@@ -114,17 +116,17 @@ try {
   }
   isOver = true;
   const answered = await Promise.all(callers);
-  await until("all nodes answer", async () => {
-    const states = await Promise.all(ids.map((id) => ask(id, "/").catch(() => "")));
+  await until("all nodes to respond", async () => {
+    const states = await Promise.all(ids.map((id) => httpGet(id, "/").catch(() => "")));
     return !states.includes("");
   });
-  const states = await Promise.all(ids.map((id) => ask(id, "/")));
+  const states = await Promise.all(ids.map((id) => httpGet(id, "/")));
   if (new Set(states).size > 1) problems.push("the replicas differ");
   const { callers: counted, versions } = JSON.parse(states[0] ?? "{}");
   for (const [at, calls] of answered.entries()) {
     const found = counted[`c${at}`];
     if (found?.calls !== calls || found?.last !== calls) {
-      problems.push(`c${at} has ${calls} answers, the state ${found?.calls}`);
+      problems.push(`c${at} had ${calls} calls acknowledged, but the state counts ${found?.calls}`);
     }
   }
   const sorted = latencies.toSorted((one, other) => one - other);
@@ -140,6 +142,8 @@ try {
   await nodes[Symbol.asyncDispose]().catch((error) => problems.push(String(error)));
 }
 console.log(
-  problems.length === 0 ? "none lost or doubled, no node stopped, equal states" : problems.slice(0, 5).join("\n"),
+  problems.length === 0
+    ? "no call lost or duplicated, no node stopped, replicas equal"
+    : problems.slice(0, 5).join("\n"),
 );
 Deno.exit(problems.length === 0 ? 0 : 1);

@@ -1,16 +1,16 @@
 /**
- * Real files, of which one operation fails: the n-th, whatever it is.
+ * A real file system whose n-th operation fails, whichever operation that is.
  *
  * @module
  */
 import type { DirectoryLock, FileOptions, FileSystem, StorageFile } from "../../raft/ports/file_system.ts";
 import { RealFileSystem } from "../../raft/ports/real_file_system.ts";
 
-/** What the operating system says. */
-export type Trouble = "EIO" | "ENOSPC";
+/** The error that the operating system reports. */
+export type Errno = "EIO" | "ENOSPC";
 
-/** Words of the errors, as Deno has them. */
-const texts: Readonly<Record<Trouble, string>> = {
+/** Deno's messages for these errors. */
+const messages: Readonly<Record<Errno, string>> = {
   EIO: "Input/output error (os error 5)",
   ENOSPC: "No space left on device (os error 28)",
 };
@@ -18,18 +18,18 @@ const texts: Readonly<Record<Trouble, string>> = {
 export class FaultyFileSystem implements FileSystem {
   /** See {@link FileSystem.directory}. */
   readonly directory: string;
-  /** The operation that failed, `write wal-….log`; empty as long as none has. */
+  /** The operation that failed, such as `write wal-….log`; empty until then. */
   hit = "";
   readonly #real: RealFileSystem;
-  readonly #trouble: Trouble;
+  readonly #errno: Errno;
   #toPass: number;
 
-  /** Operation number `failing` fails, counted from 1. */
-  constructor(directory: string, failing: number, trouble: Trouble) {
+  /** `failing` is the number of the operation that fails, counting from 1. */
+  constructor(directory: string, failing: number, errno: Errno) {
     this.directory = directory;
     this.#real = new RealFileSystem(directory);
     this.#toPass = failing;
-    this.#trouble = trouble;
+    this.#errno = errno;
   }
 
   /** See {@link FileSystem.prepare}. */
@@ -72,7 +72,7 @@ export class FaultyFileSystem implements FileSystem {
       size: () => this.#pass("size", name, () => file.size()),
       read: (offset, length) => this.#pass("read", name, () => file.read(offset, length)),
       write: (offset, bytes) =>
-        // A part is written before the error.
+        // Half of the bytes are written before the error.
         this.#pass("write", name, () =>
           file.write(offset, bytes), () =>
           file.write(offset, bytes.subarray(0, bytes.length >> 1))),
@@ -92,6 +92,6 @@ export class FaultyFileSystem implements FileSystem {
     if (--this.#toPass !== 0) return await run();
     this.hit = `${operation} ${name}`;
     await before();
-    throw new Error(texts[this.#trouble]);
+    throw new Error(messages[this.#errno]);
   }
 }

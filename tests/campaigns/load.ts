@@ -1,6 +1,6 @@
 /**
- * Clients of real processes: Clerks that append, put and read, with a history for the linearizability checker and an account
- * of what was acknowledged.
+ * A workload for real processes: clients that append, put and read. It records a history for the linearizability
+ * checker and a ledger of the acknowledged writes.
  *
  * @module
  */
@@ -8,28 +8,34 @@ import { Clerk, ClerkError } from "../../kv/mod.ts";
 import { checkLinearizability, HistoryRecorder, SeededRandom } from "../../raft/testing/mod.ts";
 import { Ledger } from "../simulation/ledger.ts";
 
-/** Calls under way at a time. */
+/** The number of calls in flight. */
 const loops = 12;
 
-/** Keys in use at a time; every other one is only appended to, so that each acknowledged write to it must be there. */
+/**
+ * The number of keys in use at a time. Every second key is append-only, so all of its acknowledged writes must be
+ * visible.
+ */
 const keysInUse = 8;
 
-/** How long keys are used before others take their place, in milliseconds: so values stay short and histories checkable. */
+/**
+ * How long a set of keys is used, in milliseconds. Rotating keys keeps values short and histories small enough to
+ * check.
+ */
 const epochMs = 1_000;
 
-/** How a load went. */
+/** The result of a workload. */
 export interface LoadReport {
   /** Writes that were acknowledged. */
   readonly acknowledged: number;
   /** Writes whose outcome is unknown. */
   readonly unknown: number;
-  /** Reads that were answered. */
+  /** Reads that succeeded. */
   readonly reads: number;
-  /** What does not hold: lost or repeated writes, a history that is not linearizable. */
+  /** The violations that were found: lost or duplicated writes, or a history that is not linearizable. */
   readonly problems: readonly string[];
 }
 
-/** Clerks at work until {@link finish}. */
+/** A workload that runs until {@link finish}. */
 export class Load {
   readonly #clerk: Clerk;
   readonly #ledger = new Ledger();
@@ -41,7 +47,7 @@ export class Load {
   #unknown = 0;
   #reads = 0;
 
-  /** Begins. */
+  /** Starts the workload. */
   constructor(addresses: readonly string[], seed: number) {
     this.#clerk = new Clerk(addresses, { attemptTimeoutMs: 1_000, timeoutMs: Infinity });
     this.#random = new SeededRandom(`load ${seed}`);
@@ -53,7 +59,7 @@ export class Load {
     return this.#acknowledged;
   }
 
-  /** Ends the load, reads everything that was ever written, and judges. */
+  /** Stops the workload, reads every key that was written, and checks the ledger and the history. */
   async finish(): Promise<LoadReport> {
     this.#isStopped = true;
     await Promise.all(this.#running);

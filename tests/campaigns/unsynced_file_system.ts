@@ -1,9 +1,8 @@
 /**
- * The files of a real directory, but for what was not synced: that is in this process's memory only, and gone with it. A
- * SIGKILL then does what a power failure does that loses everything a disk was not told to keep: contents that were not
- * synced, and names (creations, renames, removals) whose directory was not.
+ * A real directory whose unsynced changes exist only in this process's memory. A SIGKILL then acts like a power failure
+ * that loses everything unsynced: file contents, and directory operations (create, rename, remove).
  *
- * What is synced is written to the directory, and not synced there: the operating system lives on.
+ * Synced changes are written to the real directory without an fsync, because the operating system keeps running.
  *
  * @module
  */
@@ -12,13 +11,13 @@ import { RealFileSystem } from "../../raft/ports/real_file_system.ts";
 
 /** A file as the process sees it. */
 class Content {
-  /** What the process sees. */
+  /** The contents, including unsynced writes. */
   bytes: Uint8Array<ArrayBuffer>;
-  /** What was synced, as long as the directory does not know the file. */
+  /** The synced contents, kept here until the file's directory entry is durable. */
   synced: Uint8Array<ArrayBuffer> = new Uint8Array();
-  /** The name under which the directory knows it; null for none. */
+  /** The file's name in the real directory, or null if it has no durable entry yet. */
   durableName: string | null;
-  /** From where on the contents differ from what was synced; Infinity for nowhere. */
+  /** The offset of the first unsynced change; Infinity if there is none. */
   dirtyFrom = Infinity;
 
   constructor(bytes: Uint8Array<ArrayBuffer>, durableName: string | null) {
@@ -39,7 +38,7 @@ export class UnsyncedFileSystem implements FileSystem {
   readonly #names = new Map<string, Content>();
   #changes: NameChange[] = [];
 
-  /** The files below `directory`, which must not change by other hands. */
+  /** Nothing else may modify the files in `directory`. */
   constructor(directory: string) {
     this.directory = directory;
     this.#real = new RealFileSystem(directory);
@@ -178,7 +177,7 @@ class UnsyncedFile implements StorageFile {
   close(): void {}
 }
 
-/** The bytes cut or extended with zeros. A buffer with room to spare is used again. */
+/** Truncates the bytes or pads them with zeros. Reuses the buffer if it has enough capacity. */
 function resized(bytes: Uint8Array<ArrayBuffer>, size: number): Uint8Array<ArrayBuffer> {
   if (size <= bytes.buffer.byteLength) {
     const same = new Uint8Array(bytes.buffer, 0, size);

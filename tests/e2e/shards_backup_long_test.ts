@@ -1,5 +1,5 @@
 /**
- * What a sharded store keeps on its disks, and its backups: real processes, as an operator runs them.
+ * Disk usage and backups of a sharded store, with real processes and the operator's commands.
  *
  * @module
  */
@@ -14,14 +14,14 @@ const decoder = new TextDecoder();
 
 interface StoreOptions {
   readonly groups: readonly number[];
-  /** Servers of each group; 1 by default. */
+  /** The number of servers per group; 1 by default. */
   readonly size?: number;
   readonly maxRaftState?: number;
-  /** The controller's port; any by default. */
+  /** The controller's port; a free one by default. */
   readonly port?: number;
 }
 
-/** A controller and groups, each server a process; no group has joined. */
+/** A controller and groups, with one process per server. No group has joined yet. */
 class Store implements AsyncDisposable {
   readonly controllers: readonly string[];
   readonly groups: Readonly<Record<number, readonly string[]>>;
@@ -50,7 +50,7 @@ class Store implements AsyncDisposable {
     return store;
   }
 
-  /** The servers of some groups, as a join takes them. */
+  /** Returns the addresses of these groups in the form that `join` takes. */
   of(...groups: readonly number[]): Record<number, readonly string[]> {
     return Object.fromEntries(groups.map((group) => [group, this.groups[group] ?? []]));
   }
@@ -73,24 +73,24 @@ function start(store: Pick<Store, "controllers">, ...words: readonly string[]): 
   }).spawn();
 }
 
-/** Runs it to its end. */
+/** Runs `balsa shards …` to completion. */
 async function run(store: Pick<Store, "controllers">, ...words: readonly string[]) {
   const { code, stdout, stderr } = await start(store, ...words).output();
   return { code, out: decoder.decode(stdout).trimEnd(), err: decoder.decode(stderr).trimEnd() };
 }
 
-/** Bytes of all snapshots in a data directory. */
+/** Returns the total size of the snapshots in a data directory, in bytes. */
 async function snapshotBytesIn(directory: string): Promise<number> {
   let bytes = 0;
   for await (const { name } of Deno.readDir(directory)) {
-    // A third one may be deleted meanwhile.
+    // An old snapshot may be deleted while the directory is being read.
     if (name.endsWith(".snap")) bytes += (await Deno.stat(`${directory}/${name}`).catch(() => null))?.size ?? 0;
   }
   return bytes;
 }
 
-Deno.test("shards: what has moved away leaves the disks of all servers of its old group at once (TestDeleteBasic5A)", async () => {
-  const directory = await Deno.makeTempDir({ prefix: "balsa-shards-room-" });
+Deno.test("shards: a migrated shard is promptly deleted from the disks of all servers of its old group (TestDeleteBasic5A)", async () => {
+  const directory = await Deno.makeTempDir({ prefix: "balsa-shards-space-" });
   const [cap, shardCount] = [10_000, 12];
   try {
     await using store = await Store.start(`${directory}/store`, { groups: [1, 2], size: 3, maxRaftState: cap });
@@ -100,12 +100,12 @@ Deno.test("shards: what has moved away leaves the disks of all servers of its ol
     await controller.settled();
     const keys = Array.from({ length: 60 }, (_, at) => String(at));
     for (const key of keys) await clerk.put(key, key.padEnd(1_000, "x"));
-    /** What the course asks for: the largest snapshot among a group's servers. */
+    /** The measure that the course's test uses: the largest snapshot among a group's servers. */
     const largest = async (group: number): Promise<number> => {
       const report = (await controller.statuses()).find((one) => one.group === group);
       return Math.max(...report?.servers.map((status) => status?.snapshotBytes ?? Infinity) ?? []);
     };
-    // The snapshot may be older than the last keys.
+    // The snapshot may predate the last puts.
     while (await largest(1) < 60_000) await clerk.put("0", "0".padEnd(1_000, "x"));
     const before = await largest(1);
     await controller.join(store.of(2));
@@ -114,14 +114,17 @@ Deno.test("shards: what has moved away leaves the disks of all servers of its ol
       for (const key of keys) assertEquals((await clerk.get(key)).length, 1_000);
     }
     const [old, young] = [await largest(1), await largest(2)];
-    assert(old + young <= before + cap, `the groups keep ${old} + ${young} bytes; it was ${before} before the move`);
+    assert(
+      old + young <= before + cap,
+      `the groups store ${old} + ${young} bytes, compared with ${before} before the move`,
+    );
 
-    // The disk has the newest two snapshots: the older one goes when the log has an eighth of its limit.
+    // The disk holds the two newest snapshots. The older one is replaced when the log reaches an eighth of its limit.
     const shards = (await controller.query())?.shards ?? [];
     const small = keys.find((key) => shards[shardOf(key, shardCount)] === 1) ?? "";
     await clerk.put(small, "x".repeat(cap / 8));
     for (const server of [1, 2, 3]) {
-      await until("the older snapshot is small, too", async () => {
+      await until("the older snapshot to shrink too", async () => {
         return await snapshotBytesIn(`${directory}/store/g1-${server}`) < 2 * old + cap;
       }, { timeoutMs: 10_000 });
     }
@@ -130,12 +133,15 @@ Deno.test("shards: what has moved away leaves the disks of all servers of its ol
   }
 });
 
-/** Saves a store while clients append to its keys and shards move. Returns how many appends to each key the backup may have. */
+/**
+ * Saves a backup while clients append and shards move. Returns, per key, the range of appends that the backup may
+ * contain.
+ */
 async function saveUnderLoad(
   store: Store,
   file: string,
   keys: readonly string[],
-): Promise<Map<string, readonly [least: number, most: number]>> {
+): Promise<Map<string, readonly [min: number, max: number]>> {
   await using controller = new ShardController(store.controllers, { timeoutMs: 60_000 });
   await using clerk = new ShardClerk(store.controllers, { timeoutMs: 60_000 });
   const written = new Map<string, number>();
@@ -153,17 +159,17 @@ async function saveUnderLoad(
       await controller.settled();
     }
   })();
-  await until("all keys have an append", () => written.size === keys.length);
-  const atBegin = new Map(written);
+  await until("an append to every key", () => written.size === keys.length);
+  const atStart = new Map(written);
   const saved = await run(store, "snapshot", "save", file);
   isOver = true;
   await Promise.all([writing, moving]);
   assertEquals(saved.code, 0, saved.err);
   assertMatch(saved.out, /^Saved the 64 shards of a sharded store, \S+Z \(.*\) in .*backup$/);
-  return new Map(keys.map((key) => [key, [atBegin.get(key) ?? 0, written.get(key) ?? 0]]));
+  return new Map(keys.map((key) => [key, [atStart.get(key) ?? 0, written.get(key) ?? 0]]));
 }
 
-/** Exports a backup that has `keys` and two more, and brings one of those back into the running store. */
+/** Exports a backup that holds `keys` and two more, and imports one of those two back into the running store. */
 async function undoDeletion(store: Store, clerk: ShardClerk, file: string, keys: readonly string[]): Promise<void> {
   const all = (await run(store, "snapshot", "export", file)).out.split("\n");
   assertEquals(all.map((line) => JSON.parse(line).key).toSorted(), [...keys, "bytes", "patient"].toSorted());
@@ -178,14 +184,14 @@ async function undoDeletion(store: Store, clerk: ShardClerk, file: string, keys:
   assertStringIncludes(folder.err, "it is a directory; give one of the backups in it");
 }
 
-Deno.test("shards snapshot: a store of three groups, saved while shards move and clients write, comes back with two", async () => {
+Deno.test("shards snapshot: a backup of three groups, taken during shard moves and writes, is restored into two groups", async () => {
   const directory = await Deno.makeTempDir({ prefix: "balsa-shards-backup-" });
   const file = `${directory}/backup`;
   const keys = Array.from({ length: 400 }, (_, at) => `key ${at}`);
   const [port = 0] = freePorts(1);
-  // It lives through the fire, with a call that waits for the new store.
+  // This client outlives the old store, and has a call pending while the new store starts.
   await using patient = new ShardClerk([`127.0.0.1:${port}`], { timeoutMs: Infinity });
-  let appends = new Map<string, readonly [least: number, most: number]>();
+  let appends = new Map<string, readonly [min: number, max: number]>();
   try {
     {
       await using store = await Store.start(`${directory}/old`, { groups: [1, 2, 3], port });
@@ -223,9 +229,9 @@ Deno.test("shards snapshot: a store of three groups, saved while shards move and
     const groups = [1, 2].flatMap((group) => ["--group", `${group}=${store.groups[group]}`]);
     groups.push("--listen", `127.0.0.1:${freePorts(1)}`);
     await using controller = new ShardController(store.controllers, { timeoutMs: 60_000 });
-    // It is interrupted once the new store has begun: nothing is answered as if it were empty.
+    // Interrupt the restore once it has initialized the new store. No read may then return an empty value.
     const first = start(store, "snapshot", "restore", file, ...groups);
-    await until("the store has begun", async () => ((await controller.query())?.number ?? 0) > 0);
+    await until("the store to be initialized", async () => ((await controller.query())?.number ?? 0) > 0);
     first.kill("SIGKILL");
     await first.output();
     await using clerk = new ShardClerk(store.controllers, { timeoutMs: 60_000 });
@@ -240,9 +246,9 @@ Deno.test("shards snapshot: a store of three groups, saved while shards move and
     assertMatch(again.out, /^2 groups have the 64 shards of a sharded store, /);
     const { shards = [], groups: there = {} } = await controller.query() ?? {};
     assertEquals([Object.keys(there), shards.filter((group) => group === 1).length], [["1", "2"], 32]);
-    for (const [key, [least, most]] of appends) {
+    for (const [key, [min, max]] of appends) {
       const { value: { length }, version } = await clerk.getValue(key);
-      assert(length >= least && length <= most, `${key} has ${length} appends, not ${least} to ${most}`);
+      assert(length >= min && length <= max, `${key} has ${length} appends, expected ${min} to ${max}`);
       assertEquals(version, 1 + length);
     }
     await waiting;
@@ -255,7 +261,7 @@ Deno.test("shards snapshot: a store of three groups, saved while shards move and
   }
 });
 
-Deno.test("shards: status names an old store that runs beside the restored one, and fails", async () => {
+Deno.test("shards: status fails and names the old store if it runs alongside the restored one", async () => {
   const directory = await Deno.makeTempDir({ prefix: "balsa-shards-beside-" });
   try {
     await using old = await Store.start(`${directory}/old`, { groups: [1] });

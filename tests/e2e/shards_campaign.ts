@@ -1,8 +1,8 @@
 /**
- * Shards that move without pause between groups of real processes, which are killed by SIGKILL all the while, under the
- * calls of many clients: `deno run -A tests/e2e/shards_campaign.ts [SECONDS]`. In the end all calls must have been
- * linearizable, and every append that was acknowledged must be there once. Half of the shards never move: what their keys'
- * calls take is compared with what they took before anything moved.
+ * Shards move continuously between groups of real processes, while many clients make calls and servers are killed with
+ * SIGKILL: `deno run -A tests/e2e/shards_campaign.ts [SECONDS]`. The history must be linearizable, and every
+ * acknowledged append must be present exactly once. Half of the shards never move; the latency of their keys is
+ * compared with its value before the moves.
  *
  * @module
  */
@@ -17,29 +17,29 @@ import { Ledger } from "../simulation/ledger.ts";
 
 const [groupCount, shardCount, clientCount] = [3, 12, 16];
 
-/** What a campaign is told. */
+/** Options of {@link runCampaign}. */
 export interface CampaignOptions {
   /** How long shards move and servers are killed, in milliseconds. */
   readonly movingMs: number;
-  /** How long nothing moves before that, in milliseconds. */
+  /** The duration of the quiet phase before that, in milliseconds. */
   readonly quietMs: number;
 }
 
 /** The result of a campaign. */
 export interface CampaignReport {
-  /** Calls that were answered. */
+  /** Completed calls. */
   readonly calls: number;
-  /** Changes of the configuration. */
+  /** Configuration changes. */
   readonly moves: number;
   /** Servers killed. */
   readonly kills: number;
   /** Writes whose outcome is unknown. */
   readonly unknown: number;
-  /** What is wrong; null when nothing is. */
+  /** The violation that was found, or null. */
   readonly problem: string | null;
-  /** Median latency of calls for keys whose shards never move, in milliseconds: before, and while others move. */
+  /** Median latency for keys whose shards never move, in milliseconds: before and during the moves of other shards. */
   readonly stillMs: readonly [before: number, during: number];
-  /** Of calls for keys whose shards move. */
+  /** The same for keys whose shards move. */
   readonly movingMs: readonly [before: number, during: number];
 }
 
@@ -54,7 +54,7 @@ class Campaign {
   moves = 0;
   kills = 0;
   readonly #shards: LocalShards;
-  /** The present process of each server. */
+  /** The current process of each server. */
   readonly #children: Map<string, NodeChild>;
 
   constructor(shards: LocalShards) {
@@ -62,7 +62,7 @@ class Campaign {
     this.#children = new Map(shards.children.map((child) => [child.settings.id, child]));
   }
 
-  /** Appends and reads, one call after the other. */
+  /** Appends and reads sequentially. */
   async client(number: number): Promise<void> {
     await using clerk = new ShardClerk(this.#shards.servers, { attemptTimeoutMs: 1_000, timeoutMs: Infinity });
     for (let turn = 0; !this.isOver; turn++) {
@@ -77,7 +77,7 @@ class Campaign {
     }
   }
 
-  /** Moves one shard after the other. */
+  /** Moves shards, one at a time. */
   async operate(): Promise<void> {
     await using controller = new ShardController(this.#shards.servers, { timeoutMs: Infinity });
     while (!this.isOver) {
@@ -88,7 +88,7 @@ class Campaign {
     }
   }
 
-  /** Kills one server after the other, and starts it again. */
+  /** Kills and restarts servers, one at a time. */
   async kill(): Promise<void> {
     while (!this.isOver) {
       await waitMs(1_500);
@@ -145,11 +145,16 @@ class Campaign {
   }
 }
 
-/** Runs a campaign in a directory of its own, which goes in the end. */
+/** Runs a campaign in a temporary directory. */
 export async function runCampaign(options: CampaignOptions): Promise<CampaignReport> {
   const dataDir = await Deno.makeTempDir({ prefix: "balsa-shards-campaign-" });
   const shards = await LocalShards.start({
-    ...{ dataDir, firstPort: 0, groups: groupCount, nodes: 3, shardCount, onLost: () => {} },
+    dataDir,
+    firstPort: 0,
+    groups: groupCount,
+    nodes: 3,
+    shardCount,
+    onLost: () => {},
   });
   const campaign = new Campaign(shards);
   try {
@@ -157,10 +162,10 @@ export async function runCampaign(options: CampaignOptions): Promise<CampaignRep
     const clients = Array.from({ length: clientCount }, (_, number) => campaign.client(number));
     await waitMs(options.quietMs);
     campaign.phase = 1;
-    const disturbers = [campaign.operate(), campaign.kill()];
-    await Promise.race([waitMs(options.movingMs), Promise.all([...clients, ...disturbers])]);
+    const faults = [campaign.operate(), campaign.kill()];
+    await Promise.race([waitMs(options.movingMs), Promise.all([...clients, ...faults])]);
     campaign.isOver = true;
-    await Promise.all([...clients, ...disturbers]);
+    await Promise.all([...clients, ...faults]);
     const { calls, moves, kills, unknown, latencies: { still, moving } } = campaign;
     const problem = await campaign.findProblem();
     const pair = ([before, during]: [number[], number[]]) => [median(before), median(during)] as const;

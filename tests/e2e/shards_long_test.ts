@@ -1,11 +1,11 @@
-/** `balsa shards start` as a user runs it, and the commands that change who has which shards meanwhile. */
+/** `balsa shards start` as a user runs it, together with the commands that reassign shards. */
 import { assertEquals, assertMatch } from "@std/assert";
 import { LocalShards } from "../../shell/process/local_cluster.ts";
 import { freePorts } from "../support/free_ports.ts";
 
 const decoder = new TextDecoder();
 
-/** The command line, with the words behind `balsa shards`. */
+/** Returns the command `balsa shards WORDS…`. */
 function shards(...words: readonly string[]): Deno.Command {
   const args = ["task", "--quiet", "shards", ...words];
   const cwd = new URL("../../", import.meta.url);
@@ -16,7 +16,7 @@ async function outputOf(...words: readonly string[]): Promise<{ readonly code: n
   return await outputOn("", ...words);
 }
 
-/** The same with something on standard input. */
+/** Runs the command with `input` on standard input, and returns its exit code and output. */
 async function outputOn(
   input: string,
   ...words: readonly string[]
@@ -29,7 +29,7 @@ async function outputOn(
   return { code, text: decoder.decode(stdout) + decoder.decode(stderr) };
 }
 
-Deno.test("shards start: keys stay where they can be read while groups leave and join", async () => {
+Deno.test("shards start: keys stay readable while groups leave and join", async () => {
   const dataDir = await Deno.makeTempDir({ prefix: "balsa-shards-test-" });
   try {
     const [port = 0] = freePorts(1);
@@ -49,15 +49,15 @@ Deno.test("shards start: keys stay where they can be read while groups leave and
     const child = shards(...words).spawn();
     const input = child.stdin.getWriter();
     const lines = child.stdout.pipeThrough(new TextDecoderStream())[Symbol.asyncIterator]();
-    const say = async (line: string): Promise<string> => {
+    const send = async (line: string): Promise<string> => {
       await input.write(new TextEncoder().encode(`${line}\n`));
       return (await lines.next()).value ?? "";
     };
-    assertEquals((await say("append color blue\nget color")).trim(), "blue");
+    assertEquals((await send("append color blue\nget color")).trim(), "blue");
     const ports: unknown = JSON.parse(await Deno.readTextFile(`${dataDir}/ports.json`));
     const servers = `127.0.0.1:${Array.isArray(ports) ? ports[0] : 0}`;
     assertMatch((await outputOf("leave", "1", "--servers", servers)).text, /3 of 6 shards change their group\n/);
-    assertEquals((await say("append color -green\nget color")).trim(), "blue-green");
+    assertEquals((await send("append color -green\nget color")).trim(), "blue-green");
     const refused = await outputOf("leave", "1", "--servers", servers);
     assertEquals(refused, { code: 1, text: "balsa: Cannot use group 1: it is not there; see: balsa shards status\n" });
     const status = await outputOf("status", "--servers", servers);
@@ -71,13 +71,17 @@ Deno.test("shards start: keys stay where they can be read while groups leave and
   }
 });
 
-Deno.test("shards: one-shot calls as on any store, and a server that was killed is started again", async () => {
+Deno.test("shards: one-shot commands work as on an unsharded store, and a killed server is restarted", async () => {
   const dataDir = await Deno.makeTempDir({ prefix: "balsa-shards-calls-" });
   try {
     const [firstPort = 0] = freePorts(1);
     const lost: string[] = [];
     await using store = await LocalShards.start({
-      ...{ dataDir, firstPort, groups: 2, nodes: 1, shardCount: 6 },
+      dataDir,
+      firstPort,
+      groups: 2,
+      nodes: 1,
+      shardCount: 6,
       onLost: ({ settings }, reason = "") => void lost.push(settings.id + reason),
     });
     await store.join();
@@ -90,7 +94,7 @@ Deno.test("shards: one-shot calls as on any store, and a server that was killed 
     assertEquals(await outputOn(lines, "import", ...to), { code: 0, text: "3 keys imported\n" });
     assertEquals(await outputOf("export", ...to, "--prefix", "k"), { code: 0, text: lines });
     for (const children of store.groups.values()) for (const { pid } of children) Deno.kill(pid, "SIGKILL");
-    // It waits for them, and may say so behind the result.
+    // The command waits for the restarted servers, and may print a note about that after the result.
     assertMatch((await outputOf("scan", ...to, "--count")).text, /^4\n/);
     assertEquals(lost.sort(), ["g1-1", "g2-1"]);
     assertEquals(await outputOf("put", ...to, "k4", "v"), silence);

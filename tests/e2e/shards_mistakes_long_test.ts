@@ -1,4 +1,7 @@
-/** Operators' mistakes with a sharded store of real processes: each ends with all keys back, or with the list of what is lost. */
+/**
+ * Operator errors on a sharded store of real processes. After each, either all keys are readable or the lost shards are
+ * listed.
+ */
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { ShardClerk, ShardController, shardOf } from "../../kv/mod.ts";
 import { LocalShards, type NodeChild, startNode } from "../../shell/process/local_cluster.ts";
@@ -7,7 +10,7 @@ import { until } from "../support/until.ts";
 
 const shardCount = 64;
 
-/** Runs `balsa shards …`, as a person types it. */
+/** Runs `balsa shards …` through `deno task`. */
 async function shards(servers: readonly string[], ...words: readonly string[]) {
   const { code, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
     args: ["task", "--quiet", "shards", ...words, "--servers", servers.join(",")],
@@ -16,22 +19,27 @@ async function shards(servers: readonly string[], ...words: readonly string[]) {
     stdin: "null",
   }).output();
   const decoder = new TextDecoder();
-  return { code, result: decoder.decode(stdout), remarks: decoder.decode(stderr) };
+  return { code, result: decoder.decode(stdout), err: decoder.decode(stderr) };
 }
 
-/** A key of each shard. */
+/** Returns one key per shard. */
 function keysOfShards(): string[] {
   const keys: string[] = [];
   for (let at = 0; Object.keys(keys).length < shardCount; at++) keys[shardOf(`key ${at}`, shardCount)] ??= `key ${at}`;
   return keys;
 }
 
-Deno.test("shards: wrong addresses, a group that dies as it joins, one that is lost, and its number again; 64 shards", async () => {
+Deno.test("shards: wrong addresses, a group that dies while joining, a lost group, and reuse of its number, with 64 shards", async () => {
   const dataDir = await Deno.makeTempDir({ prefix: "balsa-shards-mistakes-" });
-  await using last = new AsyncDisposableStack();
-  last.defer(() => Deno.remove(dataDir, { recursive: true }));
+  await using cleanup = new AsyncDisposableStack();
+  cleanup.defer(() => Deno.remove(dataDir, { recursive: true }));
   await using local = await LocalShards.start({
-    ...{ dataDir, firstPort: 0, groups: 3, nodes: 1, shardCount, onLost: () => {} },
+    dataDir,
+    firstPort: 0,
+    groups: 3,
+    nodes: 1,
+    shardCount,
+    onLost: () => {},
   });
   const child = (group: number): NodeChild => local.groups.get(group)?.[0] ?? local.children[0]!;
   const addressOf = (group: number): string => child(group).settings.listen;
@@ -44,30 +52,33 @@ Deno.test("shards: wrong addresses, a group that dies as it joins, one that is l
   await controller.join({ 1: [addressOf(1)], 2: [addressOf(2)] });
   const keys = keysOfShards();
   await Promise.all(keys.map((key) => clerk.put(key, key)));
-  const valuesOf = (meant: readonly string[]) => Promise.all(meant.map((key) => clerk.get(key)));
+  const valuesOf = (some: readonly string[]) => Promise.all(some.map((key) => clerk.get(key)));
 
   const taken = await balsa("join", "3", addressOf(1));
   assertEquals(taken.code, 1);
-  assertStringIncludes(taken.remarks, 'this is cluster "shard-group-1", not "shard-group-3"');
+  assertStringIncludes(taken.err, 'this is cluster "shard-group-1", not "shard-group-3"');
   const [nowhere = 0] = freePorts(1);
   const silent = await balsa("join", "3", `127.0.0.1:${nowhere}`, "--timeout", "1000");
   assertEquals(silent.code, 1);
-  assertStringIncludes(silent.remarks, "Start its servers, or correct their addresses");
+  assertStringIncludes(silent.err, "Start its servers, or correct their addresses");
   assertEquals(await valuesOf(keys), keys);
 
-  // Group 3 joins, and is gone before the others can give it anything.
+  // Group 3 joins and dies before the other groups can hand over any shard.
   signal("SIGSTOP", 1, 2);
   assertEquals((await controller.join({ 3: [addressOf(3)] })).kind, "changed");
-  // A server that is killed would be started again.
+  // Stop the server instead of killing it, because a killed server would be restarted.
   await child(3).stop();
   signal("SIGCONT", 1, 2);
-  await until("the others wait", async () => (await controller.statuses()).some(({ latest }) => latest?.number === 2));
+  await until(
+    "the other groups to see the new configuration",
+    async () => (await controller.statuses()).some(({ latest }) => latest?.number === 2),
+  );
   const asked = await balsa("give-up", "3");
   assertEquals(asked.code, 2);
-  assertStringIncludes(asked.remarks, "Nothing has been changed");
-  assertMatch(asked.remarks, /taken back from group 1.*\n.*taken back from group 2/);
-  const { code, result, remarks } = await balsa("give-up", "3", "--accept-loss", "--json");
-  assertEquals(code, 0, remarks);
+  assertStringIncludes(asked.err, "Nothing has been changed");
+  assertMatch(asked.err, /taken back from group 1.*\n.*taken back from group 2/);
+  const { code, result, err } = await balsa("give-up", "3", "--accept-loss", "--json");
+  assertEquals(code, 0, err);
   const given = JSON.parse(result);
   assertEquals([code, given.ok, given.losses.every((loss: { from: number | null }) => loss.from !== null)], [
     0,
@@ -76,13 +87,13 @@ Deno.test("shards: wrong addresses, a group that dies as it joins, one that is l
   ]);
   assertEquals(await valuesOf(keys), keys);
 
-  // Group 2 loses its disk, and is started again on an empty one.
+  // Group 2 loses its disk and is restarted with an empty one.
   const owners = (await controller.query())?.shards ?? [];
   const kept = keys.filter((_, shard) => owners[shard] === 1);
   await child(2).stop();
   await Deno.remove(child(2).settings.dataDir, { recursive: true });
   const again = startNode(child(2).settings);
-  last.defer(() => again.stop());
+  cleanup.defer(() => again.stop());
   await again.listening;
   const status = await balsa("status");
   assertEquals(status.code, 1);
@@ -94,6 +105,6 @@ Deno.test("shards: wrong addresses, a group that dies as it joins, one that is l
   assertEquals(await valuesOf(keys.filter((key) => !kept.includes(key))), new Array(shardCount - kept.length).fill(""));
   const reused = await balsa("join", "2", addressOf(2));
   assertEquals(reused.code, 1);
-  assertStringIncludes(reused.remarks, "Begin a new group on its machines, with a number that was never used");
+  assertStringIncludes(reused.err, "Begin a new group on its machines, with a number that was never used");
   assertStringIncludes((await balsa("status")).result, "all shards are where they belong");
 });

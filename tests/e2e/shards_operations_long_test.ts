@@ -1,4 +1,7 @@
-/** The bad days of a sharded store, with the commands of its guide: every key stays where it can be read, or the operator is told. */
+/**
+ * Disaster recovery for a sharded store, with the commands of its guide. Every key stays readable, or the command
+ * reports why not.
+ */
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { ShardClerk, type ShardConfiguration } from "../../kv/mod.ts";
 import { freePorts } from "../support/free_ports.ts";
@@ -15,7 +18,7 @@ class Store implements AsyncDisposable {
     this.machines = machines;
   }
 
-  /** Starts the controller `c`, and groups with these servers, by number. */
+  /** Starts the controller `c` and the groups. `groups` maps each group's number to the names of its servers. */
   static start(groups: Readonly<Record<number, readonly string[]>>): Store {
     const store = new Store(new Machines("c", ...Object.values(groups).flat()));
     store.startController();
@@ -40,13 +43,13 @@ class Store implements AsyncDisposable {
     return await this.machines.balsa("shards", ...words, ...this.machines.serversFlag("c"));
   }
 
-  /** The same; it must succeed. */
-  async done(...words: readonly string[]): Promise<string> {
+  /** Like {@link run}, but asserts that the command succeeds. */
+  async runOk(...words: readonly string[]): Promise<string> {
     return await this.machines.balsaOk("shards", ...words, ...this.machines.serversFlag("c"));
   }
 
   async join(group: number, ...names: readonly string[]): Promise<void> {
-    await this.done("join", String(group), names.map((name) => this.machines.peers[name]).join());
+    await this.runOk("join", String(group), names.map((name) => this.machines.peers[name]).join());
   }
 
   async configuration(): Promise<ShardConfiguration> {
@@ -62,7 +65,7 @@ class Store implements AsyncDisposable {
     await Promise.all(keys.map((key) => clerk.put(key, key)));
   }
 
-  /** All keys must be there for a client that knows nothing yet. */
+  /** Asserts that a new client can read all keys. */
   async check(): Promise<void> {
     await using clerk = this.clerk();
     assertEquals(await Promise.all(keys.map((key) => clerk.get(key))), keys);
@@ -73,7 +76,7 @@ class Store implements AsyncDisposable {
   }
 }
 
-Deno.test("shards leave: the last group stays; another one can be stopped and wiped when the command is done", async () => {
+Deno.test("shards leave: the last group cannot leave; any other group can be stopped and wiped once the command returns", async () => {
   await using store = Store.start({ 1: ["a"], 2: ["b"] });
   await store.join(1, "a");
   await store.write();
@@ -82,13 +85,13 @@ Deno.test("shards leave: the last group stays; another one can be stopped and wi
   assertStringIncludes(refused.err, "it is the last one, and only its servers have the data");
   await store.check();
   await store.join(2, "b");
-  await store.done("leave", "1");
+  await store.runOk("leave", "1");
   await store.machines.lose("a");
   await store.check();
   assertEquals((await store.run("status")).code, 0);
 });
 
-Deno.test("shards: a controller that was restored from an older backup comes forward, and takes changes then", async () => {
+Deno.test("shards: a controller restored from an older backup catches up with its groups, and then accepts changes", async () => {
   await using store = Store.start({ 1: ["a"], 2: ["b"], 3: ["d"] });
   const { machines } = store;
   await store.join(1, "a");
@@ -104,7 +107,7 @@ Deno.test("shards: a controller that was restored from an older backup comes for
   const restore = ["--id", "c", ...peers, "--data", machines.dataDir("c"), "--cluster", "shard-controller"];
   await machines.balsaOk("snapshot", "restore", backup, ...restore);
   store.startController();
-  // Group 2 may know more than the others, so no change is possible without it.
+  // Group 2 may have a newer configuration than the others, so no change is possible while it is down.
   const early = await store.run("join", "3", machines.peers.d ?? "", "--timeout", "4000");
   assertEquals(early.code === 0, false);
   assertMatch(early.err, /continues an older one.*waiting for group 2/s);
@@ -118,7 +121,7 @@ Deno.test("shards: a controller that was restored from an older backup comes for
   assertEquals((await store.run("status")).code, 0);
 });
 
-Deno.test("shards recover: a controller without disks and without a backup gets all from its groups", async () => {
+Deno.test("shards recover: a controller that has lost its disks and has no backup recovers its state from its groups", async () => {
   await using store = Store.start({ 1: ["a"], 2: ["b"] });
   await store.join(1, "a");
   await store.write();
@@ -126,14 +129,14 @@ Deno.test("shards recover: a controller without disks and without a backup gets 
   await store.machines.lose("c");
   store.startController();
   await until("the controller", async () => (await store.run("status")).err.includes("no sharded store yet"));
-  assertStringIncludes(await store.done("recover"), "configuration 2 is back, with 2 groups");
+  assertStringIncludes(await store.runOk("recover"), "configuration 2 is back, with 2 groups");
   await store.check();
-  await store.done("leave", "1");
+  await store.runOk("leave", "1");
   await store.machines.lose("a");
   await store.check();
 });
 
-Deno.test("shards: servers of a group are added, replaced, moved and made leader as in any cluster, and everyone finds them", async () => {
+Deno.test("shards: a group's servers can be added, replaced, moved and made leader as in any cluster, and clients and other groups find them", async () => {
   await using store = Store.start({ 1: ["a", "b", "d"], 2: ["e"] });
   const { machines } = store;
   await store.join(1, "a", "b", "d");
@@ -149,7 +152,7 @@ Deno.test("shards: servers of a group are added, replaced, moved and made leader
   await machines.balsaOk("member", "add", "f", machines.peers.f, ...machines.serversFlag("a", "b", "d"));
   await machines.balsaOk("member", "remove", "a", ...machines.serversFlag("b", "d", "f"));
   await machines.lose("a");
-  // Two come back at other addresses, one after the other.
+  // Two servers restart at new addresses, one at a time.
   for (const [name, port] of [["b", second], ["d", third]] as const) {
     await machines.stop(name);
     machines.peers[name] = `127.0.0.1:${port}`;
@@ -157,15 +160,15 @@ Deno.test("shards: servers of a group are added, replaced, moved and made leader
     await machines.untilVoters("b", "d", "f");
   }
   const expected = ["b", "d", "f"].map((name) => machines.peers[name]).sort();
-  await until("the configuration has the new addresses", async () => {
+  await until("the configuration to have the new addresses", async () => {
     const { groups } = await store.configuration();
     return groups[1]?.toSorted().join() === expected.join();
   });
   await store.check();
   assertEquals(await Promise.all(keys.map((key) => old.get(key))), keys);
-  // Another group finds them, too.
+  // Another group finds the new addresses too.
   await store.join(2, "e");
-  await store.done("leave", "1");
+  await store.runOk("leave", "1");
   await machines.lose("b", "d", "f");
   await store.check();
 });

@@ -1,5 +1,5 @@
 /**
- * The README's first command, word for word, and the permissions it promises.
+ * The README's first command, verbatim, and the permissions that it promises.
  *
  * @module
  */
@@ -27,7 +27,7 @@ async function start(directory: string, commands: string): Promise<{ code: numbe
   return { code, stdout: new TextDecoder().decode(stdout), stderr: new TextDecoder().decode(stderr) };
 }
 
-Deno.test("deno task start: commands on standard input, and the data is there the next time", async () => {
+Deno.test("deno task start reads commands from standard input, and the data persists across runs", async () => {
   const directory = await Deno.makeTempDir({ prefix: "balsa-start-" });
   try {
     const first = await start(directory, "put color blue\nappend color -green\nget color\n");
@@ -42,7 +42,7 @@ Deno.test("deno task start: commands on standard input, and the data is there th
   }
 });
 
-Deno.test("a node runs with this machine's network and its directory for permissions, and the guide says so", async () => {
+Deno.test("a node has permissions only for loopback and its data directory, as the guide states", async () => {
   await using nodes = ProcessCluster.start();
   const id = await nodes.leader();
   const directory = `${nodes.directory}/${id}`;
@@ -63,7 +63,7 @@ Deno.test("a node runs with this machine's network and its directory for permiss
   );
 });
 
-Deno.test("a node without permission for its directory says what it lacks", async () => {
+Deno.test("a node without permission for its directory reports the missing permission", async () => {
   const [port = 0] = freePorts(1);
   const address = `127.0.0.1:${port}`;
   const directory = await Deno.makeTempDir({ prefix: "balsa-permission-" });

@@ -1,4 +1,4 @@
-/** A cluster of processes that speaks TLS, and what those who have no certificate can do to it. */
+/** A cluster of processes with TLS, under connections from peers that have no certificate. */
 import { assertEquals } from "@std/assert";
 import { Clerk } from "../../mod.ts";
 import { TestCertificates } from "../support/certificates.ts";
@@ -8,7 +8,7 @@ import { ProcessCluster } from "../support/process_cluster.ts";
 
 const certificates = await TestCertificates.make();
 
-Deno.test("tls: a port scan, plain text and 5,000 idle connections change nothing for honest clients", async () => {
+Deno.test("tls: a port scan, plain text and 5,000 idle connections do not affect legitimate clients", async () => {
   await using nodes = ProcessCluster.start({ tls: certificates.of("node"), commandLine: longTimeoutCommandLine });
   const leader = await nodes.leader();
   const address = nodes.peers[leader] ?? "";
@@ -17,12 +17,12 @@ Deno.test("tls: a port scan, plain text and 5,000 idle connections change nothin
   await clerk.put("color", "blue");
   const { term } = await clerk.status(address);
   const idle: Deno.TcpConn[] = [];
-  const texts = ["GET / HTTP/1.1\r\n\r\n", "\0\0\0\x05hello", "\x16\x03\x01\x02\0\x01", ""];
+  const payloads = ["GET / HTTP/1.1\r\n\r\n", "\0\0\0\x05hello", "\x16\x03\x01\x02\0\x01", ""];
   try {
     for (let count = 0; count < 5_000; count++) {
       idle.push(await Deno.connect({ port }));
       if (count % 500 > 0) continue;
-      for (const text of texts) {
+      for (const text of payloads) {
         const scan = await Deno.connect({ port });
         await scan.write(new TextEncoder().encode(text)).catch(() => 0);
         if (text.length % 2 === 0) scan.close();
@@ -39,7 +39,7 @@ Deno.test("tls: a port scan, plain text and 5,000 idle connections change nothin
   }
 });
 
-/** The command `balsa`, with the same packages as these tests and nothing on standard input. */
+/** Returns the `balsa` command, with the same packages as these tests and no standard input. */
 async function balsa(words: readonly string[], env: Readonly<Record<string, string>>): Promise<Deno.Command> {
   const root = new URL("../../", import.meta.url);
   const config = new Deno.Command(Deno.execPath(), {
@@ -51,13 +51,19 @@ async function balsa(words: readonly string[], env: Readonly<Record<string, stri
   return new Deno.Command(Deno.execPath(), { args, env, cwd: root, stdin: "null", stdout: "piped", stderr: "piped" });
 }
 
-Deno.test("balsa node: as a supervisor starts it, with a file, the environment and no standard input", async () => {
+Deno.test("balsa node: starts as under a supervisor, from a config file and environment variables, without standard input", async () => {
   const directory = await Deno.makeTempDir({ prefix: "balsa-settings-" });
   const [port] = freePorts(1);
   const { cert, key, ca } = certificates.of("node");
   const settings = {
-    ...{ id: "n1", listen: `0.0.0.0:${port}`, peers: `n1=127.0.0.1:${port}`, data: `${directory}/n1` },
-    ...{ servers: `127.0.0.1:${port}`, "tls-cert": cert, "tls-key": key, "tls-ca": ca },
+    id: "n1",
+    listen: `0.0.0.0:${port}`,
+    peers: `n1=127.0.0.1:${port}`,
+    data: `${directory}/n1`,
+    servers: `127.0.0.1:${port}`,
+    "tls-cert": cert,
+    "tls-key": key,
+    "tls-ca": ca,
   };
   const lines = Object.entries(settings).map(([name, value]) => `${name} = ${value}\n`);
   await Deno.writeTextFile(`${directory}/balsa.conf`, lines.join(""));

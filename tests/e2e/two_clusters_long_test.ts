@@ -1,18 +1,20 @@
-/** Nodes of two clusters at the addresses that clients have: after a recovery, a restore, or a lost disk. On real processes. */
+/**
+ * A client's addresses lead to nodes of two clusters after a recovery, a restore or a lost disk. Uses real processes.
+ */
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { Machines } from "../support/machines.ts";
 import { until } from "../support/until.ts";
 
 const names = ["n1", "n2", "n3"];
 
-/** What new clients read, each with the addresses of all nodes. */
+/** Returns the distinct values that several new clients read, each given the addresses of all nodes. */
 async function readByMany(machines: Machines): Promise<string[]> {
   const values: string[] = [];
   for (let client = 0; client < 6; client++) values.push(await machines.get("color", ...names));
   return [...new Set(values)];
 }
 
-Deno.test("two clusters: after a recovery, the old nodes wait, also while the new one is down", async () => {
+Deno.test("two clusters: after a recovery, the old nodes stop serving, even while the new cluster is down", async () => {
   await using machines = new Machines(...names);
   for (const name of names) machines.start(name);
   await machines.put("color", "blue", ...names);
@@ -43,7 +45,7 @@ Deno.test("two clusters: after a recovery, the old nodes wait, also while the ne
   machines.start("n3");
   assertEquals(await clerk.get("color"), "green");
 
-  // The operator wants the old ones back.
+  // The operator decides to return to the old cluster.
   await machines.stop(...names);
   for (const name of ["n1", "n2"]) {
     await machines.balsaOk("disk", "adopt", machines.dataDir(name));
@@ -52,7 +54,7 @@ Deno.test("two clusters: after a recovery, the old nodes wait, also while the ne
   assertEquals(await machines.get("color", "n1", "n2"), "blue");
 });
 
-Deno.test("two clusters: a node recovered by mistake waits while the others live, and so does a second one", async () => {
+Deno.test("two clusters: a node recovered by mistake waits while the original cluster is alive; of two recovered nodes, one waits", async () => {
   await using machines = new Machines(...names);
   for (const name of names) machines.start(name);
   await machines.put("color", "blue", ...names);
@@ -70,7 +72,7 @@ Deno.test("two clusters: a node recovered by mistake waits while the others live
     machines.start(name);
   }
   await until(
-    "one of both to lead",
+    "one of the two nodes to lead",
     () => ["n1", "n2"].some((name) => machines.log(name).includes("leads term")),
     { timeoutMs: 20_000 },
   );
@@ -79,7 +81,7 @@ Deno.test("two clusters: a node recovered by mistake waits while the others live
   assert(!machines.log(waiting).includes("leads term"));
 });
 
-Deno.test("two clusters: a restored backup serves beside the living original, at other addresses", async () => {
+Deno.test("two clusters: a restored backup serves at other addresses while the original keeps running", async () => {
   await using machines = new Machines("n1", "t1");
   const flags = (name: string): string[] => ["--peers", `n1=${machines.peers[name]}`];
   machines.start("n1", { flags: flags("n1") });
@@ -92,7 +94,7 @@ Deno.test("two clusters: a restored backup serves beside the living original, at
   assertEquals([await machines.get("color", "n1"), await machines.get("color", "t1")], ["blue", "red"]);
 });
 
-Deno.test("two clusters: a node that was alone once and has lost its disk founds no empty cluster beside the others", async () => {
+Deno.test("two clusters: a node that once ran alone and has lost its disk does not bootstrap an empty cluster alongside its peers", async () => {
   await using machines = new Machines(...names);
   const alone = { flags: machines.peersFlag(["n1"]) };
   machines.start("n1", alone);

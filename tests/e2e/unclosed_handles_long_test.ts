@@ -1,4 +1,4 @@
-/** Programs that close nothing: they end by themselves, but not while they wait for something. */
+/** A program that never closes its clients still exits on its own, but not while it is waiting for something. */
 import { assert, assertEquals } from "@std/assert";
 import { Clerk, KvServer, replicate } from "../../mod.ts";
 import { TestCertificates } from "../support/certificates.ts";
@@ -8,11 +8,11 @@ import { freePorts } from "../support/free_ports.ts";
 const certificates = await TestCertificates.make();
 const program = new URL("../runtimes/unclosed_handles.ts", import.meta.url).pathname;
 
-/** A node waits up to 5 seconds before it answers that nothing has changed; no program may wait for that. */
+/** A node holds a long poll for up to 5 seconds. A program must exit without waiting for that. */
 const maxMs = 3_000;
 
-/** A program, line by line. */
-class Forgetful implements AsyncDisposable {
+/** A child process whose output is read line by line. */
+class Program implements AsyncDisposable {
   readonly #process: Deno.ChildProcess;
   readonly #lines: ReadableStreamDefaultReader<string>;
   #text = "";
@@ -27,7 +27,7 @@ class Forgetful implements AsyncDisposable {
     this.#lines = this.#process.stdout.pipeThrough(new TextDecoderStream()).getReader();
   }
 
-  /** Returns its next line; null at its end. */
+  /** Returns the next line, or null at the end of the output. */
   async line(): Promise<string | null> {
     while (!this.#text.includes("\n")) {
       const { done, value } = await this.#lines.read();
@@ -39,20 +39,20 @@ class Forgetful implements AsyncDisposable {
     return line;
   }
 
-  /** Checks that it ends by itself, soon. */
-  async ends(): Promise<void> {
+  /** Asserts that the process exits promptly and successfully. */
+  async assertExits(): Promise<void> {
     const sinceMs = performance.now();
     assertEquals(await this.line(), null);
     assertEquals((await this.#process.status).code, 0);
     const tookMs = performance.now() - sinceMs;
-    assert(tookMs < maxMs, `it went on for ${Math.round(tookMs)} ms`);
+    assert(tookMs < maxMs, `the process kept running for ${Math.round(tookMs)} ms`);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     try {
       this.#process.kill("SIGKILL");
     } catch {
-      // It has ended.
+      // The process has already exited.
     }
     await this.#lines.cancel();
     await this.#process.status;
@@ -60,17 +60,20 @@ class Forgetful implements AsyncDisposable {
 }
 
 for (const [name, tls] of Object.entries({ "plain text": undefined, TLS: certificates.of("node") })) {
-  Deno.test(`a program that closes nothing ends, unless it waits for something: ${name}`, async () => {
-    const directory = await Deno.makeTempDir({ prefix: "balsa-forgetful-" });
+  Deno.test(`a program that closes nothing exits, unless it is waiting for something: ${name}`, async () => {
+    const directory = await Deno.makeTempDir({ prefix: "balsa-unclosed-" });
     const [store = "", state = "", late = ""] = freePorts(3).map((port) => `127.0.0.1:${port}`);
     const node = (listen: string) => ({
-      ...{ id: "n1", listen, peers: { n1: listen }, dataDir: `${directory}/${listen}` },
+      id: "n1",
+      listen,
+      peers: { n1: listen },
+      dataDir: `${directory}/${listen}`,
       onEvent: () => {},
       ...(tls === undefined ? {} : { tls }),
     });
     const commands: Commands = { visit: (counter) => ++counter.visits };
-    const start = (...parts: string[]): Forgetful =>
-      new Forgetful(...parts, ...(tls === undefined ? [] : [certificates.directory]));
+    const start = (...parts: string[]): Program =>
+      new Program(...parts, ...(tls === undefined ? [] : [certificates.directory]));
     const seconds = (count: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, 1_000 * count));
     try {
       await using call = start("call", late, state);
@@ -80,7 +83,7 @@ for (const [name, tls] of Object.entries({ "plain text": undefined, TLS: certifi
 
       await using idle = start("idle", store, state);
       assertEquals(await idle.line(), "done");
-      await idle.ends();
+      await idle.assertExits();
 
       await using lock = start("lock", store, state);
       await using watch = start("watch", store, state);
@@ -89,20 +92,20 @@ for (const [name, tls] of Object.entries({ "plain text": undefined, TLS: certifi
       assertEquals(await watch.line(), "watching");
       assertEquals(await follow.line(), "1");
       for (const [step, text] of ["1", "2", "done"].entries()) {
-        // Longer than any timer of a client that is not in use.
+        // Longer than any timer of an idle client.
         await seconds(0.7);
         await clerk.put("step", text);
         assertEquals(await watch.line(), text);
         await counter.call.visit();
         assertEquals(await follow.line(), String(step + 2));
       }
-      await watch.ends();
-      assert((await clerk.lockState("held")).token > 0, "the lock is held for as long as nobody releases it");
+      await watch.assertExits();
+      assert((await clerk.lockState("held")).token > 0, "the lock must stay held until it is released");
 
       assertEquals(await call.line(), "called");
       await using _late = await KvServer.start(node(late));
       assertEquals(await call.line(), "done");
-      await call.ends();
+      await call.assertExits();
     } finally {
       await Deno.remove(directory, { recursive: true });
     }

@@ -1,5 +1,5 @@
 /**
- * A store of the first release is upgraded under load, one node after the other, and goes one step back before anything new is used.
+ * A rolling upgrade of a store from the first release under load, with one rollback before any new feature is used.
  * Nodes and clients of both releases are real processes.
  *
  * @module
@@ -13,12 +13,12 @@ import { ProcessCluster } from "../support/process_cluster.ts";
 /** Clerks in each client process. */
 const clerks = 4;
 
-/** No call takes longer, in milliseconds: a node that is told to stop hands leadership over. */
+/** The maximum duration of a call, in milliseconds. A leader that receives SIGTERM transfers its leadership. */
 const longestCallMs = 5_000;
 
 const now = new URL("../../mod.ts", import.meta.url).href;
 
-/** A node: `ID PEERS DIRECTORY`. */
+/** The program of a node. Arguments: `ID PEERS DIRECTORY`. */
 const nodeProgram = (release: string): string => `
 import { KvServer } from "${release}";
 const [id, peersText, dataDir] = Deno.args;
@@ -31,8 +31,9 @@ Deno.addSignalListener("SIGTERM", async () => {
 `;
 
 /**
- * Clients: \`NAME SERVERS\`. Each Clerk appends to a key of its own, and reads it: what comes back must be what it has appended, each
- * part once. Each also counts in a key that all share. They print how many calls were answered, and end with their input.
+ * The program of a client process. Arguments: `NAME SERVERS`. Each Clerk appends to its own key and verifies that it
+ * reads back each append exactly once; it also appends to a shared key. The process prints the number of completed
+ * calls, and exits when its input closes.
  */
 const clientProgram = (release: string): string => `
 import { Clerk } from "${release}";
@@ -74,7 +75,7 @@ clearInterval(timer);
 console.log(JSON.stringify({ calls, longestMs, counted }));
 `;
 
-/** What a client process has printed last. */
+/** The latest report of a client process. */
 interface Progress {
   readonly calls: number;
   readonly longestMs: number;
@@ -117,7 +118,7 @@ class ClientProcess {
     try {
       this.#child.kill("SIGKILL");
     } catch (error) {
-      if (!(error instanceof TypeError)) throw error; // It has ended already.
+      if (!(error instanceof TypeError)) throw error; // The process has already exited.
     }
     await this.#child.stdin.close().catch(() => {});
     await this.#read;
@@ -125,7 +126,7 @@ class ClientProcess {
   }
 }
 
-/** Writes the first release's module, and the programs of both. */
+/** Unpacks the first release's module, and writes the node and client programs for both releases. */
 async function writePrograms(directory: string): Promise<void> {
   const packed = await Deno.open(new URL("../releases/88bbc65.js.gz", import.meta.url));
   await Deno.writeFile(`${directory}/88bbc65.js`, packed.readable.pipeThrough(new DecompressionStream("gzip")));
@@ -135,7 +136,7 @@ async function writePrograms(directory: string): Promise<void> {
   }
 }
 
-Deno.test("a store of the first release is upgraded under load, with one step back: no call fails, and each counts once", async () => {
+Deno.test("a store of the first release is upgraded under load, with one rollback: no call fails, and each is applied exactly once", async () => {
   await using nodes = new ProcessCluster();
   const { directory, ids, addresses: servers } = nodes;
   await writePrograms(directory);
@@ -148,23 +149,23 @@ Deno.test("a store of the first release is upgraded under load, with one step ba
 
   await using first = new ClientProcess(`${directory}/first_clients.ts`, "first", servers);
   await using later = new ClientProcess(`${directory}/now_clients.ts`, "now", servers);
-  const goOn = async (): Promise<void> => {
+  const untilProgress = async (): Promise<void> => {
     const before = [first, later].map(({ progress }) => progress.calls);
-    await until("calls to go on", () => {
+    await until("the clients to make progress", () => {
       for (const { progress: { problem } } of [first, later]) assertEquals(problem, undefined);
       return [first, later].every(({ progress }, at) => progress.calls > (before[at] ?? 0) + 200);
     }, { timeoutMs: 30_000 });
   };
-  await goOn();
+  await untilProgress();
   const steps = [["n1", "now"], ["n2", "now"], ["n1", "first"], ["n3", "now"], ["n1", "now"]] as const;
   for (const [id, release] of steps) {
     await nodes.stop(id);
     start(id, release);
-    await until(`${id} to have caught up`, async () => {
+    await until(`${id} to catch up`, async () => {
       const status = await nodes.status(id);
       return status !== null && status.leader !== null && status.lastApplied > 0 && status.waiting === "";
     }, { timeoutMs: 30_000 });
-    await goOn();
+    await untilProgress();
   }
 
   const outcomes = await Promise.all([first.finish(), later.finish()]);
@@ -173,7 +174,7 @@ Deno.test("a store of the first release is upgraded under load, with one step ba
   assertEquals(
     statuses.map((status) => status?.clusterVersion),
     ids.map(() => firstVersion),
-    "nothing new is in use",
+    "the cluster version must not have been raised",
   );
   await using clerk = new Clerk(servers);
   const shared = (await clerk.get("shared")).split(";").slice(0, -1);

@@ -1,4 +1,4 @@
-/** An upgrade of a cluster, one node after the other, under load, and back: real processes of two releases. */
+/** A rolling upgrade and rollback under load, with real processes of two releases. */
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import type { KvStatus } from "../../mod.ts";
 import { keepVersionsSince } from "../../kv/limits.ts";
@@ -9,10 +9,10 @@ import { ProcessCluster } from "../support/process_cluster.ts";
 import { until } from "../support/until.ts";
 
 const clients = 4;
-/** No call takes longer, in milliseconds: a leader that is told to stop hands over. */
+/** The maximum duration of a call, in milliseconds. A leader that receives SIGTERM transfers its leadership. */
 const longestCallMs = 5_000;
 
-/** Appends and reads without a pause; a call that fails, or takes too long, ends it. */
+/** Appends and reads continuously. If a call fails or times out, {@link stop} rejects. */
 class Load {
   readonly #nodes: ProcessCluster;
   readonly #done: Promise<unknown>;
@@ -23,7 +23,7 @@ class Load {
   constructor(nodes: ProcessCluster) {
     this.#nodes = nodes;
     this.#done = Promise.all(Array.from({ length: clients }, (_, client) => this.#run(`load${client}`)));
-    // Awaited in the end.
+    // `stop` awaits it.
     this.#done.catch(() => {});
   }
 
@@ -51,7 +51,7 @@ async function statusOf(nodes: ProcessCluster, id: string): Promise<KvStatus> {
   return await clerk.status(nodes.peers[id] ?? "", { timeoutMs: 1_000 });
 }
 
-/** Stops a node and starts it anew, as an operator does, and waits for it. */
+/** Restarts a node gracefully, as an operator would, and waits until it is ready. */
 async function restart(nodes: ProcessCluster, id: string): Promise<void> {
   await nodes.stop(id);
   nodes.start(id);
@@ -61,7 +61,7 @@ async function restart(nodes: ProcessCluster, id: string): Promise<void> {
   });
 }
 
-/** What each node understands, and what the cluster uses. */
+/** Returns, for each node, the version that it supports and the cluster version. */
 async function versionsOf(nodes: ProcessCluster): Promise<number[][]> {
   return await Promise.all(nodes.ids.map(async (id) => {
     const { version, clusterVersion } = await statusOf(nodes, id);
@@ -69,7 +69,7 @@ async function versionsOf(nodes: ProcessCluster): Promise<number[][]> {
   }));
 }
 
-Deno.test("three nodes are upgraded under load, and one goes back: no call fails; what is new waits for the last of them", async () => {
+Deno.test("three nodes are upgraded under load, and one is rolled back: no call fails, and a new operation is rejected until all are upgraded", async () => {
   await using next = await NextRelease.make();
   const upgraded = new Set<string>();
   await using nodes = ProcessCluster.start({
@@ -79,7 +79,7 @@ Deno.test("three nodes are upgraded under load, and one goes back: no call fails
     },
   });
   const greet = (key: string): Promise<string> => next.greet(key, nodes.addresses);
-  /** Starts a node with the other release. */
+  /** Restarts a node with the other release. */
   const replace = async (id: string): Promise<void> => {
     if (!upgraded.delete(id)) upgraded.add(id);
     await restart(nodes, id);
@@ -94,7 +94,7 @@ Deno.test("three nodes are upgraded under load, and one goes back: no call fails
   await until("a leader of the next release", async () => ["n1", "n2"].includes(await nodes.leader()));
   assertMatch(await greet("still early"), new RegExp(`n3 runs version ${currentVersion}: start it with a newer Balsa`));
 
-  // Nothing new is in use: one step back, and on again.
+  // No new feature is in use yet: roll one node back, then upgrade again.
   await replace("n2");
   assertEquals((await statusOf(nodes, "n2")).waiting, "");
   for (const id of ["n2", "n3"]) await replace(id);
@@ -103,9 +103,9 @@ Deno.test("three nodes are upgraded under load, and one goes back: no call fails
   assertEquals(await greet("greeted"), JSON.stringify({ value: "", version: 0 }));
   assertEquals(await versionsOf(nodes), nodes.ids.map(() => [newer, newer]));
 
-  // Too late to go back: the others do without it.
+  // It is now too late to roll back: n3 stops serving, and the others continue without it.
   await replace("n3");
-  await until("n3 to say so", async () => (await statusOf(nodes, "n3")).waiting !== "");
+  await until("n3 to report that it is waiting", async () => (await statusOf(nodes, "n3")).waiting !== "");
   assertMatch(
     (await statusOf(nodes, "n3")).waiting,
     new RegExp(`uses version ${newer}, and this Balsa understands ${older}`),
@@ -118,7 +118,7 @@ Deno.test("three nodes are upgraded under load, and one goes back: no call fails
   console.log(`${load.calls} calls, none failed; the longest pair took ${Math.round(load.longestMs)} ms`);
 });
 
-Deno.test("an upgraded store begins to keep versions once all nodes have run the new release for a while, and one can go back before", async () => {
+Deno.test("an upgraded store enables monotonic key versions once all nodes have run the new release for a while; until then a node can be rolled back", async () => {
   await using previous = await OtherRelease.previous();
   const old = new Set(["n1", "n2", "n3"]);
   await using nodes = ProcessCluster.start({
@@ -128,7 +128,10 @@ Deno.test("an upgraded store begins to keep versions once all nodes have run the
         : nodeCommandLine({ ...settings, upgradeAfterMs: 4_000 }),
   });
   await using clerk = nodes.client();
-  /** Returns the version of a key that was deleted and made anew, and how a client fares that has read the old one. */
+  /**
+   * Deletes and recreates a key. Returns its version, and the outcome of a conditional put with its version from
+   * before.
+   */
   const recreated = async (): Promise<readonly [version: number, outcome: string]> => {
     for (let i = 0; i < 3; i++) await clerk.put("key", "old");
     const { version: before } = await clerk.getWithVersion("key");
@@ -140,7 +143,7 @@ Deno.test("an upgraded store begins to keep versions once all nodes have run the
   await nodes.leader();
   const load = new Load(nodes);
   const [older, newer] = [keepVersionsSince - 1, keepVersionsSince];
-  assertEquals(await recreated(), [3, "ok"], "the old rule");
+  assertEquals(await recreated(), [3, "ok"], "versions restart after a delete");
 
   for (const id of ["n1", "n2"]) {
     old.delete(id);
@@ -148,22 +151,26 @@ Deno.test("an upgraded store begins to keep versions once all nodes have run the
   }
   old.add("n2");
   await restart(nodes, "n2");
-  assertEquals((await statusOf(nodes, "n2")).waiting, "", "one step back");
+  assertEquals((await statusOf(nodes, "n2")).waiting, "", "a rollback is still possible");
   await clerk.delete("key");
-  assertEquals(await recreated(), [3, "ok"], "the old rule, in a cluster of both");
+  assertEquals(await recreated(), [3, "ok"], "versions restart after a delete in a mixed cluster");
   for (const id of ["n2", "n3"]) {
     old.delete(id);
     await restart(nodes, id);
   }
-  assertEquals(await versionsOf(nodes), nodes.ids.map(() => [currentVersion, older]), "nothing new is in use yet");
+  assertEquals(
+    await versionsOf(nodes),
+    nodes.ids.map(() => [currentVersion, older]),
+    "the cluster version has not been raised yet",
+  );
   const read = await clerk.getWithVersion("key");
   await clerk.delete("key");
   await until(
     "the new version to be in use",
     async () => (await versionsOf(nodes)).every(([, version]) => version === newer),
   );
-  // The entry that begins with the rule comes right behind the new version.
-  await until("the rule to hold", async () => {
+  // The entry that enables monotonic key versions immediately follows the version change.
+  await until("monotonic key versions", async () => {
     await clerk.put("probe", "");
     const { version } = await clerk.getWithVersion("probe");
     await clerk.delete("probe");
@@ -175,7 +182,7 @@ Deno.test("an upgraded store begins to keep versions once all nodes have run the
   assert(version > 3 && outcome === "versionMismatch", `${version} ${outcome}`);
   await load.stop();
 
-  // The state is the same on all nodes, and after a restart.
+  // The state is equal on all nodes, and survives a restart.
   for (const id of nodes.ids) await restart(nodes, id);
   await clerk.delete("key");
   await clerk.put("key", "last");

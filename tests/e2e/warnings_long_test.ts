@@ -1,15 +1,22 @@
-/** What is about to end, and what is incomplete, is announced; and telling of it ends nothing. On real processes. */
+/**
+ * Real processes warn about expiring certificates and incomplete restores, and survive a failure to write their log.
+ */
 import { assertEquals, assertMatch } from "@std/assert";
 import { Child } from "../../shell/process/child.ts";
 import { freePorts } from "../support/free_ports.ts";
 import { balsa, Machines } from "../support/machines.ts";
 
-Deno.test("announced: a certificate that expires soon, in the log, in status and as a metric", async () => {
+Deno.test("warnings: a certificate that expires soon is reported in the log, in status and as a metric", async () => {
   await using machines = new Machines("n1");
   const tls = `${machines.directory}/tls`;
   await machines.balsaOk("tls", "init", ...machines.peersFlag(["n1"]), "--out", tls, "--days", "1");
   const files = (name: string): string[] => [
-    ...["--tls-cert", `${tls}/${name}.crt`, "--tls-key", `${tls}/${name}.key`, "--tls-ca", `${tls}/ca.crt`],
+    "--tls-cert",
+    `${tls}/${name}.crt`,
+    "--tls-key",
+    `${tls}/${name}.key`,
+    "--tls-ca",
+    `${tls}/ca.crt`,
   ];
   const http = `127.0.0.1:${freePorts(1)[0]}`;
   machines.start("n1", { flags: [...machines.peersFlag(["n1"]), ...files("n1"), "--http", http] });
@@ -25,7 +32,7 @@ Deno.test("announced: a certificate that expires soon, in the log, in status and
   assertEquals(Math.round((endMs - Date.now()) / 3_600_000), 24);
 });
 
-Deno.test("announced: an interrupted restore; the next one begins anew in the same directory", async () => {
+Deno.test("warnings: an interrupted restore is reported, and can be repeated in the same directory", async () => {
   await using machines = new Machines("n1");
   machines.start("n1");
   await machines.put("color", "blue", "n1");
@@ -43,7 +50,7 @@ Deno.test("announced: an interrupted restore; the next one begins anew in the sa
     machines.dataDir("n1"),
   ];
   await machines.balsaOk(...restore);
-  // What is there until the last step is done.
+  // A restore removes this marker file in its last step.
   await Deno.writeFile(`${machines.dataDir("n1")}/restoring`, new Uint8Array());
   machines.start("n1");
   const { code, log } = await machines.exited("n1");
@@ -58,12 +65,14 @@ Deno.test("announced: an interrupted restore; the next one begins anew in the sa
   assertEquals(await machines.get("color", "n1"), "blue");
 });
 
-Deno.test("telling: a node serves although its log cannot be written, and so does one whose parent cannot write it", async () => {
+Deno.test("logging: a node keeps serving if it cannot write its log, and a child keeps running if its parent cannot", async () => {
   await using machines = new Machines("n1");
   const node = ["node", "--id", "n1", "--listen", machines.peers["n1"] ?? "", "--data", machines.dataDir("n1")];
   const process = new Deno.Command("sh", {
     args: ["-c", 'exec "$0" "$@" >/dev/full 2>&1', Deno.execPath(), ...balsa, ...node, ...machines.peersFlag(["n1"])],
-    ...{ stdin: "null", stdout: "null", stderr: "null" } as const,
+    stdin: "null",
+    stdout: "null",
+    stderr: "null",
   }).spawn();
   try {
     await machines.put("color", "blue", "n1");

@@ -1,12 +1,12 @@
 /**
- * What operators do with data directories and names: rows of FAULTS, part 6; see `lost_machines_long_test.ts`.
+ * Operator scenarios with wrong data directories and names. See also `lost_machines_long_test.ts`.
  *
  * @module
  */
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { Machines } from "../support/machines.ts";
 
-Deno.test("O1, O5: a flag, and then a directory, belong to another cluster's node of the same name", async () => {
+Deno.test("first a peer address and then a data directory belong to a node of the same name in another cluster", async () => {
   await using machines = new Machines("n1", "n2", "n3");
   await using others = new Machines("n2");
   others.start("n2");
@@ -16,7 +16,7 @@ Deno.test("O1, O5: a flag, and then a directory, belong to another cluster's nod
   await machines.put("color", "blue", "n1", "n2", "n3");
   await machines.untilVoters("n1", "n2", "n3");
 
-  // O1, on every node: each is restarted with the wrong address, and later with the right one.
+  // Restart n1 and n3 with the wrong address for n2, and then with the right one.
   const wrong = machines.peersFlag(["n1", "n2", "n3"], { n2: others.peers.n2 ?? "" });
   for (const name of ["n1", "n3"]) {
     await machines.stop(name);
@@ -34,9 +34,13 @@ Deno.test("O1, O5: a flag, and then a directory, belong to another cluster's nod
   await machines.untilVoters("n1", "n2", "n3");
   await machines.put("color", "green", "n1", "n2", "n3");
   assertEquals(await others.get("color", "n2"), "red");
-  assertEquals(await Deno.readFile(`${others.dataDir("n2")}/meta`), meta, "what it heard left no trace");
+  assertEquals(
+    await Deno.readFile(`${others.dataDir("n2")}/meta`),
+    meta,
+    "the misdirected messages must not change its meta file",
+  );
 
-  // O5: another node's directory, then another cluster's.
+  // Start n2 on another node's directory, and then on a directory of the other cluster.
   await machines.stop("n2", "n3");
   machines.start("n2", { data: "n3" });
   const refused = await machines.exited("n2");
@@ -54,7 +58,7 @@ Deno.test("O1, O5: a flag, and then a directory, belong to another cluster's nod
   assertEquals(await others.get("color", "n2"), "red");
 });
 
-Deno.test("O6: cold backups are taken node by node while the cluster runs on, and later all are restored", async () => {
+Deno.test("cold backups are taken node by node while the cluster keeps running, and later all of them are restored", async () => {
   await using machines = new Machines("n1", "n2", "n3");
   const names = ["n1", "n2", "n3"];
   for (const name of names) machines.start(name);
@@ -74,7 +78,7 @@ Deno.test("O6: cold backups are taken node by node while the cluster runs on, an
     assertEquals(refused.code, 1);
     assertMatch(refused.log, /it is a copy.*Start n\d with an empty directory.*balsa disk adopt/);
   }
-  // The newest backup, and the others empty.
+  // Recover from the newest backup, and start the other nodes empty.
   await machines.balsaOk("disk", "recover", machines.dataDir("n3"), "--accept-loss");
   for (const name of ["n1", "n2"]) await Deno.remove(machines.dataDir(name), { recursive: true });
   for (const name of names) machines.start(name);
@@ -85,7 +89,7 @@ Deno.test("O6: cold backups are taken node by node while the cluster runs on, an
   await machines.untilVoters(...names);
 });
 
-Deno.test("O7, O10: a running node's directory is copied, run as a second process, and put back later", async () => {
+Deno.test("a running node's directory is copied, run as a second process, and put back later", async () => {
   await using machines = new Machines("n1", "n2", "n3", "spare");
   const names = ["n1", "n2", "n3"];
   const flags = machines.peersFlag(names);
@@ -98,7 +102,7 @@ Deno.test("O7, O10: a running node's directory is copied, run as a second proces
   assertMatch((await machines.exited("second")).log, /it is a copy/);
   machines.start("n2", { flags, listen }, "second");
   assertMatch((await machines.exited("second")).log, /held by process \d+/);
-  // An empty directory under a name that runs waits, and says how it could take over.
+  // An empty node with the name of a running member waits, and logs the command that would let it take over.
   machines.start("n2", { flags: machines.peersFlag(names, { n2: listen }), listen, data: "second" }, "second");
   await machines.untilLogged(
     "second",
@@ -114,7 +118,7 @@ Deno.test("O7, O10: a running node's directory is copied, run as a second proces
   const { code, log } = await machines.exited("n2");
   assertEquals(code, 1);
   assertStringIncludes(log, "may lack what n2 has acknowledged since");
-  // With the copy, n3 and n2 would have been a majority that has never heard of "green".
+  // Had the copy been accepted, n2 and n3 would have formed a majority that lacks "green".
   await Deno.remove(machines.dataDir("n2"), { recursive: true });
   machines.start("n2", { flags });
   machines.start("n3", { flags });

@@ -1,6 +1,6 @@
 /**
- * Makes `balsa` print its commands instead of running one: `deno run --preload command_tree.ts shell/main.ts`. One process shows
- * what `--help` shows for each command.
+ * Makes `balsa` print its command tree instead of running a command: `deno run --preload command_tree.ts
+ * shell/main.ts`. This needs one process, whereas `--help` would need one per command.
  *
  * @module
  */
@@ -8,10 +8,10 @@ import { Command } from "@cliffy/command";
 
 type Tree = Pick<Command, "getPath" | "getArguments" | "getOptions"> & { getCommands(): Tree[] };
 
-/** Returns lines as `names.ts` describes them. */
+/** Returns lines in the format of `names.ts`. */
 function linesOf(command: Tree): string[] {
   const words = command.getArguments().map(({ name, optional }) => optional ? `${name}?` : name);
-  // The package adds --help and --version to what it parses.
+  // Cliffy adds --help and --version automatically.
   const options = command.getOptions().filter(({ name }) => name !== "help" && name !== "version");
   const flags = options.flatMap(({ flags }) => flags);
   return [

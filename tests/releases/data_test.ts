@@ -1,5 +1,5 @@
 /**
- * Data that a release has stored opens in every later one, with all that was in it. `write.ts` says how it came to be.
+ * Data written by a release opens intact in every later release. `write.ts` generated the archives.
  *
  * @module
  */
@@ -20,7 +20,7 @@ import { until } from "../support/until.ts";
 import { program } from "./program.ts";
 import { releases } from "./releases.ts";
 
-/** The data names its members' addresses. Here each is a port that was free, so no test needs a certain one. */
+/** Maps the member addresses in the stored data to free ports, so that no test depends on a fixed port. */
 class StoredAddresses implements Network {
   readonly #addresses = new Map<string, string>();
 
@@ -32,12 +32,12 @@ class StoredAddresses implements Network {
 
   async connect(address: string, options?: Parameters<Network["connect"]>[1]): ReturnType<Network["connect"]> {
     const found = this.#addresses.get(address);
-    if (found === undefined) throw new Error(`nothing listens at ${address} yet`);
+    if (found === undefined) throw new Error(`nothing is listening on ${address} yet`);
     return await realPlatform.network.connect(found, options);
   }
 }
 
-/** A copy of what a release has stored. */
+/** An unpacked copy of a release's data. */
 class StoredData implements AsyncDisposable {
   /** Options for all nodes. */
   readonly node: { readonly platform: typeof realPlatform; readonly onEvent: () => void };
@@ -46,7 +46,7 @@ class StoredData implements AsyncDisposable {
 
   private constructor(readonly directory: string, ageMs: number) {
     const { clock } = realPlatform;
-    // Time continues where the release has stopped: leases and locks have not ended.
+    // Set the clock back to when the data was written, so that its leases and locks have not expired.
     const platform = { ...realPlatform, ...this.client, clock: { ...clock, wallMs: () => clock.wallMs() - ageMs } };
     this.node = { platform, onEvent() {} };
   }
@@ -61,13 +61,13 @@ class StoredData implements AsyncDisposable {
     return new StoredData(directory, Date.now() - Number(mtime));
   }
 
-  /** Returns the path of a node's directory. It is a copy, which an operator must approve. */
+  /** Returns the path of a node's directory, after adopting it as an operator must do with any copy. */
   async nodeAt(path: string): Promise<string> {
     await adoptDataDirectory(`${this.directory}/${path}`);
     return `${this.directory}/${path}`;
   }
 
-  /** Returns what `write.ts` has noted in the file. */
+  /** Returns the expected values that `write.ts` recorded in a JSON file. */
   async facts<Facts>(path: string): Promise<Facts> {
     return JSON.parse(await Deno.readTextFile(`${this.directory}/${path}`));
   }
@@ -77,10 +77,10 @@ class StoredData implements AsyncDisposable {
   }
 }
 
-/** The addresses in the data. */
+/** Returns an address as it appears in the stored data. */
 const address = (n: number): string => `127.0.0.1:${24900 + n}`;
 
-/** Checks all that is in the key/value store. */
+/** Verifies the entire contents of the key/value store. */
 async function checkStore(clerk: Clerk, data: StoredData): Promise<void> {
   const { lease, lock } = await data.facts<{ lease: number; lock: { token: number } }>("store/facts.json");
   const numbers = Array.from({ length: 2000 }, (_, i) => i).filter((i) => i !== 7);
@@ -98,10 +98,10 @@ async function checkStore(clerk: Clerk, data: StoredData): Promise<void> {
   assertEquals((await clerk.lockState("night")).token, lock.token);
 }
 
-/** Returns the version of a key after it was deleted and made anew. */
+/** Deletes and recreates a key, and returns its new version. */
 async function recreated(clerk: Clerk, key: string): Promise<number> {
   await clerk.delete(key);
-  await clerk.put(key, "anew");
+  await clerk.put(key, "recreated");
   return (await clerk.getWithVersion(key)).version;
 }
 
@@ -111,7 +111,11 @@ for (const { name: release } of releases) {
     const peers = { n1: address(1), n2: address(2), n3: address(3) };
     const start = async (id: keyof typeof peers): Promise<KvServer> =>
       await KvServer.start({
-        ...{ ...data.node, id, listen: peers[id], peers, dataDir: await data.nodeAt(`store/${id}`) },
+        ...data.node,
+        id,
+        listen: peers[id],
+        peers,
+        dataDir: await data.nodeAt(`store/${id}`),
         upgradeAfterMs: 0,
       });
     await using n1 = await start("n1");
@@ -121,9 +125,9 @@ for (const { name: release } of releases) {
     await checkStore(clerk, data);
     await clerk.put("after", "works");
     assertEquals(await clerk.get("after"), "works");
-    await until("the store to keep versions", async () => await recreated(clerk, "after") > 1);
+    await until("monotonic key versions", async () => await recreated(clerk, "after") > 1);
     // Each node has opened its own copy.
-    await until("all nodes have the same state", () => {
+    await until("all nodes to have the same state", () => {
       const states = [n1, n2, n3].map((node) => node.status()).map(({ lastApplied, hash }) => `${lastApplied} ${hash}`);
       return new Set(states).size === 1;
     });
@@ -135,16 +139,16 @@ for (const { name: release } of releases) {
     const peers = { t1: address(4) };
     const dataDir = await data.nodeAt("tokens/t1");
     await using _node = await KvServer.start({ ...data.node, id: "t1", listen: peers.t1, peers, dataDir });
-    await using stranger = new Clerk([peers.t1], data.client);
+    await using anonymous = new Clerk([peers.t1], data.client);
     await using reader = new Clerk([peers.t1], { ...data.client, token: tokens.reader });
     assertEquals(await reader.get("open"), "yes");
-    for (const refused of [() => stranger.get("open"), () => reader.put("open", "no"), () => reader.get("closed")]) {
+    for (const refused of [() => anonymous.get("open"), () => reader.put("open", "no"), () => reader.get("closed")]) {
       assertEquals((await assertRejects(refused, ClerkError)).code, "forbidden");
     }
 
     const accessToken = "a".repeat(32);
-    await using door = new ConnectDoor([peers.t1], { ...data.client, accessToken, token: tokens.web });
-    await using web = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, door.handle);
+    await using gateway = new ConnectDoor([peers.t1], { ...data.client, accessToken, token: tokens.web });
+    await using web = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, gateway.handle);
     const { stdout, stderr } = await new Deno.Command(Deno.execPath(), {
       args: ["run", "-qA", "--unstable-kv", "open_kv.ts", "read", `http://127.0.0.1:${web.addr.port}`],
       cwd: new URL(".", import.meta.url),
@@ -158,11 +162,15 @@ for (const { name: release } of releases) {
     ]);
   });
 
-  Deno.test(`data of ${release}: the state of a program`, async () => {
+  Deno.test(`data of ${release}: the state of a replicate() application`, async () => {
     await using data = await StoredData.of(release);
     const peers = { r1: address(5) };
     await using app = await replicate({
-      ...{ ...data.node, id: "r1", listen: peers.r1, peers, dataDir: await data.nodeAt("replicate/r1") },
+      ...data.node,
+      id: "r1",
+      listen: peers.r1,
+      peers,
+      dataDir: await data.nodeAt("replicate/r1"),
       ...program(ReplicatedMap),
     });
     const { orders, ...state } = await app.read(({ orders, ...state }) => ({ ...state, orders: [...orders] }));
@@ -183,12 +191,21 @@ for (const { name: release } of releases) {
     await using data = await StoredData.of(release);
     const controllers = { c1: address(6) };
     await using _controller = await KvServer.start({
-      ...{ ...data.node, id: "c1", listen: controllers.c1, peers: controllers, clusterName: "shard-controller" },
+      ...data.node,
+      id: "c1",
+      listen: controllers.c1,
+      peers: controllers,
+      clusterName: "shard-controller",
       dataDir: await data.nodeAt("shards/c1"),
     });
     const start = async (group: number, id: string, listen: string): Promise<ShardServer> =>
       await ShardServer.start({
-        ...{ ...data.node, group, id, listen, peers: { [id]: listen }, controllers: Object.values(controllers) },
+        ...data.node,
+        group,
+        id,
+        listen,
+        peers: { [id]: listen },
+        controllers: Object.values(controllers),
         dataDir: await data.nodeAt(`shards/${id}`),
       });
     await using _one = await start(1, "a1", address(7));
@@ -211,11 +228,11 @@ for (const { name: release } of releases) {
     await using _node = await KvServer.start({ ...data.node, ...node, listen: node.peers.n1 });
     await using clerk = new Clerk([node.peers.n1], data.client);
     await checkStore(clerk, data);
-    assertEquals(await recreated(clerk, "count"), 3, "a new cluster keeps versions from the start");
+    assertEquals(await recreated(clerk, "count"), 3, "a new cluster has monotonic key versions from the start");
   });
 }
 
-// What the first release could not store.
+// Features that the first release did not have.
 for (const { name: release } of releases.slice(1)) {
   Deno.test(`data of ${release}: the versions of deleted keys`, async () => {
     await using data = await StoredData.of(release);
@@ -223,8 +240,8 @@ for (const { name: release } of releases.slice(1)) {
     await restoreBackup(await openBackup(`${data.directory}/store.backup`), node);
     await using _node = await KvServer.start({ ...data.node, ...node, listen: node.peers.n1 });
     await using clerk = new Clerk([node.peers.n1], data.client);
-    await clerk.put("key/00007", "anew");
-    assertEquals(await clerk.getWithVersion("key/00007"), { value: "anew", version: 2 });
+    await clerk.put("key/00007", "recreated");
+    assertEquals(await clerk.getWithVersion("key/00007"), { value: "recreated", version: 2 });
   });
 
   Deno.test(`data of ${release}: a backup of a sharded store`, async () => {

@@ -1,4 +1,6 @@
-/** Directories in which release 13b5482 executed calls twice open, whole; `write_duplicates.ts` says how they came to be. */
+/**
+ * Directories in which release 13b5482 executed calls twice still open intact. `write_duplicates.ts` generated them.
+ */
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { fileURLToPath } from "node:url";
 import { type NodeEvent, replicate, ReplicatedMap } from "../../mod.ts";
@@ -53,7 +55,7 @@ for (const [kind, source] of [["log", "log"], ["shifted", "snapshot"]] as const)
         new RegExp(`^The ${source} shows .* of session ${session} was executed twice`),
       );
 
-      // Later snapshots are sound.
+      // Later snapshots are consistent.
       for (let id = 1000; id < 1020; id++) await node.call.add(id);
       process.kill();
       events.length = 0;

@@ -1,5 +1,5 @@
 /**
- * The names by which programs and scripts use Balsa, one a line:
+ * Lists the public names that programs and scripts depend on, one per line:
  *
  * ```text
  * @balsa/balsa/kv Clerk                   an export of an entry point in deno.json
@@ -11,7 +11,7 @@
  * balsa put --servers                     a flag of it
  * ```
  *
- * `deno run -A tests/releases/names.ts --write` lists names that no release has in `next.txt`.
+ * `deno run -A tests/releases/names.ts --write` writes the names that are not in any release yet to `next.txt`.
  *
  * @module
  */
@@ -19,7 +19,7 @@ import { releases } from "./releases.ts";
 
 const root = new URL("../../", import.meta.url);
 
-/** A type, as `deno doc --json` describes it, where it has names. */
+/** A type in the output of `deno doc --json`, reduced to the parts that contain names. */
 type DocType =
   | {
     readonly kind: "typeRef";
@@ -34,9 +34,9 @@ interface DocParameter {
   readonly kind: "identifier" | "assign" | "rest" | "object" | "array";
   readonly name?: string;
   readonly optional?: boolean;
-  /** The parameter itself, if it has a default. */
+  /** The underlying parameter, if this one has a default value. */
   readonly left?: DocParameter;
-  /** The parameter itself, if it takes the rest. */
+  /** The underlying parameter, if this is a rest parameter. */
   readonly arg?: DocParameter;
 }
 
@@ -81,7 +81,7 @@ function call(name: string, parameters: readonly DocParameter[]): string {
   return `${name}(${parameters.map(parameterText).join(", ")})`;
 }
 
-/** The members of types. Those that they inherit count as their own, so that they may move to another type. */
+/** Finds the members of types. Inherited members are included, so moving a member to a base type is not a change. */
 class Members {
   readonly #declarations: ReadonlyMap<string, readonly DocDeclaration[]>;
 
@@ -180,27 +180,29 @@ function nameIn(line: string): string {
   return line.replace(/\(.*$/, "");
 }
 
-/** Returns the parameters of a name; null for a property. */
+/** Returns the parameters of a name, or null for a property. */
 function parametersIn(line: string): string[] | null {
   const [, list] = /\((.*)\)$/.exec(line) ?? [];
   return list === undefined ? null : list.split(", ").filter((parameter) => parameter !== "");
 }
 
-/** Whether what is written for the name in one line works with that in the other: new parameters are optional. */
-function serves(current: string, listed: string): boolean {
+/**
+ * Whether code written for the `listed` signature works with the `current` one: any new parameters must be optional.
+ */
+function isCompatible(current: string, listed: string): boolean {
   const [found, wanted] = [parametersIn(current), parametersIn(listed)];
   if (found === null || wanted === null) return true;
   return wanted.every((parameter, i) => found[i] === parameter || found[i] === `${parameter}?`) &&
     found.slice(wanted.length).every((parameter) => parameter.endsWith("?"));
 }
 
-/** Returns the names of a list that are missing, or that take other parameters. */
+/** Returns the listed names that are missing or have incompatible parameters. */
 export function missingNames(listed: readonly string[], current: readonly string[]): string[] {
   const byName = Map.groupBy(current, nameIn);
-  return listed.filter((line) => !byName.get(nameIn(line))?.some((found) => serves(found, line)));
+  return listed.filter((line) => !byName.get(nameIn(line))?.some((found) => isCompatible(found, line)));
 }
 
-/** Returns the lines of a list beside this file; none if there is no such file. */
+/** Returns the lines of a list in this directory, or an empty array if the list does not exist. */
 export async function listedNames(list: string): Promise<string[]> {
   try {
     return (await Deno.readTextFile(new URL(`${list}.txt`, import.meta.url))).trim().split("\n");
@@ -220,5 +222,5 @@ if (import.meta.main) {
   const list = new URL("next.txt", import.meta.url);
   await Deno.writeTextFile(list, names.map((name) => `${name}\n`).join(""));
   if (names.length === 0) await Deno.remove(list);
-  console.log(`tests/releases/next.txt lists ${names.length} names that no release has`);
+  console.log(`tests/releases/next.txt lists ${names.length} unreleased names`);
 }

@@ -1,5 +1,5 @@
 /**
- * What a release has named stays: exports, methods, parameters, options, commands and flags; `names.ts` lists them.
+ * Released names must not disappear: exports, methods, parameters, options, commands and flags. `names.ts` lists them.
  *
  * @module
  */
@@ -11,34 +11,32 @@ import { releases } from "./releases.ts";
 const current = await currentNames();
 
 for (const { name: release, namesHash } of releases) {
-  Deno.test(`names of ${release}: all are there`, async () => {
+  Deno.test(`names of ${release}: all still exist`, async () => {
     const missing = missingNames(await listedNames(release), current);
     if (missing.length === 0) return;
     throw new Error(
-      `Release ${release} has these names, and this checkout does not, or with other parameters:\n${
-        missing.join("\n")
-      }\n` +
-        "Programs and scripts use them. Bring them back, if only as second names of what has replaced them.",
+      `These names of release ${release} are missing or have incompatible parameters:\n${missing.join("\n")}\n` +
+        "Programs and scripts depend on them. Restore them, at least as aliases of their replacements.",
     );
   });
 
-  Deno.test(`names of ${release}: the list is that of the release`, async () => {
+  Deno.test(`names of ${release}: the list is unchanged since the release`, async () => {
     const list = await Deno.readFile(new URL(`${release}.txt`, import.meta.url));
     const hash = encodeHex(await crypto.subtle.digest("SHA-256", list));
     assertEquals(
       hash,
       namesHash,
-      `${release}.txt never changes: take it back from Git, and bring back what is missing`,
+      `${release}.txt must never change: restore it from Git, and restore any missing names in the source`,
     );
   });
 }
 
-Deno.test("names since the last release: all are there", async () => {
+Deno.test("names since the last release: all still exist", async () => {
   const missing = missingNames(await listedNames("next"), current);
   if (missing.length === 0) return;
   throw new Error(
-    `tests/releases/next.txt lists names that are missing, or have other parameters:\n${missing.join("\n")}\n` +
-      "No release has them yet. If they shall go, run: deno run -A tests/releases/names.ts --write",
+    `tests/releases/next.txt lists names that are missing or have incompatible parameters:\n${missing.join("\n")}\n` +
+      "They have not been released yet. If the change is intended, run: deno run -A tests/releases/names.ts --write",
   );
 });
 

@@ -1,6 +1,6 @@
 /**
- * Writes entries with Deno's own client, or prints them: `deno run --unstable-kv open_kv.ts write|read URL`. It is a process of
- * its own, since only a flag of Deno allows `Deno.openKv`.
+ * Writes or prints entries with Deno's own client: `deno run --unstable-kv open_kv.ts write|read URL`. It runs as a
+ * separate process because `Deno.openKv` requires that flag.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * The program whose state the archives hold, for `replicate()`: `write.ts` stores it, and later releases execute its log again.
- * So it never changes.
+ * The `replicate()` program whose state is in the archives. `write.ts` runs it and later releases replay its log, so it
+ * must never change.
  *
  * @module
  */
@@ -12,7 +12,7 @@ interface Order {
   readonly isPaid: boolean;
 }
 
-/** A value of each kind that a state can hold. */
+/** Contains one value of each type that a state can hold. */
 interface State {
   readonly visits: Map<string, number>;
   readonly tags: Set<string>;
@@ -36,7 +36,9 @@ const commands = {
   },
 };
 
-/** Returns the options of `replicate()`, with the collection of the release that runs it. */
+/**
+ * Returns the options for `replicate()`. `Orders` is the `ReplicatedMap` class of the release that runs the program.
+ */
 export function program(Orders: typeof ReplicatedMap): { state: () => State; commands: typeof commands } {
   return {
     state: () => ({

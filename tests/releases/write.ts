@@ -1,7 +1,7 @@
 /**
  * Writes a data directory of each kind with the release in CHECKOUT, for later releases to open:
- * `deno run -A tests/releases/write.ts CHECKOUT OUT`. It needs the ports 24901 to 24910 of this machine; `releases.ts` says what to
- * do with the result.
+ * `deno run -A tests/releases/write.ts CHECKOUT OUT`. It needs the local ports 24901 to 24910. See `releases.ts` for
+ * what to do with the result.
  *
  * @module
  */
@@ -28,9 +28,9 @@ const {
   TokensClient,
 } = balsa;
 
-/** The addresses become those of the members, in the data. */
+/** These addresses are stored in the data as the members' addresses. */
 const address = (n: number): string => `127.0.0.1:${24900 + n}`;
-/** So small that the log has a snapshot, and entries behind it. */
+/** Small enough that the data contains a snapshot followed by log entries. */
 const maxRaftState = 20_000;
 const onEvent = (): void => {};
 
@@ -64,7 +64,11 @@ async function writeStore(): Promise<void> {
 async function writeTokens(): Promise<void> {
   const peers = { t1: address(4) };
   await using _node = await KvServer.start({
-    ...{ id: "t1", listen: peers.t1, peers, dataDir: `${out}/tokens/t1`, onEvent },
+    id: "t1",
+    listen: peers.t1,
+    peers,
+    dataDir: `${out}/tokens/t1`,
+    onEvent,
   });
   await writeWithOpenKv(peers.t1);
   await using clerk = new Clerk([peers.t1]);
@@ -80,8 +84,8 @@ async function writeTokens(): Promise<void> {
 
 async function writeWithOpenKv(server: string): Promise<void> {
   const accessToken = "a".repeat(32);
-  await using door = new ConnectDoor([server], { accessToken });
-  await using _web = Deno.serve({ hostname: "127.0.0.1", port: 24910, onListen() {} }, door.handle);
+  await using gateway = new ConnectDoor([server], { accessToken });
+  await using _web = Deno.serve({ hostname: "127.0.0.1", port: 24910, onListen() {} }, gateway.handle);
   const { success } = await new Deno.Command(Deno.execPath(), {
     args: ["run", "-A", "--unstable-kv", import.meta.resolve("./open_kv.ts"), "write", `http://${address(10)}`],
     env: { DENO_KV_ACCESS_TOKEN: accessToken },
@@ -92,7 +96,12 @@ async function writeWithOpenKv(server: string): Promise<void> {
 async function writeProgram(): Promise<void> {
   const peers = { r1: address(5) };
   await using app = await replicate({
-    ...{ id: "r1", listen: peers.r1, peers, dataDir: `${out}/replicate/r1`, maxRaftState, onEvent },
+    id: "r1",
+    listen: peers.r1,
+    peers,
+    dataDir: `${out}/replicate/r1`,
+    maxRaftState,
+    onEvent,
     ...program(ReplicatedMap),
   });
   for (let number = 0; number < 300; number++) await app.call.order({ number, item: `thing ${number}` });
@@ -104,15 +113,29 @@ async function writeShards(): Promise<void> {
   const controllers = { c1: address(6) };
   const [first, second] = [{ a1: address(7) }, { b1: address(8) }];
   await using _controller = await KvServer.start({
-    ...{ id: "c1", listen: controllers.c1, peers: controllers, dataDir: `${out}/shards/c1`, onEvent },
+    id: "c1",
+    listen: controllers.c1,
+    peers: controllers,
+    dataDir: `${out}/shards/c1`,
+    onEvent,
     clusterName: "shard-controller",
   });
   const group = { controllers: [controllers.c1], onEvent };
   await using _one = await ShardServer.start({
-    ...{ ...group, group: 1, id: "a1", listen: first.a1, peers: first, dataDir: `${out}/shards/a1` },
+    ...group,
+    group: 1,
+    id: "a1",
+    listen: first.a1,
+    peers: first,
+    dataDir: `${out}/shards/a1`,
   });
   await using _two = await ShardServer.start({
-    ...{ ...group, group: 2, id: "b1", listen: second.b1, peers: second, dataDir: `${out}/shards/b1` },
+    ...group,
+    group: 2,
+    id: "b1",
+    listen: second.b1,
+    peers: second,
+    dataDir: `${out}/shards/b1`,
   });
   await using control = new ShardController([controllers.c1], { shardCount: 16 });
   await control.join({ 1: [first.a1] });
@@ -120,7 +143,7 @@ async function writeShards(): Promise<void> {
   await using clerk = new ShardClerk([controllers.c1]);
   for (let i = 0; i < 200; i++) await clerk.put(`k${i}`, `v${i}`);
   await clerk.append("k5", "+");
-  // The first release has no such backups.
+  // The first release cannot back up a sharded store.
   await saveShardsBackup?.(`${out}/shards.backup`, [controllers.c1]);
 }
 
@@ -129,4 +152,4 @@ await writeStore();
 await writeTokens();
 await writeProgram();
 await writeShards();
-console.log(`${out} has the data of ${checkout}`);
+console.log(`Wrote the data of ${checkout} to ${out}`);

@@ -11,7 +11,8 @@
  * tar czf tests/releases/13b5482_duplicates.tgz -C DIRECTORY .
  * ```
  *
- * The node runs in that release's simulator, with a disk that stalls. `facts.json` has what the node itself last read.
+ * The node runs in that release's simulator, on a disk that stalls. `facts.json` records the node's last read of its
+ * state.
  *
  * @module
  */
@@ -25,7 +26,7 @@ const { Session } = await load("raft/service/session_table.ts");
 
 const address = "127.0.0.1:24909";
 
-/** Returns the directory after the first duplicate of a kind, or null if this seed has none. */
+/** Returns the data directory after the first duplicate of this kind, or null if the seed produces none. */
 async function provoke(kind: string, seed: number) {
   const disk = { capacityBytes: 5e6, sync: { minMs: 1, maxMs: 4, stallProbability: 0.05, stallMs: 1_000 } };
   using simulation = new Simulation({ seed, disk });
@@ -41,7 +42,7 @@ async function provoke(kind: string, seed: number) {
   return await simulation.run(async () => {
     const program = countingProgram(ReplicatedMap);
     const options = { id: "n1", listen: address, peers: { n1: address }, dataDir: "data", maxRaftState: 200_000 };
-    // Some shifted snapshots never end, and fill the disk.
+    // Some shifted snapshots grow without bound and fill the disk.
     const onEvent = ({ event }: { event: string }) => event === "snapshotFailed" && simulation.scheduler.fail(event);
     const node = await replicate({ ...options, ...program, platform: process.start(), onEvent });
     const clients = Array.from({ length: 8 }, (_, at) => simulation.process(`client${at}`));

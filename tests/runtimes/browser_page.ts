@@ -6,7 +6,7 @@
 import { until } from "../support/until.ts";
 import { chromium, flags, removeProfile } from "./chromium.ts";
 
-/** The fields that are read of a reply or an event of the protocol. */
+/** The fields of a protocol reply or event that this module reads. */
 interface Incoming {
   readonly id?: number;
   readonly result?: { readonly result?: { readonly value?: unknown }; readonly exceptionDetails?: unknown };
@@ -24,9 +24,9 @@ async function pageAddress(profile: string): Promise<string | null> {
   return targets.find(({ type }) => type === "page")?.webSocketDebuggerUrl ?? null;
 }
 
-/** A browser with one page. Disposing of it ends the browser. */
+/** A browser with one page. Disposing of it closes the browser. */
 export class BrowserPage implements AsyncDisposable {
-  /** What the console shows as errors so far: uncaught exceptions, `console.error`, failed loads, security policy violations. */
+  /** The console errors so far: uncaught exceptions, `console.error`, failed loads and security policy violations. */
   readonly errors: string[] = [];
   readonly #socket: WebSocket;
   readonly #resources: AsyncDisposableStack;
@@ -61,7 +61,7 @@ export class BrowserPage implements AsyncDisposable {
   /** Loads an address in a new document. */
   async open(address: string): Promise<void> {
     for (const domain of ["Runtime", "Log"]) await this.#call(`${domain}.enable`, {});
-    // A change of the fragment alone would keep the document.
+    // Navigate away first, because a change of only the fragment would keep the document.
     await this.#call("Page.navigate", { url: "about:blank" });
     await this.#call("Page.navigate", { url: address });
   }
@@ -82,7 +82,10 @@ export class BrowserPage implements AsyncDisposable {
     ) as string[];
   }
 
-  /** Waits for an element whose text matches, and returns the match. Rejects with the page's text at a timeout or a console error. */
+  /**
+   * Waits for an element whose text matches, and returns the match. On a timeout or console error, rejects with the
+   * page's text.
+   */
   async untilText(selector: string, pattern: RegExp): Promise<RegExpExecArray> {
     let match: RegExpExecArray | undefined;
     const failure = await until(`${pattern} in ${selector}`, async () => {
@@ -91,7 +94,7 @@ export class BrowserPage implements AsyncDisposable {
       return match !== undefined;
     }).then(() => null, (error) => error);
     if (match !== undefined && failure === null) return match;
-    throw new Error(`${failure}\nThe page says: ${await this.evaluate("document.body.innerText")}`);
+    throw new Error(`${failure}\nPage text: ${await this.evaluate("document.body.innerText")}`);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -104,7 +107,7 @@ export class BrowserPage implements AsyncDisposable {
     this.#socket.send(JSON.stringify({ id, method, params }));
     const reply = await new Promise<Incoming>((resolve) => this.#calls.set(id, resolve));
     this.#calls.delete(id);
-    if (reply.error !== undefined) throw new Error(`${method} has failed: ${JSON.stringify(reply.error)}`);
+    if (reply.error !== undefined) throw new Error(`${method} failed: ${JSON.stringify(reply.error)}`);
     return reply;
   }
 

@@ -1,21 +1,22 @@
 /**
- * Finds built-ins that a runtime does not have yet: TypeScript tells what each name in the sources means, the data of MDN since
- * which version a runtime has it, and the types of Node's modules since which Node.
+ * Finds uses of built-ins that a runtime does not support yet. TypeScript resolves each name in the sources. MDN's
+ * compatibility data gives the first runtime version that supports it; for Node's modules, the `@since` tags of their
+ * types do.
  *
  * @module
  */
 import compatibility from "npm:@mdn/browser-compat-data@8.1.9" with { type: "json" };
 import ts from "npm:typescript@6.0.3";
 
-/** A runtime, as the data of MDN calls it, and its oldest version that has to do. */
+/** The oldest supported version of each runtime, keyed by MDN's name for the runtime. */
 export type Oldest = Readonly<Partial<Record<"deno" | "nodejs" | "bun", string>>>;
 
-/** A part of the data: what belongs to the name, and since when it is there. */
+/** A node of MDN's data: its members, and its support information under `__compat`. */
 interface Feature {
   readonly [name: string]: Feature | undefined;
 }
 interface Support {
-  // deno-lint-ignore camelcase -- a name of the data
+  // deno-lint-ignore camelcase -- a field of MDN's data
   readonly version_added: string | boolean;
 }
 
@@ -25,9 +26,9 @@ const places = [javascript?.["builtins"], api];
 /** Later than every version. */
 const never = "9999";
 
-/** An import of this package would replace Deno's own types of Node's modules in all tests, so it is fetched separately. */
+/** Importing this package would replace Deno's own Node types in all tests, so it is fetched separately. */
 const nodeTypes = "@types/node@26.6.12";
-/** Deno's packages lie side by side, each in a folder of its version. */
+/** Deno's npm cache keeps packages side by side, with one directory per version. */
 const nodeLib = `${ts.getDefaultLibFilePath({}).replace(/typescript.*/, "")}${nodeTypes.replace(/@(?=\d)/, "/")}/`;
 
 async function deno(...args: string[]): Promise<string> {
@@ -36,18 +37,26 @@ async function deno(...args: string[]): Promise<string> {
   return new TextDecoder().decode(stdout);
 }
 
-/** Opens modules with all that they import, as TypeScript sees them. `planted` stands in for files, by path. */
-async function open(modules: readonly string[], planted: Readonly<Record<string, string>>): Promise<ts.Program> {
+/**
+ * Loads modules and their imports into a TypeScript program. `virtualFiles` maps paths to contents that are not on
+ * disk.
+ */
+async function open(modules: readonly string[], virtualFiles: Readonly<Record<string, string>>): Promise<ts.Program> {
   await deno("cache", "--quiet", "--no-config", "--no-lock", `npm:${nodeTypes}`);
-  const texts: Record<string, string> = { ...planted, "/deno.d.ts": await deno("types") };
+  const sources: Record<string, string> = { ...virtualFiles, "/deno.d.ts": await deno("types") };
   const options: ts.CompilerOptions = {
-    ...{ target: ts.ScriptTarget.ESNext, module: ts.ModuleKind.ESNext, lib: ["lib.esnext.d.ts"], types: [] },
-    ...{ moduleResolution: ts.ModuleResolutionKind.Bundler, allowImportingTsExtensions: true, noEmit: true },
+    target: ts.ScriptTarget.ESNext,
+    module: ts.ModuleKind.ESNext,
+    lib: ["lib.esnext.d.ts"],
+    types: [],
+    moduleResolution: ts.ModuleResolutionKind.Bundler,
+    allowImportingTsExtensions: true,
+    noEmit: true,
   };
   const host = ts.createCompilerHost(options);
   const { fileExists, readFile } = host;
-  host.fileExists = (path) => path in texts || fileExists(path);
-  host.readFile = (path) => texts[path] ?? readFile(path);
+  host.fileExists = (path) => path in sources || fileExists(path);
+  host.readFile = (path) => sources[path] ?? readFile(path);
   return ts.createProgram([...modules, "/deno.d.ts", `${nodeLib}index.d.ts`], options, host);
 }
 
@@ -58,7 +67,9 @@ function isLater(a: string, b: string): boolean {
   return at >= 0 && (left[at] ?? 0) > (right[at] ?? 0);
 }
 
-/** Returns since when a runtime has a global name, or a member of an interface; null if the data does not know it. */
+/**
+ * Returns the first version of a runtime that has a global or an interface member, or null if MDN has no data on it.
+ */
 function addedIn(runtime: string, names: readonly string[]): string | null {
   for (const place of places) {
     const feature = names.reduce<Feature | undefined>((inside, name) => inside?.[name], place);
@@ -72,7 +83,7 @@ function addedIn(runtime: string, names: readonly string[]): string | null {
   return null;
 }
 
-/** The interface or class that a declaration belongs to, as the data calls it; "" for a global name. */
+/** Returns MDN's name for the interface or class that owns a declaration, or "" for a global. */
 function ownerOf({ parent }: ts.Declaration): string {
   const owner = ts.isInterfaceDeclaration(parent) || ts.isClassDeclaration(parent) ? parent.name?.text ?? "" : "";
   return owner.replace(/Constructor$/, "").replace(/^Readonly(?=Array|Map|Set)/, "").replace(
@@ -81,7 +92,7 @@ function ownerOf({ parent }: ts.Declaration): string {
   );
 }
 
-/** Returns which runtimes lack what a declaration declares, each with the version that has it. */
+/** Returns the runtimes whose oldest version lacks a declaration, each with the version that added it. */
 function lacking(declaration: ts.Declaration, name: string, oldest: Oldest): string[] {
   if (declaration.getSourceFile().fileName.startsWith(nodeLib)) {
     const since = ts.getJSDocTags(declaration).find(({ tagName }) => tagName.text === "since")?.comment;
@@ -98,38 +109,39 @@ function lacking(declaration: ts.Declaration, name: string, oldest: Oldest): str
   });
 }
 
-/** The built-in that a name in the sources means, if it means one. */
+/** Returns the declarations of the built-in that an identifier refers to, if any. */
 function builtinOf(node: ts.Identifier, checker: ts.TypeChecker): readonly ts.Declaration[] {
-  // `const { toHex } = bytes` takes a member, too.
-  const isTaken = ts.isBindingElement(node.parent) && ts.isObjectBindingPattern(node.parent.parent);
-  const symbol = isTaken
+  // Destructuring, as in `const { toHex } = bytes`, also accesses a member.
+  const isDestructured = ts.isBindingElement(node.parent) && ts.isObjectBindingPattern(node.parent.parent);
+  const symbol = isDestructured
     ? checker.getTypeAtLocation(node.parent.parent).getProperty((node.parent.propertyName ?? node).getText())
     : checker.getSymbolAtLocation(node);
   return (symbol?.declarations ?? []).filter((one) => one.getSourceFile().isDeclarationFile);
 }
 
 /**
- * Returns the built-ins that the sources use and a runtime lacks, each as `FILE: NAME needs RUNTIME VERSION`: in the modules and
- * all that they import. `oldestFor` tells which runtimes a file has to run on; `planted` has the texts of files that are not there.
+ * Returns the built-ins that the modules or their imports use and that a runtime lacks, each as `FILE: NAME needs
+ * RUNTIME VERSION`. `oldestFor` returns the runtimes that a file must support. `virtualFiles` supplies files that are
+ * not on disk.
  */
 export async function missingBuiltins(
   modules: readonly string[],
   oldestFor: (path: string) => Oldest,
-  planted: Readonly<Record<string, string>> = {},
+  virtualFiles: Readonly<Record<string, string>> = {},
 ): Promise<string[]> {
-  const program = await open(modules, planted);
+  const program = await open(modules, virtualFiles);
   const checker = program.getTypeChecker();
   const found = new Set<string>();
-  const look = (node: ts.Node, path: string): void => {
-    ts.forEachChild(node, (child) => look(child, path));
+  const visit = (node: ts.Node, path: string): void => {
+    ts.forEachChild(node, (child) => visit(child, path));
     if (!ts.isIdentifier(node)) return;
     const declarations = builtinOf(node, checker);
     const lacks = declarations.map((declaration) => lacking(declaration, node.text, oldestFor(path)));
-    // One declaration that every runtime has is enough: types add overloads to old names.
+    // One declaration that every runtime supports is enough, because newer type libraries add overloads to old names.
     if (declarations[0] === undefined || lacks.some((runtimes) => runtimes.length === 0)) return;
     const name = [ownerOf(declarations[0]), node.text].filter(Boolean).join(".");
     found.add(`${path}: ${name} needs ${[...new Set(lacks.flat())].join(", ")}`);
   };
-  for (const file of program.getSourceFiles()) if (!file.isDeclarationFile) look(file, file.fileName);
+  for (const file of program.getSourceFiles()) if (!file.isDeclarationFile) visit(file, file.fileName);
   return [...found].sort();
 }

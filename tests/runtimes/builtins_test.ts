@@ -1,6 +1,6 @@
 /**
- * A built-in that one runtime lacks would stop all nodes on it for good, once a command that uses it is in the log. So what the
- * sources use is compared with the oldest runtimes that are promised.
+ * If a command in the log used a built-in that a runtime lacks, all nodes on that runtime would stop permanently. This
+ * test therefore checks the sources against the oldest supported runtimes.
  */
 import { assertEquals } from "@std/assert";
 import { oldestDeno } from "../../raft/embed/open.ts";
@@ -10,21 +10,21 @@ import { missingBuiltins, type Oldest } from "./builtins.ts";
 const root = new URL("../../", import.meta.url).pathname;
 const modules = ["mod.ts", "raft/mod.ts", "kv/mod.ts", "raft/testing/mod.ts", "mapreduce/mod.ts", "shell/main.ts"];
 
-const promised: Oldest = { deno: oldestDeno, nodejs: oldest.node, bun: oldest.bun };
-/** The package for Node and Bun is made of the rest. */
+const supported: Oldest = { deno: oldestDeno, nodejs: oldest.node, bun: oldest.bun };
+/** These folders are not part of the package for Node and Bun. */
 const onlyOnDeno = /^(?:mapreduce|shell)\//;
 
-/** What is there although the data says no. */
-const brought: readonly (readonly [RegExp, string])[] = [
+/** Built-ins that are safe to use although MDN's data lists them as missing, each with the reason. */
+const exceptions: readonly (readonly [RegExp, string])[] = [
   [
     / Symbol\.(?:dispose|asyncDispose) /,
-    "Node 22 defines both symbols, without the syntax, which is compiled away",
+    "Node 22 defines both symbols; it lacks the `using` syntax, but the build compiles that away",
   ],
-  [/ DisposableStack/, "tools/runtime.ts brings it along"],
-  [/ ErrorEvent\.error /, "only read where there is no `process`, in web pages"],
+  [/ DisposableStack/, "tools/runtime.ts provides a polyfill"],
+  [/ ErrorEvent\.error /, "only read in web pages, which have no `process`"],
 ];
 
-const planted = `
+const probe = `
   import { X509Certificate } from "node:crypto";
   export const hex = new Uint8Array(1).toHex();
   export const { escape } = RegExp;
@@ -32,14 +32,14 @@ const planted = `
   export const old = [[1].toSorted(), Iterator.from([1]).take(1), Object.groupBy([1], String)];
 `;
 
-Deno.test("no built-in is used that a promised runtime lacks", async () => {
+Deno.test("the sources use no built-in that a supported runtime lacks", async () => {
   const oldestFor = (path: string): Oldest =>
-    onlyOnDeno.test(path.slice(root.length)) ? { deno: oldestDeno } : promised;
-  const paths = [...modules.map((path) => root + path), "/planted.ts"];
-  const found = await missingBuiltins(paths, oldestFor, { "/planted.ts": planted });
-  assertEquals(found.filter((use) => !brought.some(([pattern]) => pattern.test(use))), [
-    "/planted.ts: RegExp.escape needs nodejs 24.0.0",
-    "/planted.ts: Uint8Array.toHex needs nodejs 25.0.0",
-    "/planted.ts: X509Certificate.signatureAlgorithm needs nodejs v24.9.0",
+    onlyOnDeno.test(path.slice(root.length)) ? { deno: oldestDeno } : supported;
+  const paths = [...modules.map((path) => root + path), "/probe.ts"];
+  const found = await missingBuiltins(paths, oldestFor, { "/probe.ts": probe });
+  assertEquals(found.filter((use) => !exceptions.some(([pattern]) => pattern.test(use))), [
+    "/probe.ts: RegExp.escape needs nodejs 24.0.0",
+    "/probe.ts: Uint8Array.toHex needs nodejs 25.0.0",
+    "/probe.ts: X509Certificate.signatureAlgorithm needs nodejs v24.9.0",
   ]);
 });

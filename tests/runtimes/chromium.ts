@@ -1,29 +1,36 @@
 /**
- * A headless Chromium that runs one script: what the script sends back ends it.
+ * Runs one script in a headless Chromium, until the script sends its result.
  *
  * @module
  */
 import { until } from "../support/until.ts";
 
-/** From Debian's package or another one on the PATH, or where this setting says. */
+/** The executable: $CHROMIUM, or else `chromium` on the PATH. */
 export const chromium: string = Deno.env.get("CHROMIUM") ?? "chromium";
 
-/** Whether tests that need Chromium are skipped: when it is missing, unless REQUIRE_CHROMIUM is set, as it is in CI. */
+/** Whether to skip tests that need Chromium: true if it is missing, unless REQUIRE_CHROMIUM is set, as it is in CI. */
 export async function skipsChromium(): Promise<boolean> {
   if (Deno.env.has("REQUIRE_CHROMIUM")) return false;
   const version = new Deno.Command(chromium, { args: ["--version"], stdout: "null", stderr: "null" });
   return await Promise.try(() => version.output()).then(({ success }) => !success, () => true);
 }
 
-/** Nothing is asked of the network but the page. */
+/** Flags for a headless browser that makes no network requests except for the page. */
 export const flags: readonly string[] = [
-  ...["--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking"],
-  ...["--disable-component-update", "--disable-sync"],
+  "--headless",
+  "--disable-gpu",
+  "--disable-quic",
+  "--no-first-run",
+  "--disable-background-networking",
+  "--disable-component-update",
+  "--disable-sync",
   // Chromium does not start as root otherwise.
   ...(Deno.uid() === 0 ? ["--no-sandbox"] : []),
 ];
 
-/** Runs a module in a page, which can import `library` from "./library.js", and returns what it gives to `send`. */
+/**
+ * Runs a module in a page, and returns the string that it passes to `send`. It can import `library` as "./library.js".
+ */
 export async function runInChromium(library: string, module: string): Promise<string> {
   const { promise, resolve } = Promise.withResolvers<string>();
   const page = `<!doctype html><script type="module">
@@ -41,11 +48,13 @@ export async function runInChromium(library: string, module: string): Promise<st
   const profile = await Deno.makeTempDir({ prefix: "balsa-chromium-" });
   const browser = new Deno.Command(chromium, {
     args: [...flags, `--user-data-dir=${profile}`, `http://127.0.0.1:${server.addr.port}/`],
-    ...{ stdin: "null", stdout: "null", stderr: "null" },
+    stdin: "null",
+    stdout: "null",
+    stderr: "null",
   }).spawn();
   try {
-    const ended = browser.status.then(({ code }) => `Chromium has ended with code ${code}`);
-    return await Promise.race([promise, ended]);
+    const exited = browser.status.then(({ code }) => `Chromium exited with code ${code}`);
+    return await Promise.race([promise, exited]);
   } finally {
     browser.kill("SIGTERM");
     await browser.status;
@@ -53,7 +62,9 @@ export async function runInChromium(library: string, module: string): Promise<st
   }
 }
 
-/** The browser's other processes end later than the first, and write until then. */
+/**
+ * Retries until the profile is removed: the browser's child processes outlive the main process and keep writing to it.
+ */
 export async function removeProfile(profile: string): Promise<void> {
-  await until("the end of Chromium", () => Deno.remove(profile, { recursive: true }).then(() => true, () => false));
+  await until("Chromium to exit", () => Deno.remove(profile, { recursive: true }).then(() => true, () => false));
 }

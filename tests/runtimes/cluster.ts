@@ -1,6 +1,6 @@
 /**
- * What a cluster needs of its runtime beyond files and sockets, tried on three nodes: certificates, tokens, metrics, and a key
- * that only the nodes can name. Arguments of the process: a directory with certificates, and three ports.
+ * Tests, on three nodes, the runtime features that a cluster needs besides files and sockets: certificates, tokens,
+ * metrics and versionstamped keys. The arguments of the process are a directory with certificates and three ports.
  *
  * @module
  */
@@ -17,11 +17,11 @@ import { networkContract } from "../raft/ports/network_contract.ts";
 const [, , directory = "", ...ports] = process.argv;
 const files = { cert: `${directory}/node.crt`, key: `${directory}/node.key`, ca: `${directory}/ca.crt` };
 
-/** `docs/tls.md` says which runtimes can use certificates; the others say so. */
+/** `docs/tls.md` lists the runtimes that support certificates. The others must report an error. */
 const tls = isDenoBefore("2.8") ? undefined : files;
 
 if (tls === undefined) {
-  Deno.test("certificates are refused with the version that is needed", () => {
+  Deno.test("certificates are rejected with an error that names the required Deno version", () => {
     assertThrows(() => new TlsNetwork(realPlatform.network, files), Error, "run deno upgrade, to 2.9 or later");
   });
 } else {
@@ -42,7 +42,11 @@ Deno.test("three nodes with certificates, tokens, metrics and a versionstamped k
   const servers = await Promise.all(
     Object.entries(peers).map(([id, listen]) =>
       KvServer.start({
-        ...{ id, listen, peers, dataDir: `cluster/${id}`, http: "127.0.0.1:0" },
+        id,
+        listen,
+        peers,
+        dataDir: `cluster/${id}`,
+        http: "127.0.0.1:0",
         ...security,
         onEvent: (event) => void events.push(event),
       })
@@ -69,7 +73,7 @@ Deno.test("three nodes with certificates, tokens, metrics and a versionstamped k
   const pages = events.flatMap(({ message }) => /http:\/\/[\d.:]+/.exec(message) ?? []);
   assertEquals(pages.length, 3);
   for (const page of pages) {
-    await until("it to be ready", async () => (await fetch(`${page}/readyz`)).status === 200);
+    await until("the node to be ready", async () => (await fetch(`${page}/readyz`)).status === 200);
     assertStringIncludes(await (await fetch(`${page}/metrics`)).text(), "\nbalsa_ready 1\n");
   }
   for (const one of [...clients, ...servers]) await one[Symbol.asyncDispose]();

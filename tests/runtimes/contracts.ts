@@ -1,6 +1,6 @@
 /**
- * The suites that need no Deno, on the runtime that runs this: the contracts of files, network and storage, state machines,
- * tokens, HTTP, and a cluster with certificates (`cluster.ts`, which says what the arguments are).
+ * Runs the suites that do not need Deno on the current runtime: the file system, network and storage contracts, state
+ * machines, tokens, HTTP, and a cluster with certificates. See `cluster.ts` for the arguments.
  *
  * @module
  */
@@ -25,7 +25,7 @@ import "../raft/service/tokens_test.ts";
 import "./cluster.ts";
 import { runTests } from "./register.ts";
 
-/** An empty directory that is gone when the test is over. */
+/** Returns an empty directory that is removed on disposal. */
 function temporary(): { readonly directory: string } & AsyncDisposable {
   const directory = fs.mkdtempSync("contract-");
   return { directory, [Symbol.asyncDispose]: () => fs.promises.rm(directory, { recursive: true }) };
@@ -54,7 +54,7 @@ networkContract("network", () => ({
   [Symbol.asyncDispose]: () => Promise.resolve(),
 }));
 
-// Bun serializes values in another way than V8, with which these compare.
+// These tests compare with V8's serialization format, which Bun does not use.
 if (process.versions["bun"] === undefined) {
   await import("../kv/connect/handler_test.ts");
   await import("../kv/connect/mutations_test.ts");

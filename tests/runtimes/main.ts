@@ -1,20 +1,21 @@
 /**
- * `deno task runtimes [--seeds N]`: the same sources on all runtimes that are promised, the oldest included, and in Chromium.
+ * `deno task runtimes [--seeds N]`: tests the same sources on all supported runtimes, including the oldest, and in
+ * Chromium.
  *
- * The package is built and installed as a user installs it, beside the runtimes, which come from the npm registry. On each of
- * them run the programs of the documentation, the suites of `contracts.ts`, and nodes that are killed under load; in the end
- * also a cluster whose nodes change the runtime at every start. Seeds of the simulation must then give the same traces
- * everywhere.
+ * The package is built and installed as a user would install it, along with the runtimes from the npm registry. Each
+ * runtime runs the programs of the documentation, the suites of `contracts.ts`, and nodes that are killed under load.
+ * Then a cluster runs whose nodes switch runtime at every start. Finally, simulation seeds must produce the same traces
+ * on all runtimes.
  *
  * @module
  */
-import { parseArgs } from "node:util";
 import { build, type Plugin } from "npm:esbuild@0.25.12";
 import { Clerk, KvServer, replicate } from "../../mod.ts";
 import { oldestDeno } from "../../raft/embed/open.ts";
 import { RealFileSystem } from "../../raft/ports/real_file_system.ts";
 import { runCrashCampaign } from "../campaigns/crash_campaign.ts";
 import { freePorts } from "../support/free_ports.ts";
+import { CommandLine, runProgram } from "../support/command_line.ts";
 import { until } from "../support/until.ts";
 import { chromium, runInChromium } from "./chromium.ts";
 import type { Commands, Counter } from "./unclosed_handles.ts";
@@ -23,17 +24,17 @@ import { buildPackage } from "../../tools/npm.ts";
 import { forBrowser, forNode, oldest, root } from "../../tools/targets.ts";
 import { TestCertificates } from "../support/certificates.ts";
 
-/** What runs JavaScript. */
+/** A JavaScript runtime. */
 interface Runtime {
   readonly name: string;
   readonly program: string;
-  /** Whether it knows `await using`, which programs of the README begin with. */
-  readonly knowsUsing: boolean;
+  /** Whether it supports `await using`, which the README's programs need. */
+  readonly supportsUsing: boolean;
 }
 
 const work = await Deno.makeTempDir({ prefix: "balsa-runtimes-" });
 
-/** Where npm puts a package's program. */
+/** The path of each runtime's executable within its npm package. */
 const programs = { node: "bin/node", bun: "bin/bun.exe", deno: "deno" };
 const versions: readonly (readonly [kind: keyof typeof programs, version: string])[] = [
   ["deno", oldestDeno],
@@ -46,25 +47,27 @@ const versions: readonly (readonly [kind: keyof typeof programs, version: string
 const runtimes = versions.map(([kind, version]): Runtime & { readonly source: string } => ({
   name: `${kind} ${version}`,
   program: `${work}/${kind}-${version}`,
-  knowsUsing: kind !== "node" || Number(version) >= 24,
+  supportsUsing: kind !== "node" || Number(version) >= 24,
   source: `npm:${kind}@${version}`,
 }));
 const certificates = await TestCertificates.make();
 let problems = 0;
 
-function tell(name: string, isGood: boolean, text: string): void {
+function record(name: string, isGood: boolean, text: string): void {
   if (!isGood) problems++;
   console.log(`${isGood ? "ok    " : "FAILED"} ${name}: ${text}`);
 }
 
-/** Runs a program in the work folder; what it says on standard error counts, too. How nodes found a cluster does not. */
+/**
+ * Runs a program in the work directory. Returns its standard output and error, without the log lines about bootstrap.
+ */
 async function run(program: string, ...args: string[]): Promise<{ success: boolean; text: string }> {
   const { success, stdout, stderr } = await new Deno.Command(program, { args, cwd: work, stdin: "null" }).output();
   const text = new TextDecoder().decode(stdout) + new TextDecoder().decode(stderr);
   return { success, text: text.replace(/^\S+ (?:info|warn) n\d (?:waiting|founded): .*\n?/gm, "").trim() };
 }
 
-/** Programs import the package that is installed beside them, not our sources. */
+/** Makes programs import the installed package instead of the sources. */
 const asUsers: Plugin = {
   name: "as users",
   setup: ({ onResolve }) => onResolve({ filter: /\/mod\.ts$/ }, () => ({ path: "@balsa/balsa", external: true })),
@@ -78,7 +81,7 @@ async function install(): Promise<void> {
   if (!installed.success) throw new Error(`Cannot install the package and the runtimes:\n${installed.text}`);
   for (const [at, { program }] of runtimes.entries()) {
     const kind = versions[at]?.[0] ?? "node";
-    // One command line for all: a program, its module, and the arguments.
+    // A wrapper script gives all runtimes the same command line: a module, followed by its arguments.
     const command = `${work}/node_modules/runtime${at}/${programs[kind]}${kind === "deno" ? " run --quiet -A" : ""}`;
     await Deno.writeTextFile(program, `#!/bin/sh\nexec ${command} "$@"\n`, { mode: 0o755 });
   }
@@ -99,48 +102,54 @@ async function install(): Promise<void> {
   await build({ ...forBrowser, entryPoints: ["tests/runtimes/seeds.ts"], outfile: `${work}/seeds_in_a_page.js` });
 }
 
-/** The programs of a page of documentation that need no Deno, and what they say that they print. */
+/**
+ * Returns the programs on a documentation page that do not need Deno, each with the output that its comments promise.
+ */
 async function programsOf(
   page: string,
 ): Promise<{ readonly code: string; readonly language: string; readonly prints: string }[]> {
   const text = await Deno.readTextFile(new URL(page, root));
   return [...text.matchAll(/^```([jt]s)\n(.*?)^```/gms)]
     .map(([, language = "", code = ""]) => ({
-      ...{ code, language },
-      prints: [...code.matchAll(/console\.log.*\/\/ (.*)/g)].map(([, said]) => said).join("\n"),
+      code,
+      language,
+      prints: [...code.matchAll(/console\.log.*\/\/ (.*)/g)].map(([, output]) => output).join("\n"),
     }))
     .filter(({ code }) => !/\bDeno\./.test(code));
 }
 
-/** Runtimes print the same object with other quotes, commas and spaces. */
-function plain(text: string): string {
+/** Strips quotes, commas and spaces, which differ between runtimes when they print an object. */
+function normalize(text: string): string {
   return text.replace(/['",\s]/g, "");
 }
 
-async function tryRuntime({ name, program, knowsUsing }: Runtime): Promise<void> {
-  for (const page of ["docs/node.md", ...(knowsUsing ? ["README.md"] : [])]) {
+async function tryRuntime({ name, program, supportsUsing }: Runtime): Promise<void> {
+  for (const page of ["docs/node.md", ...(supportsUsing ? ["README.md"] : [])]) {
     const programs = await programsOf(page);
-    if (programs.length === 0) tell(name, false, `${page} has no program without Deno`);
+    if (programs.length === 0) record(name, false, `${page} has no program without Deno`);
     for (const { code, language, prints } of programs) {
       await Deno.writeTextFile(`${work}/example.${language}`, code);
       const { text } = await run(program, `example.${language}`);
-      tell(name, plain(text) === plain(prints), `a program of ${page} prints ${text.replace(/\s+/g, " ")}`);
+      record(name, normalize(text) === normalize(prints), `a program of ${page} prints ${text.replace(/\s+/g, " ")}`);
       await Deno.remove(`${work}/data`, { recursive: true }).catch(() => {});
     }
   }
   const contracts = await run(program, "contracts.js", certificates.directory, ...freePorts(3).map(String));
   await Deno.remove(`${work}/cluster`, { recursive: true }).catch(() => {});
-  tell(name, contracts.success, `contracts, state machines, tokens, TLS and HTTP: ${contracts.text}`);
-  await tryLock({ name, program, knowsUsing });
-  await tryForgetful({ name, program, knowsUsing });
+  record(name, contracts.success, `contracts, state machines, tokens, TLS and HTTP: ${contracts.text}`);
+  await tryLock({ name, program, supportsUsing });
+  await tryUnclosedHandles({ name, program, supportsUsing });
   await killNodes(name, () => program);
 }
 
-/** A program that closes nothing ends soon, but not while it watches. */
-async function tryForgetful({ name, program }: Runtime): Promise<void> {
+/** Checks that a program that closes nothing exits promptly, but not while it has an active watch. */
+async function tryUnclosedHandles({ name, program }: Runtime): Promise<void> {
   const [store = "", state = ""] = freePorts(2).map((port) => `127.0.0.1:${port}`);
   const node = (listen: string) => ({
-    ...{ id: "n1", listen, peers: { n1: listen }, dataDir: `${work}/${listen}` },
+    id: "n1",
+    listen,
+    peers: { n1: listen },
+    dataDir: `${work}/${listen}`,
     onEvent: () => {},
   });
   const commands: Commands = { visit: (counter) => ++counter.visits };
@@ -148,17 +157,17 @@ async function tryForgetful({ name, program }: Runtime): Promise<void> {
   await using _counter = await replicate({ ...node(state), state: (): Counter => ({ visits: 0 }), commands });
   await using clerk = new Clerk([store]);
   const startedMs = performance.now();
-  const { text } = await run(program, "forgetful.js", "idle", store, state);
+  const { text } = await run(program, "unclosed_handles.js", "idle", store, state);
   const tookMs = Math.round(performance.now() - startedMs);
-  tell(name, text === "done" && tookMs < 4_000, `a program that closes nothing ends after ${tookMs} ms: ${text}`);
+  record(name, text === "done" && tookMs < 4_000, `a program that closes nothing exits after ${tookMs} ms: ${text}`);
   let isOver = false;
-  const watching = run(program, "forgetful.js", "watch", store, state).finally(() => isOver = true);
+  const watching = run(program, "unclosed_handles.js", "watch", store, state).finally(() => isOver = true);
   for (; !isOver; await new Promise((resolve) => setTimeout(resolve, 700))) await clerk.put("step", "done");
   const watched = (await watching).text.replace(/\s+/g, " ");
-  tell(name, watched === "watching done", `one that watches goes on: ${watched}`);
+  record(name, watched === "watching done", `a program with an active watch keeps running: ${watched}`);
 }
 
-/** Deno keeps this runtime out of a directory, and is kept out by it. */
+/** Checks that the lock on a data directory works in both directions between Deno and this runtime. */
 async function tryLock({ name, program }: Runtime): Promise<void> {
   const dataDir = `${work}/locked`;
   const settings = JSON.stringify({ id: "n1", listen: "127.0.0.1:0", peers: { n1: "127.0.0.1:0" }, dataDir });
@@ -166,12 +175,12 @@ async function tryLock({ name, program }: Runtime): Promise<void> {
   await fileSystem.prepare();
   const lock = await fileSystem.lock();
   const { text } = await run(program, "node.js", settings);
-  tell(name, text.includes(`held by process ${Deno.pid}`), "a directory that Deno holds is refused");
+  record(name, text.includes(`held by process ${Deno.pid}`), "it cannot open a directory that Deno has locked");
   lock[Symbol.dispose]();
   const holder = new Deno.Command(program, { args: ["node.js", settings], cwd: work, stdin: "null" }).spawn();
   await until("the lock", () => Deno.readTextFileSync(`${dataDir}/lock`).trim() === String(holder.pid));
   const refusal = await fileSystem.lock().then(() => "", String);
-  tell(name, refusal.includes(`held by process ${holder.pid}`), "a directory that it holds is refused to Deno");
+  record(name, refusal.includes(`held by process ${holder.pid}`), "Deno cannot open a directory that it has locked");
   holder.kill("SIGKILL");
   await holder.status;
   await Deno.remove(dataDir, { recursive: true });
@@ -181,26 +190,26 @@ async function killNodes(name: string, program: () => string): Promise<void> {
   const commandLine = (settings: unknown): string[] => [`${work}/node.js`, JSON.stringify(settings)];
   const report = await runCrashCampaign({ kills: 10, powerLosses: 0, seed: 1, nodes: { program, commandLine } });
   const { kills, leaderKills, acknowledged } = report;
-  const outcome = report.problems.length === 0 ? "all there, history linearizable" : report.problems.join("; ");
+  const outcome = report.problems.length === 0 ? "none lost, history linearizable" : report.problems.join("; ");
   const text = `${kills} nodes killed, ${leaderKills} of them leaders, during ${acknowledged} writes: ${outcome}`;
-  tell(name, report.problems.length === 0, text);
+  record(name, report.problems.length === 0, text);
 }
 
-/** Puts a second, one runtime after another; three rounds, of which the best counts. */
+/** Measures puts per second on each runtime in turn, and reports the best of three rounds. */
 async function compareSpeed(): Promise<void> {
   const best = new Map<string, Record<string, number>>();
   for (let round = 0; round < 3; round++) {
     for (const [at, { name, program }] of runtimes.entries()) {
       const { text } = await run(program, "speed.js", `speed-${at}-${round}`, ...freePorts(3).map(String));
-      const figures = best.get(name) ?? {};
+      const rates = best.get(name) ?? {};
       for (const [inFlight, puts] of Object.entries(JSON.parse(text))) {
-        figures[inFlight] = Math.max(figures[inFlight] ?? 0, Number(puts));
+        rates[inFlight] = Math.max(rates[inFlight] ?? 0, Number(puts));
       }
-      best.set(name, figures);
+      best.set(name, rates);
     }
   }
-  for (const [name, figures] of best) {
-    console.log(`       ${name}: ${figures[1]} puts/s with 1 in flight, ${figures[64]} with 64; all in one process`);
+  for (const [name, rates] of best) {
+    console.log(`       ${name}: ${rates[1]} puts/s with 1 in flight, ${rates[64]} with 64; all in one process`);
   }
 }
 
@@ -209,27 +218,35 @@ async function compareSeeds(count: number): Promise<void> {
   const program = (library: string): string =>
     `const { traceHashes } = await import("${library}"); const hashes = JSON.stringify(await traceHashes(${count}));`;
   const compare = (name: string, hashes: string): void =>
-    tell(name, hashes === expected, `${count} seeds of the simulation, ${hashes === expected ? "" : "not "}as on Deno`);
+    record(
+      name,
+      hashes === expected,
+      `${count} seeds of the simulation, ${
+        hashes === expected ? "same traces as" : "traces differ from those"
+      } on Deno`,
+    );
   for (const { name, program: runtime } of runtimes) {
     await Deno.writeTextFile(`${work}/compare.js`, `${program("./seeds.js")} console.log(hashes); process.exit();`);
     compare(name, (await run(runtime, "compare.js")).text);
   }
-  const isThere = (await new Deno.Command(chromium, { args: ["--version"] }).output().catch(() => null)) !== null;
-  if (!isThere) return console.log(`       Chromium: no program ${chromium}, so it was not compared; set CHROMIUM`);
+  const isInstalled = (await new Deno.Command(chromium, { args: ["--version"] }).output().catch(() => null)) !== null;
+  if (!isInstalled) return console.log(`       Chromium: skipped, because ${chromium} was not found; set CHROMIUM`);
   compare("Chromium", await runInChromium(`${work}/seeds_in_a_page.js`, `${program("./library.js")} send(hashes);`));
 }
 
-if (import.meta.main) {
-  const { values } = parseArgs({ options: { seeds: { type: "string", default: "100" } } });
+async function main(): Promise<number> {
   try {
+    const seeds = new CommandLine(Deno.args, { options: ["seeds"] }).integer("seeds", 0) ?? 100;
     await install();
     for (const runtime of runtimes) await tryRuntime(runtime);
     let starts = 0;
     await killNodes("All three in turn", () => runtimes[starts++ % runtimes.length]?.program ?? "");
     await compareSpeed();
-    await compareSeeds(Number(values.seeds));
+    await compareSeeds(seeds);
   } finally {
     await Deno.remove(work, { recursive: true });
   }
-  Deno.exit(problems > 0 ? 1 : 0);
+  return problems > 0 ? 1 : 0;
 }
+
+if (import.meta.main) await runProgram("Usage: deno task runtimes [--seeds N]", main);

@@ -1,5 +1,5 @@
 /**
- * The process of a node, on the built package: its settings are the first argument, as JSON.
+ * A node process that runs on the built package. The first argument is its settings as JSON.
  *
  * @module
  */
@@ -7,5 +7,5 @@ import process from "node:process";
 import { KvServer } from "../../mod.ts";
 
 const { id, listen, peers, dataDir } = JSON.parse(process.argv[2] ?? "");
-// Small, so that segments and snapshots come and go.
+// Small, so that segments and snapshots are created and deleted often.
 await KvServer.start({ id, listen, peers, dataDir, maxRaftState: 100_000 });

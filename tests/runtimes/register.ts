@@ -1,26 +1,26 @@
 /**
- * Stands for `Deno.test` where there is no Deno: the suites are bundled with this in its place.
+ * Replaces `Deno.test` when the suites are bundled for other runtimes.
  *
  * @module
  */
 const tests: { readonly name: string; readonly run: () => Promise<void> }[] = [];
 
-/** Takes a test, to be run by {@link runTests}. */
+/** Registers a test for {@link runTests}. */
 export function register(name: string, run: () => Promise<void>): void {
   tests.push({ name, run });
 }
 
-/** Longest time that one test may take, in milliseconds. */
-const patienceMs = 60_000;
+/** The maximum duration of one test, in milliseconds. */
+const timeoutMs = 60_000;
 
-/** Fails when a test takes too long. */
+/** Runs a test, and rejects if it times out. */
 async function inTime(run: () => Promise<void>): Promise<void> {
   const { promise, reject } = Promise.withResolvers<void>();
-  const timer = setTimeout(() => reject(new Error(`it has not ended after ${patienceMs} ms`)), patienceMs);
+  const timer = setTimeout(() => reject(new Error(`the test timed out after ${timeoutMs} ms`)), timeoutMs);
   await Promise.race([(async () => await run())(), promise]).finally(() => clearTimeout(timer));
 }
 
-/** Runs all tests one after another, and returns how many there were and what failed. */
+/** Runs all tests sequentially, and returns their number and the failures. */
 export async function runTests(): Promise<{ readonly count: number; readonly failures: readonly string[] }> {
   const failures: string[] = [];
   for (const { name, run } of tests) {

@@ -1,6 +1,6 @@
 /**
- * Puts a second of three nodes and a client in this one process, printed as JSON by calls in flight. Arguments: a directory
- * and three ports.
+ * Measures puts per second with three nodes and a client in one process. Prints JSON, keyed by the number of calls in
+ * flight. The arguments are a directory and three ports.
  *
  * @module
  */
@@ -17,13 +17,13 @@ const clerk = new Clerk(Object.values(peers));
 async function putsPerSecond(inFlight: number, durationMs: number): Promise<number> {
   const startedMs = performance.now();
   let puts = 0;
-  const putOn = async (): Promise<void> => {
+  const putLoop = async (): Promise<void> => {
     while (performance.now() < startedMs + durationMs) await clerk.put(`key ${puts++ % 1_000}`, "x".repeat(100));
   };
-  await Promise.all(Array.from({ length: inFlight }, putOn));
+  await Promise.all(Array.from({ length: inFlight }, putLoop));
   return Math.round(puts / (performance.now() - startedMs) * 1_000);
 }
 
-await putsPerSecond(64, 1_000); // Warm.
+await putsPerSecond(64, 1_000); // Warm-up.
 console.log(JSON.stringify({ 1: await putsPerSecond(1, 2_000), 64: await putsPerSecond(64, 2_000) }));
 process.exit();

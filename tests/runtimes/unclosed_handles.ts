@@ -1,19 +1,20 @@
 /**
- * A program that closes nothing. Arguments: what it does, a node of the store, a node of a replicated state, and a folder
- * with certificates if they need them. Its last line is "done", unless it goes on.
+ * A program that never closes its clients. Arguments: the scenario, the address of a key/value node, the address of a
+ * `replicate()` node, and optionally a directory with certificates. Scenarios that finish print "done" as their last
+ * line.
  *
  * @module
  */
 import process from "node:process";
 import { Clerk, connect, Lock, type Replicated } from "../../mod.ts";
 
-/** The state that it uses, and its command. */
+/** The replicated state. */
 export interface Counter {
-  /** How often it was visited. */
+  /** The number of visits. */
   visits: number;
 }
 
-/** What the program calls. */
+/** The commands of the replicated state. */
 export type Commands = { visit(state: Counter): number };
 
 const [, , part = "", store = "", state = "", directory = ""] = process.argv;
@@ -32,7 +33,7 @@ const parts: Record<string, () => Promise<void>> = {
     await watch.started;
     await clerk.put("color", "green");
     await event;
-    // The last one waits when the watch ends.
+    // This `next` is still pending when the watch is closed.
     const next = watch.next();
     await clerk.get("color");
     await watch.return();
@@ -65,5 +66,6 @@ const parts: Record<string, () => Promise<void>> = {
     await Promise.resolve();
   },
 };
-// Not awaited: an `await` at the top level that nothing holds is an error, and not an early end.
+// Not awaited: if the event loop empties during a top-level `await`, the runtime reports an error instead of exiting
+// normally.
 void parts[part]?.();
