@@ -4,7 +4,7 @@
  * @module
  */
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { Door, environment } from "../kv/connect/gateway.ts";
+import { environment, Gateway } from "../kv/connect/gateway.ts";
 import { countSums } from "../kv/connect/sums.ts";
 import { freePorts } from "../support/free_ports.ts";
 import { Machines } from "../support/machines.ts";
@@ -14,11 +14,11 @@ const guide = await Deno.readTextFile(new URL("../../docs/deno_kv.md", import.me
 const program = guide.split("```ts\n")[1]?.split("```")[0] ?? "";
 
 Deno.test("a Deno KV web app serves and counts each visit exactly once while leaders are killed", async () => {
-  await using door = await Door.open();
+  await using gateway = await Gateway.open();
   const [port = 0] = freePorts(1);
   const app = new Deno.Command(Deno.execPath(), {
     args: ["run", "--quiet", "--no-config", "--unstable-kv", "-A", "-"],
-    env: { ...environment, DENO_KV_DEFAULT_PATH: door.url },
+    env: { ...environment, DENO_KV_DEFAULT_PATH: gateway.url },
     stdin: "piped",
     stdout: "null",
   }).spawn();
@@ -43,7 +43,7 @@ Deno.test("a Deno KV web app serves and counts each visit exactly once while lea
       }
     });
     const killing = (async () => {
-      for (let kills = 0; kills < 2; kills++) await door.killLeader();
+      for (let kills = 0; kills < 2; kills++) await gateway.killLeader();
       isOver = true;
     })();
     await Promise.all([killing, ...visitors]);
@@ -56,8 +56,8 @@ Deno.test("a Deno KV web app serves and counts each visit exactly once while lea
 });
 
 Deno.test("sixteen programs run sum mutations through Deno.openKv while leaders are killed: each is applied exactly once", async () => {
-  const { told, found } = await countSums(3);
-  assertEquals({ ...told, conflicts: 0 }, { ...found, conflicts: 0, denied: 0, errors: [] });
+  const { acknowledged, found } = await countSums(3);
+  assertEquals({ ...acknowledged, conflicts: 0 }, { ...found, conflicts: 0, denied: 0, errors: [] });
   assert(found.sums > 16, `${found.sums} sums`);
 });
 

@@ -1,5 +1,5 @@
 /**
- * Prints the bytes of heap that a store takes for each byte of text, after many small appends. Run it with
+ * Prints the heap bytes that a store uses per byte of string data after many small appends. Run it with
  * `--v8-flags=--expose-gc`.
  *
  * @module
@@ -8,8 +8,8 @@ import { Store } from "../../kv/state/store.ts";
 import { getHeapStatistics } from "node:v8";
 
 const keys = 10;
-const piece = "0123456789";
-const pieces = 100_000;
+const suffix = "0123456789";
+const appends = 100_000;
 
 function collectGarbage(): void {
   const collect: unknown = Reflect.get(globalThis, "gc");
@@ -19,7 +19,7 @@ function collectGarbage(): void {
 
 function grow(store: Store): void {
   for (let key = 0; key < keys; key++) {
-    for (let n = 0; n < pieces; n++) store.append(`k${key}`, piece);
+    for (let n = 0; n < appends; n++) store.append(`k${key}`, suffix);
   }
 }
 

@@ -1,6 +1,6 @@
 /**
- * A fake cluster: servers that share one key/value machine and answer as a script says. The protocol and the machine are
- * real, so a Clerk cannot notice the difference.
+ * A fake cluster: its servers share one key/value machine and respond according to a script. The protocol and the
+ * machine are real, so a Clerk cannot notice the difference.
  *
  * @module
  */
@@ -34,13 +34,13 @@ export type Action =
   /** Executes it after a delay. */
   | { readonly kind: "serveAfter"; readonly delayMs: number }
   /** Executes it, but sends this reply. */
-  | { readonly kind: "serveAndSay"; readonly reply: Refusal }
+  | { readonly kind: "serveAndRefuse"; readonly reply: Refusal }
   /** Sends this reply without executing it. */
-  | { readonly kind: "say"; readonly reply: Refusal }
+  | { readonly kind: "refuse"; readonly reply: Refusal }
   /** Sends this answer to a query that may wait, without executing it. */
-  | { readonly kind: "tell"; readonly answer: KvAnswer }
+  | { readonly kind: "answer"; readonly answer: KvAnswer }
   /** Sends this invalid reply without executing it. */
-  | { readonly kind: "sayRaw"; readonly body: CborValue }
+  | { readonly kind: "replyRaw"; readonly body: CborValue }
   /** Closes the connection without executing it. */
   | { readonly kind: "hangUp" }
   /** Ignores it. */
@@ -58,7 +58,7 @@ export interface Seen {
   readonly request: Request;
 }
 
-/** Returns the operations that a request carries; none if it is another one. */
+/** Returns the operations in a request; empty for other kinds of request. */
 export function operationsIn({ request }: Seen): readonly Operation[] {
   if (request.kind !== "execute") return [];
   const { command } = request;
@@ -83,7 +83,7 @@ export class FakeCluster implements AsyncDisposable {
   machine: Machine = this.newMachine();
   /** Decides the reaction to each request; by default every server executes it. */
   script: (seen: Seen) => Action = () => ({ kind: "serve" });
-  /** The servers that each server names to new connections. */
+  /** The addresses that each server advertises to new connections. */
   named: readonly string[] = [];
   readonly #listeners = new Map<string, WireListener>();
   readonly #servers: RpcServer<Request>[] = [];
@@ -104,8 +104,8 @@ export class FakeCluster implements AsyncDisposable {
       (request, respond, connection) => {
         const seen = { address, request };
         this.seen.push(seen);
-        // Replies of this turn arrive first.
-        const hangUp = (): void => void setImmediate(() => connection.close("as the script says"));
+        // Close later, so that replies from this turn of the event loop arrive first.
+        const hangUp = (): void => void setImmediate(() => connection.close("scripted disconnect"));
         this.#act(this.script(seen), seen.request, respond, hangUp);
       },
       (item, offset, isOwn) => this.machine.protocol.readRequest(item, offset, isOwn),
@@ -135,13 +135,13 @@ export class FakeCluster implements AsyncDisposable {
     this.#listeners.delete(address);
   }
 
-  /** A Clerk of this cluster, whose randomness is constant. */
+  /** Returns a Clerk for this cluster, without timeouts or jitter. */
   clerk(options: ClerkOptions = {}, addresses = this.addresses): Clerk {
     const { network, clock } = this;
     return new Clerk(addresses, { network, clock, random: { next: () => 0 }, timeoutMs: Infinity, ...options });
   }
 
-  /** Advances the time, then returns the answer of a call. */
+  /** Advances the clock, then returns the result of a call. */
   async after<T>(durationMs: number, promise: Promise<T>): Promise<T> {
     promise.catch(() => {});
     await this.clock.advance(durationMs);
@@ -154,7 +154,7 @@ export class FakeCluster implements AsyncDisposable {
     return answer !== undefined && "value" in answer ? String(answer.value) : "";
   }
 
-  /** An empty machine that continues the numbering of commands, since numbers are never used twice. */
+  /** Returns an empty machine that continues the sequence numbers, since they are never reused. */
   newMachine(options: KvMachineOptions = {}): Machine {
     const machine: Machine = new Sessions(new KvMachine({ clock: this.clock, ...options }));
     const before = this.machine?.sequence ?? 0;
@@ -199,14 +199,14 @@ export class FakeCluster implements AsyncDisposable {
       case "serveAfter":
         this.clock.after(action.delayMs, () => serve(respond));
         return;
-      case "serveAndSay":
+      case "serveAndRefuse":
         serve(() => {});
         return respond(refusalToCbor(action.reply));
-      case "say":
+      case "refuse":
         return respond(refusalToCbor(action.reply));
-      case "tell":
+      case "answer":
         return respond(itemReply(action.answer, answerShape));
-      case "sayRaw":
+      case "replyRaw":
         return respond(action.body);
       case "hangUp":
         return hangUp();

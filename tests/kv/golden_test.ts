@@ -1,16 +1,16 @@
 /**
- * Data directories and snapshots of earlier versions: those of the present format must open with all their data; those of an
- * earlier format are refused, with a message that says what to do.
+ * Data directories and snapshots written by earlier releases. Those in the current format must open with all their
+ * data; those in an older format are rejected with a message that explains how to migrate.
  *
- * golden/data_3 is the directory of a cluster of one, n1, made by golden/make.ts: a snapshot at index 54, followed by a
- * log with a command of every kind. data_2 has only the file with its format, 2.
+ * golden/data_3 is the directory of the single-node cluster n1, created by golden/make.ts: a snapshot at index 54,
+ * followed by a log with a command of every kind. data_2 contains only the file that declares format 2.
  */
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { Clerk, KvServer } from "../../kv/mod.ts";
 import { adoptDataDirectory } from "../../raft/admin/disk.ts";
 import { realClock, realPlatform, StorageError } from "../../raft/mod.ts";
 
-/** A copy of a golden directory, since a node writes into its own. */
+/** Copies a golden directory, since a node modifies its data directory. */
 async function copyOf(name: string): Promise<string> {
   const source = new URL(`./golden/${name}/`, import.meta.url);
   const copy = await Deno.makeTempDir({ prefix: "balsa-golden-" });
@@ -20,7 +20,7 @@ async function copyOf(name: string): Promise<string> {
   return copy;
 }
 
-/** A wall clock far in the past: cluster time never goes back, so it stands still and sessions do not expire. */
+/** A wall clock far in the past. Cluster time never goes backwards, so it stays constant and sessions do not expire. */
 const platform = { ...realPlatform, clock: { ...realClock, wallMs: () => 0 } };
 
 function start(dataDir: string): Promise<KvServer> {

@@ -6,7 +6,7 @@ import { maxWaitMs } from "../../raft/service/protocol.ts";
 import { replyThresholds } from "../../raft/service/replies.ts";
 import { wireLimits } from "../../raft/wire/limits.ts";
 
-Deno.test("limits: they are consistent with each other", () => {
+Deno.test("limits: the limits are consistent with each other", () => {
   const largestWrite = limits.maxKeyBytes + limits.maxValueBytes + 1024;
   assert(largestWrite < maxCallBytes, "the largest write can be sent");
   assert(limits.maxPageBytes > 2 * largestWrite, "an entry fits a page");
@@ -14,7 +14,7 @@ Deno.test("limits: they are consistent with each other", () => {
   // A character may take three bytes, but counts once.
   assert(
     3 * replyThresholds.bytes + largestPage < wireLimits.maxReplyFrameBytes,
-    "a page fits a reply, also after the largest answers",
+    "a page fits a reply, even after the largest answers",
   );
   const items = [4 * limits.maxPageKeys, 4 * limits.maxSizedKeys, 5 * limits.maxAnswerChanges];
   assert(Math.max(...items) < maxItems, "an answer is one value that can be skipped");

@@ -14,7 +14,7 @@ import { mutate } from "../raft/encoding/random_values.ts";
 
 type Table<Item> = readonly (readonly [Item, CborValue])[];
 
-const most = 2 ** 48;
+const largest = 2 ** 48;
 const bytes = Uint8Array.of(1, 2);
 
 const none = new Uint8Array(0);
@@ -38,7 +38,7 @@ const operationTable: Table<Operation> = [
     [5, [[1, "a", 0], [2, "b", "x"]], [[1, "c", "1"], [15, "d", "", 7]], [[2, "e", bytes], [8, "f", 1], [4, "g"]]],
   ],
   [{ kind: "deletePrefix", prefix: "", limit: 10_000 }, [7, "", 10_000]],
-  [{ kind: "increment", key: "k", by: -most }, [8, "k", -most]],
+  [{ kind: "increment", key: "k", by: -largest }, [8, "k", -largest]],
   [{ kind: "acquireLock", name: "l", leaseMs: 100 }, [9, "l", 100]],
   [{ kind: "renewLock", name: "l", token: 7 }, [10, "l", 7]],
   [{ kind: "releaseLock", name: "l", token: 7 }, [11, "l", 7]],
@@ -66,32 +66,47 @@ const failureTable: Table<OperationFailure> = [
       (reason, at) => [{ kind: "failed", reason }, [1, at]] as const,
     ),
   [{ kind: "operationFailed", position: 127, reason: "leaseFull" }, [2, 127, 6]],
-  [{ kind: "versionMismatch", version: most }, [3, most]],
+  [{ kind: "versionMismatch", version: largest }, [3, largest]],
   [{ kind: "noKey" }, [4]],
   [{ kind: "lockHeld", remainingMs: 900 }, [5, 900]],
   [{ kind: "lockNotHeld" }, [6]],
   [{ kind: "checkFailed" }, [7]],
   [{ kind: "refused", message: "no" }, [8, "no"]],
 ];
-const outcomeTable: Table<Outcome> = [...failureTable, [0, 0], [-most, -most], [most, most], [{
-  kind: "value",
-  value: "",
-  version: 0,
-}, [9, "", 0]], [{ kind: "value", value: bytes, version: most }, [9, bytes, most]]];
+const outcomeTable: Table<Outcome> = [
+  ...failureTable,
+  [0, 0],
+  [-largest, -largest],
+  [largest, largest],
+  [{ kind: "value", value: "", version: 0 }, [9, "", 0]],
+  [{ kind: "value", value: bytes, version: largest }, [9, bytes, largest]],
+];
 
 const queryTable: Table<KvQuery> = [
   [{ kind: "get", key: "k" }, [1, "k"]],
   [
     {
-      ...{ kind: "range", prefix: "", from: "", to: null, cursor: null, limit: 1 },
-      ...{ reverse: false, keysOnly: false },
+      kind: "range",
+      prefix: "",
+      from: "",
+      to: null,
+      cursor: null,
+      limit: 1,
+      reverse: false,
+      keysOnly: false,
     },
     [2, "", "", null, null, 1, false, false],
   ],
   [
     {
-      ...{ kind: "range", prefix: "a", from: "b", to: "c", cursor: "d", limit: 10_000 },
-      ...{ reverse: true, keysOnly: true },
+      kind: "range",
+      prefix: "a",
+      from: "b",
+      to: "c",
+      cursor: "d",
+      limit: 10_000,
+      reverse: true,
+      keysOnly: true,
     },
     [2, "a", "b", "c", "d", 10_000, true, true],
   ],
@@ -110,7 +125,7 @@ const queryTable: Table<KvQuery> = [
 
 const answerTable: Table<KvAnswer> = [
   [{ value: "", version: 0 }, ["", 0]],
-  [{ value: bytes, version: most }, [bytes, most]],
+  [{ value: bytes, version: largest }, [bytes, largest]],
   [
     { kind: "range", entries: [{ key: "k", version: 2, value: bytes }], cursor: "k", index: 9 },
     [1, [["k", 2, bytes]], "k", 9],
@@ -156,7 +171,7 @@ Deno.test("protocol: every item has the documented bytes, and decodes to the sam
   );
 });
 
-Deno.test("protocol: the page names every operation, query and answer with its code", async () => {
+Deno.test("protocol: kv/protocol.ts documents every operation and query with its code", async () => {
   const page = await Deno.readTextFile(new URL("../../kv/protocol.ts", import.meta.url));
   const rows = [...operations.definitions, ...queries.definitions];
   for (const { kind, code } of rows) {
@@ -165,37 +180,120 @@ Deno.test("protocol: the page names every operation, query and answer with its c
   }
 });
 
-const wrongOperations: readonly CborValue[] = [
-  ...[null, 1, "put", {}, [], [0, "k", "v"], ["1", "k", "v"], [{}, "k", "v"], [6, "k"], [18], [20]],
-  ...[[1, "k"], [1, "k", "v", 1], [1, "", "v"], [1, "k", 5], [1, "k", null], [1, bytes, "v"], [
+const invalidOperations: readonly CborValue[] = [
+  null,
+  1,
+  "put",
+  {},
+  [],
+  [0, "k", "v"],
+  ["1", "k", "v"],
+  [{}, "k", "v"],
+  [6, "k"],
+  [18],
+  [20],
+  [1, "k"],
+  [1, "k", "v", 1],
+  [1, "", "v"],
+  [1, "k", 5],
+  [1, "k", null],
+  [1, bytes, "v"],
+  [
     1,
     "k".repeat(4097),
     "v",
-  ]],
-  ...[[1, "k", new Uint8Array(2 ** 20 + 1)], [1, "k", "v".repeat(2 ** 20 + 1)]],
-  ...[[3, "k", "v"], [3, "k", "v", -1], [3, "k", "v", 1, 1], [3, "k", "v", most + 1]],
-  ...[[4], [4, ""], [4, "k", "v"]],
-  ...[[5, [], []], [5, [], [], [], []], [5, null, [], []], [5, [[3, "k", 1]], [], []], [5, [[1, "k", -1]], [], []]],
-  ...[[5, [[1, "", 1]], [], []], [5, [[2, "k", 1]], [], []], [5, [], [[3, "k", "v", 1]], []]],
-  ...[[5, [], [[5, [], [], []]], []], [5, [], [], [[7, "p", 1]]], [5, [], [], [{}]], [5, [], [[16, "a", "b"]], []]],
+  ],
+  [1, "k", new Uint8Array(2 ** 20 + 1)],
+  [1, "k", "v".repeat(2 ** 20 + 1)],
+  [3, "k", "v"],
+  [3, "k", "v", -1],
+  [3, "k", "v", 1, 1],
+  [3, "k", "v", largest + 1],
+  [4],
+  [4, ""],
+  [4, "k", "v"],
+  [5, [], []],
+  [5, [], [], [], []],
+  [5, null, [], []],
+  [5, [[3, "k", 1]], [], []],
+  [5, [[1, "k", -1]], [], []],
+  [5, [[1, "", 1]], [], []],
+  [5, [[2, "k", 1]], [], []],
+  [5, [], [[3, "k", "v", 1]], []],
+  [5, [], [[5, [], [], []]], []],
+  [5, [], [], [[7, "p", 1]]],
+  [5, [], [], [{}]],
+  [5, [], [[16, "a", "b"]], []],
   [5, [], Array.from({ length: 65 }, () => [4, "k"]), Array.from({ length: 64 }, () => [4, "k"])],
   [5, [], [], Array.from({ length: 129 }, () => [4, "k"])],
-  ...[[7, "p", 0], [7, "p", 10_001], [7, "p".repeat(4097), 1], [8, "k", 0.5], [8, "k", most + 1], [8, "k", -most - 1]],
-  ...[[9, "l", 99], [9, "l", 3_600_001], [9, "", 1000], [10, "l", 0], [11, "l"], [12, 99], [12, 2_678_400_001]],
-  ...[[13, 0], [14, "7"], [15, "k", "v"], [15, "k", "v", 0], [16, "k"], [16, "", "k"], [16, "k", ""], [17, 1]],
+  [7, "p", 0],
+  [7, "p", 10_001],
+  [7, "p".repeat(4097), 1],
+  [8, "k", 0.5],
+  [8, "k", largest + 1],
+  [
+    8,
+    "k",
+    -largest - 1,
+  ],
+  [9, "l", 99],
+  [9, "l", 3_600_001],
+  [9, "", 1000],
+  [10, "l", 0],
+  [11, "l"],
+  [12, 99],
+  [12, 2_678_400_001],
+  [13, 0],
+  [14, "7"],
+  [15, "k", "v"],
+  [15, "k", "v", 0],
+  [16, "k"],
+  [16, "", "k"],
+  [16, "k", ""],
+  [17, 1],
 ];
-const wrongOutcomes: readonly CborValue[] = [
-  ...[null, 0.5, "1", [], [0], [9], [8], [1], [1, 7], [1, -1], [1, "wrongType"], [2, 0], [2, 129, 0], [2, -1, 0], [
+const invalidOutcomes: readonly CborValue[] = [
+  null,
+  0.5,
+  "1",
+  [],
+  [0],
+  [9],
+  [8],
+  [1],
+  [1, 7],
+  [1, -1],
+  [1, "wrongType"],
+  [2, 0],
+  [2, 129, 0],
+  [2, -1, 0],
+  [
     2,
     0,
     7,
-  ]],
-  ...[[3], [3, 0], [3, "1"], [4, 1], [5, 0], [6, 1]],
+  ],
+  [3],
+  [3, 0],
+  [3, "1"],
+  [4, 1],
+  [5, 0],
+  [6, 1],
 ];
-const wrongQueries: readonly CborValue[] = [
-  ...[null, [], [0], [9, 1], [8, [], 1], [1], [1, ""], [1, "k", 1], [1, 7]],
-  ...[[2, "", "", null, null, 0, false, false], [2, "", "", null, null, 10_001, false, false]],
-  ...[[2, "", "", null, null, 1, 0, false], [2, null, "", null, null, 1, false, false], [
+const invalidQueries: readonly CborValue[] = [
+  null,
+  [],
+  [0],
+  [9, 1],
+  [8, [], 1],
+  [1],
+  [1, ""],
+  [1, "k", 1],
+  [1, 7],
+  [2, "", "", null, null, 0, false, false],
+  [2, "", "", null, null, 10_001, false, false],
+  [2, "", "", null, null, 1, 0, false],
+  [2, null, "", null, null, 1, false, false],
+  [
     2,
     "",
     "",
@@ -204,30 +302,64 @@ const wrongQueries: readonly CborValue[] = [
     1,
     true,
     true,
-  ]],
-  ...[[3, "", ""], [3, "p".repeat(4097), "", null], [4, ""], [4], [5, 0], [6, -1, 1], [6, 0, 0], [6, 0, 1001]],
-  ...[[7, 0, "k", 5, 2, 4096], [7, false, "", 5, 2, 4096], [7, false, "k", -1, 2, 4096], [7, false, "k", 5, -1, 4096]],
-  ...[[7, false, "k", 5, 2, 0], [7, false, "k", 5, 2, 5 * 1024 * 1024], [7, false, "k", 5, 2]],
+  ],
+  [3, "", ""],
+  [3, "p".repeat(4097), "", null],
+  [4, ""],
+  [4],
+  [5, 0],
+  [6, -1, 1],
+  [6, 0, 0],
+  [6, 0, 1001],
+  [7, 0, "k", 5, 2, 4096],
+  [7, false, "", 5, 2, 4096],
+  [7, false, "k", -1, 2, 4096],
+  [7, false, "k", 5, -1, 4096],
+  [7, false, "k", 5, 2, 0],
+  [7, false, "k", 5, 2, 5 * 1024 * 1024],
+  [7, false, "k", 5, 2],
 ];
-const wrongAnswers: readonly CborValue[] = [
-  ...[null, 0, [], ["v"], ["v", -1], ["v", "1"], ["v", 1, 1], [null, 1], [0], [7, 1]],
-  ...[[1, [], null], [1, null, null, 1], [1, [["k", 1]], null, 1], [1, [["k", -1, "v"]], null, 1]],
-  ...[[1, [[1, 1, "v"]], null, 1], [1, [["k", 1, null]], null, 1], [2, -1], [2], [3, 1], [3, 1, "1"], [4, [[1, 2, 3]]]],
-  ...[[5, [], 5, 4], [5, [[3, "a", 1]], 5, 4, false], [5, [[3, 7, 1, "x"]], 5, 4, false], [5, [], 5, 4, 0], [6, "7"]],
+const invalidAnswers: readonly CborValue[] = [
+  null,
+  0,
+  [],
+  ["v"],
+  ["v", -1],
+  ["v", "1"],
+  ["v", 1, 1],
+  [null, 1],
+  [0],
+  [7, 1],
+  [1, [], null],
+  [1, null, null, 1],
+  [1, [["k", 1]], null, 1],
+  [1, [["k", -1, "v"]], null, 1],
+  [1, [[1, 1, "v"]], null, 1],
+  [1, [["k", 1, null]], null, 1],
+  [2, -1],
+  [2],
+  [3, 1],
+  [3, 1, "1"],
+  [4, [[1, 2, 3]]],
+  [5, [], 5, 4],
+  [5, [[3, "a", 1]], 5, 4, false],
+  [5, [[3, 7, 1, "x"]], 5, 4, false],
+  [5, [], 5, 4, 0],
+  [6, "7"],
 ];
 
 Deno.test("protocol: every field is checked", () => {
-  const assertRefused = <Item>(shape: Shape<Item>, wrongs: readonly CborValue[]): void => {
-    for (const wrong of wrongs) {
+  const assertRefused = <Item>(shape: Shape<Item>, invalidItems: readonly CborValue[]): void => {
+    for (const wrong of invalidItems) {
       const text = JSON.stringify(wrong).slice(0, 80);
       const error = assertThrows(() => itemFrom(shape, encodeCbor(wrong)), Error, "", text);
       assert(error instanceof ShapeError || error instanceof CborError, `${text}: ${error}`);
     }
   };
-  assertRefused(kvProtocol.command, wrongOperations);
-  assertRefused(kvProtocol.result, wrongOutcomes);
-  assertRefused(kvProtocol.query, wrongQueries);
-  assertRefused(kvProtocol.answer, wrongAnswers);
+  assertRefused(kvProtocol.command, invalidOperations);
+  assertRefused(kvProtocol.result, invalidOutcomes);
+  assertRefused(kvProtocol.query, invalidQueries);
+  assertRefused(kvProtocol.answer, invalidAnswers);
 });
 
 Deno.test("protocol: random operations and queries of every kind survive encoding and decoding; damaged bytes are rejected or decode to a valid item", () => {
@@ -236,7 +368,7 @@ Deno.test("protocol: random operations and queries of every kind survive encodin
     for (const definition of shape.definitions) {
       for (let round = 0; round < 400; round++) {
         const bytes = randomBytesOf(definition, random);
-        // Each field is valid, but the limits of this query's ranges may add up to too much.
+        // Each field is valid, but the limits of this query's ranges may add up to more than the maximum.
         if (definition.kind === "connect" && !isTaken(shape, bytes)) continue;
         const item = itemFrom(shape, bytes);
         assertEquals(item.kind, definition.kind);
@@ -252,12 +384,12 @@ Deno.test("protocol: random operations and queries of every kind survive encodin
 
 Deno.test("protocol: damaged results and answers are rejected or decode to valid ones", () => {
   const random = new SeededRandom("answers");
-  let taken = 0;
+  let accepted = 0;
   for (let round = 0; round < 10_000; round++) {
-    if (isTaken(kvProtocol.result, mutate(random, encodeCbor(random.pick(outcomeTable)[1])))) taken++;
-    if (isTaken(kvProtocol.answer, mutate(random, encodeCbor(random.pick(answerTable)[1])))) taken++;
+    if (isTaken(kvProtocol.result, mutate(random, encodeCbor(random.pick(outcomeTable)[1])))) accepted++;
+    if (isTaken(kvProtocol.answer, mutate(random, encodeCbor(random.pick(answerTable)[1])))) accepted++;
   }
-  assert(taken > 1_000 && taken < 19_000, `${taken} were taken`);
+  assert(accepted > 1_000 && accepted < 19_000, `${accepted} were accepted`);
 });
 
 Deno.test("protocol: answers estimate their size, so that a reply with many of them does not become too large", () => {
@@ -268,24 +400,24 @@ Deno.test("protocol: answers estimate their size, so that a reply with many of t
   const large: readonly KvAnswer[] = [
     { value: "v".repeat(2000), version: 1 },
     { value: new Uint8Array(2000), version: 1 },
-    { kind: "range", entries: many(300, text), cursor: null, index: most },
-    { kind: "range", entries: many(10_000, { key: "k", version: 1, value: "" }), cursor: null, index: most },
-    { kind: "changes", changes: many(300, { ...text, index: most }), index: 9, offset: 0, isAll: true },
-    { kind: "leases", leases: many(1000, { id: most, ttlMs: 9e9, remainingMs: 9e9, keys: 10_000 }) },
+    { kind: "range", entries: many(300, text), cursor: null, index: largest },
+    { kind: "range", entries: many(10_000, { key: "k", version: 1, value: "" }), cursor: null, index: largest },
+    { kind: "changes", changes: many(300, { ...text, index: largest }), index: 9, offset: 0, isAll: true },
+    { kind: "leases", leases: many(1000, { id: largest, ttlMs: 9e9, remainingMs: 9e9, keys: 10_000 }) },
   ];
   for (const answer of large) {
     const encoded = bytesOf(kvProtocol.answer, answer);
     // A CBOR item counts as 64 bytes, so that the size of a reply also bounds its items.
     const length = Math.max(encoded.length, 64 * itemsOf(decodeCbor(encoded)));
-    const told = kvProtocol.answer.bytesOf?.(answer) ?? 0;
+    const estimate = kvProtocol.answer.bytesOf?.(answer) ?? 0;
     assert(
-      told > 0.9 * length && told < 10 * length,
-      `${"kind" in answer ? answer.kind : "get"}: ${told} for ${length}`,
+      estimate > 0.9 * length && estimate < 10 * length,
+      `${"kind" in answer ? answer.kind : "get"}: ${estimate} for ${length}`,
     );
   }
 });
 
-Deno.test("protocol: the keys of an operation decide its shard; a transaction has several", () => {
+Deno.test("protocol: the keys of an operation select its shard; a transaction has several", () => {
   const keysOf = (kind: Operation["kind"]): string[] =>
     operationTable.filter(([operation]) => operation.kind === kind).map(([one]) => operations.keysOf(one).join(" "));
   assertEquals(keysOf("put"), ["color"]);

@@ -6,17 +6,17 @@
 import { KvMachine, type KvMachineOptions } from "../../kv/machine/machine.ts";
 
 /** Concatenates chunks. */
-export function joined(pieces: readonly Uint8Array[]): Uint8Array {
-  const bytes = new Uint8Array(pieces.reduce((sum, { length }) => sum + length, 0));
+export function joined(chunks: readonly Uint8Array[]): Uint8Array {
+  const bytes = new Uint8Array(chunks.reduce((sum, { length }) => sum + length, 0));
   let at = 0;
-  for (const piece of pieces) {
-    bytes.set(piece, at);
-    at += piece.length;
+  for (const chunk of chunks) {
+    bytes.set(chunk, at);
+    at += chunk.length;
   }
   return bytes;
 }
 
-/** Returns the whole state. */
+/** Returns a snapshot of the machine as one byte array. */
 export function snapshotOf(machine: KvMachine): Uint8Array {
   return joined([...machine.snapshot()]);
 }
@@ -25,15 +25,15 @@ export function snapshotOf(machine: KvMachine): Uint8Array {
 export function restore(machine: KvMachine, snapshot: Uint8Array, size = () => 1000): void {
   const restoring = machine.restoring();
   for (let at = 0; at < snapshot.length;) {
-    const piece = snapshot.slice(at, at + Math.max(1, size()));
-    at += piece.length;
-    restoring.push(piece);
-    piece.fill(0xff);
+    const chunk = snapshot.slice(at, at + Math.max(1, size()));
+    at += chunk.length;
+    restoring.push(chunk);
+    chunk.fill(0xff);
   }
   restoring.end();
 }
 
-/** Returns another machine with the state of a snapshot. */
+/** Returns a new machine that is restored from a snapshot. */
 export function restored(snapshot: Uint8Array, size?: () => number, options?: KvMachineOptions): KvMachine {
   const machine = new KvMachine(options);
   restore(machine, snapshot, size);

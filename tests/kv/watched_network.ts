@@ -1,5 +1,5 @@
 /**
- * A network in memory that tells which connections were attempted.
+ * An in-memory network that records connection attempts.
  *
  * @module
  */
@@ -7,9 +7,9 @@ import { MemoryNetwork } from "../../raft/ports/memory.ts";
 import type { Socket } from "../../raft/ports/network.ts";
 
 export class WatchedNetwork extends MemoryNetwork {
-  /** Addresses that never answer an attempt to connect. */
+  /** Connection attempts to these addresses hang. */
   readonly silent = new Set<string>();
-  /** The addresses of all attempts to connect, in order. */
+  /** The address of each connection attempt, in order. */
   readonly dialled: string[] = [];
 
   override connect(address: string, options: { readonly signal?: AbortSignal } = {}): Promise<Socket> {

@@ -1,105 +1,113 @@
-/** Invalid arguments: the call fails at once, with a helpful message, and later calls still work. */
+/** A call with invalid arguments fails immediately with a helpful message, and later calls still work. */
 import { assert, assertEquals, assertMatch, assertThrows } from "@std/assert";
 import { Barrier, Clerk, ClerkError, Election, Lock, ShardClerk } from "../../../kv/mod.ts";
 import { settle } from "../../support/manual_clock.ts";
 import { FakeCluster } from "../fake_cluster.ts";
 
-/** A value of any type, as it comes from `request.json()`. */
+/** Casts any value to the expected type, as happens with the result of `request.json()`. */
 function wrong<Type>(value: unknown): Type {
   return JSON.parse("[null]").fill(value)[0];
 }
 
-const noTexts = [42, null, undefined, {}, ["a"], NaN, true, 1n, Symbol("s"), () => {}];
-const noCounts = ["1", null, {}, NaN, Infinity, 1.5, -1, 2 ** 53, 1n];
+const nonStrings = [42, null, undefined, {}, ["a"], NaN, true, 1n, Symbol("s"), () => {}];
+const nonCounts = ["1", null, {}, NaN, Infinity, 1.5, -1, 2 ** 53, 1n];
 
-/** Calls with one open argument, and invalid values for it. */
-const calls: readonly [name: string, wrongs: readonly unknown[], call: (clerk: Clerk, it: never) => unknown][] = [
-  ["put key", [...noTexts, ""], (clerk, it) => clerk.put(it, "v")],
-  ["put value", noTexts, (clerk, it) => clerk.put("k", it)],
-  ["put lease", [...noCounts, 0], (clerk, it) => clerk.put("k", "v", { lease: it })],
-  ["putJson key", [...noTexts, ""], (clerk, it) => clerk.putJson(it, 1)],
-  ["append key", [...noTexts, ""], (clerk, it) => clerk.append(it, "v")],
-  ["append value", noTexts, (clerk, it) => clerk.append("k", it)],
-  ["putIfVersion key", [...noTexts, ""], (clerk, it) => clerk.putIfVersion(it, "v", 0)],
-  ["putIfVersion value", noTexts, (clerk, it) => clerk.putIfVersion("k", it, 0)],
-  ["putIfVersion version", [...noCounts, undefined], (clerk, it) => clerk.putIfVersion("k", "v", it)],
-  ["rename key", [...noTexts, ""], (clerk, it) => clerk.rename(it, "l")],
-  ["rename to", [...noTexts, ""], (clerk, it) => clerk.rename("k", it)],
-  ["delete", [...noTexts, ""], (clerk, it) => clerk.delete(it)],
-  ["deletePrefix", noTexts, (clerk, it) => clerk.deletePrefix(it)],
-  ["increment key", [...noTexts, ""], (clerk, it) => clerk.increment(it)],
-  ["increment by", ["1", null, NaN, 0.5, 2 ** 49], (clerk, it) => clerk.increment("n", it)],
-  ["compareAndSet key", [...noTexts, ""], (clerk, it) => clerk.compareAndSet(it, null, "v")],
-  ["compareAndSet expected", [42, undefined, {}], (clerk, it) => clerk.compareAndSet("k", it, "v")],
-  ["compareAndSet value", noTexts, (clerk, it) => clerk.compareAndSet("k", null, it)],
-  ["transaction", [42, null, undefined, "t"], (clerk, it) => clerk.transaction(it)],
-  ["transaction compare", [42, null, {}, ["a"], [null]], (clerk, it) => clerk.transaction({ compare: it })],
-  ["transaction then", [42, null, {}, ["a"], [{}]], (clerk, it) => clerk.transaction({ then: it })],
-  ["transaction version", [...noCounts, undefined], (clerk, it) => {
-    return clerk.transaction({ compare: [{ key: "k", version: it }] });
-  }],
-  ["transaction value", noTexts, (clerk, it) => {
-    return clerk.transaction({ then: [{ kind: "delete", key: "k" }], else: [{ kind: "append", key: "k", value: it }] });
-  }],
-  ["transaction kind", [42, undefined, "putIfVersion", "get"], (clerk, it) => {
-    return clerk.transaction({ then: [{ kind: it, key: "k", value: "v" }] });
-  }],
-  ["get", [...noTexts, ""], (clerk, it) => clerk.get(it)],
-  ["getBytes", [...noTexts, ""], (clerk, it) => clerk.getBytes(it)],
-  ["getJson", [...noTexts, ""], (clerk, it) => clerk.getJson(it)],
-  ["getWithVersion", [...noTexts, ""], (clerk, it) => clerk.getWithVersion(it)],
-  ["range prefix", [42, null, {}], (clerk, it) => clerk.range({ prefix: it })],
-  ["range from", [42, null, {}], (clerk, it) => clerk.range({ from: it })],
-  ["range to", [42, {}], (clerk, it) => clerk.range({ to: it })],
-  ["range cursor", [42, {}], (clerk, it) => clerk.range({ cursor: it })],
-  ["range limit", [...noCounts, 0, 10_001], (clerk, it) => clerk.range({ limit: it })],
-  ["range reverse", ["yes", 1, null, () => {}], (clerk, it) => clerk.range({ reverse: it })],
-  ["keys limit", [...noCounts, 0], (clerk, it) => clerk.keys({ limit: it })],
-  ["scan limit", [...noCounts, 0], (clerk, it) => clerk.scan({ limit: it }).next()],
-  ["count prefix", [42, null, {}], (clerk, it) => clerk.count({ prefix: it })],
-  ["watch target", [42, null, "k", {}], (clerk, it) => clerk.watch(it).next()],
-  ["watch key", [...noTexts, ""], (clerk, it) => clerk.watch({ key: it }).next()],
-  ["watch prefix", noTexts, (clerk, it) => clerk.watch({ prefix: it }).next()],
-  ["watch fromIndex", [...noCounts, 0], (clerk, it) => clerk.watch({ key: "k" }, { fromIndex: it }).next()],
-  ["follow", [...noTexts, ""], (clerk, it) => clerk.follow(it).next()],
-  ["acquireLock name", [...noTexts, ""], (clerk, it) => clerk.acquireLock(it, 1000)],
-  ["acquireLock leaseMs", [...noCounts, undefined, 99], (clerk, it) => clerk.acquireLock("l", it)],
-  ["renewLock token", [...noCounts, undefined, 0], (clerk, it) => clerk.renewLock("l", it)],
-  ["releaseLock token", [...noCounts, undefined, 0], (clerk, it) => clerk.releaseLock("l", it)],
-  ["lockState", [...noTexts, ""], (clerk, it) => clerk.lockState(it)],
-  ["grantLease", [...noCounts, undefined, 99], (clerk, it) => clerk.grantLease(it)],
-  ["lease ttlMs", [...noCounts, 99], (clerk, it) => clerk.lease({ ttlMs: it })],
-  ["keepLeaseAlive", [...noCounts, undefined, 0], (clerk, it) => clerk.keepLeaseAlive(it)],
-  ["revokeLease", [...noCounts, undefined, 0], (clerk, it) => clerk.revokeLease(it)],
-  ["timeToLive", [...noCounts, undefined, 0], (clerk, it) => clerk.timeToLive(it)],
-  ["status", [...noTexts, ""], (clerk, it) => clerk.status(it)],
-  ["timeoutMs of a write", ["1", {}, NaN, 0, -1], (clerk, it) => clerk.put("k", "v", { timeoutMs: it })],
-  ["timeoutMs of a read", ["1", {}, NaN, 0, -1], (clerk, it) => clerk.get("k", { timeoutMs: it })],
-  ["timeoutMs of a range", ["1", {}, NaN, 0, -1], (clerk, it) => clerk.range({ timeoutMs: it })],
-  ["Lock name", [...noTexts, ""], (clerk, it) => new Lock(clerk, it).acquire()],
-  ["Lock leaseMs", ["1", {}, NaN, -1, 99], (clerk, it) => new Lock(clerk, "l", { leaseMs: it }).tryAcquire()],
-  ["Lock timeoutMs", ["1", {}, NaN, -1], (clerk, it) => new Lock(clerk, "l").acquire({ timeoutMs: it })],
-  ["Election name", [...noTexts, ""], (clerk, it) => new Election(clerk, it)],
-  ["Election campaign", noTexts, (clerk, it) => new Election(clerk, "e").campaign(it)],
-  ["Election timeoutMs", ["1", {}, NaN, -1], (clerk, it) => new Election(clerk, "e").campaign("v", { timeoutMs: it })],
-  ["Barrier name", [...noTexts, ""], (clerk, it) => new Barrier(clerk, it, 2)],
-  ["Barrier participants", [...noCounts, undefined, 0], (clerk, it) => new Barrier(clerk, "b", it)],
-  ["Barrier timeoutMs", ["1", {}, NaN, -1], (clerk, it) => new Barrier(clerk, "b", 2).enter({ timeoutMs: it })],
-];
+/** Calls with one variable argument, and the invalid values to try for it. */
+const calls: readonly [name: string, invalidValues: readonly unknown[], call: (clerk: Clerk, it: never) => unknown][] =
+  [
+    ["put key", [...nonStrings, ""], (clerk, it) => clerk.put(it, "v")],
+    ["put value", nonStrings, (clerk, it) => clerk.put("k", it)],
+    ["put lease", [...nonCounts, 0], (clerk, it) => clerk.put("k", "v", { lease: it })],
+    ["putJson key", [...nonStrings, ""], (clerk, it) => clerk.putJson(it, 1)],
+    ["append key", [...nonStrings, ""], (clerk, it) => clerk.append(it, "v")],
+    ["append value", nonStrings, (clerk, it) => clerk.append("k", it)],
+    ["putIfVersion key", [...nonStrings, ""], (clerk, it) => clerk.putIfVersion(it, "v", 0)],
+    ["putIfVersion value", nonStrings, (clerk, it) => clerk.putIfVersion("k", it, 0)],
+    ["putIfVersion version", [...nonCounts, undefined], (clerk, it) => clerk.putIfVersion("k", "v", it)],
+    ["rename key", [...nonStrings, ""], (clerk, it) => clerk.rename(it, "l")],
+    ["rename to", [...nonStrings, ""], (clerk, it) => clerk.rename("k", it)],
+    ["delete", [...nonStrings, ""], (clerk, it) => clerk.delete(it)],
+    ["deletePrefix", nonStrings, (clerk, it) => clerk.deletePrefix(it)],
+    ["increment key", [...nonStrings, ""], (clerk, it) => clerk.increment(it)],
+    ["increment by", ["1", null, NaN, 0.5, 2 ** 49], (clerk, it) => clerk.increment("n", it)],
+    ["compareAndSet key", [...nonStrings, ""], (clerk, it) => clerk.compareAndSet(it, null, "v")],
+    ["compareAndSet expected", [42, undefined, {}], (clerk, it) => clerk.compareAndSet("k", it, "v")],
+    ["compareAndSet value", nonStrings, (clerk, it) => clerk.compareAndSet("k", null, it)],
+    ["transaction", [42, null, undefined, "t"], (clerk, it) => clerk.transaction(it)],
+    ["transaction compare", [42, null, {}, ["a"], [null]], (clerk, it) => clerk.transaction({ compare: it })],
+    ["transaction then", [42, null, {}, ["a"], [{}]], (clerk, it) => clerk.transaction({ then: it })],
+    ["transaction version", [...nonCounts, undefined], (clerk, it) => {
+      return clerk.transaction({ compare: [{ key: "k", version: it }] });
+    }],
+    ["transaction value", nonStrings, (clerk, it) => {
+      return clerk.transaction({
+        then: [{ kind: "delete", key: "k" }],
+        else: [{ kind: "append", key: "k", value: it }],
+      });
+    }],
+    ["transaction kind", [42, undefined, "putIfVersion", "get"], (clerk, it) => {
+      return clerk.transaction({ then: [{ kind: it, key: "k", value: "v" }] });
+    }],
+    ["get", [...nonStrings, ""], (clerk, it) => clerk.get(it)],
+    ["getBytes", [...nonStrings, ""], (clerk, it) => clerk.getBytes(it)],
+    ["getJson", [...nonStrings, ""], (clerk, it) => clerk.getJson(it)],
+    ["getWithVersion", [...nonStrings, ""], (clerk, it) => clerk.getWithVersion(it)],
+    ["range prefix", [42, null, {}], (clerk, it) => clerk.range({ prefix: it })],
+    ["range from", [42, null, {}], (clerk, it) => clerk.range({ from: it })],
+    ["range to", [42, {}], (clerk, it) => clerk.range({ to: it })],
+    ["range cursor", [42, {}], (clerk, it) => clerk.range({ cursor: it })],
+    ["range limit", [...nonCounts, 0, 10_001], (clerk, it) => clerk.range({ limit: it })],
+    ["range reverse", ["yes", 1, null, () => {}], (clerk, it) => clerk.range({ reverse: it })],
+    ["keys limit", [...nonCounts, 0], (clerk, it) => clerk.keys({ limit: it })],
+    ["scan limit", [...nonCounts, 0], (clerk, it) => clerk.scan({ limit: it }).next()],
+    ["count prefix", [42, null, {}], (clerk, it) => clerk.count({ prefix: it })],
+    ["watch target", [42, null, "k", {}], (clerk, it) => clerk.watch(it).next()],
+    ["watch key", [...nonStrings, ""], (clerk, it) => clerk.watch({ key: it }).next()],
+    ["watch prefix", nonStrings, (clerk, it) => clerk.watch({ prefix: it }).next()],
+    ["watch fromIndex", [...nonCounts, 0], (clerk, it) => clerk.watch({ key: "k" }, { fromIndex: it }).next()],
+    ["follow", [...nonStrings, ""], (clerk, it) => clerk.follow(it).next()],
+    ["acquireLock name", [...nonStrings, ""], (clerk, it) => clerk.acquireLock(it, 1000)],
+    ["acquireLock leaseMs", [...nonCounts, undefined, 99], (clerk, it) => clerk.acquireLock("l", it)],
+    ["renewLock token", [...nonCounts, undefined, 0], (clerk, it) => clerk.renewLock("l", it)],
+    ["releaseLock token", [...nonCounts, undefined, 0], (clerk, it) => clerk.releaseLock("l", it)],
+    ["lockState", [...nonStrings, ""], (clerk, it) => clerk.lockState(it)],
+    ["grantLease", [...nonCounts, undefined, 99], (clerk, it) => clerk.grantLease(it)],
+    ["lease ttlMs", [...nonCounts, 99], (clerk, it) => clerk.lease({ ttlMs: it })],
+    ["keepLeaseAlive", [...nonCounts, undefined, 0], (clerk, it) => clerk.keepLeaseAlive(it)],
+    ["revokeLease", [...nonCounts, undefined, 0], (clerk, it) => clerk.revokeLease(it)],
+    ["timeToLive", [...nonCounts, undefined, 0], (clerk, it) => clerk.timeToLive(it)],
+    ["status", [...nonStrings, ""], (clerk, it) => clerk.status(it)],
+    ["timeoutMs of a write", ["1", {}, NaN, 0, -1], (clerk, it) => clerk.put("k", "v", { timeoutMs: it })],
+    ["timeoutMs of a read", ["1", {}, NaN, 0, -1], (clerk, it) => clerk.get("k", { timeoutMs: it })],
+    ["timeoutMs of a range", ["1", {}, NaN, 0, -1], (clerk, it) => clerk.range({ timeoutMs: it })],
+    ["Lock name", [...nonStrings, ""], (clerk, it) => new Lock(clerk, it).acquire()],
+    ["Lock leaseMs", ["1", {}, NaN, -1, 99], (clerk, it) => new Lock(clerk, "l", { leaseMs: it }).tryAcquire()],
+    ["Lock timeoutMs", ["1", {}, NaN, -1], (clerk, it) => new Lock(clerk, "l").acquire({ timeoutMs: it })],
+    ["Election name", [...nonStrings, ""], (clerk, it) => new Election(clerk, it)],
+    ["Election campaign", nonStrings, (clerk, it) => new Election(clerk, "e").campaign(it)],
+    [
+      "Election timeoutMs",
+      ["1", {}, NaN, -1],
+      (clerk, it) => new Election(clerk, "e").campaign("v", { timeoutMs: it }),
+    ],
+    ["Barrier name", [...nonStrings, ""], (clerk, it) => new Barrier(clerk, it, 2)],
+    ["Barrier participants", [...nonCounts, undefined, 0], (clerk, it) => new Barrier(clerk, "b", it)],
+    ["Barrier timeoutMs", ["1", {}, NaN, -1], (clerk, it) => new Barrier(clerk, "b", 2).enter({ timeoutMs: it })],
+  ];
 
-/** How a call has ended within this turn of the event loop. */
-function endOf(call: () => unknown): Promise<unknown> {
-  const ended = (async () => await call())().then(() => "resolved", (error) => error);
-  return Promise.race([ended, settle().then(() => "pending")]);
+/** Returns the call's error, "resolved", or "pending" if it does not settle within this turn of the event loop. */
+function outcomeOf(call: () => unknown): Promise<unknown> {
+  const settled = (async () => await call())().then(() => "resolved", (error) => error);
+  return Promise.race([settled, settle().then(() => "pending")]);
 }
 
-for (const [name, wrongs, call] of calls) {
-  Deno.test(`Clerk: an invalid argument fails at once, and the next call works: ${name}`, async () => {
+for (const [name, invalidValues, call] of calls) {
+  Deno.test(`Clerk: an invalid argument fails immediately, and the next call works: ${name}`, async () => {
     await using cluster = await FakeCluster.start(1);
     await using clerk = cluster.clerk();
-    for (const [turn, value] of wrongs.entries()) {
+    for (const [turn, value] of invalidValues.entries()) {
       const what = `${name}: ${typeof value} ${typeof value === "number" ? value : ""}`;
-      const error = await endOf(() => call(clerk, wrong(value)));
+      const error = await outcomeOf(() => call(clerk, wrong(value)));
       assert(error instanceof ClerkError, `${what}: ${error}`);
       assertEquals(error.code, "invalid", what);
       assertMatch(error.message, /^Cannot .*(?:: | ).* (?:give|use) /, what);
@@ -113,7 +121,7 @@ Deno.test("Clerk: the messages for invalid arguments", async () => {
   await using cluster = await FakeCluster.start(1);
   await using clerk = cluster.clerk();
   const messages = async (...calls: (() => unknown)[]): Promise<string[]> => {
-    const errors = await Promise.all(calls.map(endOf));
+    const errors = await Promise.all(calls.map(outcomeOf));
     return errors.map((error) => error instanceof Error ? error.message : String(error));
   };
   const never = wrong<never>;

@@ -6,7 +6,7 @@ import { assertCode } from "../assert_code.ts";
 import { FakeCluster } from "../fake_cluster.ts";
 import { seededRandom } from "../../support/seeded_random.ts";
 
-/** A cluster, and Clerks whose randomness differs. */
+/** Runs a test with a cluster and Clerks that have different random seeds. */
 async function withClerks(
   count: number,
   body: (cluster: FakeCluster, clerks: Clerk[]) => Promise<void>,
@@ -24,7 +24,7 @@ Deno.test("Barrier: all participants start together and finish together, in ever
     const run = async (clerk: Clerk, number: number): Promise<void> => {
       const barrier = new Barrier(clerk, "b", 3);
       for (let round = 0; round < rounds; round++) {
-        phases.push(`${round} comes`);
+        phases.push(`${round} arrives`);
         await barrier.enter();
         phases.push(`${round} in`);
         await new Promise<void>((resolve) => cluster.clock.after(100 * number, resolve));
@@ -35,19 +35,19 @@ Deno.test("Barrier: all participants start together and finish together, in ever
     };
     await cluster.after(60_000, Promise.all(clerks.map(run)));
     for (let round = 0; round < rounds; round++) {
-      const places = (what: string): number[] =>
-        phases.flatMap((phase, place) => phase === `${round} ${what}` ? place : []);
-      const pairs = [["comes", "in"], ["done", "out"]] as const;
-      for (const [before, behind] of pairs) {
-        assertEquals([places(before).length, places(behind).length], [3, 3]);
-        assert(Math.max(...places(before)) < Math.min(...places(behind)), `round ${round}: ${phases.join(", ")}`);
+      const positions = (what: string): number[] =>
+        phases.flatMap((phase, position) => phase === `${round} ${what}` ? position : []);
+      const pairs = [["arrives", "in"], ["done", "out"]] as const;
+      for (const [before, after] of pairs) {
+        assertEquals([positions(before).length, positions(after).length], [3, 3]);
+        assert(Math.max(...positions(before)) < Math.min(...positions(after)), `round ${round}: ${phases.join(", ")}`);
       }
     }
-    assertEquals(await clerks[0]?.count(), 0, "nothing is left behind");
+    assertEquals(await clerks[0]?.count(), 0, "no keys are left behind");
   });
 });
 
-Deno.test("Barrier: a participant that gives up does not count, and the others go on waiting", async () => {
+Deno.test("Barrier: a participant that gives up does not count, and the others keep waiting", async () => {
   await withClerks(2, async (cluster, [first, second]) => {
     assert(first !== undefined && second !== undefined);
     const impatient = new Barrier(first, "b", 2);
@@ -60,7 +60,7 @@ Deno.test("Barrier: a participant that gives up does not count, and the others g
     await assertCode(cluster.after(1_000, waiting), "aborted");
     const other = new Barrier(second, "b", 2).enter();
     await cluster.clock.advance(2_000);
-    assertEquals(await first.count(), 1, "one alone waits");
+    assertEquals(await first.count(), 1, "a single participant keeps waiting");
     await cluster.after(2_000, Promise.all([other, impatient.enter()]));
   });
 });
@@ -77,7 +77,7 @@ Deno.test("Barrier: a participant that is late for a round waits for the next on
     await assertCode(first.enter(), "invalid");
     await cluster.after(2_000, Promise.all([leaving, second.leave()]));
     await cluster.clock.advance(2_000);
-    assert(!isIn, "one alone cannot begin");
+    assert(!isIn, "a single participant cannot start a round");
     await cluster.after(2_000, Promise.all([entering, first.enter()]));
     await cluster.after(2_000, Promise.all([late.leave(), first.leave()]));
   });
@@ -101,7 +101,7 @@ Deno.test("Barrier: invalid calls fail", async () => {
     assert(clerk !== undefined);
     assertThrows(() => new Barrier(clerk, "b", 0), ClerkError, "use a positive integer");
     await assertCode(new Barrier(clerk, "b", 1).leave(), "invalid");
-    // A valid name, but too long with the rest of the key.
+    // The name is valid, but the full key is too long.
     await assertCode(new Barrier(clerk, "x".repeat(4_090), 1).enter(), "invalid");
   });
 });

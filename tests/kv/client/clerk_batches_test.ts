@@ -1,9 +1,9 @@
-/** Calls that are sent in one batch: each has the same result as if sent alone. */
+/** Calls that are sent in one batch have the same results as if they were sent individually. */
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { ClerkError } from "../../../kv/client/errors.ts";
 import { FakeCluster, operationsIn, type Seen } from "../fake_cluster.ts";
 
-/** The commands of all received batches, by the serial number of the first; null for cancelled ones. */
+/** Returns the first serial number and the keys of each received batch; null for a cancelled or keyless command. */
 function batchesIn(seen: readonly Seen[]): (readonly [firstSerial: number, keys: readonly (string | null)[]])[] {
   return seen.flatMap(({ request }) => {
     if (request.kind !== "execute" || request.command.kind !== "batch") return [];
@@ -12,7 +12,7 @@ function batchesIn(seen: readonly Seen[]): (readonly [firstSerial: number, keys:
   });
 }
 
-Deno.test("Clerk: calls of one moment are sent together, and each succeeds or fails by itself", async () => {
+Deno.test("Clerk: concurrent calls are batched, and each succeeds or fails independently", async () => {
   await using cluster = await FakeCluster.start(1);
   await using clerk = cluster.clerk();
   await clerk.put("bytes", Uint8Array.of(1));
@@ -65,17 +65,17 @@ Deno.test("Clerk: batches whose replies were lost are sent again unchanged, and 
   assertEquals([String(value).length, version], [310, 311]);
   const sizes = new Map<number, number>();
   for (const [serial, { length }] of batchesIn(cluster.seen)) {
-    assertEquals(sizes.get(serial) ?? length, length, `the batch from serial ${serial} on`);
+    assertEquals(sizes.get(serial) ?? length, length, `the batch starting at serial ${serial}`);
     sizes.set(serial, length);
   }
 });
 
-Deno.test("Clerk: a write that is cancelled before it can have been executed leaves an empty place in its batch", async () => {
+Deno.test("Clerk: a write that is cancelled before it could have been executed leaves a null in its batch", async () => {
   await using cluster = await FakeCluster.start(1);
   await using clerk = cluster.clerk();
   await clerk.put("k", "");
   cluster.seen.length = 0;
-  cluster.script = () => ({ kind: "say", reply: { kind: "unavailable", message: "not now" } });
+  cluster.script = () => ({ kind: "refuse", reply: { kind: "unavailable", message: "not now" } });
   const giveUp = new AbortController();
   const writes = [clerk.put("a", "v"), clerk.put("b", "v", { signal: giveUp.signal }), clerk.put("c", "v")];
   const refused = assertRejects(() => writes[1] ?? Promise.resolve(), ClerkError);
@@ -99,7 +99,7 @@ Deno.test("Clerk: if a server cannot read a batch, its calls are sent one by one
   let losses = 1;
   cluster.script = (seen) => {
     if (operationsIn(seen).some((operation) => operation.kind === "rename")) {
-      return { kind: "say", reply: { kind: "badRequest", message: "this operation is unknown" } };
+      return { kind: "refuse", reply: { kind: "badRequest", message: "this operation is unknown" } };
     }
     const isLast = batchesIn([seen])[0]?.[0] === 4;
     return isLast && losses-- > 0 ? { kind: "serveAndHangUp" } : { kind: "serve" };
@@ -123,7 +123,7 @@ Deno.test("Clerk: if many large values exceed a reply, the rest is requested aga
   await clerk.put("k", "v");
   cluster.script = ({ request }) =>
     request.kind === "read" && request.queries.length > 1
-      ? { kind: "sayRaw", body: [0, [["first", 1], ["second", 2]]] }
+      ? { kind: "replyRaw", body: [0, [["first", 1], ["second", 2]]] }
       : { kind: "serve" };
   const values = await Promise.all(["a", "b", "c", "d", "e"].map((key) => clerk.get(key)));
   assertEquals(values, ["first", "second", "first", "second", ""]);
@@ -136,8 +136,8 @@ Deno.test("Clerk: writes without a result may have been executed, and are not se
   let replies = 0;
   cluster.script = () => {
     replies++;
-    if (replies === 1) return { kind: "sayRaw", body: [0, [2]] };
-    return replies === 2 ? { kind: "say", reply: { kind: "expired" } } : { kind: "serve" };
+    if (replies === 1) return { kind: "replyRaw", body: [0, [2]] };
+    return replies === 2 ? { kind: "refuse", reply: { kind: "expired" } } : { kind: "serve" };
   };
   const writes = await Promise.allSettled(["a", "b", "c"].map((text) => clerk.append("k", text)));
   const ends = writes.map((write) => write.status === "rejected" ? write.reason.code : "done");
@@ -146,11 +146,11 @@ Deno.test("Clerk: writes without a result may have been executed, and are not se
   assertEquals(cluster.value("k"), "d");
 });
 
-Deno.test("Clerk: after an empty reply the call moves on to another server", async () => {
+Deno.test("Clerk: after an empty reply the call is retried on another server", async () => {
   await using cluster = await FakeCluster.start(2);
   await using clerk = cluster.clerk({ timeoutMs: 5_000 });
   let replies = 0;
-  cluster.script = () => replies++ < 2 ? { kind: "sayRaw", body: [0, []] } : { kind: "serve" };
+  cluster.script = () => replies++ < 2 ? { kind: "replyRaw", body: [0, []] } : { kind: "serve" };
   const read = clerk.get("k");
   await cluster.clock.advance(1_000);
   assertEquals([await read, replies], ["", 3]);
@@ -159,7 +159,7 @@ Deno.test("Clerk: after an empty reply the call moves on to another server", asy
 Deno.test("Clerk: an unreadable answer fails only its call, with the reason", async () => {
   await using cluster = await FakeCluster.start(1);
   await using clerk = cluster.clerk();
-  cluster.script = () => ({ kind: "sayRaw", body: [0, [["first", 1], [99, "news"], ["third", 1]]] });
+  cluster.script = () => ({ kind: "replyRaw", body: [0, [["first", 1], [99, "news"], ["third", 1]]] });
   const [first, second, third] = await Promise.allSettled([clerk.get("a"), clerk.get("b"), clerk.get("c")]);
   assertEquals([first, third].map((one) => one?.status === "fulfilled" && one.value), ["first", "third"]);
   assert(second?.status === "rejected");
@@ -185,7 +185,7 @@ Deno.test("Clerk: each of many concurrent pages is read once", async () => {
   assertEquals(made, 40);
 });
 
-Deno.test("Clerk: a server of another cluster at a known address gets no call", async () => {
+Deno.test("Clerk: sends no call to a known address that now belongs to another cluster", async () => {
   await using cluster = await FakeCluster.start(2);
   const [given = "", named = ""] = cluster.addresses;
   cluster.named = cluster.addresses;

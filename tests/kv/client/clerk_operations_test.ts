@@ -10,11 +10,11 @@ async function withClerk(body: (cluster: FakeCluster, clerk: Clerk) => Promise<v
   await body(cluster, clerk);
 }
 
-/** Returns the answer of a call whose first replies are lost. */
+/** Makes a call, drops its first replies, and returns its result. */
 async function withLostReplies<T>(cluster: FakeCluster, call: () => Promise<T>): Promise<T> {
   const actions: Action[] = [
     { kind: "serveAndHangUp" },
-    { kind: "serveAndSay", reply: { kind: "unknown", message: "" } },
+    { kind: "serveAndRefuse", reply: { kind: "unknown", message: "" } },
     { kind: "serveAndHangUp" },
   ];
   cluster.script = () => actions.shift() ?? { kind: "serve" };
@@ -25,7 +25,7 @@ async function withLostReplies<T>(cluster: FakeCluster, call: () => Promise<T>):
   return await promise;
 }
 
-Deno.test("Clerk: delete, deletePrefix, rename and increment, each exactly once although replies are lost", async () => {
+Deno.test("Clerk: delete, deletePrefix, rename and increment, each execute exactly once although replies are lost", async () => {
   await withClerk(async (cluster, clerk) => {
     await clerk.put("k", "v");
     assertEquals(await withLostReplies(cluster, () => clerk.delete("k")), true);
@@ -42,7 +42,7 @@ Deno.test("Clerk: delete, deletePrefix, rename and increment, each exactly once 
   });
 });
 
-Deno.test("Clerk: transactions and compareAndSet, exactly once although replies are lost", async () => {
+Deno.test("Clerk: transactions and compareAndSet execute exactly once although replies are lost", async () => {
   await withClerk(async (cluster, clerk) => {
     assertEquals(await withLostReplies(cluster, () => clerk.compareAndSet("k", null, "a")), true);
     assertEquals(await clerk.compareAndSet("k", null, "b"), false);
@@ -89,7 +89,7 @@ Deno.test('Clerk: reads with consistency "lease" go to the leader, in batches se
   await using clerk = cluster.clerk();
   const [first, second = null] = cluster.addresses;
   const reply = { kind: "notLeader", leader: second, address: second } as const;
-  cluster.script = ({ address }) => address === first ? { kind: "say", reply } : { kind: "serve" };
+  cluster.script = ({ address }) => address === first ? { kind: "refuse", reply } : { kind: "serve" };
   assertEquals(await clerk.get("k", { consistency: "lease" }), "");
   cluster.seen.length = 0;
   const consistencies = ["lease", "lease", "lease", "linearizable", "linearizable"] as const;
@@ -102,14 +102,14 @@ Deno.test('Clerk: reads with consistency "lease" go to the leader, in batches se
   assertEquals(seen, [[second, "lease", 3], [second, "linearizable", 2]]);
 });
 
-Deno.test("Clerk: reads of ranges are sent again until they are answered, stale ones to any server", async () => {
+Deno.test("Clerk: range reads are retried until they are answered, stale reads on any server", async () => {
   await withClerk(async (cluster, clerk) => {
     await clerk.put("k", "v");
     const actions: Action[] = [
       { kind: "hangUp" },
-      { kind: "say", reply: { kind: "notLeader", leader: null, address: null } },
-      { kind: "sayRaw", body: [0, 1, [null, ["k", 0, "v"]]] },
-      { kind: "sayRaw", body: [0, "v", 1] },
+      { kind: "refuse", reply: { kind: "notLeader", leader: null, address: null } },
+      { kind: "replyRaw", body: [0, 1, [null, ["k", 0, "v"]]] },
+      { kind: "replyRaw", body: [0, "v", 1] },
     ];
     cluster.script = () => actions.shift() ?? { kind: "serve" };
     const page = clerk.range();
@@ -125,7 +125,7 @@ Deno.test("Clerk: reads of ranges are sent again until they are answered, stale 
   });
 });
 
-Deno.test("Clerk: failures of writes are typed errors, and invalid calls fail at once", async () => {
+Deno.test("Clerk: failed writes reject with error codes, and invalid calls fail immediately", async () => {
   await withClerk(async (cluster, clerk) => {
     await clerk.put("text", "t");
     await assertCode(clerk.increment("text"), "notANumber", "whole number");
@@ -155,14 +155,14 @@ Deno.test("Clerk: failures of writes are typed errors, and invalid calls fail at
     // Each part is within its limit, but together they exceed a frame.
     const large = { ...put, value: "x".repeat(2 ** 20) };
     await assertCode(clerk.transaction({ then: [large, { ...large, key: "l" }] }), "invalid");
-    assertEquals(await clerk.get("text"), "t", "the connection goes on");
+    assertEquals(await clerk.get("text"), "t", "the connection is still usable");
     await using other = cluster.clerk({ sessions: false });
     await assertCode(other.delete("k"), "invalid", "without sessions");
     assert((await other.range()).entries.length === 2);
   });
 });
 
-Deno.test("Clerk: transfers under random faults keep the total, and no page shows half of one", async () => {
+Deno.test("Clerk: transfers under random faults preserve the total, and no page shows a partial transfer", async () => {
   for (let seed = 1; seed <= 15; seed++) {
     const random = seededRandom(seed);
     await using cluster = await FakeCluster.start(3);
@@ -170,8 +170,8 @@ Deno.test("Clerk: transfers under random faults keep the total, and no page show
     const faults: Action[] = [
       { kind: "serveAndHangUp" },
       { kind: "serveSilently" },
-      { kind: "serveAndSay", reply: { kind: "unknown", message: "" } },
-      { kind: "say", reply: { kind: "notLeader", leader: null, address: null } },
+      { kind: "serveAndRefuse", reply: { kind: "unknown", message: "" } },
+      { kind: "refuse", reply: { kind: "notLeader", leader: null, address: null } },
       { kind: "hangUp" },
       { kind: "serveAfter", delayMs: 40 },
     ];
@@ -186,7 +186,7 @@ Deno.test("Clerk: transfers under random faults keep the total, and no page show
         assertEquals(
           entries.reduce((sum, { value }) => sum + Number(value), 0),
           40,
-          `seed ${seed}: a half done transfer`,
+          `seed ${seed}: a partial transfer is visible`,
         );
         sums++;
         const [from, to] = [pick(), pick()];
@@ -203,14 +203,14 @@ Deno.test("Clerk: transfers under random faults keep the total, and no page show
       }
     });
     const all = Promise.all(clients);
-    let isOver = false;
-    all.then(() => isOver = true, () => isOver = true);
-    for (let step = 0; step < 20_000 && !isOver; step++) await cluster.clock.advance(50);
+    let isFinished = false;
+    all.then(() => isFinished = true, () => isFinished = true);
+    for (let step = 0; step < 20_000 && !isFinished; step++) await cluster.clock.advance(50);
     await all;
     cluster.script = () => ({ kind: "serve" });
     const counted = clerk.get("moved");
     await cluster.clock.advance(5000);
     assertEquals([await counted, sums], [String(moved), 40], `seed ${seed}: some transfer ran twice, or not at all`);
-    assert(moved > 5, `seed ${seed}: hardly anything moved`);
+    assert(moved > 5, `seed ${seed}: too few transfers succeeded`);
   }
 });

@@ -9,20 +9,20 @@ import { type Action, FakeCluster, serialIn } from "../fake_cluster.ts";
 import { seededRandom } from "../../support/seeded_random.ts";
 
 const notLeader = (address: string | null): Action => ({
-  kind: "say",
+  kind: "refuse",
   reply: { kind: "notLeader", leader: address, address },
 });
 
 /** Runs a test with a cluster of `count` servers and a Clerk. */
 async function withClerk(count: number, body: (cluster: FakeCluster, clerk: Clerk) => Promise<void>): Promise<void> {
   await using cluster = await FakeCluster.start(count);
-  // Real servers name the members. Without that, a new Clerk first compares the clusters at its addresses.
+  // Real servers advertise the members. Otherwise a new Clerk would first compare the clusters at its addresses.
   cluster.named = cluster.addresses;
   await using clerk = cluster.clerk();
   await body(cluster, clerk);
 }
 
-Deno.test("Clerk: put, append and get, texts and bytes", async () => {
+Deno.test("Clerk: put, append and get work with strings and bytes", async () => {
   await withClerk(1, async (_cluster, clerk) => {
     assertEquals(await clerk.get("k"), "");
     assertEquals(await clerk.getBytes("k"), new Uint8Array());
@@ -55,26 +55,25 @@ Deno.test("Clerk: invalid calls fail before it connects", async () => {
 
 Deno.test("Clerk: follows the hint to the leader and remembers it", async () => {
   await withClerk(3, async (cluster, clerk) => {
-    const [first, second, third] = cluster.addresses;
+    const [first, , third] = cluster.addresses;
     cluster.script = ({ address }) => address === third ? { kind: "serve" } : notLeader(third ?? null);
     await clerk.put("k", "v");
     await clerk.append("k", "w");
     assertEquals(cluster.network.dialled, [first, third]);
     assertEquals(cluster.value("k"), "vw");
-    assert(second !== undefined);
   });
 });
 
-Deno.test("Clerk: without a hint it tries the servers in turn, then pauses, until there is a leader", async () => {
+Deno.test("Clerk: without a hint it tries the servers in turn, then backs off, until there is a leader", async () => {
   await withClerk(3, async (cluster, clerk) => {
     cluster.script = () => notLeader(null);
     const put = clerk.put("k", "v");
     await cluster.clock.advance(0);
     assertEquals(cluster.network.dialled, cluster.addresses);
     await cluster.clock.advance(4);
-    assertEquals(cluster.network.dialled.length, 3, "it pauses behind a turn");
+    assertEquals(cluster.network.dialled.length, 3, "it backs off after trying each server");
     await cluster.clock.advance(60_000);
-    assert(cluster.network.dialled.length < 3 * 60_000 / 200, "pauses grow");
+    assert(cluster.network.dialled.length < 3 * 60_000 / 200, "the backoff increases");
     cluster.script = () => ({ kind: "serve" });
     await cluster.after(1000, put);
   });
@@ -107,12 +106,12 @@ Deno.test("Clerk: a write whose reply was lost is sent again with the same seria
   });
 });
 
-Deno.test("Clerk: many calls share one connection; the lowest outstanding serial follows the slowest", async () => {
+Deno.test("Clerk: many calls share one connection; the lowest outstanding serial follows the slowest call", async () => {
   await withClerk(1, async (cluster, clerk) => {
     await clerk.put("first", "");
     cluster.script = (seen) => serialIn(seen) === 2 ? { kind: "serveSilently" } : { kind: "serve" };
     const slow = clerk.append("slow", "x");
-    await settle(); // Or it would travel with the others.
+    await settle(); // Otherwise it would be batched with the others.
     await Promise.all(Array.from({ length: 20 }, (_, n) => clerk.put(`k${n}`, "v")));
     await clerk.put("last", "v");
     assertEquals(cluster.network.dialled.length, 1);
@@ -131,20 +130,20 @@ Deno.test("Clerk: a server that has not answered yet gets one call, not all of t
     cluster.script = ({ address }) => address === first ? notLeader(second ?? null) : { kind: "serve" };
     await cluster.after(100, Promise.all(Array.from({ length: 1000 }, (_, n) => clerk.append("k", `${n};`))));
     assertEquals(cluster.seen.filter(({ address }) => address === first).length, 1);
-    assertEquals(cluster.writesSeen().length, 1000, "each write once");
-    assert(cluster.seen.length < 1 + 1 + 20, "many of them in one request");
+    assertEquals(cluster.writesSeen().length, 1000, "each write is sent once");
+    assert(cluster.seen.length < 1 + 1 + 20, "the writes are batched");
     assertEquals((await clerk.get("k")).split(";").length, 1001);
 
     cluster.seen.length = 0;
     await using reader = cluster.clerk();
     await cluster.after(100, Promise.all(Array.from({ length: 1000 }, () => reader.get("k"))));
     const keys = cluster.seen.slice(1).map(({ request }) => request.kind === "read" ? request.queries.length : 1);
-    assertEquals(keys.reduce((sum, one) => sum + one), 1000, "behind the refusal each read once");
-    assert(keys.length < 20, "many of them in one request");
+    assertEquals(keys.reduce((sum, one) => sum + one), 1000, "after the refusal, each read is sent once");
+    assert(keys.length < 20, "the reads are batched");
   });
 });
 
-Deno.test("Clerk: a deposed leader's connection is closed after its calls have ended", async () => {
+Deno.test("Clerk: a deposed leader's connection is closed after its calls have completed", async () => {
   await withClerk(2, async (cluster, clerk) => {
     const [first, second] = cluster.addresses;
     await clerk.put("k", "");
@@ -164,7 +163,7 @@ Deno.test("Clerk: a deposed leader's connection is closed after its calls have e
   });
 });
 
-Deno.test("Clerk: a late reply about an expired session does not end the new one", async () => {
+Deno.test("Clerk: a late reply about an expired session does not discard the new session", async () => {
   await withClerk(1, async (cluster, clerk) => {
     await clerk.put("k", "");
     cluster.machine = cluster.newMachine();
@@ -173,7 +172,7 @@ Deno.test("Clerk: a late reply about an expired session does not end the new one
       return isLate ? { kind: "serveAfter", delayMs: 500 } : { kind: "serve" };
     };
     const early = clerk.append("k", "1");
-    await settle(); // Or they would travel together.
+    await settle(); // Otherwise they would be batched together.
     const late = clerk.append("k", "2");
     await cluster.after(0, early);
     await cluster.after(600, late);
@@ -183,17 +182,17 @@ Deno.test("Clerk: a late reply about an expired session does not end the new one
   });
 });
 
-Deno.test("Clerk: serials never run further ahead than the cluster allows", async () => {
+Deno.test("Clerk: outstanding serial numbers stay within the cluster's window", async () => {
   await withClerk(1, async (cluster, clerk) => {
     await clerk.put("k", "");
     cluster.script = (seen) => serialIn(seen) === 2 ? { kind: "serveAfter", delayMs: 1500 } : { kind: "serve" };
     const slow = clerk.append("slow", "x");
-    await settle(); // Or it would travel with the others.
+    await settle(); // Otherwise it would be batched with the others.
     const others = Promise.all(Array.from({ length: maxOutstanding + 10 }, () => clerk.append("k", "x")));
     await cluster.clock.advance(1000);
     const highest = Math.max(...cluster.writesSeen().map(([, , serial]) => serial));
-    const most = 2 + maxOutstanding - 1;
-    assert(highest <= most && highest > most - 256, `it went to ${highest}`);
+    const limit = 2 + maxOutstanding - 1;
+    assert(highest <= limit && highest > limit - 256, `the highest serial number is ${highest}`);
     await cluster.after(1000, Promise.all([slow, others]));
     assertEquals((await clerk.get("k")).length, maxOutstanding + 10);
   });
@@ -249,7 +248,7 @@ Deno.test("Clerk: timeouts distinguish a write that was never sent from one that
     await assertCode(sent, "unknown");
     await assertCode(read, "timeout");
 
-    cluster.script = () => ({ kind: "say", reply: { kind: "overloaded", message: "" } });
+    cluster.script = () => ({ kind: "refuse", reply: { kind: "overloaded", message: "" } });
     await assertCode(cluster.after(10_000, clerk.append("k", "x", { timeoutMs: 5000 })), "timeout");
     cluster.stopServer(cluster.addresses[0] ?? "");
     await settle();
@@ -258,7 +257,7 @@ Deno.test("Clerk: timeouts distinguish a write that was never sent from one that
   });
 });
 
-Deno.test("Clerk: a part of a longer call is not sent after the shared timeout, and its error names the whole timeout", async () => {
+Deno.test("Clerk: a request of a longer call is not sent after the shared deadline, and its error reports the whole timeout", async () => {
   await withClerk(1, async (cluster, clerk) => {
     const sinceMs = cluster.clock.monotonicMs();
     await cluster.clock.advance(300);
@@ -281,7 +280,7 @@ Deno.test("Clerk: a write that may have been executed stays unknown although lat
     await assertCode(cluster.after(2000, clerk.append("k", "w", { timeoutMs: 1000 })), "unknown");
     let isAnswered = false;
     cluster.script = () => {
-      const action: Action = isAnswered ? notLeader(null) : { kind: "say", reply: { kind: "unknown", message: "" } };
+      const action: Action = isAnswered ? notLeader(null) : { kind: "refuse", reply: { kind: "unknown", message: "" } };
       isAnswered = true;
       return action;
     };
@@ -311,13 +310,13 @@ Deno.test("Clerk: an expired session is replaced if the write cannot have been e
   });
 });
 
-Deno.test("Clerk: an answer of unknown is followed by another attempt with the same serial", async () => {
+Deno.test("Clerk: after an unknown outcome it retries with the same serial number", async () => {
   await withClerk(2, async (cluster, clerk) => {
     await clerk.put("k", "");
     let isFirst = true;
     cluster.script = () => {
       const action: Action = isFirst
-        ? { kind: "serveAndSay", reply: { kind: "unknown", message: "" } }
+        ? { kind: "serveAndRefuse", reply: { kind: "unknown", message: "" } }
         : { kind: "serve" };
       isFirst = false;
       return action;
@@ -327,7 +326,7 @@ Deno.test("Clerk: an answer of unknown is followed by another attempt with the s
   });
 });
 
-Deno.test("Clerk: aborting and closing end calls at once", async () => {
+Deno.test("Clerk: aborting and closing cancel calls immediately", async () => {
   await withClerk(1, async (cluster, clerk) => {
     await clerk.put("k", "v");
     cluster.script = () => ({ kind: "ignore" });
@@ -353,7 +352,7 @@ Deno.test("Clerk: aborting and closing end calls at once", async () => {
   });
 });
 
-Deno.test("Clerk: closed while it pauses or connects, it leaves no timer and no connection", async () => {
+Deno.test("Clerk: closing it during backoff or while it connects leaves no timer and no connection", async () => {
   await using cluster = await FakeCluster.start(1);
   cluster.script = () => notLeader(null);
   const pausing = cluster.clerk();
@@ -371,7 +370,7 @@ Deno.test("Clerk: closed while it pauses or connects, it leaves no timer and no 
   assertEquals(cluster.clock.pendingTimers, 0);
 });
 
-Deno.test("Clerk: its own signal closes it", async () => {
+Deno.test("Clerk: aborting its signal closes it", async () => {
   await using cluster = await FakeCluster.start(1);
   const abort = new AbortController();
   const clerk = cluster.clerk({ signal: abort.signal });
@@ -385,17 +384,17 @@ Deno.test("Clerk: its own signal closes it", async () => {
 Deno.test("Clerk: refusals and invalid replies do not stop it", async () => {
   await withClerk(2, async (cluster, clerk) => {
     const answers: Action[] = [
-      { kind: "sayRaw", body: "nonsense" },
-      { kind: "sayRaw", body: [0, "not a number"] },
-      { kind: "say", reply: { kind: "overloaded", message: "busy" } },
-      { kind: "say", reply: { kind: "unavailable", message: "starting" } },
+      { kind: "replyRaw", body: "nonsense" },
+      { kind: "replyRaw", body: [0, "not a number"] },
+      { kind: "refuse", reply: { kind: "overloaded", message: "busy" } },
+      { kind: "refuse", reply: { kind: "unavailable", message: "starting" } },
       { kind: "hangUp" },
-      { kind: "say", reply: { kind: "badRequest", message: "no sessions here" } },
+      { kind: "refuse", reply: { kind: "badRequest", message: "no sessions here" } },
     ];
     cluster.script = () => answers.shift() ?? { kind: "serve" };
     await cluster.after(5000, clerk.append("k", "x"));
     assertEquals(await clerk.get("k"), "x");
-    cluster.script = () => ({ kind: "say", reply: { kind: "badRequest", message: "too odd" } });
+    cluster.script = () => ({ kind: "refuse", reply: { kind: "badRequest", message: "too odd" } });
     await assertCode(clerk.append("k", "x"), "invalid");
   });
 });
@@ -443,13 +442,13 @@ Deno.test("Clerk: under random faults every append is executed exactly once", as
     const faults: (() => Action)[] = [
       () => ({ kind: "serveAndHangUp" }),
       () => ({ kind: "serveSilently" }),
-      () => ({ kind: "serveAndSay", reply: { kind: "unknown", message: "" } }),
+      () => ({ kind: "serveAndRefuse", reply: { kind: "unknown", message: "" } }),
       () => notLeader(random() < 0.5 ? null : pick()),
-      () => ({ kind: "say", reply: { kind: "overloaded", message: "" } }),
-      () => ({ kind: "say", reply: { kind: "unavailable", message: "" } }),
+      () => ({ kind: "refuse", reply: { kind: "overloaded", message: "" } }),
+      () => ({ kind: "refuse", reply: { kind: "unavailable", message: "" } }),
       () => ({ kind: "hangUp" }),
       () => ({ kind: "ignore" }),
-      () => ({ kind: "serveAndSay", reply: { kind: "unknown", message: "" } }),
+      () => ({ kind: "serveAndRefuse", reply: { kind: "unknown", message: "" } }),
     ];
     let areFaultsOn = true;
     cluster.script = () => {
@@ -465,8 +464,8 @@ Deno.test("Clerk: under random faults every append is executed exactly once", as
     areFaultsOn = false;
     await cluster.clock.advance(60_000);
     await Promise.all(calls);
-    const pieces = (await clerk.get("k")).match(/<\d+>/g) ?? [];
-    assertEquals(new Set(pieces).size, 60, `seed ${seed}: something is missing`);
-    assertEquals(pieces.length, 60, `seed ${seed}: something ran twice`);
+    const tokens = (await clerk.get("k")).match(/<\d+>/g) ?? [];
+    assertEquals(new Set(tokens).size, 60, `seed ${seed}: an append is missing`);
+    assertEquals(tokens.length, 60, `seed ${seed}: an append ran twice`);
   }
 });

@@ -3,17 +3,17 @@ import { Election, type ElectionLeader, type Lead, Leadership } from "../../../k
 import { assertCode } from "../assert_code.ts";
 import { operationsIn, withClerks } from "../fake_cluster.ts";
 
-/** Everything that an observer yields. */
-function observed(election: Election, signal: AbortSignal): { values: (string | null)[]; over: Promise<void> } {
+/** Collects the values that an observer yields. */
+function observed(election: Election, signal: AbortSignal): { values: (string | null)[]; finished: Promise<void> } {
   const values: (string | null)[] = [];
-  const over = (async () => {
+  const finished = (async () => {
     for await (const leader of election.observe({ signal })) values.push(leader?.value ?? null);
   })();
-  over.catch(() => {});
-  return { values, over };
+  finished.catch(() => {});
+  return { values, finished };
 }
 
-Deno.test("Election: one client leads, others see its value, and the next one leads when it has resigned", async () => {
+Deno.test("Election: one client leads, others see its value, and the next one leads after it resigns", async () => {
   await withClerks(async (cluster, first, second) => {
     const [mine, theirs] = [new Election(first, "e"), new Election(second, "e")];
     assertEquals(await theirs.leader(), null);
@@ -22,7 +22,7 @@ Deno.test("Election: one client leads, others see its value, and the next one le
     assertEquals(await theirs.leader(), { value: "a", token: leadership.token });
     const waiting = theirs.campaign("c");
     await cluster.clock.advance(30_000);
-    assert(leadership.isLeader, "the lead is kept for as long as it takes");
+    assert(leadership.isLeader, "leadership lasts until it resigns");
     await leadership.proclaim("b\nb");
     assertEquals((await theirs.leader())?.value, "b\nb");
     assertEquals(await leadership.resign(), true);
@@ -49,11 +49,11 @@ Deno.test("Election: a partitioned leader is deposed, gets the signal, and canno
   });
 });
 
-Deno.test("Election: a late value of a former leader is not taken for the present leader's", async () => {
+Deno.test("Election: a delayed value from a former leader is not mistaken for the current leader's", async () => {
   await withClerks(async (_cluster, first, second) => {
     const election = new Election(second, "e");
     const leadership = await election.campaign("a");
-    // A late write of the former leader.
+    // A delayed write from the former leader.
     await first.put("election/e", `${leadership.token - 1} late`);
     assertEquals(await election.leader(), null);
     await leadership.proclaim("b");
@@ -65,10 +65,10 @@ Deno.test("Election: a late value of a former leader is not taken for the presen
   });
 });
 
-Deno.test("Election: observers see each leader, and the end of one without a successor", async () => {
+Deno.test("Election: observers see each leader, and null when a leader dies without a successor", async () => {
   await withClerks(async (cluster, first, second) => {
     const abort = new AbortController();
-    const { values, over } = observed(new Election(second, "e"), abort.signal);
+    const { values, finished } = observed(new Election(second, "e"), abort.signal);
     await cluster.clock.advance(500);
     assertEquals(values, [null]);
     const election = new Election(first, "e", { leaseMs: 1_000 });
@@ -83,7 +83,7 @@ Deno.test("Election: observers see each leader, and the end of one without a suc
     assertEquals(values, [null, "a", "b", null]);
     abort.abort();
     await cluster.clock.advance(500);
-    await assertCode(over, "aborted");
+    await assertCode(finished, "aborted");
   });
 });
 
@@ -118,7 +118,7 @@ Deno.test("Election: a campaign that cannot proclaim resigns", async () => {
     await assertCode(cluster.after(2_000, new Election(first, "e").campaign("a", { timeoutMs: 500 })), "unknown");
     cluster.script = () => ({ kind: "serve" });
     const leadership = await cluster.after(2_000, new Election(second, "e").campaign("b"));
-    assert(leadership.isLeader, "long before the lease would have ended");
+    assert(leadership.isLeader, "it leads long before the lease would have expired");
     await leadership.resign();
   });
 });

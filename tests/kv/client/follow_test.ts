@@ -4,18 +4,18 @@ import { maxKeyBytes, type ReadResult } from "../../../kv/mod.ts";
 import { settle } from "../../support/manual_clock.ts";
 import { type Action, FakeCluster } from "../fake_cluster.ts";
 
-/** The next states, as `value@version`. */
+/** Returns the next states, formatted as `value@version`. */
 async function take(states: AsyncIterator<ReadResult>, count: number): Promise<string[]> {
-  const texts: string[] = [];
-  while (texts.length < count) {
+  const lines: string[] = [];
+  while (lines.length < count) {
     const { done, value } = await states.next();
-    if (done) return [...texts, "over"];
-    texts.push(`${value.value}@${value.version}`);
+    if (done) return [...lines, "over"];
+    lines.push(`${value.value}@${value.version}`);
   }
-  return texts;
+  return lines;
 }
 
-Deno.test("Clerk: follow yields the present value, then each change, also a deletion", async () => {
+Deno.test("Clerk: follow yields the current value, then each change, including deletions", async () => {
   await using cluster = await FakeCluster.start(1);
   await using clerk = cluster.clerk();
   const [early, late] = [clerk.follow("k"), clerk.follow("k")];
@@ -34,7 +34,7 @@ Deno.test("Clerk: follow yields the present value, then each change, also a dele
   assertEquals(await waiting, ["b@2"]);
 });
 
-Deno.test("Clerk: follow misses and repeats nothing, also when replies are lost", async () => {
+Deno.test("Clerk: follow misses and repeats nothing, even when replies are lost", async () => {
   await using cluster = await FakeCluster.start(2);
   await using clerk = cluster.clerk();
   let requests = 0;
@@ -59,9 +59,9 @@ Deno.test("Clerk: follow misses and repeats nothing, also when replies are lost"
       await clerk.put("k", `${n}`);
     }
   })();
-  let isOver = false;
-  const all = writing.then(() => Promise.all(followers)).finally(() => isOver = true);
-  await cluster.clock.until("all have seen the last value", () => isOver, 60_000);
+  let isFinished = false;
+  const all = writing.then(() => Promise.all(followers)).finally(() => isFinished = true);
+  await cluster.clock.until("all have seen the last value", () => isFinished, 60_000);
   for (const versions of await all) {
     const [first = 0] = versions;
     assertEquals(versions, Array.from({ length: last - first + 1 }, (_, at) => first + at));
@@ -69,31 +69,31 @@ Deno.test("Clerk: follow misses and repeats nothing, also when replies are lost"
   assertEquals(followers.length, 12);
 });
 
-Deno.test("Clerk: follow skips to the present value when changes were forgotten, and repeats nothing", async () => {
+Deno.test("Clerk: follow skips to the current value after a compaction, and repeats nothing", async () => {
   await using cluster = await FakeCluster.start(1);
   await using clerk = cluster.clerk();
   await clerk.put("k", "a");
   const states = clerk.follow("k");
   assertEquals(await take(states, 1), ["a@1"]);
-  let forgotten = 0;
+  let compactions = 0;
   cluster.script = ({ request }): Action => {
-    if (request.kind !== "wait" || forgotten === 0) return { kind: "serve" };
-    forgotten--;
-    return { kind: "tell", answer: { kind: "compacted", firstIndex: 99 } };
+    if (request.kind !== "wait" || compactions === 0) return { kind: "serve" };
+    compactions--;
+    return { kind: "answer", answer: { kind: "compacted", firstIndex: 99 } };
   };
-  forgotten = 1;
+  compactions = 1;
   const waiting = take(states, 1);
   await settle();
-  assertEquals(forgotten, 0);
+  assertEquals(compactions, 0);
   await clerk.put("k", "b");
   assertEquals(await waiting, ["b@2"]);
   await clerk.put("k", "c");
   await clerk.put("k", "d");
-  forgotten = 1;
+  compactions = 1;
   assertEquals(await take(states, 1), ["d@4"]);
 });
 
-Deno.test("Clerk: follow takes a key of the maximum size", async () => {
+Deno.test("Clerk: follow accepts a key of the maximum size", async () => {
   await using cluster = await FakeCluster.start(1);
   const clerk = cluster.clerk();
   const key = "📁".repeat(maxKeyBytes / 4);
@@ -103,7 +103,7 @@ Deno.test("Clerk: follow takes a key of the maximum size", async () => {
   await states.return?.();
 });
 
-Deno.test("Clerk: follow ends by `break`, abort, and closing the Clerk", async () => {
+Deno.test("Clerk: follow stops on `break`, on abort, and when the Clerk is closed", async () => {
   await using cluster = await FakeCluster.start(1);
   const clerk = cluster.clerk();
   for await (const { version } of clerk.follow("k")) {

@@ -1,9 +1,9 @@
-/** A client that reaches one node only, as through a forwarded port. */
+/** A client that can reach only one node, for example through a forwarded port. */
 import { assertEquals, assertRejects } from "@std/assert";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
 
-Deno.test("a client that cannot reach the leader is told where it is; reads through one node work", async () => {
+Deno.test("a client that cannot reach the leader gets an error with the leader's address; stale reads still work", async () => {
   using simulation = new Simulation({ seed: 1 });
   await simulation.run(async () => {
     const cluster = new KvCluster(simulation);

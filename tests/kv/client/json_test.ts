@@ -2,7 +2,7 @@ import { assertEquals, assertInstanceOf, assertRejects } from "@std/assert";
 import { ClerkError } from "../../../kv/client/errors.ts";
 import { FakeCluster } from "../fake_cluster.ts";
 
-Deno.test("Clerk: getJson says what putJson was given, and null for a missing key", async () => {
+Deno.test("Clerk: getJson returns the value passed to putJson, and null for a missing key", async () => {
   await using cluster = await FakeCluster.start(1);
   await using clerk = cluster.clerk();
   assertEquals(await clerk.getJson("k"), null);
@@ -17,11 +17,11 @@ Deno.test("Clerk: getJson says what putJson was given, and null for a missing ke
   assertEquals(await clerk.revokeLease(lease), 1);
 });
 
-Deno.test("Clerk: putJson refuses what JSON would refuse, leave out or change", async () => {
+Deno.test("Clerk: putJson rejects values that JSON would reject, omit or change", async () => {
   await using cluster = await FakeCluster.start(1);
   await using clerk = cluster.clerk();
-  const circle: Record<string, unknown> = {};
-  circle["again"] = circle;
+  const circular: Record<string, unknown> = {};
+  circular["again"] = circular;
   const cases: [value: unknown, message: string][] = [
     [undefined, "the value is undefined; use delete to remove the key"],
     [() => {}, "the value is a function, which JSON cannot represent"],
@@ -32,7 +32,7 @@ Deno.test("Clerk: putJson refuses what JSON would refuse, leave out or change", 
     [{ price: 1n }, '"price" is a bigint, which JSON cannot represent'],
     [{ list: [1, undefined] }, '"1" is undefined, which JSON cannot represent'],
     [{ call: () => {} }, '"call" is a function, which JSON cannot represent'],
-    [circle, "TypeError: Converting circular structure to JSON"],
+    [circular, "TypeError: Converting circular structure to JSON"],
   ];
   await clerk.put("k", "before");
   for (const [value, message] of cases) {
@@ -42,7 +42,7 @@ Deno.test("Clerk: putJson refuses what JSON would refuse, leave out or change", 
   assertEquals(await clerk.getWithVersion("k"), { value: "before", version: 1 });
 });
 
-Deno.test("Clerk: getJson of something else fails, and says what to use", async () => {
+Deno.test("Clerk: getJson of a value that is not JSON fails, and suggests the right method", async () => {
   await using cluster = await FakeCluster.start(1);
   await using clerk = cluster.clerk();
   await clerk.put("text", "{");

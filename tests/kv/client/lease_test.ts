@@ -71,7 +71,7 @@ Deno.test("Clerk: the signal of a lost lease is aborted, after a revocation or w
   await using clerk = cluster.clerk();
   const revoked = await clerk.lease({ ttlMs: 3000 });
   await clerk.revokeLease(revoked.id);
-  assertEquals(revoked.isHeld, true, "it cannot know yet");
+  assertEquals(revoked.isHeld, true, "the holder has not noticed yet");
   await cluster.clock.advance(1500);
   assertEquals([revoked.isHeld, (revoked.signal.reason as ClerkError).code], [false, "leaseLost"]);
   assertEquals(await revoked.release(), false);
@@ -96,7 +96,7 @@ Deno.test("LeaseExpirer: the leader proposes when a lease expires; there is no t
       clock.after(200, callback);
     },
   };
-  const keeper = new LeaseExpirer({ machine, service, clock });
+  const expirer = new LeaseExpirer({ machine, service, clock });
   assertEquals(clock.pendingTimers, 0);
   const apply = (sequence: number, operation: Parameters<KvMachine["apply"]>[0]): void => {
     machine.apply(operation, { sequence, clusterTimeMs: clock.wallMs() });
@@ -108,19 +108,19 @@ Deno.test("LeaseExpirer: the leader proposes when a lease expires; there is no t
   await clock.advance(2400);
   assertEquals([service.proposed, clock.pendingTimers], [0, 1]);
   await clock.advance(500);
-  assertEquals(service.proposed, 0, "another one leads");
+  assertEquals(service.proposed, 0, "another node is the leader");
   service.node.leader = "n1";
   await clock.advance(100);
   assertEquals(service.proposed, 1);
   await clock.advance(60);
-  assertEquals(service.proposed, 1, "one at a time");
+  assertEquals(service.proposed, 1, "only one proposal is in flight");
   await clock.advance(150);
-  assertEquals(service.proposed, 2, "the first may have been lost");
+  assertEquals(service.proposed, 2, "it retries, since the first proposal may have been lost");
   apply(3, { kind: "expireLeases" });
   await clock.advance(5000);
   assertEquals([service.proposed, clock.pendingTimers], [2, 0]);
   apply(4, grant);
-  keeper.close();
+  expirer.close();
   assertEquals([clock.pendingTimers, machine.onLeases], [0, null]);
 });
 
@@ -148,12 +148,13 @@ Deno.test("leases: keys of a dead holder are deleted in time, across new leaders
       for (let round = 0; round < 4; round++) {
         for (let n = 0; n < 30; n++) await clerk.put(`filler${n}`, "x".repeat(50));
         const victim = cluster.leader() ?? "n1";
-        // Kill the process, not its machine: a client waits for seconds for a silent server, and the lease is too short for two of them.
+        // Kill the process, not its machine: a client waits several seconds for an unresponsive server, and the lease
+        // is too short for two such waits.
         cluster.kill(victim);
         await simulation.sleep(4_000);
         await cluster.start(victim);
       }
-      assert(held.isHeld, "it was kept alive over all that");
+      assert(held.isHeld, "the lease survived all leader changes");
       while (await clerk.count({ prefix: "m/" }) === 2) await simulation.sleep(500);
       const orphanTookMs = simulation.nowMs - orphanedAtMs;
       assert(orphanTookMs >= 29_000 && orphanTookMs < 34_000, `the orphan took ${orphanTookMs} ms`);

@@ -8,7 +8,7 @@ import { assertCode } from "../assert_code.ts";
 import { type Action, FakeCluster, operationsIn, type Seen, withClerks } from "../fake_cluster.ts";
 import { seededRandom } from "../../support/seeded_random.ts";
 
-Deno.test("Lock: one holder at a time, `await using` releases, and tokens grow", async () => {
+Deno.test("Lock: one holder at a time, `await using` releases, and fencing tokens increase", async () => {
   await withClerks(async (cluster, first, second) => {
     const [mine, theirs] = [new Lock(first, "l"), new Lock(second, "l")];
     let token = 0;
@@ -34,7 +34,7 @@ Deno.test("Lock: a waiting client gets the lock soon after its release", async (
     const held = await new Lock(first, "l").acquire();
     const waiting = new Lock(second, "l").acquire();
     await cluster.clock.advance(30_000);
-    assert(held.isHeld, "the lease is renewed for as long as it takes");
+    assert(held.isHeld, "the lease is renewed until the lock is released");
     await held.release();
     const next = await cluster.after(300, waiting);
     assert(next.isHeld && next.token > held.token);
@@ -48,7 +48,7 @@ Deno.test("Lock: a partitioned holder loses the lock, notices it first, and cann
     const lostAtMs: number[] = [];
     held.signal.addEventListener("abort", () => lostAtMs.push(cluster.clock.monotonicMs()));
     // From now on only the second Clerk's requests are answered.
-    cluster.script = (seen) => does("renewLock", seen) ? { kind: "ignore" } : { kind: "serve" };
+    cluster.script = (seen) => contains("renewLock", seen) ? { kind: "ignore" } : { kind: "serve" };
     const waiting = new Lock(second, "l", { leaseMs: 3000 }).acquire();
     waiting.then(() => lostAtMs.push(cluster.clock.monotonicMs())).catch(() => {});
     const startMs = cluster.clock.monotonicMs();
@@ -81,7 +81,7 @@ Deno.test("Lock: the holder's lease starts when a renewal is sent, not when it i
   });
 });
 
-Deno.test("Lock: a failed renewal signals the loss at once", async () => {
+Deno.test("Lock: a failed renewal signals the loss immediately", async () => {
   await withClerks(async (cluster, first, second) => {
     const held = await new Lock(first, "l", { leaseMs: 3000 }).acquire();
     assertEquals(await second.releaseLock("l", held.token), true, "any client with the token can release it");
@@ -90,13 +90,13 @@ Deno.test("Lock: a failed renewal signals the loss at once", async () => {
   });
 });
 
-Deno.test("Lock: lost replies and changes of leader do not lose a lock", async () => {
+Deno.test("Lock: lost replies and leader changes do not lose a lock", async () => {
   await withClerks(async (cluster, first) => {
     let turn = 0;
     const faults: Action[] = [
       { kind: "serveAndHangUp" },
-      { kind: "serveAndSay", reply: { kind: "unknown", message: "" } },
-      { kind: "say", reply: { kind: "notLeader", leader: null, address: null } },
+      { kind: "serveAndRefuse", reply: { kind: "unknown", message: "" } },
+      { kind: "refuse", reply: { kind: "notLeader", leader: null, address: null } },
       { kind: "hangUp" },
     ];
     cluster.script = () =>
@@ -108,7 +108,7 @@ Deno.test("Lock: lost replies and changes of leader do not lose a lock", async (
   });
 });
 
-Deno.test("Lock: waiting ends by timeout, signal and close, and leaves no lock behind", async () => {
+Deno.test("Lock: waiting stops on timeout, abort and close, and leaves no lock behind", async () => {
   await withClerks(async (cluster, first, second) => {
     const held = await new Lock(first, "l").acquire();
     const lock = new Lock(second, "l");
@@ -123,7 +123,7 @@ Deno.test("Lock: waiting ends by timeout, signal and close, and leaves no lock b
     await held.release();
     // Aborted while the request is in flight: the lock is acquired, then released.
     const late = new AbortController();
-    cluster.script = (seen) => does("acquireLock", seen) ? { kind: "serveAfter", delayMs: 100 } : { kind: "serve" };
+    cluster.script = (seen) => contains("acquireLock", seen) ? { kind: "serveAfter", delayMs: 100 } : { kind: "serve" };
     const pending = lock.acquire({ signal: late.signal });
     pending.catch(() => {});
     await settle();
@@ -144,9 +144,10 @@ Deno.test("Lock: waiting ends by timeout, signal and close, and leaves no lock b
   });
 });
 
-Deno.test("Lock: an answer that arrives after the lease has expired gives no lock", async () => {
+Deno.test("Lock: an answer that arrives after the lease has expired does not yield the lock", async () => {
   await withClerks(async (cluster, first) => {
-    cluster.script = (seen) => does("acquireLock", seen) ? { kind: "serveAfter", delayMs: 1500 } : { kind: "serve" };
+    cluster.script = (seen) =>
+      contains("acquireLock", seen) ? { kind: "serveAfter", delayMs: 1500 } : { kind: "serve" };
     const lock = new Lock(first, "l", { leaseMs: 1000 });
     const trying = lock.tryAcquire();
     assertEquals(await cluster.after(1600, trying), null);
@@ -167,12 +168,12 @@ Deno.test("Lock: invalid names and leases are rejected", async () => {
   });
 });
 
-/** Returns whether a request contains an operation of this kind. */
-function does(kind: Operation["kind"], seen: Seen): boolean {
+/** Returns whether a request has an operation of this kind. */
+function contains(kind: Operation["kind"], seen: Seen): boolean {
   return operationsIn(seen).some((operation) => operation.kind === kind);
 }
 
-/** Clients that take a lock in turns and hold it for longer or shorter than the lease, while links break. */
+/** Runs clients that contend for a lock and hold it for longer or shorter than the lease, while connections fail. */
 async function contend(seed: number): Promise<{ verdict: string; acquired: number; lost: number }> {
   const random = seededRandom(seed);
   await using cluster = await FakeCluster.start(2);
@@ -181,7 +182,7 @@ async function contend(seed: number): Promise<{ verdict: string; acquired: numbe
     kind: "ignore",
   }];
   cluster.script = (seen) => {
-    const isServed = random() < (does("renewLock", seen) ? 0.3 : 0.8);
+    const isServed = random() < (contains("renewLock", seen) ? 0.3 : 0.8);
     return isServed ? { kind: "serve" } : faults[Math.floor(random() * 4)] ?? { kind: "serve" };
   };
   let [acquired, lost, guarded] = [0, 0, 0];
@@ -214,12 +215,12 @@ async function contend(seed: number): Promise<{ verdict: string; acquired: numbe
   return { verdict: checkLinearizability(recorder.history(), { specification }).kind, acquired, lost };
 }
 
-Deno.test("Lock: under faults tokens only grow, and histories are linearizable", async () => {
+Deno.test("Lock: under faults tokens only increase, and histories are linearizable", async () => {
   let lost = 0;
   for (let seed = 1; seed <= 12; seed++) {
     const outcome = await contend(seed);
     assertEquals([outcome.verdict, outcome.acquired], ["linearizable", 24], `seed ${seed}`);
     lost += outcome.lost;
   }
-  assert(lost > 5, `only ${lost} locks were lost: the faults do nothing`);
+  assert(lost > 5, `only ${lost} locks were lost: the faults have no effect`);
 });

@@ -1,10 +1,12 @@
-/** Clients whose latest calls a recovery has lost, beside new ones: numbers that were given out once are never given again. */
+/**
+ * Old and new clients after a recovery that lost the latest calls: an id that was issued once is never issued again.
+ */
 import { assert, assertEquals } from "@std/assert";
 import { Clerk, KvServer } from "../../../kv/mod.ts";
 import { recoverDataDirectory } from "../../../raft/mod.ts";
 import { freePorts } from "../../support/free_ports.ts";
 
-Deno.test("recovery: what was lost gave out sessions, tokens and leases, and no new client gets them again", async () => {
+Deno.test("recovery: session and lease ids that the lost entries issued are not issued again", async () => {
   const parent = await Deno.makeTempDir({ prefix: "balsa-recovered-" });
   const [port] = freePorts(1);
   const listen = `127.0.0.1:${port}`;

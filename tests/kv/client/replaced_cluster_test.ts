@@ -1,4 +1,4 @@
-/** What becomes of locks, leases and watches when another cluster answers at the same address. */
+/** Locks, leases and watches when a different cluster answers at the same address. */
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { Clerk, CompactedError, KvServer, Lock } from "../../../kv/mod.ts";
 import { restoreBackup } from "../../../raft/admin/backup.ts";
@@ -50,7 +50,7 @@ test("a release does not free another client's lock with the same fencing token"
   assertEquals(await lockOf("third").tryAcquire(), null);
 });
 
-test("a watch index that a program has saved is void in a rebuilt cluster", async (simulation, machines) => {
+test("a watch index that a program has saved is invalid in a rebuilt cluster", async (simulation, machines) => {
   const clerkOf = (name: string) => new Clerk(machines.addresses, simulation.process(name).start());
   machines.start("n1");
   const saved = await clerkOf("former").watch({ prefix: "" }).started;
@@ -63,7 +63,7 @@ test("a watch index that a program has saved is void in a rebuilt cluster", asyn
   assertEquals((await clerk.watch({ prefix: "" }, { fromIndex: 1 }).next()).value?.kind, "put");
 });
 
-test("leases are tied to their cluster, and still share log entries", async (simulation, machines) => {
+test("leases are bound to their cluster, and still share log entries", async (simulation, machines) => {
   machines.start("n1");
   const clerk = new Clerk(machines.addresses, simulation.process("client").start());
   await Promise.all(Array.from({ length: 200 }, () => clerk.lease()));

@@ -42,7 +42,7 @@ Deno.test("a Clerk learns the new servers on its old connection, and uses them w
     const killedMs = cluster.simulation.nowMs;
     await clerk.append("k", "!", { timeoutMs: 20_000 });
     const pauseMs = cluster.simulation.nowMs - killedMs;
-    assert(pauseMs < 1_500, `${pauseMs} ms: servers that are gone were dialled before those that took their places`);
+    assert(pauseMs < 1_500, `${pauseMs} ms: removed servers were dialled before their replacements`);
     assertEquals(await clerk.get("k"), `v${"+".repeat(11)}!`);
   }, { timeoutMs: 600_000 });
 });

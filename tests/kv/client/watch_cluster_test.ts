@@ -1,4 +1,4 @@
-/** Watches of real servers: in a simulation with faults, and on TCP while servers stop. */
+/** Watches on real servers: in a simulation with faults, and over TCP while a server stops. */
 import { assert, assertEquals } from "@std/assert";
 import { Clerk, KvServer, type Value, type WatchEvent } from "../../../kv/mod.ts";
 import { type Clock, realClock, realPlatform, type Timer } from "../../../raft/mod.ts";
@@ -10,15 +10,15 @@ import { KvCluster } from "../../support/simulated_cluster.ts";
 /** A copy of the watched keys that checks the order of the events. */
 class Follower {
   readonly keys = new Map<string, { readonly value: Value; readonly version: number }>();
-  /** Number of events without snapshots, and of snapshots. */
+  /** The number of change events and of snapshot events. */
   readonly counts = { changes: 0, snapshots: 0 };
   #index = 0;
   #isEntryOpen = false;
   /** The highest version that a key had when it was deleted. */
   #deletedVersion = 0;
 
-  tell(event: WatchEvent): void {
-    assert(!this.#isEntryOpen || event.index === this.#index, "an entry's changes are not parted");
+  apply(event: WatchEvent): void {
+    assert(!this.#isEntryOpen || event.index === this.#index, "an entry's changes are consecutive");
     if (event.kind === "snapshot") {
       assert(event.index >= this.#index);
       this.keys.clear();
@@ -28,17 +28,17 @@ class Follower {
       return;
     }
     this.counts.changes++;
-    assert(this.#isEntryOpen || event.index > this.#index, `${event.index} comes behind ${this.#index}`);
+    assert(this.#isEntryOpen || event.index > this.#index, `${event.index} arrived after ${this.#index}`);
     this.#index = event.index;
     this.#isEntryOpen = !event.isLast;
     const before = this.keys.get(event.key)?.version;
     if (event.kind === "delete") {
-      assert(this.keys.delete(event.key), "what is deleted was there");
+      assert(this.keys.delete(event.key), "a deleted key existed");
       this.#deletedVersion = Math.max(this.#deletedVersion, before ?? 0);
     } else {
       const { key, value, version } = event;
-      if (before === undefined) assert(version > this.#deletedVersion, "no version comes twice");
-      else assertEquals(version, before + 1, "no version is left out");
+      if (before === undefined) assert(version > this.#deletedVersion, "no version is reused");
+      else assertEquals(version, before + 1, "no version is skipped");
       this.keys.set(key, { value, version });
     }
   }
@@ -50,13 +50,13 @@ class Follower {
 
 async function follow(clerk: Clerk, follower: Follower, pause: (event: WatchEvent) => Promise<void>): Promise<void> {
   for await (const event of clerk.watch({ prefix: "w/" }, { snapshot: "first" })) {
-    follower.tell(event);
+    follower.apply(event);
     await pause(event);
     if (follower.keys.has("w/end")) break;
   }
 }
 
-/** Frequent snapshots. */
+/** Small, so that servers take snapshots often. */
 const maxRaftState = 2_000;
 
 async function runWatched(seed: number): Promise<{ followers: Follower[]; state: string; hash: string }> {
@@ -67,7 +67,7 @@ async function runWatched(seed: number): Promise<{ followers: Follower[]; state:
   const state = await simulation.run(async () => {
     await cluster.startAll();
     const clerk = cluster.client();
-    // A new cluster needs all its servers once.
+    // Bootstrapping a cluster requires all its servers.
     await clerk.put("other", "");
     const following = followers.map((follower, at) =>
       follow(cluster.client(`watcher ${at}`), follower, async () => {
@@ -75,9 +75,9 @@ async function runWatched(seed: number): Promise<{ followers: Follower[]; state:
         if (at === 2 && follower.counts.changes === 20) await simulation.sleep(60_000);
       })
     );
-    let isOver = false;
+    let isFinished = false;
     const writing = (async () => {
-      while (!isOver) {
+      while (!isFinished) {
         const key = `w/${random.between(1, 9) | 0}`;
         if (random.chance(0.2)) await clerk.delete(key);
         else if (random.chance(0.3)) {
@@ -107,7 +107,7 @@ async function runWatched(seed: number): Promise<{ followers: Follower[]; state:
     for (const id of cluster.ids) crash(cluster, id);
     await cluster.startAll();
     await simulation.sleep(1_000);
-    isOver = true;
+    isFinished = true;
     await writing;
     await clerk.put("w/end", "");
     await Promise.all(following);
@@ -127,11 +127,11 @@ Deno.test("watches: ordered, unique, atomic, complete and resumed while servers 
       snapshots += follower.counts.snapshots - 1;
     }
   }
-  assert(changes > 2000, `only ${changes} changes were told`);
-  assert(snapshots > 0, "no watch was ever left behind");
+  assert(changes > 2000, `only ${changes} changes were reported`);
+  assert(snapshots > 0, "no watch ever fell behind the history");
 });
 
-/** The real clock; records the running timers. */
+/** Returns the real clock, and tracks its pending timers in `timers`. */
 function countingClock(timers: Set<Timer>): Clock {
   return {
     ...realClock,
@@ -152,7 +152,7 @@ function countingClock(timers: Set<Timer>): Clock {
   };
 }
 
-Deno.test("watches: a waiting one does not delay a server's stop, and goes on after the restart", async () => {
+Deno.test("watches: a waiting watch does not delay a server's shutdown, and resumes after the restart", async () => {
   const dataDir = await Deno.makeTempDir({ prefix: "balsa-watch-" });
   const timers = new Set<Timer>();
   const platform = { ...realPlatform, clock: countingClock(timers) };
@@ -165,7 +165,7 @@ Deno.test("watches: a waiting one does not delay a server's stop, and goes on af
     await using watch = clerk.watch({ prefix: "" });
     await watch.started;
     const next = watch.next();
-    await clerk.get("a round trip later it waits");
+    await clerk.get("other"); // After one round trip, the watch is waiting on the server.
     const startMs = performance.now();
     await server[Symbol.asyncDispose]();
     assert(performance.now() - startMs < 1000);

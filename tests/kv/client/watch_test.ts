@@ -5,15 +5,15 @@ import { maxPageBytes } from "../../../kv/limits.ts";
 import { type Action, FakeCluster } from "../fake_cluster.ts";
 import { seededRandom } from "../../support/seeded_random.ts";
 
-/** The next events, as short texts. */
+/** Returns the next events as short strings. */
 async function take(watch: Watch, count: number): Promise<string[]> {
-  const texts: string[] = [];
-  while (texts.length < count) {
+  const lines: string[] = [];
+  while (lines.length < count) {
     const { done, value } = await watch.next();
-    if (done) return [...texts, "over"];
-    texts.push(textOf(value));
+    if (done) return [...lines, "over"];
+    lines.push(textOf(value));
   }
-  return texts;
+  return lines;
 }
 
 function textOf(event: WatchEvent): string {
@@ -57,7 +57,7 @@ Deno.test("Clerk: watches a key and a prefix, from now and from an index, in ord
   assertEquals(await waiting, ["a/1=late."]);
 });
 
-Deno.test("Clerk: a watch ends by `break`, abort or closing the Clerk, and leaves no timer", async () => {
+Deno.test("Clerk: a watch stops on `break`, on abort or when the Clerk is closed, and leaves no timer", async () => {
   await using cluster = await FakeCluster.start(1);
   const clerk = cluster.clerk();
   const left = clerk.watch({ prefix: "" });
@@ -87,7 +87,7 @@ Deno.test("Clerk: a watch ends by `break`, abort or closing the Clerk, and leave
   assertEquals(cluster.clock.pendingTimers, 0);
 });
 
-Deno.test("Clerk: invalid watches fail at once", async () => {
+Deno.test("Clerk: invalid watches fail immediately", async () => {
   await using cluster = await FakeCluster.start(1);
   await using clerk = cluster.clerk();
   for (const key of ["", "k".repeat(5000), "\ud800"]) {
@@ -99,15 +99,15 @@ Deno.test("Clerk: invalid watches fail at once", async () => {
   assertEquals(cluster.network.dialled, []);
 });
 
-/** A cluster whose nodes keep few changes. */
-async function forgetfulCluster(servers = 1): Promise<FakeCluster> {
+/** Starts a cluster whose nodes keep only four changes. */
+async function clusterWithShortHistory(servers = 1): Promise<FakeCluster> {
   const cluster = await FakeCluster.start(servers);
   cluster.machine = cluster.newMachine({ maxEvents: 4 });
   return cluster;
 }
 
-Deno.test("Clerk: a watch that falls too far behind fails, or goes on with a snapshot", async () => {
-  await using cluster = await forgetfulCluster();
+Deno.test("Clerk: a watch that falls too far behind fails, or continues with a snapshot", async () => {
+  await using cluster = await clusterWithShortHistory();
   await using clerk = cluster.clerk();
   await using strict = clerk.watch({ prefix: "k" });
   await using lenient = clerk.watch({ prefix: "k" }, { snapshot: "ifCompacted" });
@@ -131,31 +131,31 @@ Deno.test('Clerk: a watch fails with "compacted" or "tooManyWatches" only after 
   await using cluster = await FakeCluster.start(3);
   await using clerk = cluster.clerk();
   await clerk.put("k", "v");
-  const judges = new Map<string, Action>();
-  const compacted = (firstIndex: number): Action => ({ kind: "tell", answer: { kind: "compacted", firstIndex } });
-  const full: Action = { kind: "say", reply: { kind: "tooManyWaiting", message: "full" } };
+  const waitActions = new Map<string, Action>();
+  const compacted = (firstIndex: number): Action => ({ kind: "answer", answer: { kind: "compacted", firstIndex } });
+  const full: Action = { kind: "refuse", reply: { kind: "tooManyWaiting", message: "full" } };
   cluster.script = ({ address, request }): Action => {
-    return request.kind === "wait" ? judges.get(address) ?? { kind: "serve" } : { kind: "serve" };
+    return request.kind === "wait" ? waitActions.get(address) ?? { kind: "serve" } : { kind: "serve" };
   };
   const [first = "", second = "", third = ""] = cluster.addresses;
-  judges.set(first, compacted(99));
-  judges.set(second, full);
+  waitActions.set(first, compacted(99));
+  waitActions.set(second, full);
   await using watch = clerk.watch({ key: "k" }, { fromIndex: 1 });
   assertEquals(await take(watch, 1), ["k=v."]);
-  judges.set(third, full);
-  const crowded = clerk.watch({ key: "k" }, { fromIndex: 1 }).next();
-  crowded.catch(() => {});
+  waitActions.set(third, full);
+  const overLimit = clerk.watch({ key: "k" }, { fromIndex: 1 }).next();
+  overLimit.catch(() => {});
   await cluster.clock.advance(1000);
-  assert(["tooManyWatches", "compacted"].includes(await codeOf(crowded)));
-  judges.set(third, compacted(9));
+  assert(["tooManyWatches", "compacted"].includes(await codeOf(overLimit)));
+  waitActions.set(third, compacted(9));
   cluster.stopServer(second);
-  const lonely = clerk.watch({ key: "k" }, { fromIndex: 1 }).next();
-  lonely.catch(() => {});
+  const withServerDown = clerk.watch({ key: "k" }, { fromIndex: 1 }).next();
+  withServerDown.catch(() => {});
   await cluster.clock.advance(5000);
-  assertEquals(await codeOf(lonely), "compacted", "although one server cannot be reached");
+  assertEquals(await codeOf(withServerDown), "compacted", "although one server cannot be reached");
 });
 
-Deno.test("Clerk: a snapshot of many pages shows one moment, although others write meanwhile", async () => {
+Deno.test("Clerk: a snapshot of many pages is consistent despite concurrent writes", async () => {
   await using cluster = await FakeCluster.start(1);
   await using clerk = cluster.clerk();
   const large = "x".repeat(maxPageBytes / 5);
@@ -219,10 +219,10 @@ Deno.test("Clerk: a watch misses and repeats nothing while servers fail", async 
     const faults: Action[] = [
       { kind: "hangUp" },
       { kind: "ignore" },
-      { kind: "say", reply: { kind: "notLeader", leader: null, address: null } },
-      { kind: "say", reply: { kind: "unavailable", message: "" } },
-      { kind: "sayRaw", body: [0, 1, 0, true, [7, "k", 1, "forged"]] },
-      { kind: "sayRaw", body: "nonsense" },
+      { kind: "refuse", reply: { kind: "notLeader", leader: null, address: null } },
+      { kind: "refuse", reply: { kind: "unavailable", message: "" } },
+      { kind: "replyRaw", body: [0, 1, 0, true, [7, "k", 1, "forged"]] },
+      { kind: "replyRaw", body: "nonsense" },
     ];
     cluster.script = ({ request }) =>
       request.kind !== "wait" || random() < 0.5

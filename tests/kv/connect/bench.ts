@@ -1,10 +1,10 @@
 /**
- * Compares the speed of `Deno.openKv` on three nodes and on a local file: `deno run -A tests/kv/connect/bench.ts`. Unlike
- * real nodes, these share one disk and two processors.
+ * Compares the throughput of `Deno.openKv` on three nodes and on a local file: `deno run -A tests/kv/connect/bench.ts`.
+ * Unlike production nodes, these share one machine and its disk.
  *
  * @module
  */
-import { Door } from "./gateway.ts";
+import { Gateway } from "./gateway.ts";
 
 /** A program that uses only Deno's API. Prints calls per second. */
 const program = `
@@ -32,6 +32,6 @@ console.table(rows);
 for (const kv of Object.values(stores)) kv.close();
 `;
 
-await using door = await Door.open();
-const { stdout, stderr } = await door.run(program, `${door.nodes.directory}/file.db`).output();
+await using gateway = await Gateway.open();
+const { stdout, stderr } = await gateway.run(program, `${gateway.nodes.directory}/file.db`).output();
 console.log(new TextDecoder().decode(stdout) + new TextDecoder().decode(stderr));

@@ -11,7 +11,7 @@ import { Simulation } from "../../../raft/testing/simulation.ts";
 import { bytesOf, mutation, u64, write } from "./store.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
 
-/** Returns a key's value as a number of 64 bits; -1 if it is missing. */
+/** Returns a key's value as a 64-bit integer; -1 if it is missing. */
 async function read(client: ConnectClient, key: string): Promise<number> {
   const query = snapshotRead.encode({ ranges: [{ start: key, end: `${key}\0`, limit: 1, reverse: false }] });
   const { body } = await answer(client, "snapshot_read", query);
@@ -20,7 +20,7 @@ async function read(client: ConnectClient, key: string): Promise<number> {
   return value === undefined ? -1 : Number(new DataView(value.slice().buffer).getBigUint64(0, true));
 }
 
-Deno.test("KV Connect on three nodes: while leaders lose power, each sum is added once, and no check fails because of a repeated write", async () => {
+Deno.test("KV Connect on three nodes: while leaders lose power, each sum is added once, and no check fails because of a retried write", async () => {
   using simulation = new Simulation({ seed: 5 });
   await simulation.run(async () => {
     const cluster = new KvCluster(simulation, { maxRaftState: 20_000 });
@@ -37,7 +37,7 @@ Deno.test("KV Connect on three nodes: while leaders lose power, each sum is adde
       // No other program writes to this key, so every check must hold.
       for (let version = 0; simulation.nowMs < endMs; counts.steps++) {
         version = await commit([mutation("set", `own ${program}`, bytesOf("x"))], [{ key: `own ${program}`, version }]);
-        assert(version > 0, "a check has failed for a write that was done");
+        assert(version > 0, "a check failed for a write that was applied");
         await commit([mutation("sum", "sum", u64(1n))]);
         counts.sums++;
         await simulation.sleep(5);

@@ -1,5 +1,5 @@
 /**
- * Three nodes and the server for `Deno.openKv`, each in its own process.
+ * Three nodes and the gateway for `Deno.openKv`, each in its own process.
  *
  * @module
  */
@@ -16,7 +16,7 @@ const nodeProcess = new URL("../../../shell/node_process.ts", import.meta.url).h
 /** The environment variables that a program needs for access. */
 export const environment = { DENO_KV_ACCESS_TOKEN: "any", NO_COLOR: "1" };
 
-export class Door implements AsyncDisposable {
+export class Gateway implements AsyncDisposable {
   /** The nodes. */
   readonly nodes: ProcessCluster;
   /** The URL for `Deno.openKv`. */
@@ -35,16 +35,16 @@ export class Door implements AsyncDisposable {
     }).spawn();
   }
 
-  /** Starts all of them, and waits until they serve. */
-  static async open(): Promise<Door> {
+  /** Starts all processes, and waits until the gateway responds. */
+  static async open(): Promise<Gateway> {
     const commandLine: typeof nodeCommandLine = (settings) =>
       nodeCommandLine(settings).map((word) => word.endsWith("/node_process.ts") ? nodeProcess : word);
-    const door = new Door(ProcessCluster.start({ commandLine }), freePorts(1)[0] ?? 0);
+    const gateway = new Gateway(ProcessCluster.start({ commandLine }), freePorts(1)[0] ?? 0);
     await until(
-      "the door to open",
-      () => fetch(door.url).then((answer) => answer.text()).then(() => true, () => false),
+      "the gateway to respond",
+      () => fetch(gateway.url).then((answer) => answer.text()).then(() => true, () => false),
     );
-    return door;
+    return gateway;
   }
 
   /** Starts a program that has {@link url} as its first argument. */
@@ -76,7 +76,7 @@ export class Door implements AsyncDisposable {
     await until(`${name} to be back`, async () => (await this.nodes.members()).every(({ isHeard }) => isHeard));
   }
 
-  /** Stops all processes. The server for `Deno.openKv` must exit after a signal. */
+  /** Stops all processes, and checks that the gateway exits cleanly on SIGTERM. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#process.kill("SIGTERM");
     const { code } = await this.#process.status;

@@ -13,20 +13,20 @@ import {
   watchOutput,
 } from "../../../kv/state/open_kv/messages.ts";
 import { CallError, type CallErrorReason } from "../../../raft/mod.ts";
-import { bytesOf, LoneTable, mutation, u64, v8, write } from "./store.ts";
+import { bytesOf, LocalTable, mutation, u64, v8, write } from "./store.ts";
 
 const utf8 = new TextDecoder();
 const all: ReadRange = { start: "", end: "\xff", limit: 1000, reverse: false };
 const set = [mutation("set", "a", bytesOf("1"))];
 
-/** Returns the status with the answer: a version, 0 for a failed check, or the message. */
+/** Returns the HTTP status, followed by the version, 0 for a failed check, or the error message. */
 async function commit(store: ConnectStore, write: AtomicWrite): Promise<string> {
   const { status, body } = await answer(store, "atomic_write", atomicWrite.encode(write));
   return `${status} ${typeof body === "string" ? body : atomicWriteOutput.decode(body).version}`;
 }
 
-Deno.test("KV Connect: a write is answered with its version, a failed check without, an impossible write with denokv's message", async () => {
-  const table = new LoneTable();
+Deno.test("KV Connect: a write returns its version, a failed check no version, and a rejected write denokv's message", async () => {
+  const table = new LocalTable();
   assertEquals(await commit(table, write(set)), "200 1");
   assertEquals(await commit(table, write(set, [{ key: "a", version: 0 }])), "200 0");
   const refused = await commit(table, write([mutation("sum", "a", v8(1))]));
@@ -38,7 +38,7 @@ Deno.test("KV Connect: a write is answered with its version, a failed check with
   assertEquals(await answer(table, "delete_all", new Uint8Array(0)), { status: 404, body: "Resource not found." });
 });
 
-Deno.test("KV Connect: only writes that were certainly not done return 5xx, since Deno sends those again", async () => {
+Deno.test("KV Connect: only writes that were definitely not executed return 5xx, since Deno retries those", async () => {
   const failing = (outcome: "notDone" | "unknown", reason: CallErrorReason): ConnectStore => ({
     write: () => Promise.reject(new CallError(outcome, reason, reason)),
     read: () => Promise.reject(new CallError(outcome, reason, reason)),
@@ -48,13 +48,13 @@ Deno.test("KV Connect: only writes that were certainly not done return 5xx, sinc
   assertEquals(await commit(failing("notDone", "invalid"), write(set)), "422 invalid");
   assertEquals(await commit(failing("notDone", "forbidden"), write(set)), "403 forbidden");
   assertEquals(await commit(failing("unknown", "expired"), write(set)), "409 expired");
-  const broken: ConnectStore = { write: () => Promise.reject(new TypeError("planted")), read: () => Promise.reject() };
-  assertEquals(await commit(broken, write(set)), "409 A bug in Balsa: TypeError: planted");
+  const broken: ConnectStore = { write: () => Promise.reject(new TypeError("injected")), read: () => Promise.reject() };
+  assertEquals(await commit(broken, write(set)), "409 A bug in Balsa: TypeError: injected");
   const read = snapshotRead.encode({ ranges: [all] });
   assertEquals((await answer(failing("notDone", "timeout"), "snapshot_read", read)).status, 503);
 });
 
-Deno.test("KV Connect: each limit is allowed, and one more is rejected", async () => {
+Deno.test("KV Connect: a request at each limit is accepted, and one just above it is rejected", async () => {
   const mutations = (count: number, valueBytes = 0): Mutation[] =>
     Array.from({ length: count }, () => mutation("set", "k", { data: new Uint8Array(valueBytes), encoding: 3 }));
   const checks = (count: number): Check[] => Array.from({ length: count }, () => ({ key: "k", version: 0 }));
@@ -83,11 +83,11 @@ Deno.test("KV Connect: each limit is allowed, and one more is rejected", async (
     [write([]), { ...write([]), enqueues: [{}] }, "Enqueue operations are not supported in KV Connect"],
   ];
   for (const [within, beyond, message] of cases) {
-    assertEquals(await commit(new LoneTable(), within), "200 1", message);
-    assertEquals(await commit(new LoneTable(), beyond), `422 ${message}`);
+    assertEquals(await commit(new LocalTable(), within), "200 1", message);
+    assertEquals(await commit(new LocalTable(), beyond), `422 ${message}`);
   }
   const read = async (ranges: ReadRange[]): Promise<string> => {
-    const { status, body } = await answer(new LoneTable(), "snapshot_read", snapshotRead.encode({ ranges }));
+    const { status, body } = await answer(new LocalTable(), "snapshot_read", snapshotRead.encode({ ranges }));
     return `${status} ${typeof body === "string" ? body : snapshotReadOutput.decode(body).ranges.length}`;
   };
   const limited = (limit: number): ReadRange => ({ ...all, limit });
@@ -105,22 +105,22 @@ Deno.test("KV Connect: each limit is allowed, and one more is rejected", async (
   assert("status" in readWatch(Uint8Array.of(1)));
 });
 
-Deno.test("KV Connect: a read of many long values is complete and shows one moment, also during writes", async () => {
-  const table = new LoneTable();
+Deno.test("KV Connect: a read of many long values is complete and consistent, even during writes", async () => {
+  const table = new LocalTable();
   const set = (at: number, letter: string) =>
     table.do([mutation("set", String(at).padStart(3, "0"), bytesOf(`${at} ${letter.repeat(60_000)}`))]);
   for (let at = 0; at < 150; at++) set(at, "a");
   const ranges = [{ ...all, limit: 999 }, { ...all, limit: 1, reverse: true }];
   let reads = 0;
-  const moments = [table.table.view()];
+  const states = [table.table.view()];
   const store: ConnectStore = {
     write: (write) => table.write(write),
     read(query) {
-      // One key is written all the time; at first some others are written too.
+      // One key is written before every read; during the first reads, some other keys are written too.
       set(0, "b");
       if (++reads < 10) set(100 - reads, "b");
-      assert(reads < 100, "it does not end");
-      if (query.ranges.length === ranges.length) moments.unshift(table.table.view());
+      assert(reads < 100, "the read does not terminate");
+      if (query.ranges.length === ranges.length) states.unshift(table.table.view());
       return table.read(query);
     },
   };
@@ -129,12 +129,12 @@ Deno.test("KV Connect: a read of many long values is complete and shows one mome
   const { ranges: [first, second], ...rest } = snapshotReadOutput.decode(body);
   assertEquals([rest, second?.values[0]?.key], [{ isStronglyConsistent: true, status: 1 }, "149"]);
   const found = first?.values.map(({ key, value, version }) => [key, version, utf8.decode(value)]);
-  assertEquals(found, [...moments[0]!.range()].map(([key, { data, version }]) => [key, version, utf8.decode(data)]));
-  assert(moments.length > 2, "no moment was ever gone");
+  assertEquals(found, [...states[0]!.range()].map(([key, { data, version }]) => [key, version, utf8.decode(data)]));
+  assert(states.length > 2, "the read never had to restart");
 });
 
-Deno.test("KV Connect: a watch sends all keys at first, and again after each change", async () => {
-  const table = new LoneTable();
+Deno.test("KV Connect: a watch sends all keys initially, and again after each change", async () => {
+  const table = new LocalTable();
   const wanted = { keys: [{ key: "a" }, { key: "b" }] };
   let seen: readonly Check[] = [];
   const step = async (): Promise<unknown> => {

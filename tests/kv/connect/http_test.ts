@@ -1,7 +1,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { connectHandler } from "../../../kv/connect/http.ts";
 import { atomicWrite, atomicWriteOutput, watch, watchOutput } from "../../../kv/state/open_kv/messages.ts";
-import { bytesOf, LoneTable, mutation, write } from "./store.ts";
+import { bytesOf, LocalTable, mutation, write } from "./store.ts";
 
 function post(path: string, body: unknown, authorization: string | null = "Bearer abc"): Request {
   return new Request(`http://127.0.0.1:4512${path}`, {
@@ -12,7 +12,7 @@ function post(path: string, body: unknown, authorization: string | null = "Beare
 }
 
 Deno.test("KV Connect over HTTP: the metadata names the endpoint, and is valid for long enough", async () => {
-  const handle = connectHandler(new LoneTable());
+  const handle = connectHandler(new LocalTable());
   const response = await handle(post("/", { supportedVersions: [1, 2, 3] }));
   assertEquals([response.status, response.headers.get("content-type")], [200, "application/json"]);
   const { expiresAt, databaseId, ...rest } = await response.json();
@@ -26,7 +26,7 @@ Deno.test("KV Connect over HTTP: the metadata names the endpoint, and is valid f
 });
 
 Deno.test("KV Connect over HTTP: calls without a token or with a wrong one are rejected", async () => {
-  const table = new LoneTable();
+  const table = new LocalTable();
   const body = atomicWrite.encode(write([mutation("set", "a", bytesOf("1"))]));
   const statuses = async (handle: (request: Request) => Promise<Response>) =>
     await Promise.all(
@@ -46,7 +46,7 @@ Deno.test("KV Connect over HTTP: calls without a token or with a wrong one are r
 });
 
 Deno.test("KV Connect over HTTP: writes are answered, and watches last until the client disconnects", async () => {
-  const table = new LoneTable();
+  const table = new LocalTable();
   const handle = connectHandler(table);
   const set = async (value: string): Promise<number> => {
     const response = await handle(
@@ -66,8 +66,8 @@ Deno.test("KV Connect over HTTP: writes are answered, and watches last until the
   await reader.cancel();
 });
 
-Deno.test("KV Connect over HTTP: one watch too many on a connection is refused, and there is room again when others end", async () => {
-  const handle = connectHandler(new LoneTable());
+Deno.test("KV Connect over HTTP: a watch above the per-connection limit is refused until another one is closed", async () => {
+  const handle = connectHandler(new LocalTable());
   const open = (port: number) =>
     handle(post("/v3/watch", watch.encode({ keys: [{ key: "a" }] })), { remoteAddr: { hostname: "127.0.0.1", port } });
   const watches = await Promise.all(Array.from({ length: 150 }, () => open(1)));

@@ -31,14 +31,18 @@ Deno.test("Deno KV's sums: numbers are decoded and encoded as V8 does", () => {
   for (const value of ["1", null, {}, [], true, 2n ** 9000n]) {
     assertEquals(decodeV8Number(new Uint8Array(serialize(value))), null);
   }
-  const whole = encodeV8Number(2n ** 64n);
-  for (const cut of [0, 1, 2, 3, 4, whole.length - 1]) assertEquals(decodeV8Number(whole.subarray(0, cut)), null);
+  const encoded = encodeV8Number(2n ** 64n);
+  for (const length of [0, 1, 2, 3, 4, encoded.length - 1]) {
+    assertEquals(decodeV8Number(encoded.subarray(0, length)), null);
+  }
 });
 
-Deno.test("Deno KV's sums: the results, and the messages of failures", () => {
+Deno.test("Deno KV's sums: results and error messages", () => {
   const max = 2n ** 64n - 1n;
   const limits = (min: number | bigint, max: number | bigint, sumClamp = false) => ({
-    ...{ sumMin: v8(min).data, sumMax: v8(max).data, sumClamp },
+    sumMin: v8(min).data,
+    sumMax: v8(max).data,
+    sumClamp,
   });
   const types = "Min/max parameters have different types than the operand";
   const cases = [

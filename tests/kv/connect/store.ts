@@ -23,7 +23,7 @@ import { deserialize, serialize } from "node:v8";
 
 const none = new Uint8Array(0);
 
-/** A value of bytes. */
+/** Returns a string as a value with the `bytes` encoding. */
 export function bytesOf(text: string): KvValue {
   return { data: new TextEncoder().encode(text), encoding: encodings.bytes };
 }
@@ -57,7 +57,7 @@ export function write(mutations: readonly Mutation[], checks: readonly Check[] =
 }
 
 /** A table without a cluster. */
-export class LoneTable implements ConnectStore {
+export class LocalTable implements ConnectStore {
   table = new ConnectTable();
   sequence = 0;
   /** Cluster time. */
@@ -71,14 +71,17 @@ export class LoneTable implements ConnectStore {
     return Promise.resolve(this.table.read(query));
   }
 
-  /** Returns the result of some mutations: the version, "check failed", or why it is impossible. */
+  /** Applies mutations. Returns the version, "check failed", or the reason for the rejection. */
   do(mutations: readonly Mutation[], checks: readonly Check[] = []): number | string {
     const context = { sequence: ++this.sequence, clusterTimeMs: this.nowMs };
     const { status, version, problem } = this.table.write(write(mutations, checks), context);
     return status === writeStatuses.checkFailure ? "check failed" : status === 0 ? problem : version;
   }
 
-  /** Returns all keys with their versions and values: texts as they are, others as Node prints them. */
+  /**
+   * Returns all keys with their versions and values. Bytes are decoded as UTF-8; V8 values are formatted with
+   * `inspect`.
+   */
   all(range: Partial<ReadRange> = {}): readonly string[] {
     const { ranges } = this.table.read({
       ranges: [{ start: "", end: "\xff", limit: 1000, reverse: false, ...range }],

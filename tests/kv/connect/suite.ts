@@ -1,14 +1,14 @@
 /**
- * Runs a test file that uses only Deno's API, such as `tests/unit/kv_test.ts` of denoland/deno, against three nodes, and
- * kills the leader every few seconds: `deno run -A tests/kv/connect/suite.ts SECONDS FILE [FLAGS OF deno test …]`; 0 kills
- * none.
+ * Runs a test file that uses only Deno's API, such as `tests/unit/kv_test.ts` of denoland/deno, against three nodes,
+ * and kills the leader every few seconds: `deno run -A tests/kv/connect/suite.ts SECONDS FILE [FLAGS OF deno test …]`.
+ * With 0 seconds, no leader is killed.
  *
  * @module
  */
-import { Door, environment } from "./gateway.ts";
+import { environment, Gateway } from "./gateway.ts";
 
 const [seconds = "5", file = "kv_test.ts", ...flags] = Deno.args;
-await using door = await Door.open();
+await using gateway = await Gateway.open();
 const tests = new Deno.Command(Deno.execPath(), {
   args: [
     "test",
@@ -20,17 +20,17 @@ const tests = new Deno.Command(Deno.execPath(), {
     ...flags,
     file,
   ],
-  env: { ...environment, KV_URL: door.url },
+  env: { ...environment, KV_URL: gateway.url },
 }).spawn();
-let isOver = false;
-const status = tests.status.finally(() => isOver = true);
+let isFinished = false;
+const status = tests.status.finally(() => isFinished = true);
 let kills = 0;
-while (!isOver && seconds !== "0") {
+while (!isFinished && seconds !== "0") {
   await Promise.race([status, new Promise((resolve) => setTimeout(resolve, Number(seconds) * 1_000))]);
-  if (isOver) break;
-  await door.killLeader();
+  if (isFinished) break;
+  await gateway.killLeader();
   kills++;
 }
 const { success } = await status;
-console.log(`${kills} leaders were killed meanwhile`);
+console.log(`${kills} leaders were killed during the run`);
 Deno.exitCode = success ? 0 : 1;

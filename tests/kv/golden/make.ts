@@ -1,6 +1,6 @@
 /**
- * Makes a golden directory of the format that this version writes: `deno run -A tests/kv/golden/make.ts DIR`. Needed once
- * for each format; `golden_test.ts` then says what is in it.
+ * Creates a golden data directory in the current format: `deno run -A tests/kv/golden/make.ts DIR`. Run it once for
+ * each new format, and describe the contents in `tests/kv/golden_test.ts`.
  *
  * @module
  */

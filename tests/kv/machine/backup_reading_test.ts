@@ -1,4 +1,4 @@
-/** Reading the keys of a snapshot without building a store, and the validation of a backup schedule. */
+/** Reading the keys of a snapshot without building a store, and validating a backup schedule. */
 import { assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { KvMachine } from "../../../kv/machine/machine.ts";
 import { validateSchedule } from "../../../kv/server/scheduled_backups.ts";

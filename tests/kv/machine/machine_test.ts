@@ -67,7 +67,7 @@ function machineAfter(count: number, seed: number): KvMachine {
 }
 
 const everything = { prefix: "", from: "", to: null } as const;
-const questions: readonly KvQuery[] = [
+const sampleQueries: readonly KvQuery[] = [
   { kind: "get", key: "k1" },
   { kind: "range", ...everything, cursor: null, limit: 1000, reverse: false, keysOnly: false },
   { kind: "count", ...everything },
@@ -86,12 +86,12 @@ Deno.test("KvMachine: all its outcomes and answers can be encoded", () => {
     assertEquals(itemFrom(kvProtocol.result, bytesOf(kvProtocol.result, outcome)), outcome);
     kinds.add(typeof outcome === "number" ? "number" : outcome.kind);
     if (sequence % 50 !== 0) continue;
-    for (const question of questions) {
-      const bytes = bytesOf(kvProtocol.answer, machine.query(question));
+    for (const query of sampleQueries) {
+      const bytes = bytesOf(kvProtocol.answer, machine.query(query));
       assertEquals(bytesOf(kvProtocol.answer, itemFrom(kvProtocol.answer, bytes)), bytes);
     }
   }
-  assertEquals(kinds.size, 7, "results of each kind have come");
+  assertEquals(kinds.size, 7, "every kind of result occurred");
 });
 
 Deno.test("KvMachine: rename moves a value with its lease to another key", () => {
@@ -144,12 +144,12 @@ Deno.test("KvMachine: the quota is replicated: the same writes fail on all repli
   for (const one of [machine, copy]) {
     assertEquals(one.figures().quotaBytes, 10);
     assertEquals(apply(one, 3, { kind: "put", key: "l", value: "" }), { kind: "failed", reason: "storeFull" });
-    assertEquals(apply(one, 4, { kind: "put", key: "k", value: "1" }), 2, "what takes less is done");
+    assertEquals(apply(one, 4, { kind: "put", key: "k", value: "1" }), 2, "a write that shrinks the store succeeds");
     assertEquals(apply(one, 5, { kind: "delete", key: "k" }), 1);
   }
 });
 
-Deno.test("KvMachine: a snapshot keeps locks with token and time, and one that lacks a lock is rejected", () => {
+Deno.test("KvMachine: a snapshot preserves locks with their tokens and expiry times, and one that lacks a lock is rejected", () => {
   const machine = new KvMachine();
   for (let n = 1; n <= 300; n++) {
     apply(machine, n, { kind: "acquireLock", name: `l${n}`, leaseMs: n <= 50 ? 100 : 5000 });
@@ -173,14 +173,14 @@ Deno.test("KvMachine: a snapshot keeps locks with token and time, and one that l
   const [header, first, second, last, end] = frames;
   assert(header && first && second && last && end && frames.length === 5);
   for (const rest of [[header, second, last, end], [header, first, last, end]]) {
-    assertThrows(() => restored(joined(rest)), ShapeError, "locks, leases, ties), but it holds");
+    assertThrows(() => restored(joined(rest)), ShapeError, "locks, leases, attachments), but it holds");
   }
   for (const order of [[header, second, first, last, end], [first, second, last, end], [header, first, second, end]]) {
     assertThrows(() => restored(joined(order)), ShapeError);
   }
 });
 
-Deno.test("KvMachine: a snapshot keeps the number and cluster time of the last command", () => {
+Deno.test("KvMachine: a snapshot preserves the sequence number and cluster time of the last command", () => {
   const machine = machineAfter(20, 3);
   const lockedMs = startMs + 21;
   machine.apply({ kind: "acquireLock", name: "l", leaseMs: 5000 }, { sequence: 21, clusterTimeMs: lockedMs });
@@ -190,7 +190,7 @@ Deno.test("KvMachine: a snapshot keeps the number and cluster time of the last c
   assertEquals(copy.query({ kind: "lock", name: "l" }), { kind: "lock", token: 21, remainingMs: 3000 });
 });
 
-Deno.test("KvMachine: a snapshot keeps the versions of deleted keys, and has the bytes of earlier releases without the rule", () => {
+Deno.test("KvMachine: a snapshot preserves the highest deleted version, but only once monotonic key versions are enabled", () => {
   const [old, machine] = [new KvMachine(), new KvMachine()];
   for (const one of [old, machine]) {
     apply(one, 1, { kind: "put", key: "a", value: "1" });
@@ -206,7 +206,7 @@ Deno.test("KvMachine: a snapshot keeps the versions of deleted keys, and has the
   assertEquals(apply(copy, 5, { kind: "put", key: "a", value: "3" }), 3);
 });
 
-Deno.test("KvMachine: a restored machine makes the same snapshot and the same outcomes, for chunks of any size", () => {
+Deno.test("KvMachine: a restored machine produces the same snapshot and the same outcomes, for chunks of any size", () => {
   for (let seed = 1; seed <= 12; seed++) {
     const original = machineAfter(2000, seed);
     const snapshot = snapshotOf(original);
@@ -223,7 +223,7 @@ Deno.test("KvMachine: a restored machine makes the same snapshot and the same ou
   }
 });
 
-Deno.test("KvMachine: writes during a snapshot do not show in it", () => {
+Deno.test("KvMachine: writes during a snapshot do not affect it", () => {
   const random = seededRandom(5);
   const machine = machineAfter(3000, 4);
   const expected = snapshotOf(machine);
@@ -237,7 +237,7 @@ Deno.test("KvMachine: writes during a snapshot do not show in it", () => {
   assertNotEquals(snapshotOf(machine), expected);
 });
 
-Deno.test("KvMachine: a snapshot keeps large values and many keys", () => {
+Deno.test("KvMachine: a snapshot preserves large values and many keys", () => {
   const machine = new KvMachine();
   let sequence = 0;
   const put = (key: string, value: Value): Outcome => apply(machine, ++sequence, { kind: "put", key, value });
@@ -256,7 +256,7 @@ Deno.test("KvMachine: the snapshot of one key is tiny", () => {
   assert(length <= 80, `it has ${length} bytes`);
 });
 
-/** The items of a small snapshot's frames: two keys, two locks, two leases, of which the second has the key "b". */
+/** The frames of a small snapshot: two keys, two locks and two leases. The key "b" is attached to the second lease. */
 const smallSnapshot: readonly CborValue[] = [
   ["balsa-kv", 4],
   [1, ["a", 1, "v", "b", 2, "w"]],
@@ -271,39 +271,57 @@ Deno.test("KvMachine: invalid snapshots are rejected", () => {
   const load = (items: readonly CborValue[]): KvMachine =>
     restored(joined([...items.map((item) => frameOf(writer, () => writer.value(item))), endFrame]));
   assertEquals(load(smallSnapshot).figures().keys, 2);
-  const wrongs: readonly (readonly [frame: number, item: CborValue])[] = [
-    ...[[0, ["balsa", 4]], [0, ["balsa-kv", 3]], [0, "balsa-kv"], [0, []]] as const,
-    ...[[1, [1, ["b", 2, "w", "a", 1, "v"]]], [1, [1, ["a", 1, "v", "b", 0, "w"]]], [1, [1, [
+  const invalidFrames: readonly (readonly [frame: number, item: CborValue])[] = [
+    [0, ["balsa", 4]],
+    [0, ["balsa-kv", 3]],
+    [0, "balsa-kv"],
+    [0, []],
+    [1, [1, ["b", 2, "w", "a", 1, "v"]]],
+    [1, [1, ["a", 1, "v", "b", 0, "w"]]],
+    [1, [1, [
       "a",
       1,
       "v",
       "b",
       2,
-    ]]]] as const,
-    ...[[1, [1, ["", 1, "v", "b", 2, "w"]]], [1, [1, ["a", 1, null, "b", 2, "w"]]], [1, [1, []]], [1, [
+    ]]],
+    [1, [1, ["", 1, "v", "b", 2, "w"]]],
+    [1, [1, ["a", 1, null, "b", 2, "w"]]],
+    [1, [1, []]],
+    [1, [
       2,
       [],
-    ]]] as const,
-    ...[[2, [4, ["l", 3, 100, 900, "l", 4, 100, 900]]], [2, [4, ["m", 4, 100, 900, "l", 3, 100, 900]]]] as const,
-    ...[[2, [4, ["l", 0, 100, 900, "m", 4, 100, 900]]], [2, [4, ["l", 3, 100, 900]]]] as const,
-    ...[[3, [5, [6, 100, 900, 5, 100, 900]]], [3, [5, [6, 100, 900, 6, 100, 900]]], [3, [5, [
+    ]],
+    [2, [4, ["l", 3, 100, 900, "l", 4, 100, 900]]],
+    [2, [4, ["m", 4, 100, 900, "l", 3, 100, 900]]],
+    [2, [4, ["l", 0, 100, 900, "m", 4, 100, 900]]],
+    [2, [4, ["l", 3, 100, 900]]],
+    [3, [5, [6, 100, 900, 5, 100, 900]]],
+    [3, [5, [6, 100, 900, 6, 100, 900]]],
+    [3, [5, [
       5,
       0,
       900,
       6,
       1,
       900,
-    ]]]] as const,
-    ...[[4, [6, ["c", 6]]], [4, [6, ["b", 7]]], [4, [6, ["b", 0]]], [4, [6, []]], [4, [7, ["b", 6]]]] as const,
-    ...[[5, [3, 2, "da5d993d6a6ed4b8", 2, 9, 800, 2, 1]], [5, [3, 2, "da5d993d6a6ed4b7", 2, 5, 800, 2, 1]]] as const,
-    ...[[5, [3, 2, "da5d993d6a6ed4b7", 2, 9, -1, 2, 1]], [5, [3, 2, "da5d993d6a6ed4b7", 2, 9, 800, 2, 0]]] as const,
+    ]]],
+    [4, [6, ["c", 6]]],
+    [4, [6, ["b", 7]]],
+    [4, [6, ["b", 0]]],
+    [4, [6, []]],
+    [4, [7, ["b", 6]]],
+    [5, [3, 2, "da5d993d6a6ed4b8", 2, 9, 800, 2, 1]],
+    [5, [3, 2, "da5d993d6a6ed4b7", 2, 5, 800, 2, 1]],
+    [5, [3, 2, "da5d993d6a6ed4b7", 2, 9, -1, 2, 1]],
+    [5, [3, 2, "da5d993d6a6ed4b7", 2, 9, 800, 2, 0]],
   ];
-  for (const [frame, item] of wrongs) {
+  for (const [frame, item] of invalidFrames) {
     assertThrows(() => load(smallSnapshot.with(frame, item)), ShapeError, "", JSON.stringify(item));
   }
 });
 
-Deno.test("KvMachine: a damaged snapshot is rejected or equivalent, and does not change the state", () => {
+Deno.test("KvMachine: a corrupt snapshot is either rejected without changing the state, or restores the same keys", () => {
   const original = machineAfter(60, 3);
   const snapshot = snapshotOf(original);
   const machine = machineAfter(20, 8);
@@ -324,7 +342,8 @@ Deno.test("KvMachine: a damaged snapshot is rejected or equivalent, and does not
       assert(error instanceof Error && /^(?:Shape|Cbor)Error$/.test(error.name), String(error));
       continue;
     }
-    // Damage to the times of locks and leases may go unnoticed, since the hash does not cover them. Damage to entries must not.
+    // Corrupt expiry times of locks and leases may go unnoticed, since the hash does not cover them. Corrupt entries
+    // must not.
     assertEquals(target.figures(), original.figures(), `bit flipped in byte ${at}`);
     accepted++;
   }

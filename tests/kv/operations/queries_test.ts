@@ -8,7 +8,14 @@ import { setThresholds } from "../../support/thresholds.ts";
 import { seededRandom } from "../../support/seeded_random.ts";
 
 const everything: RangeQuery = {
-  ...{ kind: "range", prefix: "", from: "", to: null, cursor: null, limit: 10_000, reverse: false, keysOnly: false },
+  kind: "range",
+  prefix: "",
+  from: "",
+  to: null,
+  cursor: null,
+  limit: 10_000,
+  reverse: false,
+  keysOnly: false,
 };
 
 function answerIn(machine: KvMachine, query: Partial<RangeQuery>): RangeAnswer {
@@ -41,7 +48,7 @@ function machineWith(...keys: string[]): KvMachine {
   return machine;
 }
 
-Deno.test("range: from, to and prefix choose the keys, in order or in reverse", () => {
+Deno.test("range: from, to and prefix select the keys, in order or in reverse", () => {
   const machine = machineWith("a", "b", "b1", "b2", "c", "\uffff");
   assertEquals(pageIn(machine, {}), { keys: ["a", "b", "b1", "b2", "c", "\uffff"], cursor: null });
   assertEquals(pageIn(machine, { reverse: true }).keys, ["\uffff", "c", "b2", "b1", "b", "a"]);
@@ -106,7 +113,7 @@ Deno.test("range: a page that is exactly full has no cursor, and one after the l
   assertEquals(pageIn(machine, { cursor: "z", reverse: true, to: "b" }).keys, ["a"]);
 });
 
-Deno.test("range: a page ends at its limit of bytes, but has at least one entry", () => {
+Deno.test("range: a page is cut off at the byte limit, but has at least one entry", () => {
   const machine = machineWith();
   for (let n = 0; n < 6; n++) put(machine, `k${n}`, "x".repeat(1024 * 1024 - 100));
   const first = pageIn(machine, {});
@@ -128,7 +135,7 @@ Deno.test("count: equals the number of keys in the range", () => {
   }
 });
 
-Deno.test("sizes: keys and bytes by what follows the prefix, in as many answers as it takes", () => {
+Deno.test("sizes: groups keys and bytes by the segment after the prefix, over several pages if needed", () => {
   const machine = machineWith("a", "photos/1", "photos/2/x", "photos:1", "users/1", "users/2", "z");
   const ask = (prefix: string, separators = "/:", cursor: string | null = null): Readonly<Record<string, number>> => {
     const answer = machine.query({ kind: "sizes", prefix, separators, cursor });
@@ -162,7 +169,7 @@ Deno.test("sizes: a separator is a code point, never half of a surrogate pair", 
   assertEquals(sizesIn(machine, { prefix: "team📂", separators: "📂o" }).groups, { "team📂bo": 1 });
 });
 
-Deno.test("sizes: no cursor leads outside the prefix", () => {
+Deno.test("sizes: a cursor cannot escape the prefix", () => {
   const machine = machineWith("admin/secret/x", "users/", "users/ann/name", "zebra/x");
   for (const cursor of ["", "admin/", "users"]) {
     assertEquals(sizesIn(machine, { prefix: "users/", cursor }).groups, { "users/": 1, "users/ann/": 1 });
@@ -171,14 +178,14 @@ Deno.test("sizes: no cursor leads outside the prefix", () => {
   assertEquals(sizesIn(machine, { prefix: "users/", cursor: "v" }), { groups: {}, cursor: null });
 });
 
-Deno.test("sizes: an answer ends at the bytes of its prefixes, and a page has an entry however small it is", () => {
+Deno.test("sizes: an answer is cut off at the byte limit, and a page has at least one entry however low the limit is", () => {
   using _thresholds = setThresholds({ "kvQueries.sizedBytes": 16, "kvQueries.pageBytes": 1 });
   const machine = machineWith("first/1", "second/1", "third/1");
   assertEquals(sizesIn(machine, {}), { groups: { "first/": 1 }, cursor: "first/1" });
   assertEquals(pageIn(machine, { cursor: "first/1" }), { keys: ["second/1"], cursor: "second/1" });
 });
 
-Deno.test("values: the end of a prefix is greater than all keys that begin with it, and than no key after them", () => {
+Deno.test("values: endOfPrefix returns the least upper bound of the keys with a prefix", () => {
   assertEquals(endOfPrefix(""), undefined);
   assertEquals(endOfPrefix("a"), "b");
   assertEquals(endOfPrefix("a\uffff"), "b");

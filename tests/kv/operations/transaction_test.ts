@@ -14,7 +14,7 @@ function transactOn(store: Store, transaction: Transaction): Outcome {
   return execute(state, transaction, { sequence: 1, clusterTimeMs: 0 });
 }
 
-/** A transaction with these comparisons that writes the chosen branch to the key "branch". */
+/** Runs a transaction with these comparisons, and returns the branch that it took. */
 function branchOf(store: Store, comparisons: readonly Comparison[]): unknown {
   const outcome = transactOn(store, {
     kind: "transaction",
@@ -54,7 +54,7 @@ Deno.test("transaction: comparisons of versions, values and missing keys decide 
   }
 });
 
-Deno.test("transaction: writes are done in order, each seeing those before it", () => {
+Deno.test("transaction: writes are applied in order, and each sees the earlier ones", () => {
   const store = new Store();
   const outcome = transactOn(store, {
     kind: "transaction",
@@ -74,13 +74,13 @@ Deno.test("transaction: writes are done in order, each seeing those before it", 
   assertEquals([store.read("n").value, store.read("n").version], ["5", 2]);
 });
 
-Deno.test("transaction: a write that is refused undoes all before it, to the version and the byte", () => {
+Deno.test("transaction: a failed write rolls back all earlier writes, including versions and sizes", () => {
   const failing: [KeyWrite, WriteFailure][] = [
     [{ kind: "append", key: "text", value: new Uint8Array([1]) }, "wrongType"],
     [{ kind: "append", key: "big", value: "x" }, "valueTooLarge"],
     [{ kind: "put", key: "new", value: "x".repeat(3000) }, "storeFull"],
     [{ kind: "increment", key: "text", by: 1 }, "notANumber"],
-    [{ kind: "increment", key: "most", by: 1 }, "outOfRange"],
+    [{ kind: "increment", key: "largest", by: 1 }, "outOfRange"],
   ];
   for (const [write, reason] of failing) {
     const store = new Store({ maxBytes: 1024 * 1024 + 2000 });
@@ -88,7 +88,7 @@ Deno.test("transaction: a write that is refused undoes all before it, to the ver
     store.put("bytes", new Uint8Array([1, 2]));
     store.append("bytes", new Uint8Array([3]));
     store.put("big", "x".repeat(1024 * 1024));
-    store.put("most", String(2 ** 48));
+    store.put("largest", String(2 ** 48));
     const [hash, bytes, size] = [store.hash(), store.bytes, store.size];
     const before: KeyWrite[] = [
       { kind: "append", key: "text", value: "!" },
@@ -98,14 +98,18 @@ Deno.test("transaction: a write that is refused undoes all before it, to the ver
       { kind: "put", key: "made", value: "x" },
       { kind: "delete", key: "text" },
       { kind: "put", key: "text", value: "y" },
-      { kind: "increment", key: "most", by: -1 },
-      { kind: "increment", key: "most", by: 1 },
+      { kind: "increment", key: "largest", by: -1 },
+      { kind: "increment", key: "largest", by: 1 },
     ];
     const outcome = transactOn(store, { kind: "transaction", comparisons: [], then: [...before, write], else: [] });
     assertEquals(outcome, { kind: "operationFailed", position: before.length, reason }, reason);
     assertEquals([store.hash(), store.bytes, store.size], [hash, bytes, size], reason);
     assertEquals(store.append("bytes", new Uint8Array([9])), 3);
-    assertEquals(store.read("bytes").value, new Uint8Array([1, 2, 3, 9]), "the room behind the bytes is free again");
+    assertEquals(
+      store.read("bytes").value,
+      new Uint8Array([1, 2, 3, 9]),
+      "the spare capacity of the buffer can be reused",
+    );
   }
 });
 
@@ -123,7 +127,7 @@ Deno.test("transaction: a deletion that is undone leaves no trace in later versi
   assertEquals(store.read("new").version, 4);
 });
 
-Deno.test("transaction: all or nothing under random writes, as a copy of the store says", () => {
+Deno.test("transaction: random transactions are atomic, and match the same writes applied one by one", () => {
   let failures = 0;
   for (let seed = 1; seed <= 40; seed++) {
     const random = seededRandom(seed);
@@ -150,7 +154,7 @@ Deno.test("transaction: all or nothing under random writes, as a copy of the sto
         assertEquals(entries(), before);
         continue;
       }
-      // One by one on a copy, the same writes give the same store.
+      // Applied one by one to a copy, the same writes produce the same store.
       const copy = new Store();
       for (const entry of before) copy.load(entry.key, entry.value, entry.version);
       for (const one of writes) {

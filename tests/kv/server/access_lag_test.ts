@@ -1,4 +1,4 @@
-/** Guarantees of nodes that have not applied a change of tokens yet. */
+/** Access control on nodes that have not applied a token change yet. */
 import { assertEquals } from "@std/assert";
 import { ClerkError } from "../../../mod.ts";
 import { ServiceClient } from "../../../raft/service/client/client.ts";
@@ -7,11 +7,11 @@ import { tokensProtocol } from "../../../raft/service/client/tokens_client.ts";
 import { Simulation } from "../../../raft/testing/simulation.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
 
-/** Three simulated servers, a Clerk with the token "app", and a function that removes the token. */
+/** Starts three simulated servers. Returns a Clerk with the token "app", and a function that removes the token. */
 async function start(simulation: Simulation) {
   const cluster = new KvCluster(simulation);
   await cluster.startAll();
-  // Not with a TokensClient, whose secrets are always random.
+  // Do not use a TokensClient, whose secrets are always random.
   const tokens = new ServiceClient(cluster.addresses, tokensProtocol, {
     ...cluster.platform(),
     token: "ops.1",
@@ -47,7 +47,11 @@ Deno.test("access: a partitioned node still answers a removed token, but only wi
     await writer.put("color", "green");
     const visitor = cluster.client("client", { token: "app.1", timeoutMs: 3_000 }, [cluster.address(behind)]);
     assertEquals(await visitor.get("color", { consistency: "stale" }), "blue");
-    assertEquals(await codeOf(visitor.get("color")), "forbidden", "what is new the others have to tell");
+    assertEquals(
+      await codeOf(visitor.get("color")),
+      "forbidden",
+      "a linearizable read goes to the nodes that know of the removal",
+    );
     simulation.network.heal();
     await simulation.sleep(3_000);
     assertEquals(await codeOf(visitor.get("color", { consistency: "stale" })), "forbidden");

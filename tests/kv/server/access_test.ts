@@ -1,4 +1,4 @@
-/** The calls that each right allows, on a cluster in memory. */
+/** The calls that each right allows, on an in-memory cluster. */
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import {
   CallError,
@@ -21,7 +21,7 @@ const addresses = Object.values(peers);
 const none = { read: false, write: false, admin: false, prefix: null };
 
 /** Three servers, a token for operators, and a client that adds more tokens. */
-class Guarded implements AsyncDisposable {
+class SecuredCluster implements AsyncDisposable {
   readonly #cluster: InProcessCluster;
   readonly ops: string;
   readonly tokens: TokensClient;
@@ -32,10 +32,10 @@ class Guarded implements AsyncDisposable {
     this.tokens = new TokensClient(addresses, { network, token: ops });
   }
 
-  static async start(): Promise<Guarded> {
+  static async start(): Promise<SecuredCluster> {
     const cluster = await InProcessCluster.start(3, { peers, platform });
     await using first = new TokensClient(addresses, { network });
-    return new Guarded(cluster, await first.add({ ...none, name: "ops", admin: true }));
+    return new SecuredCluster(cluster, await first.add({ ...none, name: "ops", admin: true }));
   }
 
   async clerk(token: Partial<Token> & { readonly name: string }): Promise<Clerk> {
@@ -55,15 +55,15 @@ async function refusal(call: () => Promise<unknown>): Promise<string> {
 }
 
 Deno.test("access: each right allows its own calls, and refused calls change nothing", async () => {
-  await using guarded = await Guarded.start();
-  await using both = await guarded.clerk({ name: "both", read: true, write: true });
-  await using reader = await guarded.clerk({ name: "reader", read: true });
-  await using writer = await guarded.clerk({ name: "writer", write: true });
-  await using stranger = new Clerk(addresses, { network });
-  await using liar = new Clerk(addresses, { network, token: "both.00" });
+  await using secured = await SecuredCluster.start();
+  await using both = await secured.clerk({ name: "both", read: true, write: true });
+  await using reader = await secured.clerk({ name: "reader", read: true });
+  await using writer = await secured.clerk({ name: "writer", write: true });
+  await using anonymous = new Clerk(addresses, { network });
+  await using wrongSecret = new Clerk(addresses, { network, token: "both.00" });
   await both.put("color", "blue");
   assertEquals(await reader.get("color"), "blue");
-  await using operator = new Clerk(addresses, { network, token: guarded.ops });
+  await using operator = new Clerk(addresses, { network, token: secured.ops });
   const keysOf = async (clerk: Clerk, prefix: string): Promise<string[]> =>
     (await Array.fromAsync(clerk.snapshot({ prefix }))).map(({ key }) => key);
   assertEquals(await keysOf(reader, ""), ["color"]);
@@ -74,18 +74,18 @@ Deno.test("access: each right allows its own calls, and refused calls change not
   const lacks = 'Cannot put "color": the token reader lacks the right write';
   assertEquals(await refusal(() => reader.put("color", "red")), lacks);
   assertEquals(await refusal(() => writer.get("color")), 'Cannot get "color": the token writer lacks the right read');
-  assertStringIncludes(await refusal(() => stranger.get("color")), "this cluster requires a token");
-  assertStringIncludes(await refusal(() => stranger.put("color", "red")), "with the right write");
-  assertStringIncludes(await refusal(() => liar.get("color")), "does not know the client's token");
+  assertStringIncludes(await refusal(() => anonymous.get("color")), "this cluster requires a token");
+  assertStringIncludes(await refusal(() => anonymous.put("color", "red")), "with the right write");
+  assertStringIncludes(await refusal(() => wrongSecret.get("color")), "does not know the client's token");
   await using watch = writer.watch({ key: "color" }, { snapshot: "first" });
   await refusal(() => watch.started);
   assertEquals(await both.get("color"), "blue!");
-  assertEquals((await stranger.status(peers.n1)).id, "n1", "how a node is, every client may know");
+  assertEquals((await anonymous.status(peers.n1)).id, "n1", "any client may read a node's status");
 });
 
-Deno.test("access: a prefix limits every operation and query except those on leases", async () => {
-  await using guarded = await Guarded.start();
-  await using clerk = await guarded.clerk({ name: "app", read: true, write: true, prefix: "app/" });
+Deno.test("access: a token for a prefix allows only calls within it, and no calls on leases", async () => {
+  await using secured = await SecuredCluster.start();
+  await using clerk = await secured.clerk({ name: "app", read: true, write: true, prefix: "app/" });
   await clerk.put("app/a", "1");
   assertEquals(await clerk.count({ prefix: "app/" }), 1);
   assertEquals((await clerk.range({ prefix: "app/a" })).entries.length, 1);
@@ -116,8 +116,8 @@ Deno.test("access: a prefix limits every operation and query except those on lea
 });
 
 Deno.test("access: only the right `admin` allows changes of members and tokens", async () => {
-  await using guarded = await Guarded.start();
-  const { tokens, ops } = guarded;
+  await using secured = await SecuredCluster.start();
+  const { tokens, ops } = secured;
   const token = await tokens.add({ ...none, name: "both", read: true, write: true });
   const withoutAdmin = new MembersClient(addresses, { network, clock, token });
   assertEquals((await withoutAdmin.list()).members.length, 3);
@@ -135,17 +135,17 @@ Deno.test("access: only the right `admin` allows changes of members and tokens",
   assertEquals((await tokens.list()).map(({ name }) => name), ["ops", "both"]);
 });
 
-Deno.test("access: a removed token is refused at once, also on old connections", async () => {
-  await using guarded = await Guarded.start();
-  await using clerk = await guarded.clerk({ name: "both", read: true, write: true });
+Deno.test("access: a removed token is refused immediately, even on existing connections", async () => {
+  await using secured = await SecuredCluster.start();
+  await using clerk = await secured.clerk({ name: "both", read: true, write: true });
   await clerk.put("color", "blue");
   await using watch = clerk.watch({ key: "color" }, { snapshot: "first" });
   const events = watch[Symbol.asyncIterator]();
   await events.next();
-  await guarded.tokens.remove("both");
+  await secured.tokens.remove("both");
   assertStringIncludes(await refusal(() => clerk.get("color")), "it may have been removed");
   assertStringIncludes(await refusal(() => clerk.put("color", "red")), "it may have been removed");
-  await using other = await guarded.clerk({ name: "other", read: true, write: true });
+  await using other = await secured.clerk({ name: "other", read: true, write: true });
   await other.put("color", "green");
   await refusal(() => events.next());
 });
@@ -153,7 +153,12 @@ Deno.test("access: a removed token is refused at once, also on old connections",
 Deno.test("access: replicated objects check tokens too; a node's own calls use its own token", async () => {
   const start = (token?: string) =>
     replicate({
-      ...{ id: "c1", listen: "127.0.0.1:9", peers: { c1: "127.0.0.1:9" }, dataDir: "counter", platform, token },
+      id: "c1",
+      listen: "127.0.0.1:9",
+      peers: { c1: "127.0.0.1:9" },
+      dataDir: "counter",
+      platform,
+      token,
       state: () => ({ visits: 0 }),
       commands: { visit: (state, by: number) => state.visits += by },
     });

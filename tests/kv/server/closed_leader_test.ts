@@ -16,11 +16,11 @@ async function closeLeader(seed: number): Promise<number> {
       (_, at) => cluster.client(`client ${at}`),
     );
     await Promise.all(clerks.map((clerk, at) => clerk.put(`k${at}`, "")));
-    let isOver = false;
+    let isFinished = false;
     let longestMs = 0;
     const appending = clerks.map(async (clerk, at) => {
       let expected = "";
-      for (let word = 0; !isOver; word++) {
+      for (let word = 0; !isFinished; word++) {
         const startMs = simulation.nowMs;
         await clerk.append(`k${at}`, `${word} `);
         longestMs = Math.max(longestMs, simulation.nowMs - startMs);
@@ -32,14 +32,14 @@ async function closeLeader(seed: number): Promise<number> {
     const leader = cluster.leader() ?? "";
     await cluster.stop(leader);
     await simulation.sleep(100);
-    assert(![null, leader].includes(cluster.leader()), "another one leads");
-    isOver = true;
+    assert(![null, leader].includes(cluster.leader()), "another node is the leader");
+    isFinished = true;
     await Promise.all(appending);
     return longestMs;
   });
 }
 
-Deno.test("closing the leader under load fails no call, and delays none by nearly an election timeout", async () => {
+Deno.test("closing the leader under load fails no call, and delays each by far less than an election timeout", async () => {
   const pausesMs: number[] = [];
   for (let seed = 1; seed <= 10; seed++) pausesMs.push(await closeLeader(seed));
   const worstMs = Math.max(...pausesMs);

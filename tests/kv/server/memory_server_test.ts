@@ -1,11 +1,11 @@
-/** The server in memory: a complete server that uses no files, ports or permissions. */
+/** The in-memory server: a complete server that uses no files, ports or permissions. */
 import { assertEquals, assertLess, assertRejects } from "@std/assert";
 import { Clerk, ClerkError, KvServer } from "../../../kv/mod.ts";
 import { MemoryPlatform } from "../../../raft/mod.ts";
 
 const noPermissions = { permissions: "none" } as const;
 
-Deno.test("a server in memory needs no permissions, and works like any other", noPermissions, async () => {
+Deno.test("an in-memory server needs no permissions, and works like any other", noPermissions, async () => {
   await using server = await KvServer.inMemory();
   await using clerk = server.clerk();
   await clerk.put("color", "blue");
@@ -15,7 +15,7 @@ Deno.test("a server in memory needs no permissions, and works like any other", n
   assertEquals((await clerk.status(server.address)).role, "leader");
 });
 
-Deno.test("servers in memory are separate, although they have the same address", async () => {
+Deno.test("in-memory servers are separate, although they have the same address", async () => {
   await using one = await KvServer.inMemory();
   await using other = await KvServer.inMemory();
   assertEquals(one.address, other.address);
@@ -25,7 +25,7 @@ Deno.test("servers in memory are separate, although they have the same address",
   assertEquals(await otherClerk.get("who"), "");
 });
 
-Deno.test("a server in memory loses its data when it is disposed", async () => {
+Deno.test("an in-memory server loses its data when it is disposed", async () => {
   const server = await KvServer.inMemory();
   await using clerk = server.clerk({ timeoutMs: 200 });
   await clerk.put("k", "v");
@@ -34,7 +34,7 @@ Deno.test("a server in memory loses its data when it is disposed", async () => {
   assertEquals(error.code, "timeout");
 });
 
-Deno.test("the log in memory is trimmed by snapshots, and a server finds it again on its platform", async () => {
+Deno.test("snapshots compact an in-memory log, and a server restarted on the same platform recovers it", async () => {
   const platform = new MemoryPlatform();
   const options = { id: "n1", listen: "127.0.0.1:1", peers: { n1: "127.0.0.1:1" }, dataDir: "n1", platform };
   const start = (): Promise<KvServer> => KvServer.start({ ...options, maxRaftState: 2_000 });
@@ -49,11 +49,14 @@ Deno.test("the log in memory is trimmed by snapshots, and a server finds it agai
   assertLess(0, server.status().snapshotIndex);
 });
 
-Deno.test("a server's clerk knows the port that the system has chosen", async () => {
+Deno.test("a server's clerk uses the port that the system assigned", async () => {
   const dataDir = await Deno.makeTempDir();
   try {
     await using server = await KvServer.start({
-      ...{ id: "n1", listen: "127.0.0.1:0", peers: { n1: "127.0.0.1:0" }, dataDir },
+      id: "n1",
+      listen: "127.0.0.1:0",
+      peers: { n1: "127.0.0.1:0" },
+      dataDir,
     });
     await using clerk = server.clerk();
     await using same = new Clerk([server.address]);
@@ -64,12 +67,12 @@ Deno.test("a server's clerk knows the port that the system has chosen", async ()
   }
 });
 
-Deno.test("a version is never used twice, however a key ends; where none was deleted, keys count from 1", async () => {
+Deno.test("a key version is never reused, however the key is deleted; versions start at 1 until a key is deleted", async () => {
   await using server = await KvServer.inMemory();
   await using clerk = server.clerk();
   await clerk.put("first", "");
   assertEquals((await clerk.getWithVersion("first")).version, 1);
-  const ends: Readonly<Record<string, () => Promise<unknown>>> = {
+  const deletions: Readonly<Record<string, () => Promise<unknown>>> = {
     delete: () => clerk.delete("k"),
     deletePrefix: () => clerk.deletePrefix("k"),
     transaction: () => clerk.transaction({ then: [{ kind: "delete", key: "k" }] }),
@@ -84,10 +87,10 @@ Deno.test("a version is never used twice, however a key ends; where none was del
       for await (const { version } of clerk.follow("k")) if (version === 0) break;
     },
   };
-  for (const [name, end] of Object.entries(ends)) {
+  for (const [name, deleteKey] of Object.entries(deletions)) {
     await clerk.put("k", "read by a client");
     const { version } = await clerk.getWithVersion("k");
-    await end();
+    await deleteKey();
     assertEquals((await clerk.getWithVersion("k")).version, 0, name);
     await clerk.put("k", "another one");
     assertEquals((await clerk.putIfVersion("k", "overwritten", version)).kind, "versionMismatch", name);

@@ -33,7 +33,7 @@ function machineWith(count: number, operationOf: (at: number) => Operation): KvM
   return machine;
 }
 
-/** Checks the replies to `last` after any number of `earlier` queries, up to as many as one reply takes. */
+/** Checks the reply to `last` when it follows as many `earlier` queries as fit into one reply. */
 function assertRepliesFit(machine: KvMachine, earlier: KvQuery, last: KvQuery): void {
   const [before, largest] = [machine.query(earlier), machine.query(last)];
   const answered = (count: number): number => {
@@ -53,7 +53,7 @@ Deno.test("replies: many small entries, changes and sizes stay below the limit o
   }
 });
 
-Deno.test("replies: long keys with three bytes a character stay below the limit of a frame", () => {
+Deno.test("replies: long keys with three bytes per character stay below the frame limit", () => {
   const padding = "€".repeat(Math.floor(maxKeyBytes / 3) - 2);
   const machine = machineWith(3_000, (at) => ({ kind: "put", key: `${at}${padding}/`, value: "" }));
   for (const last of [{ ...range, limit: maxPageKeys }, watch, sizes]) {
@@ -61,7 +61,7 @@ Deno.test("replies: long keys with three bytes a character stay below the limit 
   }
 });
 
-Deno.test("replies and snapshots: many leases, locks and tied keys stay below the limit of CBOR items", () => {
+Deno.test("replies and snapshots: many leases, locks and attached keys stay below the limit of CBOR items", () => {
   const count = 25_000;
   const machine = machineWith(4 * count, (at): Operation => {
     const name = String.fromCharCode(at % count);

@@ -1,4 +1,4 @@
-/** Scheduled backups: as many as are wanted, whole, and never fewer good ones than before. */
+/** Scheduled backups: the configured number is kept, each is intact, and a failure never reduces their number. */
 import { assertEquals, assertMatch } from "@std/assert";
 import { KvServer } from "../../../kv/mod.ts";
 import { type NodeEvent, openBackup } from "../../../raft/mod.ts";
@@ -6,20 +6,20 @@ import { freePorts } from "../../support/free_ports.ts";
 import { Machines } from "../../support/machines.ts";
 import { until } from "../../support/until.ts";
 
-/** A server that saves a backup every second unless told otherwise, and what it says. */
-interface Saving extends AsyncDisposable {
+/** A server that saves a backup every second by default, and the messages of its events. */
+interface BackupServer extends AsyncDisposable {
   readonly server: KvServer;
-  readonly said: (event: string) => string[];
+  readonly messagesOf: (event: string) => string[];
 }
 
-/** Directories and the address of a cluster of one. */
-interface Place extends AsyncDisposable {
+/** The directories and the address of a single-node cluster. */
+interface Fixture extends AsyncDisposable {
   readonly directory: string;
   readonly backups: () => string[];
-  readonly start: (schedule?: { readonly keep?: number; readonly everyMs?: number }) => Promise<Saving>;
+  readonly start: (schedule?: { readonly keep?: number; readonly everyMs?: number }) => Promise<BackupServer>;
 }
 
-async function makePlace(): Promise<Place> {
+async function createFixture(): Promise<Fixture> {
   const root = await Deno.makeTempDir();
   const [directory, listen] = [`${root}/deep/backups`, `127.0.0.1:${freePorts(1)[0]}`];
   return {
@@ -28,13 +28,16 @@ async function makePlace(): Promise<Place> {
     async start(schedule = {}) {
       const events: NodeEvent[] = [];
       const server = await KvServer.start({
-        ...{ id: "n1", listen, peers: { n1: listen }, dataDir: `${root}/n1` },
+        id: "n1",
+        listen,
+        peers: { n1: listen },
+        dataDir: `${root}/n1`,
         backups: { directory, everyMs: 1_000, ...schedule },
         onEvent: (event) => events.push(event),
       });
-      const said = (name: string): string[] =>
+      const messagesOf = (name: string): string[] =>
         events.filter(({ event }) => event === name).map(({ message }) => message);
-      return { server, said, [Symbol.asyncDispose]: () => server[Symbol.asyncDispose]() };
+      return { server, messagesOf, [Symbol.asyncDispose]: () => server[Symbol.asyncDispose]() };
     },
     [Symbol.asyncDispose]: () => Deno.remove(root, { recursive: true }),
   };
@@ -42,74 +45,77 @@ async function makePlace(): Promise<Place> {
 
 const hour = { everyMs: 3_600_000 };
 
-Deno.test("scheduled backups: the newest are kept, and each is whole", async () => {
-  await using place = await makePlace();
+Deno.test("scheduled backups: the newest are kept, and each is intact", async () => {
+  await using fixture = await createFixture();
   {
-    await using saving = await place.start({ keep: 2 });
-    await until("four backups", () => saving.said("backupSaved").length >= 4, { timeoutMs: 20_000 });
-    assertEquals(saving.said("backupFailed"), []);
+    await using saving = await fixture.start({ keep: 2 });
+    await until("four backups", () => saving.messagesOf("backupSaved").length >= 4, { timeoutMs: 20_000 });
+    assertEquals(saving.messagesOf("backupFailed"), []);
   }
-  const kept = place.backups();
+  const kept = fixture.backups();
   assertEquals(kept.length, 2);
   for (const name of kept) {
     assertMatch(name, /^balsa-[a-z0-9]+-\d{4}-\d\d-\d\dT\d\d-\d\d-\d\dZ$/);
-    assertEquals((await openBackup(`${place.directory}/${name}`)).info.clusterName, "balsa");
+    assertEquals((await openBackup(`${fixture.directory}/${name}`)).info.clusterName, "balsa");
   }
 });
 
-Deno.test("scheduled backups: a server that starts again knows the newest, and saves it no second time", async () => {
-  await using place = await makePlace();
+Deno.test("scheduled backups: a restarted server finds the newest backup, and does not save it again", async () => {
+  await using fixture = await createFixture();
   {
-    await using saving = await place.start(hour);
-    await until("a backup", () => saving.said("backupSaved").length > 0);
+    await using saving = await fixture.start(hour);
+    await until("a backup", () => saving.messagesOf("backupSaved").length > 0);
   }
-  const before = place.backups();
-  await using again = await place.start(hour);
+  const before = fixture.backups();
+  await using again = await fixture.start(hour);
   const timeOf = (): number => {
     const metric = again.server.service.metrics?.read().find(({ name }) => name === "balsa_backup_timestamp_seconds");
     return metric?.kind === "gauge" ? metric.samples[0]?.value ?? 0 : 0;
   };
-  await until("its age", () => timeOf() > 0);
-  assertEquals([again.said("backupSaved"), place.backups()], [[], before]);
+  await until("the backup timestamp metric", () => timeOf() > 0);
+  assertEquals([again.messagesOf("backupSaved"), fixture.backups()], [[], before]);
 });
 
-Deno.test("scheduled backups: a failure is told and tried again, ends nothing and deletes nothing", async () => {
-  await using place = await makePlace();
-  await using saving = await place.start({ keep: 1 });
-  await until("a backup", () => saving.said("backupSaved").length > 0);
-  // Where the next one is written is a directory.
-  const partial = `${place.directory}/saving-${saving.server.status().clusterId}-n1`;
+Deno.test("scheduled backups: a failure is reported and retried, and neither stops the server nor deletes a backup", async () => {
+  await using fixture = await createFixture();
+  await using saving = await fixture.start({ keep: 1 });
+  await until("a backup", () => saving.messagesOf("backupSaved").length > 0);
+  // Create a directory at the path where the next backup is written.
+  const partial = `${fixture.directory}/saving-${saving.server.status().clusterId}-n1`;
   await Deno.mkdir(partial);
-  await until("a failure", () => saving.said("backupFailed").length > 0);
-  assertMatch(saving.said("backupFailed")[0] ?? "", /Cannot save .*: it is not a file.*The next attempt is in 1 s/);
-  const [left = "", ...more] = place.backups();
+  await until("a failure", () => saving.messagesOf("backupFailed").length > 0);
+  assertMatch(
+    saving.messagesOf("backupFailed")[0] ?? "",
+    /Cannot save .*: it is not a file.*The next attempt is in 1 s/,
+  );
+  const [left = "", ...more] = fixture.backups();
   assertEquals(more, []);
-  await openBackup(`${place.directory}/${left}`);
+  await openBackup(`${fixture.directory}/${left}`);
   await using clerk = saving.server.clerk();
   await clerk.put("color", "blue");
-  const saved = saving.said("backupSaved").length;
+  const saved = saving.messagesOf("backupSaved").length;
   await Deno.remove(partial);
-  await until("another one", () => saving.said("backupSaved").length > saved);
+  await until("another backup", () => saving.messagesOf("backupSaved").length > saved);
 });
 
-Deno.test("scheduled backups: a damaged one does not count, and other files are left alone", async () => {
-  await using place = await makePlace();
+Deno.test("scheduled backups: a corrupt backup does not count, and other files are left alone", async () => {
+  await using fixture = await createFixture();
   {
-    await using saving = await place.start(hour);
-    await until("a backup", () => saving.said("backupSaved").length > 0);
+    await using saving = await fixture.start(hour);
+    await until("a backup", () => saving.messagesOf("backupSaved").length > 0);
   }
-  const [name = ""] = place.backups();
-  await Deno.truncate(`${place.directory}/${name}`, 100);
+  const [name = ""] = fixture.backups();
+  await Deno.truncate(`${fixture.directory}/${name}`, 100);
   const others = [`${name}.old`, "balsa-other-2020-01-01T00-00-00Z", "notes"];
-  for (const other of others) await Deno.writeTextFile(`${place.directory}/${other}`, "");
-  await using saving = await place.start({ ...hour, keep: 1 });
-  await until("a whole one", () => saving.said("backupSaved").length > 0);
-  assertMatch(saving.said("backupFailed").join(), /it is damaged/);
-  await openBackup(`${place.directory}/${name}`);
-  assertEquals([...Deno.readDirSync(place.directory)].map((file) => file.name).sort(), [...others, name].sort());
+  for (const other of others) await Deno.writeTextFile(`${fixture.directory}/${other}`, "");
+  await using saving = await fixture.start({ ...hour, keep: 1 });
+  await until("an intact backup", () => saving.messagesOf("backupSaved").length > 0);
+  assertMatch(saving.messagesOf("backupFailed").join(), /it is damaged/);
+  await openBackup(`${fixture.directory}/${name}`);
+  assertEquals([...Deno.readDirSync(fixture.directory)].map((file) => file.name).sort(), [...others, name].sort());
 });
 
-Deno.test("scheduled backups: three nodes that share a directory have one series there, and a new cluster starts from it", async () => {
+Deno.test("scheduled backups: three nodes that share a directory save a single series, from which a new cluster can be restored", async () => {
   await using machines = new Machines("n1", "n2", "n3");
   const names = ["n1", "n2", "n3"];
   const directory = `${machines.directory}/backups`;
@@ -129,12 +135,17 @@ Deno.test("scheduled backups: three nodes that share a directory have one series
   assertEquals(await machines.get("color", ...names), "blue");
 });
 
-Deno.test("scheduled backups: a node with a certificate needs no token, also once clients do", async () => {
+Deno.test("scheduled backups: a node with a certificate needs no token, even after clients need one", async () => {
   await using machines = new Machines("n1");
   const tls = `${machines.directory}/tls`;
   await machines.balsaOk("tls", "init", ...machines.peersFlag(["n1"]), "--out", tls);
   const files = (name: string): string[] => [
-    ...["--tls-cert", `${tls}/${name}.crt`, "--tls-key", `${tls}/${name}.key`, "--tls-ca", `${tls}/ca.crt`],
+    "--tls-cert",
+    `${tls}/${name}.crt`,
+    "--tls-key",
+    `${tls}/${name}.key`,
+    "--tls-ca",
+    `${tls}/ca.crt`,
   ];
   const backups = ["--backups", `${machines.directory}/backups`, "--backup-every", "1s"];
   machines.start("n1", { flags: [...machines.peersFlag(["n1"]), ...files("n1"), ...backups] });
@@ -144,6 +155,6 @@ Deno.test("scheduled backups: a node with a certificate needs no token, also onc
   assertEquals((await machines.balsa("get", "color", ...servers)).code, 1);
   const count = (): number => machines.log("n1").match(/backupSaved/g)?.length ?? 0;
   const before = count();
-  await until("two more", () => count() >= before + 2);
+  await until("two more backups", () => count() >= before + 2);
   assertEquals(machines.log("n1").match(/backupFailed.*/g), null);
 });

@@ -1,4 +1,4 @@
-import { assert, assertEquals, assertRejects } from "@std/assert";
+import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { Clerk } from "../../../kv/client/clerk.ts";
 import { ClerkError } from "../../../kv/client/errors.ts";
 import { Lock } from "../../../kv/client/lock.ts";
@@ -12,8 +12,8 @@ import { InProcessCluster } from "../../support/in_process_cluster.ts";
 /** Waits until all servers have applied the same entries, and checks that their states are equal. */
 async function assertReplicasEqual({ servers }: InProcessCluster): Promise<void> {
   const statuses = () => [...servers.values()].map((server) => server.status());
-  const isLevel = (): boolean => new Set(statuses().map(({ lastApplied }) => lastApplied)).size === 1;
-  await until("all servers to apply the same entries", isLevel, { timeoutMs: 20_000 });
+  const isCaughtUp = (): boolean => new Set(statuses().map(({ lastApplied }) => lastApplied)).size === 1;
+  await until("all servers to apply the same entries", isCaughtUp, { timeoutMs: 20_000 });
   assertEquals(new Set(statuses().map(({ hash }) => hash)).size, 1);
 }
 
@@ -29,7 +29,7 @@ Deno.test("KvServer: data and sessions of a single server survive a restart", as
   await append;
   assertEquals(await clerk.get("color"), "blue-green-red");
   assertEquals(await clerk.getBytes("bytes"), new Uint8Array([0, 255]));
-  assertEquals(cluster.servers.get("n1")?.status().sessions, 1, "the Clerk went on in its session");
+  assertEquals(cluster.servers.get("n1")?.status().sessions, 1, "the Clerk kept its session");
 });
 
 Deno.test("KvServer: three servers survive the loss of their leader under load, and every append is executed once", async () => {
@@ -73,7 +73,7 @@ Deno.test("KvServer: a server that missed a snapshot's worth of writes catches u
   assertEquals(cluster.servers.get(behind)?.status().keys, 251);
 });
 
-Deno.test("KvServer: racing versioned puts, with and without sessions: the version counts those that succeeded", async () => {
+Deno.test("KvServer: racing versioned puts, with and without sessions: the version equals the number of successes", async () => {
   await using cluster = await InProcessCluster.start(3);
   await using withSession = cluster.client();
   await using without = cluster.client({ sessions: false });
@@ -83,7 +83,7 @@ Deno.test("KvServer: racing versioned puts, with and without sessions: the versi
       const { version } = await clerk.getWithVersion("k");
       const { kind } = await clerk.putIfVersion("k", `${racer}.${round}`, version);
       if (kind === "ok") successes++;
-      // Without a session, when leadership changes: on a busy machine it may.
+      // Without a session, a leader change yields "maybe". That can happen on a busy machine.
       else if (kind === "maybe" && clerk === without) unknown++;
       else assertEquals(kind, "versionMismatch");
     }
@@ -106,7 +106,7 @@ Deno.test("KvServer: ranges, deletes and transactions on three servers, through 
     clerk.transaction({
       then: [{ kind: "increment", key: "left", by: -1 }, { kind: "increment", key: "right", by: 1 }],
     }));
-  // The two pages may show different moments, but no key is missing between them.
+  // Each page is consistent, so it never shows half of a transaction.
   for (let round = 0; round < 10; round++) {
     const { entries } = await clerk.range({ from: "left" });
     assertEquals(entries.reduce((sum, { value }) => sum + Number(value), 0), 0);
@@ -158,7 +158,7 @@ Deno.test("KvServer: without a majority linearizable calls wait, and stale reads
   assertEquals(await read, "v");
 });
 
-Deno.test('KvServer: reads with consistency "lease" see all earlier writes, on any server, also after the leader has died', async () => {
+Deno.test('KvServer: reads with consistency "lease" see all earlier writes, on any server, even after the leader has died', async () => {
   await using cluster = await InProcessCluster.start(3);
   await using clerk = cluster.client();
   for (let count = 1; count <= 20; count++) {
@@ -184,7 +184,7 @@ Deno.test("KvServer: status", async () => {
   assert(leader !== undefined);
   assertEquals(leader.leader, leader.id);
   assertEquals([leader.keys, leader.storeBytes, leader.sessions], [1, 150, 1]);
-  assertEquals(leader.connections, 2, "the Clerk's calls, and the question itself");
+  assertEquals(leader.connections, 2, "one for the Clerk's calls, and one for the status request");
   assertEquals(leader.peers.length, 2);
   assert(leader.commitIndex >= 3 && leader.logBytes > 0 && leader.syncMs > 0);
   const unused = freeAddress();
@@ -228,4 +228,7 @@ Deno.test("KvServer: a Clerk of another cluster is refused", async () => {
   await using clerk = cluster.client({ clusterName: "another" });
   const error = await assertRejects(() => clerk.put("k", "v", { timeoutMs: 300 }), ClerkError);
   assertEquals(error.code, "timeout");
+  await using matching = cluster.client();
+  assertEquals(await matching.getValue("k"), { value: "", version: 0 });
+  assertStringIncludes(error.message, "another", "the cluster name is the reason, not a slow server");
 });

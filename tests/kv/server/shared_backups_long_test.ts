@@ -48,13 +48,13 @@ async function twoClusters(): Promise<TwoClusters> {
     },
     async schedule({ server }, address = server.address): Promise<string[]> {
       const events: string[] = [];
-      const ended = Promise.withResolvers<void>();
-      // The scheduler sets its timer when a check has ended.
+      const finished = Promise.withResolvers<void>();
+      // The scheduler sets its timer when a check has finished.
       const clock: Clock = {
         wallMs: () => nowMs,
         monotonicMs: () => nowMs,
         after(): Timer {
-          ended.resolve();
+          finished.resolve();
           return { cancel(): void {} };
         },
       };
@@ -65,7 +65,7 @@ async function twoClusters(): Promise<TwoClusters> {
         status: () => server.service.status(),
         tell: (event, message) => void events.push(`${event}: ${message}`),
       });
-      await ended.promise;
+      await finished.promise;
       await scheduler.close();
       return events;
     },

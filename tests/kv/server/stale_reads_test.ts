@@ -6,13 +6,13 @@ import { MemoryPlatform } from "../../../raft/mod.ts";
 const peers = { n1: "127.0.0.1:1", n2: "127.0.0.1:2", n3: "127.0.0.1:3" };
 const stale = { consistency: "stale" } as const;
 
-Deno.test("a stale read moves on from a server that is not a member to one that is", async () => {
+Deno.test("a stale read fails over from a non-member to a member", async () => {
   const platform = new MemoryPlatform();
   const { n1, n2 } = peers;
   await using member = await KvServer.start({ id: "n1", listen: n1, peers: { n1 }, dataDir: "n1", platform });
   await using own = member.clerk();
   await own.put("k", "v");
-  await using _stranger = await KvServer.start({ id: "n2", listen: n2, join: [n1], dataDir: "n2", platform });
+  await using _nonMember = await KvServer.start({ id: "n2", listen: n2, join: [n1], dataDir: "n2", platform });
   for (const order of [0, 0.9]) {
     await using clerk = new Clerk([n2, n1], { network: platform.network, random: { next: () => order } });
     assertEquals(await clerk.get("k", stale), "v");
@@ -23,7 +23,7 @@ Deno.test("a stale read moves on from a server that is not a member to one that 
 Deno.test("a stale read fails if no server is a member, and the error quotes the servers", async () => {
   const platform = new MemoryPlatform();
   const { n1, n2 } = peers;
-  await using _stranger = await KvServer.start({ id: "n2", listen: n2, join: [n1], dataDir: "n2", platform });
+  await using _nonMember = await KvServer.start({ id: "n2", listen: n2, join: [n1], dataDir: "n2", platform });
   await using clerk = new Clerk([n2], { network: platform.network, timeoutMs: 300 });
   for (const read of [() => clerk.get("k", stale), () => clerk.count(stale)]) {
     const { code, message } = await assertRejects(read, ClerkError);

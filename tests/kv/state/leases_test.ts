@@ -11,7 +11,7 @@ import { restored, snapshotOf } from "../snapshots.ts";
 const startMs = 1_700_000_000_000;
 const everything = { isPrefix: true, key: "" };
 
-/** A machine whose commands get the time that a test sets, relative to the start. */
+/** A machine whose commands run at the cluster time that the test specifies, relative to the start. */
 class TimedMachine {
   machine: KvMachine;
   sequence = 1;
@@ -44,7 +44,7 @@ class TimedMachine {
     return "kind" in page && page.kind === "range" ? page.entries.map(({ key }) => key).join(" ") : "";
   }
 
-  /** The leases as [id, remaining time, keys], as a server with this time reports them. */
+  /** Returns the leases as [id, remaining time, keys], as a server reports them at this time. */
   leasesAt(atMs: number): number[][] {
     this.#wallMs = startMs + atMs;
     const answer = this.machine.query({ kind: "leases", after: 0, limit: 100 });
@@ -64,7 +64,7 @@ function putWith(lease: number, key: string): KeyWrite {
   return { kind: "putWithLease", key, value: "v", lease };
 }
 
-Deno.test("leases: their keys go in one entry when they end, in order, and those who watch are told", () => {
+Deno.test("leases: on expiry, one entry deletes their keys in order, and watches see the deletions", () => {
   for (const isRestarted of [false, true]) {
     const timed = new TimedMachine();
     const long = timed.grant(0, 5000);
@@ -79,16 +79,16 @@ Deno.test("leases: their keys go in one entry when they end, in order, and those
     assertEquals(timed.keys, "a b c d free");
     assertEquals(timed.expire(1000), 3);
     assertEquals([timed.keys, timed.leasesAt(1000)], ["d free", [[long, 4000, 1]]]);
-    const told = timed.machine.history.read(everything, { index: timed.sequence, offset: 0 }, 1e6);
-    assert(told.kind === "changes");
-    assertEquals(told.changes.map(({ key, version }) => [key, version]), [["a", 0], ["b", 0], ["c", 0]]);
+    const reading = timed.machine.history.read(everything, { index: timed.sequence, offset: 0 }, 1e6);
+    assert(reading.kind === "changes");
+    assertEquals(reading.changes.map(({ key, version }) => [key, version]), [["a", 0], ["b", 0], ["c", 0]]);
     assertEquals(timed.machine.nextExpiryMs(startMs + 1000), startMs + 5000);
     assertEquals([timed.expire(9000), timed.keys], [1, "free"]);
     assertEquals(timed.machine.nextExpiryMs(startMs + 9000), Infinity);
   }
 });
 
-Deno.test("leases: an expired one cannot be used, although its keys still exist", () => {
+Deno.test("leases: an expired lease cannot be used, although its keys still exist", () => {
   const timed = new TimedMachine();
   const lease = timed.grant(0, 1000);
   timed.write(0, putWith(lease, "k"));
@@ -103,7 +103,7 @@ Deno.test("leases: an expired one cannot be used, although its keys still exist"
   assertEquals(timed.write(1900, { kind: "keepLeaseAlive", lease: 999 }), failed("unknownLease"));
 });
 
-Deno.test("leases: revoking ends one at once", () => {
+Deno.test("leases: revoking a lease deletes its keys immediately", () => {
   const timed = new TimedMachine();
   const [one, other] = [timed.grant(0, 1000), timed.grant(0, 1000)];
   for (const key of ["b", "a"]) timed.write(0, putWith(one, key));
@@ -112,8 +112,8 @@ Deno.test("leases: revoking ends one at once", () => {
   assertEquals(timed.write(1, { kind: "revokeLease", lease: one }), failed("unknownLease"));
 });
 
-Deno.test("leases: which operations tie and untie a key", () => {
-  const writes: readonly (readonly [Operation, isTied: boolean])[] = [
+Deno.test("leases: put and delete detach a key; append, increment and failed writes do not", () => {
+  const writes: readonly (readonly [Operation, isAttached: boolean])[] = [
     [{ kind: "append", key: "k", value: "1" }, true],
     [{ kind: "increment", key: "k", by: 1 }, true],
     [{ kind: "put", key: "k", value: "2" }, false],
@@ -129,15 +129,15 @@ Deno.test("leases: which operations tie and untie a key", () => {
       else: [],
     }, true],
   ];
-  for (const [operation, isTied] of writes) {
+  for (const [operation, isAttached] of writes) {
     const timed = new TimedMachine();
     const lease = timed.grant(0, 1000);
     timed.write(0, { kind: "put", key: "bytes", value: new Uint8Array(1) });
     timed.write(0, { ...putWith(lease, "k"), value: "1" } as Operation);
     timed.write(1, operation);
-    assertEquals(timed.leasesAt(1), [[lease, 999, isTied ? 1 : 0]], JSON.stringify(operation));
+    assertEquals(timed.leasesAt(1), [[lease, 999, isAttached ? 1 : 0]], JSON.stringify(operation));
     timed.write(2, { kind: "append", key: "k", value: "0" });
-    assertEquals([timed.expire(1000), timed.keys], [isTied ? 1 : 0, isTied ? "bytes" : "bytes k"]);
+    assertEquals([timed.expire(1000), timed.keys], [isAttached ? 1 : 0, isAttached ? "bytes" : "bytes k"]);
   }
   const timed = new TimedMachine();
   const [one, other] = [timed.grant(0, 1000), timed.grant(0, 2000)];
@@ -146,22 +146,24 @@ Deno.test("leases: which operations tie and untie a key", () => {
   assertEquals(timed.leasesAt(0), [[one, 1000, 0], [other, 2000, 1]]);
 });
 
-Deno.test("leases: a transaction ties all its keys or none", () => {
+Deno.test("leases: a transaction attaches all its keys or none", () => {
   const timed = new TimedMachine({ maxKeysPerLease: 2 });
   const lease = timed.grant(0, 1000);
   const transaction = (...then: KeyWrite[]): Operation => ({ kind: "transaction", comparisons: [], then, else: [] });
   assertEquals(timed.write(0, transaction(putWith(lease, "a"), putWith(77, "b"))), {
-    ...{ kind: "operationFailed", position: 1, reason: "unknownLease" },
+    kind: "operationFailed",
+    position: 1,
+    reason: "unknownLease",
   });
   assertEquals([timed.keys, timed.leasesAt(0)], ["", [[lease, 1000, 0]]]);
   assertEquals(timed.write(0, transaction(putWith(lease, "a"), putWith(lease, "b"))), 1);
   assertEquals(timed.write(0, putWith(lease, "c")), failed("leaseFull"));
-  assertEquals(timed.write(0, putWith(lease, "a")), 2, "it has the key already");
+  assertEquals(timed.write(0, putWith(lease, "a")), 2, "the key is already attached");
   assertEquals(timed.write(0, transaction({ kind: "delete", key: "a" }, putWith(lease, "c"))), 1);
   assertEquals([timed.keys, timed.leasesAt(0)], ["b c", [[lease, 1000, 2]]]);
 });
 
-Deno.test("leases: the limits, and at most as many keys at once as one command may delete", () => {
+Deno.test("leases: the number of leases is limited, and so is the number of keys that one command expires", () => {
   const timed = new TimedMachine({ maxLeases: 4, maxKeysPerLease: 3 });
   const leases = [timed.grant(0, 400), timed.grant(0, 300), timed.grant(0, 200), timed.grant(0, 1000)];
   assertEquals(timed.write(0, { kind: "grantLease", ttlMs: 100 }), failed("storeFull"));
@@ -173,7 +175,7 @@ Deno.test("leases: the limits, and at most as many keys at once as one command m
   assertEquals(timed.expire(500), 0);
 });
 
-Deno.test("leases: a snapshot keeps them, is equal on equal replicas, and invalid ones are rejected", () => {
+Deno.test("leases: snapshots preserve them and are identical on all replicas; corrupt snapshots are rejected", () => {
   const random = seededRandom(5);
   const pick = (count: number): number => Math.floor(random() * count);
   const [straight, restarted] = [new TimedMachine(), new TimedMachine()];
@@ -217,7 +219,7 @@ Deno.test("leases: the snapshot of format 4 opens", () => {
     "0000000b826862616c73612d6b76040000001482018664667265650162c3a964746965640161760000001782048466626163" +
     "6b7570051913881b0000018bcfe57b9c000000108205830319ea601b0000018bcfe652650000000982068264746965640300" +
     "000021880302706535383464396535303136386133366501051b0000018bcfe56814010100000000";
-  assertEquals(snapshotOf(timed.machine).toHex(), golden, "and is written the same");
+  assertEquals(snapshotOf(timed.machine).toHex(), golden, "the current code writes the same bytes");
   const opened = restored(Uint8Array.fromHex(golden), undefined, { clock: { ...realClock, wallMs: () => 0 } });
   const state = { id: lease, ttlMs: 60_000, remainingMs: 59_985, keys: 1 };
   assertEquals(opened.query({ kind: "lease", lease }), { kind: "leases", leases: [state] });

@@ -4,7 +4,7 @@ import { LockTable } from "../../../kv/state/locks.ts";
 const full = { kind: "failed", reason: "storeFull" } as const;
 const notHeld = { kind: "lockNotHeld" } as const;
 
-Deno.test("LockTable: one holder at a time; tokens are the numbers of the commands", () => {
+Deno.test("LockTable: one holder at a time; tokens are the sequence numbers of the commands", () => {
   const locks = new LockTable();
   assertEquals(locks.acquire("a", 1000, 5, 0), 5);
   assertEquals(locks.acquire("a", 1000, 6, 10), { kind: "lockHeld", remainingMs: 990 });

@@ -7,11 +7,11 @@ import { seededRandom } from "../../support/seeded_random.ts";
 const bytesOf = (...values: number[]): Uint8Array => new Uint8Array(values);
 const failed = (reason: WriteFailure): Outcome => ({ kind: "failed", reason });
 
-Deno.test("Store: a missing key reads as the empty text at version 0", () => {
+Deno.test("Store: a missing key reads as the empty string at version 0", () => {
   assertEquals(new Store().read("nothing"), { value: "", version: 0 });
 });
 
-Deno.test("Store: put replaces, append adds, and both raise the version by 1", () => {
+Deno.test("Store: put replaces, append adds, and both increment the version", () => {
   const store = new Store();
   assertEquals(store.append("k", "a"), 1);
   assertEquals(store.append("k", "b"), 2);
@@ -38,7 +38,7 @@ Deno.test("Store: putIfVersion writes only at the expected version", () => {
   assertEquals(store.putIfVersion("k", "x".repeat(maxValueBytes + 1), 3), failed("valueTooLarge"));
 });
 
-Deno.test("Store: text and bytes do not mix, and a failed append changes nothing", () => {
+Deno.test("Store: strings and bytes do not mix, and a failed append changes nothing", () => {
   const store = new Store();
   store.put("text", "t");
   store.put("bytes", bytesOf(1));
@@ -75,7 +75,7 @@ Deno.test("Store: delete removes key, version and bytes", () => {
   assertEquals(store.hash(), once);
 });
 
-Deno.test("Store: once it keeps versions, a new key begins above those of all deleted keys, and counts from 1 before", () => {
+Deno.test("Store: with monotonic versions, a new key starts above all deleted keys, or at 1 if none was deleted", () => {
   const store = new Store();
   store.keepVersions(0);
   assertEquals([store.put("a", "1"), store.put("a", "2"), store.put("b", "1")], [1, 2, 1]);
@@ -86,13 +86,13 @@ Deno.test("Store: once it keeps versions, a new key begins above those of all de
   assertEquals([store.append("d", "1"), store.increment("e", 7), store.read("e").version], [10, 7, 10]);
 });
 
-Deno.test("Store: replicas that have seen different deletions agree from keepVersions on, and the leader adds what it has missed", () => {
+Deno.test("Store: replicas that have seen different deletions agree after keepVersions, and the leader proposes again for deletions in between", () => {
   const [leader, late] = [new Store(), new Store()];
   leader.put("a", "1");
   leader.put("a", "2");
   const proposed = leader.versionToKeep ?? -1;
   leader.delete("a");
-  // Restored from a snapshot in between: it has never seen the key.
+  // `late` stands for a replica that was restored from a snapshot in between, so it has never seen the key.
   for (const store of [leader, late]) store.keepVersions(proposed);
   assertEquals([proposed, leader.deletedVersion, late.deletedVersion], [0, 0, 0]);
   assertEquals([leader.versionToKeep, late.versionToKeep], [2, null]);
@@ -152,7 +152,7 @@ Deno.test("Store: a full store accepts only writes that add no bytes", () => {
   assertEquals(store.bytes, 9 + keyOverheadBytes);
   assertEquals(store.put("c", ""), 1);
   store.load("d", "1234567890", 1);
-  assertEquals(store.put("d", "123"), 2, "what is beyond the limit may shrink");
+  assertEquals(store.put("d", "123"), 2, "a store that is over its quota may shrink");
 });
 
 Deno.test("Store: later appends do not change bytes that were passed in or read before", () => {
@@ -178,8 +178,8 @@ Deno.test("Store: views and hashes agree with a naive model under random writes"
     const model = new Map<string, { value: string; version: number }>();
     for (let step = 0; step < 500; step++) {
       const key = `k${Math.floor(random() * 40)}`;
-      const piece = "aé€😀".slice(0, 1 + Math.floor(random() * 3));
-      const value = piece.isWellFormed() ? piece : "😀";
+      const suffix = "aé€😀".slice(0, 1 + Math.floor(random() * 3));
+      const value = suffix.isWellFormed() ? suffix : "😀";
       const old = model.get(key) ?? { value: "", version: 0 };
       if (random() < 0.5) {
         store.put(key, value);
@@ -242,13 +242,13 @@ Deno.test("Store: scrub finds every value that has changed in memory, and no oth
     const store = new Store();
     for (let at = 0; at < 100; at++) store.put(`k${at}`, at % 2 === 0 ? `value ${at}` : bytesOf(at, 1, 2));
     for (let at = 0; at < 100; at += 3) store.append(`k${at}`, at % 2 === 0 ? "!" : bytesOf(3));
-    for (let look = 0; look < 5; look++) store.scrub(64, 1000);
+    for (let round = 0; round < 5; round++) store.scrub(64, 1000);
     const { value } = store.read(`k${victim}`);
     if (typeof value === "string") Object.assign(store.read(`k${victim}`), { value: value.replace("v", "w") });
     else value[1] = 7;
     assertThrows(
       () => {
-        for (let look = 0; look < 2; look++) store.scrub(64, 1000);
+        for (let round = 0; round < 2; round++) store.scrub(64, 1000);
       },
       Error,
       `the value of "k${victim}" in memory is not what was written`,
@@ -262,50 +262,50 @@ Deno.test("Store: scrub also checks a value that is larger than its budget, but 
   store.put("b", "x".repeat(10_000));
   store.put("c", "small");
   Object.assign(store.read("b"), { value: "x".repeat(9_999) + "y" });
-  for (let look = 0; look < 9; look++) store.scrub(64, 1000);
+  for (let round = 0; round < 9; round++) store.scrub(64, 1000);
   assertThrows(
     () => {
-      for (let look = 0; look < 3; look++) store.scrub(64, 1000);
+      for (let round = 0; round < 3; round++) store.scrub(64, 1000);
     },
     Error,
     'the value of "b"',
   );
 });
 
-Deno.test("Store: 100,000 appends to one key stay linear, of text and of bytes", () => {
-  for (const piece of ["0123456789", new Uint8Array(10).fill(7)]) {
+Deno.test("Store: 100,000 appends to one key take linear time, for strings and for bytes", () => {
+  for (const suffix of ["0123456789", new Uint8Array(10).fill(7)]) {
     const store = new Store();
-    /** The time of the fastest tenth, in ms: other processes slow down some of them, not all. */
+    /** Returns the duration of the fastest of ten runs, in ms. Other processes may slow down some runs, but not all. */
     const fastest = (count: number): number =>
       Math.min(...Array.from({ length: 10 }, () => {
         const start = performance.now();
-        for (let n = 0; n < count / 10; n++) store.append("k", piece);
+        for (let n = 0; n < count / 10; n++) store.append("k", suffix);
         return performance.now() - start;
       }));
     fastest(20_000);
     const early = fastest(30_000);
     fastest(20_000);
     const late = fastest(30_000);
-    // If each append read the whole value, these would take more than a second. Collecting the garbage of large values takes
-    // some ten milliseconds on a busy machine.
+    // If each append read the whole value, these would take more than a second. Garbage collection of large values
+    // takes tens of milliseconds on a busy machine.
     assert(late < early + 300, `3,000 appends took ${early} ms, later ${late} ms`);
     assertEquals(store.read("k").value.length, 1_000_000);
   }
 });
 
-Deno.test("Store: a text made by 100,000 appends takes little more memory than its length", async () => {
+Deno.test("Store: a string built from 100,000 appends takes little more memory than its length", async () => {
   const script = new URL("../append_memory.ts", import.meta.url).href;
   const { stdout, stderr } = await new Deno.Command(Deno.execPath(), {
     args: ["run", "--quiet", "--no-config", "--no-check", "--v8-flags=--expose-gc", script],
   }).output();
   const perByte = Number(new TextDecoder().decode(stdout).trim() || NaN);
-  assert(perByte > 0.5 && perByte < 1.5, `${perByte} bytes of heap for a byte: ${new TextDecoder().decode(stderr)}`);
+  assert(perByte > 0.5 && perByte < 1.5, `${perByte} bytes of heap per byte: ${new TextDecoder().decode(stderr)}`);
 });
 
-Deno.test("values: the hash of pieces is that of the whole", () => {
+Deno.test("values: hashing in chunks equals hashing the whole value", () => {
   const text = "plain é € 😀 \uffff";
   for (let cut = 0; cut <= text.length; cut++) {
-    const pieces = continueHash(continueHash(emptyHash, text.slice(0, cut)), text.slice(cut));
-    assertEquals(pieces, continueHash(emptyHash, text));
+    const incremental = continueHash(continueHash(emptyHash, text.slice(0, cut)), text.slice(cut));
+    assertEquals(incremental, continueHash(emptyHash, text));
   }
 });

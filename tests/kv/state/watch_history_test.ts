@@ -8,7 +8,7 @@ import { restored, snapshotOf } from "../snapshots.ts";
 
 const everything = { isPrefix: true, key: "" };
 
-/** A machine, and writes to it, which return their numbers. */
+/** Returns a machine, and a function that executes an operation on it and returns the sequence number. */
 function machineWith(options: { maxEvents?: number; maxHistoryBytes?: number } = {}) {
   const machine = new KvMachine(options);
   let sequence = 1;
@@ -68,11 +68,11 @@ Deno.test("WatchHistory: a transaction changes a key at most once", () => {
   assertEquals(found([put("new", "1"), { kind: "delete", key: "new" }]), [], "nothing has changed");
   assertEquals(found([{ kind: "delete", key: "a" }, put("a", "4")]), [["a", 1]]);
   const bytes = { kind: "append", key: "old", value: new Uint8Array(1) } as const;
-  assertEquals(found([put("a", "5"), { kind: "delete", key: "c" }, bytes]), [], "refused as a whole");
+  assertEquals(found([put("a", "5"), { kind: "delete", key: "c" }, bytes]), [], "the whole transaction failed");
   assertEquals(found([put("a", "5")]), [["a", 2]]);
 });
 
-Deno.test("WatchHistory: reads by key and prefix, up to the requested size, also within an entry", () => {
+Deno.test("WatchHistory: reads by key and prefix, up to the requested size, even splitting an entry", () => {
   const { machine, write } = machineWith();
   const first = write(put("a/1", "x"));
   const keys = Array.from({ length: 5 }, (_, at) => `a/${at}`);
@@ -81,23 +81,27 @@ Deno.test("WatchHistory: reads by key and prefix, up to the requested size, also
   const { history } = machine;
   const one = history.read({ isPrefix: false, key: "a/1" }, { index: 1, offset: 0 }, 1e6);
   assertEquals(changesOf(one).map(({ index, value }) => [index, value]), [[first, "x"], [first + 1, "y".repeat(50)]]);
-  const pieces: string[] = [];
+  const answers: string[] = [];
   for (let from = { index: 1, offset: 0 };;) {
     const reading = history.read({ isPrefix: true, key: "a" }, from, 250);
     assert(reading.kind === "changes");
-    pieces.push(reading.changes.map(({ key }) => key).join(" "));
+    answers.push(reading.changes.map(({ key }) => key).join(" "));
     from = { index: reading.index, offset: reading.offset };
     if (!reading.isAll) continue;
     assertEquals(from, { index: last + 1, offset: 0 });
     break;
   }
-  assertEquals(pieces, ["a/1 a/0", "a/1 a/2", "a/3 a/4"]);
+  assertEquals(answers, ["a/1 a/0", "a/1 a/2", "a/3 a/4"]);
   assertEquals(history.read(everything, { index: 99, offset: 0 }, 1e6), {
-    ...{ kind: "changes", changes: [], index: 99, offset: 0, isAll: true },
+    kind: "changes",
+    changes: [],
+    index: 99,
+    offset: 0,
+    isAll: true,
   });
 });
 
-Deno.test(`WatchHistory: a read of dropped changes returns "compacted", also if only some of an entry's were dropped`, () => {
+Deno.test(`WatchHistory: a read of dropped changes returns "compacted", even if only some changes of an entry were dropped`, () => {
   for (const options of [{ maxEvents: 4 }, { maxHistoryBytes: 4 * 66 }]) {
     const { machine, write } = machineWith(options);
     for (const key of ["a", "b", "c", "d"]) write(put(key, "1"));
@@ -108,7 +112,11 @@ Deno.test(`WatchHistory: a read of dropped changes returns "compacted", also if 
     const known = changesOf(machine.history.read(everything, { index: 6, offset: 0 }, 1e6));
     assertEquals(known.map(({ key }) => key), ["e", "f", "g", "a"]);
     write(put("h", "1"));
-    assertEquals(machine.history.read(everything, { index: 6, offset: 0 }, 1e6).kind, "compacted", "e has gone");
+    assertEquals(
+      machine.history.read(everything, { index: 6, offset: 0 }, 1e6).kind,
+      "compacted",
+      "the change to e was dropped",
+    );
     assertEquals(changesOf(machine.history.read(everything, { index: 7, offset: 0 }, 1e6)).length, 2);
   }
 });
@@ -147,7 +155,7 @@ Deno.test("WatchHistory: applying the changes one by one gives the same store", 
     ) {
       assert(!seen.has(`${index} ${key}`), "each pair of index and key is unique");
       seen.add(`${index} ${key}`);
-      if (version === 0) assert(copy.delete(key), "only what was there is deleted");
+      if (version === 0) assert(copy.delete(key), "only existing keys are deleted");
       else copy.set(key, [version, value]);
     }
     const range = { kind: "range", prefix: "", from: "", to: null, cursor: null, limit: 1000 } as const;
@@ -163,16 +171,16 @@ Deno.test("WatchHistory: applying the changes one by one gives the same store", 
 Deno.test("WatchHistory: a node keeps few changes before its first watch", () => {
   const history = new WatchHistory();
   const entry = { value: "v", version: 1, bytes: 1, hash: 0 };
-  const note = (from: number, to: number): void => {
+  const record = (from: number, to: number): void => {
     for (let index = from; index <= to; index++) {
       history.begin(index);
       history.changed("k", entry);
       history.end();
     }
   };
-  note(1, 10_000);
+  record(1, 10_000);
   assertEquals(history.read(everything, { index: 8976, offset: 0 }, 1e9), { kind: "compacted", firstIndex: 8977 });
-  note(10_001, 20_000);
+  record(10_001, 20_000);
   const countFrom = (index: number): number => changesOf(history.read(everything, { index, offset: 0 }, 1e9)).length;
   assertEquals([countFrom(8977), countFrom(8977 + 8_192)], [8_192, 11_024 - 8_192]);
 });

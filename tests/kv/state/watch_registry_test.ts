@@ -18,7 +18,10 @@ function registryWith(maxWaiting = 100, maxEvents = 64) {
   const answers = new Map<string, WatchReading>();
   const wait = (name: string, selection: WatchSelection, more: Partial<WaitingWatch> = {}): boolean =>
     registry.wait({
-      ...{ selection, from: { index: history.index + 1, offset: 0 }, waitMs: 1000, maxBytes: 1000 },
+      selection,
+      from: { index: history.index + 1, offset: 0 },
+      waitMs: 1000,
+      maxBytes: 1000,
       answer: (answer) => void answers.set(name, answer),
       isWanted: () => true,
       ...more,
@@ -28,19 +31,19 @@ function registryWith(maxWaiting = 100, maxEvents = 64) {
     for (const key of keys) history.changed(key, { value: "v", version: 1, bytes: 1, hash: 0 });
     history.end();
   };
-  const told = (name: string): string => {
+  const answerTo = (name: string): string => {
     const answer = answers.get(name);
     if (answer?.kind !== "changes") return answer?.kind ?? "waits";
     return answer.changes.map(({ index, key }) => `${key}@${index}`).join(" ") + ` then ${answer.index}`;
   };
-  return { registry, history, clock, wait, change, told };
+  return { registry, history, clock, wait, change, answerTo };
 }
 
 const key = (name: string): WatchSelection => ({ isPrefix: false, key: name });
 const prefix = (name: string): WatchSelection => ({ isPrefix: true, key: name });
 
 Deno.test("WatchRegistry: answers the watches of changed keys, once, with all changes of one turn", async () => {
-  const { registry, wait, change, told } = registryWith();
+  const { registry, wait, change, answerTo } = registryWith();
   wait("a", key("a"));
   wait("a/", prefix("a/"));
   wait("all", prefix(""));
@@ -49,7 +52,7 @@ Deno.test("WatchRegistry: answers the watches of changed keys, once, with all ch
   change("a/1", "c");
   change("a/2");
   await settle();
-  assertEquals(["a", "a/", "all", "b", "longer"].map(told), [
+  assertEquals(["a", "a/", "all", "b", "longer"].map(answerTo), [
     "waits",
     "a/1@1 a/2@2 then 3",
     "a/1@1 c@1 a/2@2 then 3",
@@ -58,71 +61,71 @@ Deno.test("WatchRegistry: answers the watches of changed keys, once, with all ch
   ]);
   change("b");
   await settle();
-  assertEquals([told("b"), told("a"), registry.size], ["b@3 then 4", "waits", 2]);
+  assertEquals([answerTo("b"), answerTo("a"), registry.size], ["b@3 then 4", "waits", 2]);
 });
 
-Deno.test("WatchRegistry: a watch without changes gets an empty answer after its time", async () => {
-  const { registry, history, clock, wait, change, told } = registryWith(100, 4);
+Deno.test("WatchRegistry: a watch without changes gets an empty answer when it times out", async () => {
+  const { registry, history, clock, wait, change, answerTo } = registryWith(100, 4);
   wait("quiet", key("quiet"));
   wait("later", key("later"));
   for (let n = 0; n < 20; n++) change("other");
   await clock.advance(900);
   change("later");
   await settle();
-  assertEquals(told("later"), "later@21 then 22", "what lies between did not concern it, although it is forgotten");
+  assertEquals(answerTo("later"), "later@21 then 22", "the compacted changes in between were to other keys");
   await clock.advance(200);
-  assertEquals([told("quiet"), registry.size, clock.pendingTimers], [" then 22", 0, 0]);
+  assertEquals([answerTo("quiet"), registry.size, clock.pendingTimers], [" then 22", 0, 0]);
   assertEquals(history.listener, null);
 });
 
 Deno.test("WatchRegistry: limits the number of watches, not counting those of disconnected clients", async () => {
-  const { registry, wait, change, told } = registryWith(2);
-  let isHere = true;
-  assertEquals(wait("1", key("a"), { isWanted: () => isHere }), true);
+  const { registry, wait, change, answerTo } = registryWith(2);
+  let isConnected = true;
+  assertEquals(wait("1", key("a"), { isWanted: () => isConnected }), true);
   assertEquals(wait("2", prefix("a")), true);
   assertEquals(wait("3", key("a")), false);
-  isHere = false;
+  isConnected = false;
   assertEquals(wait("3", key("a")), true);
   change("a");
   await settle();
-  assertEquals([told("1"), told("2"), told("3"), registry.size], ["waits", "a@1 then 2", "a@1 then 2", 0]);
+  assertEquals([answerTo("1"), answerTo("2"), answerTo("3"), registry.size], ["waits", "a@1 then 2", "a@1 then 2", 0]);
 });
 
 Deno.test('WatchRegistry: after a restart of the history, watches of skipped changes get "compacted"', async () => {
-  const { history, wait, change, told } = registryWith();
+  const { history, wait, change, answerTo } = registryWith();
   change("a");
   wait("behind", key("a"));
-  wait("ahead", key("a"), { from: { index: 50, offset: 0 } });
+  wait("future", key("a"), { from: { index: 50, offset: 0 } });
   history.restart(40);
   await settle();
-  assertEquals([told("behind"), told("ahead")], ["compacted", "waits"]);
+  assertEquals([answerTo("behind"), answerTo("future")], ["compacted", "waits"]);
   history.begin(60);
   history.changed("a", undefined);
   history.end();
   await settle();
-  assertEquals(told("ahead"), "a@60 then 61");
+  assertEquals(answerTo("future"), "a@60 then 61");
 });
 
 Deno.test("WatchRegistry: close answers all watches with their changes and position, and leaves no timer", async () => {
-  const { registry, clock, wait, change, told } = registryWith();
+  const { registry, clock, wait, change, answerTo } = registryWith();
   wait("1", key("a"));
   wait("2", prefix("b"));
   change("c");
   change("a");
   registry.close();
   await settle();
-  assertEquals([told("1"), told("2"), clock.pendingTimers], ["a@2 then 3", " then 3", 0]);
+  assertEquals([answerTo("1"), answerTo("2"), clock.pendingTimers], ["a@2 then 3", " then 3", 0]);
 });
 
 Deno.test("WatchRegistry: a watch whose change does not fit into the history is answered with compacted", async () => {
-  const { wait, change, told } = registryWith(100, 2);
+  const { wait, change, answerTo } = registryWith(100, 2);
   for (const name of ["a", "other"]) wait(name, key(name));
   change("a", "b", "c");
   await settle();
-  assertEquals(["a", "other"].map(told), ["compacted", "waits"]);
+  assertEquals(["a", "other"].map(answerTo), ["compacted", "waits"]);
 });
 
-Deno.test("KvMachine: a watch from index 0 waits for new changes; others get known changes at once", async () => {
+Deno.test("KvMachine: a watch from index 0 waits for new changes; others get known changes immediately", async () => {
   const clock = new ManualClock();
   const machine = new KvMachine({ clock, maxEvents: 4 });
   let sequence = 0;
@@ -141,8 +144,8 @@ Deno.test("KvMachine: a watch from index 0 waits for new changes; others get kno
   assertEquals(waiting.look({ kind: "get", key: "a" }), null);
   put("b");
   await settle();
-  const told = { kind: "changes", changes: [{ index: 2, key: "b", version: 1, value: "" }], isAll: true } as const;
-  assertEquals(answers, [{ ...told, index: 3, offset: 0 }, { ...told, index: 3, offset: 0 }]);
+  const expected = { kind: "changes", changes: [{ index: 2, key: "b", version: 1, value: "" }], isAll: true } as const;
+  assertEquals(answers, [{ ...expected, index: 3, offset: 0 }, { ...expected, index: 3, offset: 0 }]);
   for (const key of ["c", "d", "e"]) put(key);
   assertEquals(waiting.look({ ...watch, index: 1 }), { kind: "compacted", firstIndex: 2 });
 });

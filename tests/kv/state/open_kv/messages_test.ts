@@ -12,8 +12,8 @@ import { u64 } from "../../connect/store.ts";
 
 const hex = (text: string): Uint8Array => Uint8Array.fromHex(text.replaceAll(" ", ""));
 
-// Written by hand from datapath.proto.
-Deno.test("KV Connect's messages: their bytes are those of datapath.proto", () => {
+// The expected bytes were derived from datapath.proto, not produced by the code under test.
+Deno.test("KV Connect's messages: the encoding matches datapath.proto", () => {
   const write = atomicWrite.decode(hex(
     "0a 11 0a 03 027400 12 0a 00000000000000070000" + // A check: key "t", versionstamp 7.
       "0a 05 0a 03 027500" + // A check that "u" is missing.
@@ -45,20 +45,24 @@ Deno.test("KV Connect's messages: their bytes are those of datapath.proto", () =
   );
 });
 
-Deno.test("KV Connect's messages: long ones survive encoding and decoding", () => {
+Deno.test("KV Connect's messages: large messages survive encoding and decoding", () => {
   const write = {
     checks: Array.from({ length: 100 }, (_, at) => ({ key: "\xff".repeat(at), version: 2 ** 40 + at })),
     mutations: Array.from({ length: 50 }, (_, at) => ({
-      ...{ key: `${at}`, type: 1, expireAtMs: 1_800_000_000_000 + at, sumClamp: true },
-      ...{ value: { data: new Uint8Array(1000 * at).fill(at), encoding: 1 } },
-      ...{ sumMin: new Uint8Array(at), sumMax: new Uint8Array(1) },
+      key: `${at}`,
+      type: 1,
+      expireAtMs: 1_800_000_000_000 + at,
+      sumClamp: true,
+      value: { data: new Uint8Array(1000 * at).fill(at), encoding: 1 },
+      sumMin: new Uint8Array(at),
+      sumMax: new Uint8Array(1),
     })),
     enqueues: [{}],
   };
   assertEquals(atomicWrite.decode(atomicWrite.encode(write)), write);
 });
 
-Deno.test("KV Connect's messages: zeros mean a missing key, as old clients of npm write it; other stamps are of no write", () => {
+Deno.test("KV Connect's messages: a zero versionstamp from an old npm client means a missing key; a foreign versionstamp matches no write", () => {
   const versionOf = (stamp: string) => atomicWrite.decode(hex(`0a 0f 0a 01 61 12 0a ${stamp}`)).checks[0]?.version;
   assertEquals(["00000000000000000000", "00000000000000070001"].map(versionOf), [0, -1]);
 });

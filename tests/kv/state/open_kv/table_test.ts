@@ -1,10 +1,10 @@
 import { assertEquals, assertThrows } from "@std/assert";
 import { TableReader, tableSlices } from "../../../../kv/state/open_kv/table.ts";
 import { ShapeError } from "../../../../raft/encoding/fields.ts";
-import { bytesOf, LoneTable, mutation, u64, v8 } from "../../connect/store.ts";
+import { bytesOf, LocalTable, mutation, u64, v8 } from "../../connect/store.ts";
 
 Deno.test("Deno KV's table: a write applies all its mutations in order, with one version, or none", () => {
-  const table = new LoneTable();
+  const table = new LocalTable();
   assertEquals(table.do([mutation("set", "a", bytesOf("1")), mutation("set", "b", bytesOf("2"))]), 1);
   assertEquals(table.do([mutation("set", "a", bytesOf("3")), mutation("delete", "a"), mutation("delete", "c")]), 2);
   assertEquals(table.all(), ["b@1=2"]);
@@ -18,8 +18,8 @@ Deno.test("Deno KV's table: a write applies all its mutations in order, with one
   assertEquals(table.do([]), 4);
 });
 
-Deno.test("Deno KV's table: a check holds for exactly one version, and a key that is set again has another one", () => {
-  const table = new LoneTable();
+Deno.test("Deno KV's table: a check holds for exactly one version, and a key that is set again gets a new version", () => {
+  const table = new LocalTable();
   const set = [mutation("set", "a", bytesOf("1"))];
   assertEquals(table.do(set, [{ key: "a", version: 0 }]), 1);
   assertEquals(table.do(set, [{ key: "a", version: 0 }]), "check failed");
@@ -32,14 +32,14 @@ Deno.test("Deno KV's table: a check holds for exactly one version, and a key tha
 });
 
 Deno.test("Deno KV's table: a versionstamp becomes the last part of a key", () => {
-  const table = new LoneTable();
+  const table = new LocalTable();
   table.sequence = 255;
   table.do([mutation("setVersionstampedKey", "\x02log\0", bytesOf("entry"))]);
   assertEquals(table.all(), ["\x02log\0\x0200000000000001000000\0@256=entry"]);
 });
 
-Deno.test("Deno KV's table: ranges begin with the first key, or the last, and are in the order of bytes", () => {
-  const table = new LoneTable();
+Deno.test("Deno KV's table: ranges are in byte order, ascending or descending", () => {
+  const table = new LocalTable();
   for (const key of ["b", "a\xff", "a", "a\0", "\xfe", "B"]) table.do([mutation("set", key, bytesOf(""))]);
   const keys = (range = {}) => table.all(range).map((text) => text.slice(0, text.indexOf("@")));
   assertEquals(keys(), ["B", "a", "a\0", "a\xff", "b", "\xfe"]);
@@ -50,11 +50,11 @@ Deno.test("Deno KV's table: ranges begin with the first key, or the last, and ar
 });
 
 Deno.test("Deno KV's table: the first write after a key's expiry deletes it, by cluster time", () => {
-  const table = new LoneTable();
+  const table = new LocalTable();
   const end = { expireAtMs: table.nowMs + 100 };
   table.do([mutation("set", "a", bytesOf("1"), end), mutation("set", "b", bytesOf("2"), end)]);
   table.do([mutation("set", "n", u64(1n), end), mutation("set", "never", bytesOf(""), { expireAtMs: 0 })]);
-  // Each set decides again whether the key expires; after a sum it does not.
+  // Each set replaces the expiry time, and a sum clears it.
   table.do([mutation("set", "b", bytesOf("3")), mutation("sum", "n", u64(1n), end)]);
   assertEquals(table.table.nextExpiryMs, end.expireAtMs);
   table.nowMs += 99;
@@ -67,7 +67,7 @@ Deno.test("Deno KV's table: the first write after a key's expiry deletes it, by 
 });
 
 Deno.test("Deno KV's table: keys that expire together are deleted 1,000 at a time", () => {
-  const table = new LoneTable();
+  const table = new LocalTable();
   for (let at = 0; at < 1500; at++) table.do([mutation("set", `${at}`, bytesOf(""), { expireAtMs: table.nowMs + 1 })]);
   table.nowMs += 1;
   table.do([]);
@@ -76,8 +76,8 @@ Deno.test("Deno KV's table: keys that expire together are deleted 1,000 at a tim
   assertEquals(table.table.size, 0);
 });
 
-Deno.test("Deno KV's table: a snapshot shows one moment, can be read in chunks of any size, and damage is detected", () => {
-  const table = new LoneTable();
+Deno.test("Deno KV's table: a snapshot is consistent and can be read in chunks of any size; corruption is detected", () => {
+  const table = new LocalTable();
   for (let at = 0; at < 500; at++) {
     table.do([mutation("set", `key ${at % 300}\xff`, v8("x".repeat(at)), { expireAtMs: at % 2 === 0 ? 2e6 + at : 0 })]);
   }

@@ -17,7 +17,7 @@ async function withClerk(
   await body(cluster, clerk);
 }
 
-/** Reacts in these ways, one after the other, then serves. */
+/** Returns a script that performs these actions in order, and then serves normally. */
 function inTurn(...actions: Action[]): () => Action {
   return () => actions.shift() ?? { kind: "serve" };
 }
@@ -39,18 +39,18 @@ for (const sessions of [true, false]) {
     });
   });
 
-  Deno.test(`putIfVersion: after a refusal it is sent again, sessions ${sessions}`, async () => {
+  Deno.test(`putIfVersion: after a refusal it is retried, sessions ${sessions}`, async () => {
     await withClerk({ sessions }, async (cluster, clerk) => {
       await clerk.putIfVersion("k", "a", 0);
-      const say = (kind: "overloaded" | "unavailable"): Action => ({ kind: "say", reply: { kind, message: "" } });
-      const notLeader: Action = { kind: "say", reply: { kind: "notLeader", leader: null, address: null } };
-      cluster.script = inTurn(say("overloaded"), notLeader, say("unavailable"));
+      const refuse = (kind: "overloaded" | "unavailable"): Action => ({ kind: "refuse", reply: { kind, message: "" } });
+      const notLeader: Action = { kind: "refuse", reply: { kind: "notLeader", leader: null, address: null } };
+      cluster.script = inTurn(refuse("overloaded"), notLeader, refuse("unavailable"));
       assertEquals(await cluster.after(5000, clerk.putIfVersion("k", "b", 7)), mismatch(1), "not maybe");
     });
   });
 }
 
-Deno.test("putIfVersion: in a session it is sent again after a lost reply, and returns the real outcome", async () => {
+Deno.test("putIfVersion: in a session it is retried after a lost reply, and returns the real outcome", async () => {
   await withClerk({}, async (cluster, clerk) => {
     await clerk.put("k", "a");
     cluster.script = inTurn(lost, lost);
@@ -69,14 +69,18 @@ Deno.test('putIfVersion: without sessions the result after a lost reply is "mayb
     assertEquals(await clerk.getWithVersion("k"), { value: "b", version: 2 }, "this one happened");
     cluster.script = inTurn({ kind: "hangUp" });
     assertEquals(await cluster.after(5000, clerk.putIfVersion("k", "c", 1)), { kind: "maybe" });
-    cluster.script = inTurn({ kind: "serveAndSay", reply: { kind: "unknown", message: "" } });
+    cluster.script = inTurn({ kind: "serveAndRefuse", reply: { kind: "unknown", message: "" } });
     assertEquals(await cluster.after(5000, clerk.putIfVersion("missing", "c", 1)), { kind: "maybe" });
     cluster.script = inTurn({ kind: "hangUp" });
-    assertEquals(await cluster.after(5000, clerk.putIfVersion("k", "c", 2)), ok(3), "the repeat succeeded: no doubt");
+    assertEquals(
+      await cluster.after(5000, clerk.putIfVersion("k", "c", 2)),
+      ok(3),
+      "the retry succeeded, so the outcome is known",
+    );
   });
 });
 
-Deno.test('putIfVersion: cancelled after it was sent it returns "maybe", before that it rejects', async () => {
+Deno.test('putIfVersion: returns "maybe" if it is cancelled after sending, and rejects if it is cancelled before', async () => {
   for (const sessions of [true, false]) {
     await withClerk({ sessions }, async (cluster, clerk) => {
       await clerk.putIfVersion("k", "a", 0);
@@ -88,7 +92,7 @@ Deno.test('putIfVersion: cancelled after it was sent it returns "maybe", before 
       await settle();
       abort.abort();
       assertEquals(await aborted, { kind: "maybe" });
-      cluster.script = () => ({ kind: "say", reply: { kind: "overloaded", message: "" } });
+      cluster.script = () => ({ kind: "refuse", reply: { kind: "overloaded", message: "" } });
       const never = await assertRejects(
         () => cluster.after(900, clerk.putIfVersion("k", "d", 1, { timeoutMs: 300 })),
         ClerkError,
@@ -116,7 +120,7 @@ Deno.test('putIfVersion: it returns "maybe" if its session has expired', async (
       return action;
     };
     assertEquals(await cluster.after(1000, clerk.putIfVersion("k", "b", 1)), { kind: "maybe" });
-    assertEquals(await clerk.putIfVersion("k", "c", 0), ok(1), "the next one goes on in a new session");
+    assertEquals(await clerk.putIfVersion("k", "c", 0), ok(1), "the next call uses a new session");
   });
 });
 
@@ -138,7 +142,7 @@ Deno.test("putIfVersion: invalid calls fail, and a Clerk without sessions can do
   });
 });
 
-/** Clients that race for few keys while replies are lost and calls refused; records all answers in a history. */
+/** Runs clients that race for a few keys while replies are lost and calls are refused, and checks the history. */
 async function race(seed: number, sessions: boolean): Promise<{ verdict: string; maybes: number; oks: number }> {
   const random = seededRandom(seed);
   await using cluster = await FakeCluster.start(3);
@@ -146,8 +150,8 @@ async function race(seed: number, sessions: boolean): Promise<{ verdict: string;
   const faults: Action[] = [
     { kind: "serveAndHangUp" },
     { kind: "serveSilently" },
-    { kind: "serveAndSay", reply: { kind: "unknown", message: "" } },
-    { kind: "say", reply: { kind: "notLeader", leader: null, address: null } },
+    { kind: "serveAndRefuse", reply: { kind: "unknown", message: "" } },
+    { kind: "refuse", reply: { kind: "notLeader", leader: null, address: null } },
     { kind: "hangUp" },
     { kind: "serveAfter", delayMs: 50 },
   ];
@@ -164,8 +168,8 @@ async function race(seed: number, sessions: boolean): Promise<{ verdict: string;
       const value = `${client}.${round}`;
       const writing = recorder.begin({ f: "putIfVersion", key, value: { value, version } });
       const result = await clerk.putIfVersion(key, value, version);
-      const told = "version" in result ? { version: result.version } : {};
-      writing.ok({ outcome: result.kind, ...told });
+      const reported = "version" in result ? { version: result.version } : {};
+      writing.ok({ outcome: result.kind, ...reported });
       if (result.kind === "maybe") maybes++;
       if (result.kind === "ok") oks++;
     }
@@ -186,8 +190,8 @@ Deno.test('putIfVersion: histories under faults are linearizable; only Clerks wi
     assertEquals([withSessions.verdict, withSessions.maybes], ["linearizable", 0], `seed ${seed}`);
     const without = await race(seed, false);
     assertEquals(without.verdict, "linearizable", `seed ${seed}, without sessions`);
-    assert(withSessions.oks > 10 && without.oks > 10, `seed ${seed}: hardly anything succeeded`);
+    assert(withSessions.oks > 10 && without.oks > 10, `seed ${seed}: too few writes succeeded`);
     maybes += without.maybes;
   }
-  assert(maybes > 10, `only ${maybes} maybes: the faults do nothing`);
+  assert(maybes > 10, `only ${maybes} maybes: the faults have no effect`);
 });
