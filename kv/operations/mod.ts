@@ -1,5 +1,5 @@
 /**
- * The table of all operations. The guide for contributors explains how to add one.
+ * The table of all operations. `CONTRIBUTING.md` explains how to add one.
  *
  * Operation codes are independent of the codes of shard group commands (`kv/shards/commands.ts`): an operation is always
  * nested inside a command.
