@@ -38,12 +38,12 @@ export type Instrument = <Target extends object>(kind: "node" | "client", target
 
 /** Calls `listener` whenever a client is refused as overloaded, until the result is disposed of. */
 function onOverloaded(listener: () => void): Disposable {
-  const { hindered } = LeaderLink.prototype;
-  LeaderLink.prototype.hindered = function (reason, server, detail) {
+  const { setWaitReason } = LeaderLink.prototype;
+  LeaderLink.prototype.setWaitReason = function (reason, server, detail) {
     if (reason === "overloaded") listener();
-    hindered.call(this, reason, server, detail);
+    setWaitReason.call(this, reason, server, detail);
   };
-  return { [Symbol.dispose]: () => void (LeaderLink.prototype.hindered = hindered) };
+  return { [Symbol.dispose]: () => void (LeaderLink.prototype.setWaitReason = setWaitReason) };
 }
 
 class ReplicateScenario implements Scenario {
