@@ -76,10 +76,10 @@ export class Barrier {
   async enter(options: CallOptions = {}): Promise<void> {
     if (this.#round !== null) throw this.#invalid("enter", "this participant has entered; leave first");
     const attempt = `enter barrier ${JSON.stringify(this.name)}`;
-    const obstacle = "the others have not entered";
+    const timeoutReason = "the others have not entered";
     let hasEntered = false;
     try {
-      this.#round = await poll(this.#clerk, { ...options, attempt, obstacle }, async (limits) => {
+      this.#round = await poll(this.#clerk, { ...options, attempt, timeoutReason }, async (limits) => {
         // If the previous round is still open, wait until it closes.
         hasEntered ||= await this.#tryEnter(limits);
         return hasEntered ? await this.#roundIfOpen(limits) : undefined;
@@ -94,9 +94,9 @@ export class Barrier {
     const round = this.#round;
     if (round === null) throw this.#invalid("leave", "this participant has not entered");
     const attempt = `leave barrier ${JSON.stringify(this.name)}`;
-    const obstacle = "the others have not left";
+    const timeoutReason = "the others have not left";
     let hasLeft = false;
-    await poll(this.#clerk, { ...options, attempt, obstacle }, async (limits) => {
+    await poll(this.#clerk, { ...options, attempt, timeoutReason }, async (limits) => {
       if (!hasLeft) await this.#clerk.delete(this.#ownKey, limits);
       hasLeft = true;
       if (await this.#clerk.get(this.#openKey, limits) !== round) return true;

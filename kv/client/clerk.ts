@@ -23,7 +23,7 @@ import {
 } from "./options.ts";
 import { HeldLease } from "./renewed_lease.ts";
 import { fromNow, readWatched, type WatchSource } from "./watch.ts";
-import { type OpenKvEntry, settingOf } from "../state/open_kv/table.ts";
+import { type OpenKvEntry, setMutationOf } from "../state/open_kv/table.ts";
 import { clerkWatchBytes, maxPageLeases } from "../limits.ts";
 import type { Outcome } from "../state/store.ts";
 import type { WatchSelection } from "../state/watches.ts";
@@ -32,7 +32,7 @@ import { type Operation, operationText } from "../operations/mod.ts";
 import type { KvQuery } from "../operations/queries.ts";
 import { kvProtocol, type KvStatus, kvStatusOf } from "../protocol.ts";
 import { entriesIn } from "../machine/snapshot.ts";
-import { typeText } from "../../raft/encoding/fields.ts";
+import { describeType } from "../../raft/encoding/fields.ts";
 import { openSnapshot } from "../../raft/node/state_machine.ts";
 import { realPlatform } from "../../raft/embed/open.ts";
 import { type Clock, type Random, realClock, realRandom } from "../../raft/ports/clock.ts";
@@ -313,7 +313,7 @@ export class Clerk extends StoreCalls implements AsyncDisposable {
    * import the entries of a {@link snapshot}.
    */
   putOpenKvEntries(entries: readonly OpenKvEntry[], options: CallOptions = {}): Promise<void> {
-    const mutations = entries.map(settingOf);
+    const mutations = entries.map(setMutationOf);
     return this.execute({ kind: "connectWrite", checks: [], mutations }, options, (outcome, operation) => {
       if (typeof outcome !== "number" && outcome.kind === "refused") {
         throw new ClerkError("storeFull", `Cannot write for Deno.openKv: ${outcome.message}`);
@@ -325,7 +325,7 @@ export class Clerk extends StoreCalls implements AsyncDisposable {
   /** Returns the status of the server at `address`, which may be any server. Rejects with "timeout" if it does not answer. */
   async status(address: string, options: CallOptions = {}): Promise<KvStatus> {
     if (typeof address !== "string" || address === "") {
-      const given = address === "" ? "empty" : typeText(address);
+      const given = address === "" ? "empty" : describeType(address);
       throw new ClerkError("invalid", `Cannot get the status: the address is ${given}; give a HOST:PORT`);
     }
     const { timeoutMs = Math.min(this.#timeoutMs, this.#attemptTimeoutMs), signal } = options;
@@ -364,7 +364,7 @@ export class Clerk extends StoreCalls implements AsyncDisposable {
 /** Returns a copy of the addresses; throws a {@link ClerkError} if there are none. */
 function checkedServers(addresses: readonly string[]): readonly string[] {
   if (!Array.isArray(addresses) || addresses.some((address) => typeof address !== "string")) {
-    const given = typeText(addresses);
+    const given = describeType(addresses);
     throw new ClerkError("invalid", `Cannot create a Clerk: the servers are ${given}; give an array of HOST:PORT`);
   }
   if (addresses.length > 0) return [...addresses];

@@ -12,7 +12,7 @@ import { type HeldLock, Lock, type LockOptions } from "./lock.ts";
 import { anyOf, type CallOptions } from "./options.ts";
 import { poll } from "./shared_time.ts";
 import { key as keyLimits } from "../operations/operation.ts";
-import { textProblem, typeText } from "../../raft/encoding/fields.ts";
+import { describeType, textProblem } from "../../raft/encoding/fields.ts";
 
 /** Prefix of the names of an election's lock and key. */
 const prefix = "election/";
@@ -135,7 +135,7 @@ export class Election {
     const attempt = `observe election ${JSON.stringify(this.name)}`;
     for (let last: string | null = null;;) {
       const known = last;
-      const current = await poll(this.#clerk, { ...options, attempt, obstacle: "" }, async (limits) => {
+      const current = await poll(this.#clerk, { ...options, attempt, timeoutReason: "" }, async (limits) => {
         const leader = await this.leader(limits);
         if (JSON.stringify(leader) !== known) return { leader };
         await this.#advanceTime(limits);
@@ -241,7 +241,9 @@ export class Leadership implements AsyncDisposable {
 /** Throws a {@link ClerkError} unless the value is a string. A template literal would silently convert other types. */
 function checkProclamation(name: string, value: unknown): void {
   if (typeof value === "string") return;
-  const text = `Cannot proclaim in election ${JSON.stringify(name)}: the value is ${typeText(value)}; give a string`;
+  const text = `Cannot proclaim in election ${JSON.stringify(name)}: the value is ${
+    describeType(value)
+  }; give a string`;
   throw new ClerkError("invalid", text);
 }
 

@@ -5,7 +5,7 @@
  */
 import { ClerkError } from "./errors.ts";
 import type { ReadResult } from "../state/store.ts";
-import { typeText } from "../../raft/encoding/fields.ts";
+import { describeType } from "../../raft/encoding/fields.ts";
 
 /**
  * Serializes `value` as JSON; `key` is for error messages. Throws a {@link ClerkError} if JSON cannot represent the
@@ -38,7 +38,7 @@ function problemOf(part: unknown, isInArray: boolean): string | null {
     case "bigint":
     case "function":
     case "symbol":
-      return typeText(part);
+      return describeType(part);
     case "number":
       return Number.isFinite(part) ? null : String(part);
     case "undefined":

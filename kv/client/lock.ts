@@ -74,7 +74,7 @@ export class Lock {
     const { clock } = this.#clerk;
     const attempt = `acquire lock ${JSON.stringify(String(this.name))}`;
     let heldUntilMs = 0;
-    const pollOptions = { ...options, attempt, obstacle: "another client holds it", nextMs: () => heldUntilMs };
+    const pollOptions = { ...options, attempt, timeoutReason: "another client holds it", nextMs: () => heldUntilMs };
     return await poll(this.#clerk, pollOptions, async (limits) => {
       // Reading the lock's state is cheaper than trying to acquire it. But cluster time advances only with commands, so
       // once the lease should have expired, only an attempt reveals whether it has.

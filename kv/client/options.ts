@@ -7,7 +7,7 @@ import { ClerkError } from "./errors.ts";
 import type { OpenKvEntry } from "../state/open_kv/table.ts";
 import type { KeySelection } from "../operations/queries.ts";
 import type { Comparison, KeyWrite, Transaction as TransactionOperation } from "../operations/transaction.ts";
-import { numberText, typeText } from "../../raft/encoding/fields.ts";
+import { describeNumber, describeType } from "../../raft/encoding/fields.ts";
 import type { Consistency } from "../../raft/embed/replicated_state_machine.ts";
 import type { Clock, Random } from "../../raft/ports/clock.ts";
 import type { Network } from "../../raft/ports/network.ts";
@@ -206,7 +206,7 @@ export type AcquireResult =
 export function transactionOf(transaction: Transaction): TransactionOperation {
   const isObject = (item: unknown): boolean => typeof item === "object" && item !== null;
   if (!isObject(transaction)) {
-    const given = typeText(transaction);
+    const given = describeType(transaction);
     throw new ClerkError("invalid", `Cannot run the transaction: it is ${given}; give an object with compare and then`);
   }
   const { compare = [], then = [], else: otherwise = [] } = transaction;
@@ -214,7 +214,7 @@ export function transactionOf(transaction: Transaction): TransactionOperation {
     if (Array.isArray(part) && part.every(isObject)) continue;
     throw new ClerkError(
       "invalid",
-      `Cannot run the transaction: ${name} is ${typeText(part)}; give an array of objects`,
+      `Cannot run the transaction: ${name} is ${describeType(part)}; give an array of objects`,
     );
   }
   return { kind: "transaction", comparisons: compare.map(comparisonOf), then, else: otherwise };
@@ -237,7 +237,7 @@ export function checkedTimeout(timeoutMs: unknown): number {
   throw new ClerkError(
     "invalid",
     `Cannot use the timeout: timeoutMs is ${
-      numberText(timeoutMs)
+      describeNumber(timeoutMs)
     }; give a positive number of milliseconds, or Infinity`,
   );
 }

@@ -8,18 +8,20 @@ import { type CallOptions, checkedTimeout } from "./options.ts";
 import { Backoff, type Clock, type Random, sleep } from "../../raft/ports/clock.ts";
 
 /** Options of calls that share one timeout. */
-export type SharedTime<Options extends CallOptions> = Options & Required<Pick<CallOptions, "timeoutMs" | "sinceMs">>;
+export type SharedDeadline<Options extends CallOptions> =
+  & Options
+  & Required<Pick<CallOptions, "timeoutMs" | "sinceMs">>;
 
 /**
  * Returns options for the requests of a longer call, which share its deadline. A timeout error then reports the whole
  * timeout, not the remainder that was left for the last request. `defaultMs` applies if `timeoutMs` is not set; it is
  * Infinity for calls that wait for other clients. Throws a {@link ClerkError} if the timeout is invalid.
  */
-export function sharedTime<Options extends CallOptions>(
+export function sharedDeadline<Options extends CallOptions>(
   options: Options,
   clock: Clock,
   defaultMs = Infinity,
-): SharedTime<Options> {
+): SharedDeadline<Options> {
   const { timeoutMs = defaultMs, sinceMs = clock.monotonicMs() } = options;
   return { ...options, timeoutMs: checkedTimeout(timeoutMs), sinceMs };
 }
@@ -33,7 +35,7 @@ export interface PollOptions extends CallOptions {
   /** The attempted action, which completes "Cannot …" in error messages. */
   readonly attempt: string;
   /** The reason to report if the call times out. */
-  readonly obstacle: string;
+  readonly timeoutReason: string;
   /** Returns the latest time for the next check, in monotonic milliseconds. */
   readonly nextMs?: () => number;
 }
@@ -41,17 +43,19 @@ export interface PollOptions extends CallOptions {
 /** Calls `check` with exponential backoff until it returns a value. Rejects with "timeout" or "aborted". */
 export async function poll<Found>(
   { clock, random }: { readonly clock: Clock; readonly random: Random },
-  { attempt, obstacle, nextMs = () => Infinity, ...options }: PollOptions,
-  check: (limits: SharedTime<CallOptions>) => Promise<Found | undefined>,
+  { attempt, timeoutReason, nextMs = () => Infinity, ...options }: PollOptions,
+  check: (limits: SharedDeadline<CallOptions>) => Promise<Found | undefined>,
 ): Promise<Found> {
-  const limits = sharedTime(options, clock);
+  const limits = sharedDeadline(options, clock);
   const { signal, sinceMs, timeoutMs } = limits;
   const pauses = new Backoff(minPauseMs, maxPauseMs, random);
   for (;;) {
     if (signal?.aborted) {
       throw new ClerkError("aborted", `Cannot ${attempt}: its signal was aborted`, { cause: signal.reason });
     }
-    if (clock.monotonicMs() >= sinceMs + timeoutMs) throw new ClerkError("timeout", `Cannot ${attempt}: ${obstacle}`);
+    if (clock.monotonicMs() >= sinceMs + timeoutMs) {
+      throw new ClerkError("timeout", `Cannot ${attempt}: ${timeoutReason}`);
+    }
     const found = await check(limits);
     if (found !== undefined) return found;
     const nowMs = clock.monotonicMs();

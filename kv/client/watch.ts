@@ -14,7 +14,7 @@ import { clerkWatchWaitMs, maxKeyBytes, maxPageKeys } from "../limits.ts";
 import type { KeyChange, WatchPosition, WatchReading, WatchSelection } from "../state/watches.ts";
 import type { RangeEntry } from "../operations/answers.ts";
 import { key as keyLimits, prefix as prefixLimits } from "../operations/operation.ts";
-import { integerProblem, maxCounter, textProblem, typeText, utf8Bytes } from "../../raft/encoding/fields.ts";
+import { describeType, integerProblem, maxCounter, textProblem, utf8Bytes } from "../../raft/encoding/fields.ts";
 
 /** The keys to watch. */
 export type WatchTarget =
@@ -216,7 +216,7 @@ function eventOf({ key, value, version, index }: KeyChange, isLast: boolean): Wa
 
 function selectionOf(target: WatchTarget): WatchSelection {
   if (typeof target !== "object" || target === null) {
-    throw new ClerkError("invalid", `Cannot watch ${typeText(target)}: give an object with a key or a prefix`);
+    throw new ClerkError("invalid", `Cannot watch ${describeType(target)}: give an object with a key or a prefix`);
   }
   return "key" in target ? { isPrefix: false, key: target.key } : { isPrefix: true, key: target.prefix };
 }

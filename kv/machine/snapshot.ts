@@ -40,9 +40,9 @@ import { CborWriter } from "../../raft/encoding/cbor_writer.ts";
 import {
   arrayFrom,
   counterFrom,
+  formatValue,
   integerFrom,
   ShapeError,
-  shown,
   type TextLimits,
   textProblem,
   valueProblem,
@@ -287,7 +287,7 @@ export class SnapshotReader {
     const order = [entriesFrame, locksFrame, leasesFrame, attachmentsFrame, lastFrame];
     const isInOrder = typeof kind === "number" && order.indexOf(kind) >= Math.max(0, order.indexOf(this.#kind));
     if (!isInOrder || this.#kind === lastFrame) {
-      throw new ShapeError(`a snapshot frame of kind ${shown(kind)} is unknown or out of place`);
+      throw new ShapeError(`a snapshot frame of kind ${formatValue(kind)} is unknown or out of place`);
     }
     this.#kind = kind;
     if (kind === lastFrame) return this.#last(fields);
@@ -308,7 +308,9 @@ export class SnapshotReader {
     if (found !== magic) throw new ForeignStateError();
     this.#kind = entriesFrame;
     if (version !== formatVersion) {
-      throw new ShapeError(`the snapshot has format ${shown(version)}; this version of Balsa reads ${formatVersion}`);
+      throw new ShapeError(
+        `the snapshot has format ${formatValue(version)}; this version of Balsa reads ${formatVersion}`,
+      );
     }
   }
 
@@ -360,8 +362,8 @@ export class SnapshotReader {
     if (expected.some((count, at) => count !== found[at])) {
       throw new ShapeError(
         `the snapshot should hold ${
-          expected.map(shown).join(", ")
-        } (keys, hash, locks, leases, attachments), but it holds ${found.map(shown).join(", ")}`,
+          expected.map(formatValue).join(", ")
+        } (keys, hash, locks, leases, attachments), but it holds ${found.map(formatValue).join(", ")}`,
       );
     }
     if (quota !== undefined) this.#store.quotaBytes = integerFrom(quota, 1, maxStoreBytes, "the quota");

@@ -113,7 +113,7 @@ const keysShare = 0.6;
 const retryMs = 1_000;
 
 /** Returns the quota, in bytes, that fits into a process with this heap limit (`--max-old-space-size`). */
-export function quotaOn({ heapLimitBytes = getHeapStatistics().heap_size_limit }: HeapLimit = {}): number {
+export function quotaFor({ heapLimitBytes = getHeapStatistics().heap_size_limit }: HeapLimit = {}): number {
   const oldGenerationBytes = Math.max(heapLimitBytes - youngGenerationBytes, heapLimitBytes / 3);
   const fitting = Math.floor(keysShare * (oldGenerationBytes - programBytes));
   return Math.min(maxStoreBytes, Math.max(mebibyte, fitting));

@@ -11,7 +11,7 @@ import type { KvAnswer } from "../operations/answers.ts";
 import { type Operation, rejectInternalOperation } from "../operations/mod.ts";
 import type { KvQuery } from "../operations/queries.ts";
 import type { Outcome, Store } from "../state/store.ts";
-import { LeaseExpirer, quotaOn, QuotaUpdater, VersionUpgrader } from "./leader_tasks.ts";
+import { LeaseExpirer, quotaFor, QuotaUpdater, VersionUpgrader } from "./leader_tasks.ts";
 import { type BackupSchedule, BackupScheduler, validateSchedule } from "./scheduled_backups.ts";
 
 /** The options of one server; see `NodeOptions` and `MachineOptions` for details. */
@@ -69,7 +69,7 @@ export async function startKvService(
 ): Promise<RunningKvService> {
   const { backups, upgradeAfterMs } = options;
   if (backups !== undefined) validateSchedule(backups);
-  const fitBytes = quotaOn(options.platform);
+  const fitBytes = quotaFor(options.platform);
   const machine = new KvMachine({ clock: (options.platform ?? realPlatform).clock, fitBytes });
   let onLeader = (): void => {};
   let running: KvService | null = null;

@@ -39,9 +39,9 @@ import {
   arrayOf,
   booleanFrom,
   counterFrom,
+  formatValue,
   integerFrom,
   ShapeError,
-  shown,
 } from "../../raft/encoding/fields.ts";
 import type { CommandCodec } from "../../raft/node/state_machine.ts";
 import { commandPool, ServiceProtocol, type SessionCommand } from "../../raft/service/protocol.ts";
@@ -246,7 +246,9 @@ function adminFromCbor(items: readonly CborValue[]): GroupCommand {
       arrayOf(items, 1, "close");
       return { kind: "close" };
     default:
-      throw new ShapeError(`group command ${shown(items[0])} is unknown; it may come from a later version of Balsa`);
+      throw new ShapeError(
+        `group command ${formatValue(items[0])} is unknown; it may come from a later version of Balsa`,
+      );
   }
 }
 

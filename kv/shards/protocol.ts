@@ -89,8 +89,8 @@ import {
   arrayOf,
   booleanFrom,
   counterFrom,
+  formatValue,
   ShapeError,
-  shown,
   textFrom,
 } from "../../raft/encoding/fields.ts";
 import { type ServiceRequest, statusCode } from "../../raft/service/protocol.ts";
@@ -242,7 +242,7 @@ function requestFromCbor(items: readonly CborValue[]): GroupRequest {
       arrayOf(items, 1, "groupStatus");
       return { kind: "groupStatus" };
     default:
-      throw new ShapeError(`method ${shown(items[0])} is unknown to a server of a shard group`);
+      throw new ShapeError(`method ${formatValue(items[0])} is unknown to a server of a shard group`);
   }
 }
 
@@ -334,7 +334,7 @@ export function groupStatusReply(status: GroupStatus): CborValue {
 /** Decodes a group's status; throws {@link ShapeError} if the reply is invalid. */
 export function groupStatusFromReply(reply: CborValue): GroupStatus {
   const [code, status] = arrayOf(reply, 2, "a reply");
-  if (code !== 0) throw new ShapeError(`the server answered ${shown(code)}`);
+  if (code !== 0) throw new ShapeError(`the server answered ${formatValue(code)}`);
   const items = arrayOf(status, 12, "a group's status");
   const [group, id, clusterId, store, role, isServing, problem, ...numbers] = items;
   const [number, obligations, logBytes, snapshotBytes, shards] = numbers;

@@ -5,7 +5,7 @@
  */
 import type { EventName } from "../monitoring/events.ts";
 import type { ManagedNode } from "../node/members_port.ts";
-import type { CertificateEnd } from "../ports/tls_files.ts";
+import type { CertificateExpiry } from "../ports/tls_files.ts";
 
 /** Returns the reason to restart the process, or null if the node is running or starting. */
 export function whyNotAlive(node: ManagedNode | null): string | null {
@@ -40,7 +40,7 @@ export interface HealthSample {
   /** How far cluster time is ahead of the members' wall clocks, in milliseconds. */
   readonly clusterTimeAheadMs: number;
   /** Expiry of the node's certificate; null without TLS. */
-  readonly certificate: CertificateEnd | null;
+  readonly certificate: CertificateExpiry | null;
   /** The node's wall clock, in milliseconds since the Unix epoch. */
   readonly wallMs: number;
   /** The store's quota, and the size that fits in this node's memory, in bytes; null without a store. */
@@ -104,8 +104,8 @@ export function warningsOf(sample: HealthSample): readonly (readonly [EventName,
     ]);
   }
   if (certificate !== null && wallMs >= certificate.warnMs) {
-    const expiry = formatMinute(certificate.endMs);
-    const hasExpired = wallMs >= certificate.endMs;
+    const expiry = formatMinute(certificate.expiresMs);
+    const hasExpired = wallMs >= certificate.expiresMs;
     warnings.push([
       "certificateExpires",
       `The certificate ${hasExpired ? "expired" : "expires"} on ${expiry}: ` +

@@ -15,7 +15,7 @@ import { exportMetrics, type Gauge, type NodeInstruments, NodeMetrics } from "..
 import type { ManagedNode } from "../node/members_port.ts";
 import type { Clock, Timer } from "../ports/clock.ts";
 import type { DiskRoom, FileSystem } from "../ports/file_system.ts";
-import { type CertificateEnd, certificateEndOf, type TlsOptions } from "../ports/tls_files.ts";
+import { type CertificateExpiry, certificateExpiryOf, type TlsOptions } from "../ports/tls_files.ts";
 import type { Storage } from "../storage/storage.ts";
 import { type HealthSample, warningsOf, whyNotAlive, whyNotReady } from "./health.ts";
 import type { NodeOptions } from "./options.ts";
@@ -58,7 +58,7 @@ export class Monitor implements AsyncDisposable {
   #parts: MonitoredParts | null = null;
   #diskSpace: DiskRoom | null = null;
   readonly #tls: TlsOptions | undefined;
-  #certificate: CertificateEnd | null = null;
+  #certificate: CertificateExpiry | null = null;
   #concerns: readonly string[] = [];
   #timer: Timer | null = null;
 
@@ -125,7 +125,7 @@ export class Monitor implements AsyncDisposable {
     if (offsetMs !== null) instruments.clockOffset.set(offsetMs / 1000);
     instruments.diskFree.set(this.#diskSpace?.freeBytes);
     instruments.diskSize.set(this.#diskSpace?.totalBytes);
-    if (this.#certificate !== null) instruments.certificateEnd.set(this.#certificate.endMs / 1000);
+    if (this.#certificate !== null) instruments.certificateEnd.set(this.#certificate.expiresMs / 1000);
     if (members.node === null) return;
     measureNode(members.node, instruments);
     // Only the leader reports connections, because followers connect to other members on demand.
@@ -154,7 +154,7 @@ export class Monitor implements AsyncDisposable {
     // If this fails, the next write reports the error.
     this.#diskSpace = await fileSystem.room?.().catch(() => null) ?? null;
     if (this.#parts !== parts) return;
-    this.#certificate = this.#tls === undefined ? null : certificateEndOf(this.#tls);
+    this.#certificate = this.#tls === undefined ? null : certificateExpiryOf(this.#tls);
     this.metrics.read();
     const sample = {
       slowestWriteMs: storage.status().sync.maxMs,

@@ -213,7 +213,7 @@ function connectionHandlers<Request>(members: Members, transport: TcpTransport, 
   return {
     clusterId: () => members.clusterId,
     addresses: () => members.clientAddresses(),
-    judge: (hello) => members.judge(hello),
+    authorize: (hello) => members.authorize(hello),
     onPeer: (connection, hello) => transport.accept(connection, hello),
     onMember: (connection, hello) => members.answer(connection, hello),
     onClient: (connection) => {

@@ -14,7 +14,7 @@ import { realNetwork } from "../ports/real_network.ts";
 import { messageOf } from "../ports/file_system.ts";
 import { type Address, isLoopback, parseAddress } from "../ports/network.ts";
 import { folderOf, RealFileSystem, whyNotWritable } from "../ports/real_file_system.ts";
-import { certificateEndOf, TlsFiles, type TlsOptions } from "../ports/tls_files.ts";
+import { certificateExpiryOf, TlsFiles, type TlsOptions } from "../ports/tls_files.ts";
 import { problemOfHost } from "../ports/tls_network.ts";
 import { checkDirectory } from "../storage/directory.ts";
 
@@ -236,9 +236,9 @@ function checkCertificate({ id, peers = {} }: NodeOptions, tls: TlsOptions): str
     ? null
     : problemOfHost(own, parseAddress(address).hostname);
   if (problem !== null) throw new Error(`Others cannot connect to ${id}: its certificate ${problem}`);
-  const end = certificateEndOf(tls);
+  const end = certificateExpiryOf(tls);
   if (end === null || Date.now() < end.warnMs) return;
-  return `The certificate expires on ${new Date(end.endMs).toISOString().slice(0, 10)}; renew it`;
+  return `The certificate expires on ${new Date(end.expiresMs).toISOString().slice(0, 10)}; renew it`;
 }
 
 /** Throws if the node cannot use its directory. */

@@ -48,20 +48,20 @@ export function utf8Bytes(text: string): number {
 }
 
 /** Describes the type of an invalid value, for an error message. */
-export function typeText(value: unknown): string {
+export function describeType(value: unknown): string {
   if (value === null || value === undefined) return String(value);
   if (Array.isArray(value)) return "an array";
   return typeof value === "object" ? "an object" : `a ${typeof value}`;
 }
 
 /** Formats an invalid number, or the type of a non-number, for an error message. */
-export function numberText(number: unknown): string {
-  return typeof number === "number" ? String(number) : typeText(number);
+export function describeNumber(number: unknown): string {
+  return typeof number === "number" ? String(number) : describeType(number);
 }
 
 /** Validates a string. Returns null if it is valid, otherwise a reason that completes the sentence "Cannot …: ". */
 export function textProblem(text: unknown, limits: TextLimits): string | null {
-  if (typeof text !== "string") return `${limits.name} is ${typeText(text)}; give a string`;
+  if (typeof text !== "string") return `${limits.name} is ${describeType(text)}; give a string`;
   if (text.length < limits.least) return `${limits.name} is empty; use at least one character`;
   return sizeProblem(textSize(text, limits.most), limits) ?? surrogateProblem(text, limits, "");
 }
@@ -70,7 +70,7 @@ export function textProblem(text: unknown, limits: TextLimits): string | null {
 export function valueProblem(value: unknown, limits: TextLimits): string | null {
   if (value instanceof Uint8Array) return sizeProblem(value.length, limits);
   if (typeof value !== "string") {
-    return `${limits.name} is ${typeText(value)}; give a string or a Uint8Array${limits.advice ?? ""}`;
+    return `${limits.name} is ${describeType(value)}; give a string or a Uint8Array${limits.advice ?? ""}`;
   }
   return sizeProblem(textSize(value, limits.most), limits) ?? surrogateProblem(value, limits, ", or bytes");
 }
@@ -79,7 +79,7 @@ export function valueProblem(value: unknown, limits: TextLimits): string | null 
 export function integerProblem(number: unknown, limits: IntegerLimits): string | null {
   const { name, least, most, advice = `use a whole number from ${least} to ${most}` } = limits;
   if (typeof number === "number" && Number.isSafeInteger(number) && number >= least && number <= most) return null;
-  return `${name} is ${numberText(number)}; ${advice}`;
+  return `${name} is ${describeNumber(number)}; ${advice}`;
 }
 
 function sizeProblem(bytes: number, { name, most }: TextLimits): string | null {
@@ -146,7 +146,7 @@ export function textFrom(value: CborValue | undefined, what: string): string {
 }
 
 /** Formats a received value as a short string, for an error message. */
-export function shown(value: unknown): string {
+export function formatValue(value: unknown): string {
   if (typeof value === "number" || typeof value === "boolean" || value === null) return String(value);
   if (typeof value === "string") return JSON.stringify(truncate(value, 40));
   return value === undefined ? "nothing" : "an object or array";

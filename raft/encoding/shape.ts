@@ -11,13 +11,13 @@ import type { CborReader } from "./cbor_reader.ts";
 import { CborError, type CborValue } from "./cbor_value.ts";
 import type { CborWriter } from "./cbor_writer.ts";
 import {
+  describeType,
+  formatValue,
   type IntegerLimits,
   integerProblem,
   ShapeError,
-  shown,
   type TextLimits,
   textProblem,
-  typeText,
   valueProblem,
 } from "./fields.ts";
 
@@ -111,7 +111,7 @@ export class OneOf<Item extends { readonly kind: string }> implements Shape<Item
     this.#name = name;
     this.definitions = definitions;
     for (const definition of definitions) {
-      const inspector = new Looking();
+      const inspector = new FieldInspector();
       definition.fields(inspector, unknown as Item);
       const { code } = definition;
       const length = inspector.count + 1;
@@ -145,7 +145,7 @@ export class OneOf<Item extends { readonly kind: string }> implements Shape<Item
 
   walk(io: Fields, item: Item): void {
     const { definition } = this.#of(item);
-    if (io instanceof Looking) io.since = Math.max(io.since, definition.since ?? 0);
+    if (io instanceof FieldInspector) io.since = Math.max(io.since, definition.since ?? 0);
     definition.fields(io, item);
   }
 
@@ -160,8 +160,8 @@ export class OneOf<Item extends { readonly kind: string }> implements Shape<Item
     return hasLists ? this.#inspect(item).since : since;
   }
 
-  #inspect(item: Item): Looking {
-    const inspector = new Looking();
+  #inspect(item: Item): FieldInspector {
+    const inspector = new FieldInspector();
     this.walk(inspector, item);
     return inspector;
   }
@@ -183,7 +183,7 @@ export class OneOf<Item extends { readonly kind: string }> implements Shape<Item
     if (this.#latest !== undefined && kind === this.#latest.definition.kind) return this.#latest;
     const tagged = this.#byKind.get(kind);
     if (tagged === undefined) {
-      throw new ShapeError(`its kind is ${shown(kind)}; use ${[...this.#byKind.keys()].join(", ")}`);
+      throw new ShapeError(`its kind is ${formatValue(kind)}; use ${[...this.#byKind.keys()].join(", ")}`);
     }
     return this.#latest = tagged;
   }
@@ -191,7 +191,7 @@ export class OneOf<Item extends { readonly kind: string }> implements Shape<Item
 
 /** Returns the shape of items of a single kind: an array of their fields. */
 export function record<Item>(fields: (io: Fields, item: Item) => Item): Shape<Item> {
-  const inspector = new Looking();
+  const inspector = new FieldInspector();
   fields(inspector, unknown as Item);
   const { count } = inspector;
   return {
@@ -311,7 +311,9 @@ class FieldWriter implements Fields {
   }
 
   bytes(bytes: Uint8Array, limits: TextLimits): Uint8Array {
-    if (!(bytes instanceof Uint8Array)) throw new ShapeError(`${limits.name} is ${typeText(bytes)}; give a Uint8Array`);
+    if (!(bytes instanceof Uint8Array)) {
+      throw new ShapeError(`${limits.name} is ${describeType(bytes)}; give a Uint8Array`);
+    }
     check(valueProblem(bytes, limits));
     this.#writer.bytes(bytes);
     return bytes;
@@ -333,20 +335,20 @@ class FieldWriter implements Fields {
   }
 
   boolean(flag: boolean, name: string): boolean {
-    if (typeof flag !== "boolean") throw new ShapeError(`${name} is ${typeText(flag)}; give true or false`);
+    if (typeof flag !== "boolean") throw new ShapeError(`${name} is ${describeType(flag)}; give true or false`);
     this.#writer.boolean(flag);
     return flag;
   }
 
   choice<Choice extends string>(choice: Choice, choices: readonly Choice[], name: string): Choice {
     const position = choices.indexOf(choice);
-    if (position < 0) throw new ShapeError(`${name} is ${shown(choice)}; use ${choices.join(", ")}`);
+    if (position < 0) throw new ShapeError(`${name} is ${formatValue(choice)}; use ${choices.join(", ")}`);
     this.#writer.integer(position);
     return choice;
   }
 
   list<Item>(items: readonly Item[], of: Shape<Item>, limits: ListLimits): readonly Item[] {
-    if (!Array.isArray(items)) throw new ShapeError(`${limits.name} is ${typeText(items)}; give an array`);
+    if (!Array.isArray(items)) throw new ShapeError(`${limits.name} is ${describeType(items)}; give an array`);
     checkCount(items.length, limits);
     const to = this.#writer;
     to.array(items.length);
@@ -368,7 +370,7 @@ class FieldWriter implements Fields {
 }
 
 /** Counts fields, and collects keys, without changing the item. */
-export class Looking implements Fields {
+export class FieldInspector implements Fields {
   /** Number of fields; a list counts as one. */
   count = 0;
   /** All keys, including those in lists. */

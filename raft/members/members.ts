@@ -182,7 +182,7 @@ export class Members extends KnownCluster implements MembersPort {
   }
 
   /** Returns why a member's connection is refused; null if it is accepted. */
-  judge(hello: Hello): HelloRefusal | null {
+  authorize(hello: Hello): HelloRefusal | null {
     const { role, nodeId, clusterId, run } = hello;
     if (role !== "peer") return null;
     const { clusterId: own, clusterName, successorId } = this.options.meta.meta;

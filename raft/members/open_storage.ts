@@ -267,7 +267,7 @@ async function listenWhileRepairing(
     nodeId,
     clock,
     clusterId: () => clusterId,
-    judge: ({ role }) => role === "member" ? null : { errorCode: "repairing", message },
+    authorize: ({ role }) => role === "member" ? null : { errorCode: "repairing", message },
     onMember: (connection) =>
       serveRequests(connection, (request) => {
         if (request.kind === "report" || request.kind === "entries") return replyFrom(source, request);

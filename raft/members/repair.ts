@@ -33,7 +33,7 @@ import {
   type NodeClientOptions,
 } from "./protocol.ts";
 import type { ReadableState } from "../node/members_port.ts";
-import { agreement, KnownLog, learnFromEachOther, runsOf, type TermRun } from "../storage/known_log.ts";
+import { agreement, KnownLog, propagateTerms, runsOf, type TermRun } from "../storage/known_log.ts";
 import { type DamagedLog, missingEntries } from "../storage/damaged_log.ts";
 
 /** The result of one round of requests to all members. */
@@ -77,7 +77,7 @@ export async function repairRound(
   // Sort, so that requests do not depend on which member replied first.
   sources.sort((one, other) => one.name < other.name ? -1 : 1);
   const theirs = sources.flatMap(({ report }) => report.logs).map((runs) => KnownLog.of(runs, damaged.last.index));
-  learnFromEachOther([damaged.log, ...damaged.former, ...theirs]);
+  propagateTerms([damaged.log, ...damaged.former, ...theirs]);
   const used: string[] = [];
   for (const { name, node, report } of sources) {
     if (await take(damaged, node, report.held)) used.push(name);
@@ -165,7 +165,7 @@ export function settleUncertainTail(damaged: DamagedLog, reports: readonly LogRe
     const containsOurs = agreement(log.runs, terms) >= damaged.last.index;
     if (containsOurs && isLater(theirs, last)) last = theirs;
   }
-  log.know(last);
+  log.addTerm(last);
   const currentTerm = Math.max(hardState.currentTerm, last.term, ...reports.map((report) => report.currentTerm));
   const hasVoted = currentTerm === hardState.currentTerm && hardState.votedFor !== null;
   const votedFor = hasVoted ? hardState.votedFor : meta.memberId;

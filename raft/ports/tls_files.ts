@@ -116,9 +116,9 @@ function read(paths: TlsOptions): TlsContents {
 }
 
 /** When a certificate expires. Both times in milliseconds since the Unix epoch. */
-export interface CertificateEnd {
+export interface CertificateExpiry {
   /** The time from which other nodes refuse the certificate, because it or its CA has expired. */
-  readonly endMs: number;
+  readonly expiresMs: number;
   /** The time from which operators should be warned. */
   readonly warnMs: number;
 }
@@ -126,7 +126,7 @@ export interface CertificateEnd {
 const dayMs = 24 * 60 * 60 * 1000;
 
 /** Returns when the certificate in these files expires; null if they cannot be read. */
-export function certificateEndOf({ cert, ca }: TlsOptions): CertificateEnd | null {
+export function certificateExpiryOf({ cert, ca }: TlsOptions): CertificateExpiry | null {
   try {
     const [own, ...intermediate] = certificatesIn(cert);
     if (own === undefined) return null;
@@ -139,7 +139,7 @@ export function certificateEndOf({ cert, ca }: TlsOptions): CertificateEnd | nul
     // Warn late for certificates that are renewed every few weeks, to avoid a warning in each cycle, but at least two
     // days before expiry.
     const lifetimeMs = endMs - own.validFromDate.getTime();
-    return { endMs, warnMs: endMs - Math.max(2 * dayMs, Math.min(30 * dayMs, lifetimeMs / 4)) };
+    return { expiresMs, warnMs: endMs - Math.max(2 * dayMs, Math.min(30 * dayMs, lifetimeMs / 4)) };
   } catch {
     // The files were usable at startup; `TlsFiles` reports problems with changed ones.
     return null;

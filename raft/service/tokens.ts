@@ -144,7 +144,7 @@ export function newToken(
   if (problem !== null) return { problem };
   // The platform's `Random` may be predictable.
   const text = `${token.name}.${randomBytes(32).toString("hex")}`;
-  return { text, command: { kind: "add", ...token, hash: shownToken(text).hash } };
+  return { text, command: { kind: "add", ...token, hash: presentedToken(text).hash } };
 }
 
 /** A presented token: its name and the hash of its secret. */
@@ -156,7 +156,7 @@ export interface PresentedToken {
 }
 
 /** Parses a presented token and hashes its secret. */
-export function shownToken(text: string): PresentedToken {
+export function presentedToken(text: string): PresentedToken {
   const [name = "", secret = ""] = text.split(".", 2);
   return { name, hash: createHash("sha256").update(secret).digest("hex") };
 }

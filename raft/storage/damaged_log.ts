@@ -41,7 +41,7 @@ import { CborError } from "../encoding/cbor_value.ts";
 import { readEntry } from "../encoding/entry_codec.ts";
 import { type DamagedPlace, type FileSystem, StorageError } from "../ports/file_system.ts";
 import { damagedPrefix } from "./directory.ts";
-import { EntryPool, KnownLog, learnFromEachOther } from "./known_log.ts";
+import { EntryPool, KnownLog, propagateTerms } from "./known_log.ts";
 import { type Meta, metaName, readMeta } from "./meta.ts";
 import {
   equalsAt,
@@ -136,7 +136,7 @@ async function readOrThrow(fileSystem: FileSystem): Promise<DamagedLog | null> {
   // The snapshot's last entry was committed. Comparing terms shows whether this log contained it.
   const { index, term } = snapshot.last;
   const committed = KnownLog.of(index === 0 ? [] : [{ term, first: index, last: index }], index);
-  learnFromEachOther([log, ...former, committed]);
+  propagateTerms([log, ...former, committed]);
   const { lastBatch } = replay;
   const isTailUncertain = finder.hasBytesAfter(lastBatch) && syncMarker?.batch !== lastBatch;
   const configuration = latestConfiguration(log, entries) ?? snapshot.configuration;
@@ -300,7 +300,7 @@ class ReplayWithHoles {
 
   #endsWith(last: EntryId): void {
     this.log.truncateFrom(last.index + 1);
-    this.log.know(last);
+    this.log.addTerm(last);
   }
 
   #append(payload: Uint8Array): void {
@@ -311,7 +311,7 @@ class ReplayWithHoles {
       const entry = readEntry(reader);
       if (isFirst) this.log.truncateFrom(entry.index);
       isFirst = false;
-      this.log.know(entry);
+      this.log.addTerm(entry);
       this.entries.add(entry);
     }
   }

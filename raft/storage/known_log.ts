@@ -78,7 +78,7 @@ export class KnownLog {
   }
 
   /** Adds the term of an entry. */
-  know({ index, term }: EntryId): void {
+  addTerm({ index, term }: EntryId): void {
     if (index === 0) return;
     const known = this.#terms.get(index);
     invariant(
@@ -109,7 +109,7 @@ export class KnownLog {
         if (known === undefined) added.push({ index, term });
       }
     }
-    for (const id of added) this.know(id);
+    for (const id of added) this.addTerm(id);
     return this.#fill() || added.length > 0;
   }
 
@@ -120,14 +120,14 @@ export class KnownLog {
     for (const [slot, { term, last }] of runs.entries()) {
       const next = runs[slot + 1];
       if (next === undefined || next.term !== term) continue;
-      for (let index = last + 1; index < next.first; index++) this.know({ index, term });
+      for (let index = last + 1; index < next.first; index++) this.addTerm({ index, term });
     }
     return this.#terms.size > before;
   }
 }
 
 /** Propagates terms between logs until none of them changes. */
-export function learnFromEachOther(logs: readonly KnownLog[]): void {
+export function propagateTerms(logs: readonly KnownLog[]): void {
   let hasChanged: boolean;
   do {
     hasChanged = false;

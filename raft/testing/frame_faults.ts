@@ -101,7 +101,7 @@ export const deliverPlainly: Extract<FrameVerdict, { readonly kind: "deliver" }>
 };
 
 /** Randomly picks the faults of a frame. */
-export function judgeFrame(
+export function randomVerdict(
   faults: FrameFaults,
   kind: FrameKind,
   random: SeededRandom,

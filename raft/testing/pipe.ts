@@ -11,8 +11,8 @@ import {
   FrameSplitter,
   type FrameVerdict,
   type HeldFrame,
-  judgeFrame,
   kindOfFrame,
+  randomVerdict,
   roleOfHello,
 } from "./frame_faults.ts";
 import type { Incarnation } from "./incarnation.ts";
@@ -184,7 +184,7 @@ export class Pipe implements OpenPipe {
       if (intercepted !== null) return intercepted;
     }
     const faults = this.link.faults ?? core.faults;
-    return faults === null ? deliverPlainly : judgeFrame(faults, kind, core.random);
+    return faults === null ? deliverPlainly : randomVerdict(faults, kind, core.random);
   }
 
   #sendWithFaults(unit: Uint8Array, verdict: FrameVerdict | HeldFrame): void {

@@ -46,7 +46,7 @@ export interface WireListenerOptions {
   /**
    * Authorizes a hello, after the cluster name is checked and before the target member is. Returns null to accept it.
    */
-  readonly judge?: (hello: Hello) => HelloRefusal | null;
+  readonly authorize?: (hello: Hello) => HelloRefusal | null;
   /** Takes a connection on which a member will send Raft messages. */
   readonly onPeer: (connection: AcceptedConnection, hello: Hello) => void;
   /** Takes a connection for requests about members. Without this, such connections are closed. */
@@ -202,11 +202,11 @@ export class WireListener {
   }
 
   #checkHello(hello: Hello): HelloRefusal | null {
-    const { clusterName, nodeId, judge } = this.#options;
+    const { clusterName, nodeId, authorize } = this.#options;
     if (hello.clusterName !== "" && hello.clusterName !== clusterName) {
       return { errorCode: "wrongCluster", message: `this is cluster "${clusterName}", not "${hello.clusterName}"` };
     }
-    const refusal = judge?.(hello) ?? null;
+    const refusal = authorize?.(hello) ?? null;
     if (refusal !== null || hello.targetNodeId === "" || hello.targetNodeId === nodeId) return refusal;
     return { errorCode: "wrongNode", message: `this is node ${nodeId}, not ${hello.targetNodeId}` };
   }

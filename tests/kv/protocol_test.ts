@@ -9,7 +9,7 @@ import { CborError, type CborValue, decodeCbor, encodeCbor } from "../../raft/en
 import type { OneOf, Shape } from "../../raft/encoding/shape.ts";
 import { ShapeError } from "../../raft/encoding/fields.ts";
 import { SeededRandom } from "../../raft/testing/seeded_random.ts";
-import { bytesOf, isTaken, itemFrom, randomBytesOf } from "../raft/encoding/random_items.ts";
+import { bytesOf, isAccepted, itemFrom, randomBytesOf } from "../raft/encoding/random_items.ts";
 import { mutate } from "../raft/encoding/random_values.ts";
 
 type Table<Item> = readonly (readonly [Item, CborValue])[];
@@ -369,12 +369,12 @@ Deno.test("protocol: random operations and queries of every kind survive encodin
       for (let round = 0; round < 400; round++) {
         const bytes = randomBytesOf(definition, random);
         // Each field is valid, but the limits of this query's ranges may add up to more than the maximum.
-        if (definition.kind === "connect" && !isTaken(shape, bytes)) continue;
+        if (definition.kind === "connect" && !isAccepted(shape, bytes)) continue;
         const item = itemFrom(shape, bytes);
         assertEquals(item.kind, definition.kind);
         assertEquals(bytesOf(shape, item).toHex(), bytes.toHex());
         assertEquals(itemFrom(shape, bytesOf(shape, item)), item);
-        isTaken(shape, mutate(random, bytes));
+        isAccepted(shape, mutate(random, bytes));
       }
     }
   };
@@ -386,8 +386,8 @@ Deno.test("protocol: damaged results and answers are rejected or decode to valid
   const random = new SeededRandom("answers");
   let accepted = 0;
   for (let round = 0; round < 10_000; round++) {
-    if (isTaken(kvProtocol.result, mutate(random, encodeCbor(random.pick(outcomeTable)[1])))) accepted++;
-    if (isTaken(kvProtocol.answer, mutate(random, encodeCbor(random.pick(answerTable)[1])))) accepted++;
+    if (isAccepted(kvProtocol.result, mutate(random, encodeCbor(random.pick(outcomeTable)[1])))) accepted++;
+    if (isAccepted(kvProtocol.answer, mutate(random, encodeCbor(random.pick(answerTable)[1])))) accepted++;
   }
   assert(accepted > 1_000 && accepted < 19_000, `${accepted} were accepted`);
 });

@@ -27,7 +27,7 @@ export class CalmWorld implements Disposable {
     const plan = { ...drawPlan(new SeededRandom(1), 0), nodes: 1, maxRaftState: -1, walLimits };
     const onViolation = (violation: Violation): number => this.violations.push(violation);
     this.monitor = new Monitor(simulation, counters, onViolation, {
-      ...{ hasLeases: false, maxRaftState: -1, goesBack: false },
+      ...{ hasLeases: false, maxRaftState: -1, allowsDowngrades: false },
       versionOf: () => releases.newer,
     });
     this.cluster = new SimulatedCluster(simulation, plan, counters, this.monitor, onViolation);

@@ -42,7 +42,7 @@ function scene(): Scene {
   const invariants = allInvariants({
     ...{ committed, viewOf: (id) => view(id), onRepeat: () => {}, maxRaftState: 1 },
     ...{ holdsLease: (node) => leaseHolders.includes(node), leaseHolders: () => leaseHolders },
-    ...{ versionOf: (label) => label.startsWith("a") ? releases.older : releases.newer, goesBack: false },
+    ...{ versionOf: (label) => label.startsWith("a") ? releases.older : releases.newer, allowsDowngrades: false },
   });
   const check = (name: string): Invariant => {
     const found = invariants.find((one) => one.name === name);

@@ -47,7 +47,7 @@ export interface MonitorOptions {
   /** What a life of a node understands, by its label. */
   readonly versionOf: (label: string) => number;
   /** Whether nodes go back to an older release. */
-  readonly goesBack: boolean;
+  readonly allowsDowngrades: boolean;
 }
 
 /** Called after each step of a living node, for faults that wait for a moment. */

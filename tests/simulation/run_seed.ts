@@ -63,7 +63,7 @@ class Run {
       maxRaftState: plan.maxRaftState,
       versionOf: (label) => plan.faults.upgrades > 0 ? this.cluster.versionOf(label) : releases.newer,
       // Who changes members behind the leader's back may let an old one in.
-      goesBack: plan.faults.downgrades + plan.faults.memberships + plan.faults.strandedChanges > 0,
+      allowsDowngrades: plan.faults.downgrades + plan.faults.memberships + plan.faults.strandedChanges > 0,
     });
     this.cluster = new SimulatedCluster(simulation, plan, counters, this.monitor, onViolation);
     this.workload = new Workload(simulation, plan, this.cluster.addresses, counters, onViolation);

@@ -16,7 +16,7 @@ import type { SwarmPlan } from "./swarm_plan.ts";
 import { Violation } from "./violation.ts";
 
 /** What no correct Clerk is told: it waits for the results of all serials from its lowest one on, which are kept. */
-export const neverTold = /no longer has its result/;
+export const discardedResultError = /no longer has its result/;
 
 export class Workload {
   /** What the clients saw. */
@@ -134,7 +134,7 @@ export class Workload {
       this.#noteAnswer();
     } catch (error) {
       const isUnknown = error instanceof ClerkError && error.code === "unknown";
-      if (isUnknown && neverTold.test(error.message)) {
+      if (isUnknown && discardedResultError.test(error.message)) {
         this.#onViolation(new Violation("exactly-once", `write ${token} to ${key}: ${error.message}`));
       }
       this.ledger.end(token, isUnknown ? "unknown" : "notDone");

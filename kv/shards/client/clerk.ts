@@ -25,7 +25,7 @@ import {
   type SizesOptions,
 } from "../../client/options.ts";
 import type { HeldLease } from "../../client/renewed_lease.ts";
-import { sharedTime } from "../../client/shared_time.ts";
+import { sharedDeadline } from "../../client/shared_time.ts";
 import type { Watch, WatchOptions, WatchSource, WatchTarget } from "../../client/watch.ts";
 import { defaultPageKeys, maxTtlMs, minTtlMs } from "../../limits.ts";
 import type { WatchSelection } from "../../state/watches.ts";
@@ -122,7 +122,7 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
 
   /** Returns the newest configuration. */
   async configuration(options: CallOptions = {}): Promise<ShardConfiguration> {
-    return await this.#router.latest(sharedTime(options, this.clock, this.#options.timeoutMs));
+    return await this.#router.latest(sharedDeadline(options, this.clock, this.#options.timeoutMs));
   }
 
   /**
@@ -214,7 +214,7 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
     const leases = leasesOf(operation);
     return this.#callShard(keys, operation, options, (shard, rest) => {
       if (leases.length === 0) return shard.execute(operation, rest, toResult);
-      const limits = sharedTime(rest, this.clock, this.#options.timeoutMs);
+      const limits = sharedDeadline(rest, this.clock, this.#options.timeoutMs);
       return this.#leasesAt(shard.number, leases, operation, limits)
         .then((ids) => shard.execute(withLeases(operation, ids), limits, toResult));
     });
@@ -311,7 +311,7 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
   ): Promise<{ readonly shardCount: number; readonly rest: Options }> {
     const known = this.#router.configuration?.shards.length;
     if (known !== undefined) return { shardCount: known, rest: options };
-    const rest = sharedTime(options, this.clock, this.#options.timeoutMs);
+    const rest = sharedDeadline(options, this.clock, this.#options.timeoutMs);
     const { shards } = await this.#router.latest(rest);
     return { shardCount: shards.length, rest };
   }

@@ -14,7 +14,7 @@
 import { Clerk } from "../../client/clerk.ts";
 import { ClerkError } from "../../client/errors.ts";
 import { type CallOptions, type ClerkOptions, defaultTimeoutMs } from "../../client/options.ts";
-import { type SharedTime, sharedTime } from "../../client/shared_time.ts";
+import { type SharedDeadline, sharedDeadline } from "../../client/shared_time.ts";
 import { Connections } from "../connections.ts";
 import {
   answerFrom,
@@ -290,7 +290,7 @@ export class ShardController implements AsyncDisposable {
    */
   async settled(number = 0, options: SettleOptions = {}): Promise<ShardConfiguration> {
     const { clock } = this.#clerk;
-    const limits = sharedTime(options, clock);
+    const limits = sharedDeadline(options, clock);
     let noticedMs = clock.monotonicMs();
     for (;;) {
       const pollStartMs = clock.monotonicMs();
@@ -339,7 +339,7 @@ export class ShardController implements AsyncDisposable {
    */
   async passedOn(group: GroupId, options: SettleOptions = {}): Promise<void> {
     const { clock } = this.#clerk;
-    const limits = sharedTime(options, clock);
+    const limits = sharedDeadline(options, clock);
     let noticedMs = clock.monotonicMs();
     for (;;) {
       const [wait] = await this.#waitsFor(group, limits);
@@ -358,7 +358,7 @@ export class ShardController implements AsyncDisposable {
   }
 
   /** Returns why a group that has left is still needed. */
-  async #waitsFor(group: GroupId, limits: SharedTime<CallOptions>): Promise<readonly GroupWait[]> {
+  async #waitsFor(group: GroupId, limits: SharedDeadline<CallOptions>): Promise<readonly GroupWait[]> {
     const newest = await newestConfiguration(this.#clerk, limits) ?? this.#first();
     const { latest } = await reportOf(newest, group, this.#connections, this.#statusTimeoutMs);
     if (newest.abandoned?.includes(group)) return [waitFor(group, "there is no other group to take its shards")];
@@ -386,7 +386,7 @@ export class ShardController implements AsyncDisposable {
    * timeout.
    */
   async released(group: GroupId, options: CallOptions = {}): Promise<boolean> {
-    const limits = sharedTime(options, this.#clerk.clock);
+    const limits = sharedDeadline(options, this.#clerk.clock);
     for (;;) {
       const newest = await newestConfiguration(this.#clerk, limits) ?? this.#first();
       const { latest } = await reportOf(newest, group, this.#connections, this.#statusTimeoutMs);
@@ -402,7 +402,7 @@ export class ShardController implements AsyncDisposable {
 
   async #change(
     change: (configuration: ShardConfiguration) => ShardChange,
-    limits: SharedTime<CallOptions>,
+    limits: SharedDeadline<CallOptions>,
   ): Promise<ShardChange> {
     for (;;) {
       const found = await newestConfiguration(this.#clerk, limits);
@@ -415,7 +415,7 @@ export class ShardController implements AsyncDisposable {
   }
 
   /** Returns the newest configuration; writes the first one if there is none. */
-  async #latest(limits: SharedTime<CallOptions>): Promise<ShardConfiguration> {
+  async #latest(limits: SharedDeadline<CallOptions>): Promise<ShardConfiguration> {
     for (;;) {
       const found = await newestConfiguration(this.#clerk, limits);
       if (found !== null) return found;
@@ -424,7 +424,7 @@ export class ShardController implements AsyncDisposable {
   }
 
   /** Writes a configuration; returns false if the previous one is no longer the newest. */
-  async #write(configuration: ShardConfiguration, limits: SharedTime<CallOptions>): Promise<boolean> {
+  async #write(configuration: ShardConfiguration, limits: SharedDeadline<CallOptions>): Promise<boolean> {
     try {
       return await this.#clerk.transaction(writeOf(configuration), limits);
     } catch (error) {
@@ -443,7 +443,7 @@ export class ShardController implements AsyncDisposable {
   async #identitiesOf(
     groups: Groups,
     store: string | null,
-    limits: SharedTime<JoinOptions>,
+    limits: SharedDeadline<JoinOptions>,
   ): Promise<{ readonly clusterIds: Readonly<Record<GroupId, string>> } | ShardRefusal> {
     const clusterIds: Record<GroupId, string> = {};
     const { clock } = this.#clerk;
@@ -469,8 +469,8 @@ export class ShardController implements AsyncDisposable {
     return { clusterIds };
   }
 
-  #shared<Options extends CallOptions>(options: Options): SharedTime<Options> {
-    return sharedTime(options, this.#clerk.clock, this.#timeoutMs);
+  #shared<Options extends CallOptions>(options: Options): SharedDeadline<Options> {
+    return sharedDeadline(options, this.#clerk.clock, this.#timeoutMs);
   }
 }
 
@@ -504,7 +504,7 @@ function memoize<Key, Value>(load: (key: Key) => Promise<Value>): (key: Key) => 
 
 /** Sleeps between two polls that take `pollMs` each. Returns true if no time is left for another poll. */
 async function sleepBetweenPolls(
-  { timeoutMs, sinceMs, signal }: SharedTime<CallOptions>,
+  { timeoutMs, sinceMs, signal }: SharedDeadline<CallOptions>,
   clock: Clock,
   pollMs = 0,
 ): Promise<boolean> {

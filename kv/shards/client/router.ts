@@ -73,7 +73,7 @@ export class ShardRouter {
     const attempt = "find out who has the shards";
     const reason = "the controller has no configuration yet; let a group join: balsa shards join GROUP ADDRESSES";
     const { clock, onEmpty } = this.#options;
-    return await poll(this.#options, { ...options, attempt, obstacle: reason }, async (limits) => {
+    return await poll(this.#options, { ...options, attempt, timeoutReason: reason }, async (limits) => {
       const found = await this.#read(limits);
       if (found !== null) return found;
       const nowMs = clock.monotonicMs();

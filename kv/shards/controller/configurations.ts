@@ -21,7 +21,7 @@ import {
   type GetOptions,
   type Transaction,
 } from "../../client/options.ts";
-import { type SharedTime, sharedTime } from "../../client/shared_time.ts";
+import { type SharedDeadline, sharedDeadline } from "../../client/shared_time.ts";
 import { isReplacement, shardFrom } from "../commands.ts";
 import {
   configurationFromCbor,
@@ -169,7 +169,7 @@ export class ConfigurationReader implements AsyncDisposable {
 
   /** Returns the newest configuration; null if there is none yet. */
   async latest(options: CallOptions = {}): Promise<ShardConfiguration | null> {
-    return await newestConfiguration(this.clerk, sharedTime(options, this.clerk.clock, this.#timeoutMs));
+    return await newestConfiguration(this.clerk, sharedDeadline(options, this.clerk.clock, this.#timeoutMs));
   }
 
   /** Returns the configuration with this number; null if there is none. */
@@ -193,7 +193,7 @@ export class ConfigurationReader implements AsyncDisposable {
 /** Returns the newest configuration; null if there is none yet. */
 export async function newestConfiguration(
   clerk: Clerk,
-  limits: SharedTime<CallOptions>,
+  limits: SharedDeadline<CallOptions>,
 ): Promise<ShardConfiguration | null> {
   try {
     const text = await clerk.get(latestKey, limits);

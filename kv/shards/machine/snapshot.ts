@@ -31,7 +31,7 @@ import {
 import { copyKey, emptyGroupState, GainingShard, type GroupState, HostedShard, type OwnerChange } from "./state.ts";
 import type { CborValue } from "../../../raft/encoding/cbor.ts";
 import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
-import { arrayFrom, arrayOf, counterFrom, ShapeError, shown } from "../../../raft/encoding/fields.ts";
+import { arrayFrom, arrayOf, counterFrom, formatValue, ShapeError } from "../../../raft/encoding/fields.ts";
 import { endFrame, frameOf, FrameReader } from "../../../raft/encoding/snapshot_frames.ts";
 
 const magic = "balsa-shards";
@@ -133,7 +133,9 @@ function headerFrom(items: readonly CborValue[]): {
   const fields = arrayOf(keepsVersions ? items.slice(0, 6) : items, 6, "the snapshot's header");
   const [found, version, group, configuration, openTerm, quotaBytes] = fields;
   if (found !== magic || version !== formatVersion) {
-    throw new ShapeError(`this is not a snapshot of a shard group, or of a later version of Balsa: ${shown(version)}`);
+    throw new ShapeError(
+      `this is not a snapshot of a shard group, or of a later version of Balsa: ${formatValue(version)}`,
+    );
   }
   return {
     group,
@@ -189,7 +191,9 @@ export class GroupSnapshotReader {
 
   #header(items: readonly CborValue[]): void {
     const { group, configuration, openTerm, quotaBytes, keepsVersions } = headerFrom(items);
-    if (group !== this.#group) throw new ShapeError(`this is a snapshot of group ${shown(group)}, not ${this.#group}`);
+    if (group !== this.#group) {
+      throw new ShapeError(`this is a snapshot of group ${formatValue(group)}, not ${this.#group}`);
+    }
     this.#state.configuration = configuration;
     this.#state.openTerm = counterFrom(openTerm, 0, "openTerm");
     this.#state.quotaBytes = counterFrom(quotaBytes, 0, "quotaBytes");
@@ -227,13 +231,13 @@ export class GroupSnapshotReader {
       case lastFrame: {
         const [, frames] = arrayOf(items, 2, "the snapshot's last frame");
         if (frames !== this.#count) {
-          throw new ShapeError(`the snapshot should have ${shown(frames)} frames, but it has ${this.#count}`);
+          throw new ShapeError(`the snapshot should have ${formatValue(frames)} frames, but it has ${this.#count}`);
         }
         this.#isDone = true;
         return;
       }
       default:
-        throw new ShapeError(`a snapshot frame of kind ${shown(items[0])} is unknown`);
+        throw new ShapeError(`a snapshot frame of kind ${formatValue(items[0])} is unknown`);
     }
   }
 
@@ -326,7 +330,9 @@ export async function indexOfSnapshot(chunks: AsyncIterable<Uint8Array>): Promis
     if (count === 0) ({ configuration } = headerFrom(items));
     else if (items[0] === servingFrame) offsets.set(shardFrom(items[1]), frames.end);
     else if (items[0] === lastFrame) expected = counterFrom(items[1], 0, "the number of frames");
-    else if (items[0] !== contentFrame) throw new ShapeError(`a frame of kind ${shown(items[0])} is out of place`);
+    else if (items[0] !== contentFrame) {
+      throw new ShapeError(`a frame of kind ${formatValue(items[0])} is out of place`);
+    }
     if (expected < 0) count++;
   });
   for await (const chunk of chunks) frames.push(chunk);

@@ -6,7 +6,7 @@
  */
 import type { Operation } from "../../operations/mod.ts";
 import { type KvStatus, kvStatusOf } from "../../protocol.ts";
-import { LeaseExpirer, quotaOn, VersionUpgrader } from "../../server/leader_tasks.ts";
+import { LeaseExpirer, quotaFor, VersionUpgrader } from "../../server/leader_tasks.ts";
 import { Connections } from "../connections.ts";
 import { ConfigurationWatch, ConfigurationWriter } from "./configuration_watch.ts";
 import { GroupAddresses } from "./addresses.ts";
@@ -120,7 +120,7 @@ export class ShardServer implements AsyncDisposable {
     const onFailed = (error: unknown): void => replica.node.fail(error);
     const common = { machine, leader, connections, clock, pollMs };
     this.#leader = leader;
-    const quotaBytes = quotaOn(options.platform);
+    const quotaBytes = quotaFor(options.platform);
     const { members, tell } = opened;
     const watching = { ...common, id: this.id, controller, members, quotaBytes, askTimeoutMs, tell };
     this.#watch = new ConfigurationWatch(watching);
@@ -160,7 +160,7 @@ export class ShardServer implements AsyncDisposable {
       readRequest: readGroupRequest,
       isCommand: (request) => request.kind === "shard" && request.request.kind === "execute",
       machine: (clock) => machine = new ShardGroupMachine(group, () => wake(), { clock }),
-      front: (node) => {
+      createHandler: (node) => {
         const server = new ShardServer(options, machine, node);
         wake = () => server.wake();
         return server.#handler;

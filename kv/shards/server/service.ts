@@ -78,7 +78,7 @@ export class GroupService {
     if (request.kind === "fetch" || request.kind === "drop") {
       // These requests expose all data of a shard, so they are only for other groups' nodes and for clients that may
       // take snapshots.
-      const refusal = this.#access(client.caller).judge("admin", null);
+      const refusal = this.#access(client.caller).authorize("admin", null);
       if (refusal !== null) return respond(refusalToCbor(refusal));
     }
     switch (request.kind) {
@@ -145,7 +145,7 @@ export class GroupService {
     if (problem !== null) return respond(refusalToCbor({ kind: "badRequest", message: problem }));
     const hosted = machine.state.serving.get(shard);
     if (request.kind === "wait" && hosted === undefined) {
-      const refusal = this.#access(client.caller).judge("read", [request.query]);
+      const refusal = this.#access(client.caller).authorize("read", [request.query]);
       if (refusal !== null) return respond(refusalToCbor(refusal));
       const rest = this.#remainingChanges(shard, request.query);
       return respond(rest === null ? refusalToCbor(this.#elsewhere) : itemReply(rest, kvProtocol.answer));

@@ -436,7 +436,7 @@ export interface OpenKvEntry {
 }
 
 /** Returns the mutation that recreates an entry. */
-export function settingOf({ key, data, encoding, expiresAtMs }: OpenKvEntry): Mutation {
+export function setMutationOf({ key, data, encoding, expiresAtMs }: OpenKvEntry): Mutation {
   const nothing = new Uint8Array(0);
   const value = { data, encoding: encodings[encoding] };
   return {

@@ -321,7 +321,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   #commandsRequest(batch: Batch): BodyWriter {
     const { calls: { length }, firstSerial, session } = batch;
     const lowestSerial = Math.min(firstSerial, this.#session?.lowestSerial ?? firstSerial);
-    const sessionless = this.#options.isAboutTokens === true ? "tokens" : "plain";
+    const sessionless = this.#options.sendsTokenCommands === true ? "tokens" : "plain";
     return executeRequest(session === 0 ? sessionless : { session, firstSerial, lowestSerial }, length, batch.items());
   }
 

@@ -4,7 +4,7 @@
  * @module
  */
 import { callListener } from "../../monitoring/events.ts";
-import { numberText } from "../../encoding/fields.ts";
+import { describeNumber } from "../../encoding/fields.ts";
 import type { Consistency } from "../../embed/replicated_state_machine.ts";
 import { type Clock, type Random, realClock, realRandom } from "../../ports/clock.ts";
 import type { Network } from "../../ports/network.ts";
@@ -150,7 +150,7 @@ export interface ServiceClientOptions {
    *
    * @internal
    */
-  readonly isAboutTokens?: boolean;
+  readonly sendsTokenCommands?: boolean;
   /**
    * Returns why the client's own node cannot answer, for timeout errors; "" if there is no known reason.
    *
@@ -194,5 +194,5 @@ export function settingsOf(options: ServiceClientOptions): ClientSettings {
 /** Returns why a timeout is invalid, or null. */
 export function timeoutProblem(timeoutMs: unknown): string | null {
   if (typeof timeoutMs === "number" && timeoutMs > 0) return null;
-  return `timeoutMs is ${numberText(timeoutMs)}; give a positive number of milliseconds, or Infinity`;
+  return `timeoutMs is ${describeNumber(timeoutMs)}; give a positive number of milliseconds, or Infinity`;
 }

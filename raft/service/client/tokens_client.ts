@@ -62,7 +62,7 @@ export class TokensClient implements AsyncDisposable {
     this.#client = new ServiceClient(addresses, tokensProtocol, {
       ...options,
       sessions: false,
-      isAboutTokens: true,
+      sendsTokenCommands: true,
     });
   }
 

@@ -20,7 +20,7 @@ import type { SessionCommand, SessionResult } from "../protocol.ts";
 import type { Waiting } from "../served_machine.ts";
 import type { Refusal } from "../replies.ts";
 import type { Served } from "./requests.ts";
-import { type PresentedToken, shownToken, type TokenRights, type TokenTable } from "../tokens.ts";
+import { type PresentedToken, presentedToken, type TokenRights, type TokenTable } from "../tokens.ts";
 import type { Views } from "../views.ts";
 import type { Caller } from "../../wire/rpc_server.ts";
 
@@ -56,7 +56,7 @@ const knownCallers = new WeakMap<Caller, KnownCaller>();
 function knownCaller(caller: Caller): KnownCaller {
   let known = knownCallers.get(caller);
   if (known === undefined) {
-    known = { isNode: caller.isNode, presented: caller.token === "" ? null : shownToken(caller.token) };
+    known = { isNode: caller.isNode, presented: caller.token === "" ? null : presentedToken(caller.token) };
     knownCallers.set(caller, known);
   }
   return known;
@@ -120,7 +120,7 @@ export class Access<Command, Result, Query, Answer> implements Served<Command, R
   }
 
   /** Returns a refusal if the caller lacks a right, otherwise null. An item is null if it accesses no keys. */
-  judge(right: Right, items: readonly (Command | Query | null)[] | null): Refusal | null {
+  authorize(right: Right, items: readonly (Command | Query | null)[] | null): Refusal | null {
     const message = this.#denialOf(right, items);
     return message === null ? null : { kind: "forbidden", message };
   }
@@ -149,17 +149,17 @@ export class Access<Command, Result, Query, Answer> implements Served<Command, R
     const { commands: right } = this.#options.rights ?? defaultRights;
     switch (command.kind) {
       case "open":
-        return this.judge(right, null);
+        return this.authorize(right, null);
       case "tokens":
-        return this.judge("admin", null);
+        return this.authorize("admin", null);
       default:
-        return this.judge(right, command.commands);
+        return this.authorize(right, command.commands);
     }
   }
 
   #checkQueries(queries: readonly Query[]): Refusal | null {
     const { queries: right } = this.#options.rights ?? defaultRights;
-    return right === null ? null : this.judge(right, queries);
+    return right === null ? null : this.authorize(right, queries);
   }
 
   #denialOf(right: Right, items: readonly (Command | Query | null)[] | null): string | null {
@@ -196,7 +196,7 @@ export class Access<Command, Result, Query, Answer> implements Served<Command, R
    */
   #checkedViews(views: Pick<Views<Query>, "first" | "next">): Pick<Views<Query>, "first" | "next"> {
     const refusalOf = (query: Query | undefined): Refusal | null =>
-      query === undefined ? this.judge("admin", null) : this.#checkQueries([query]);
+      query === undefined ? this.authorize("admin", null) : this.#checkQueries([query]);
     return {
       first: async (query) => refusalOf(query) ?? await views.first(query),
       next: async (view, query) => refusalOf(query) ?? await views.next(view, query),

@@ -137,7 +137,7 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
         if (sessions instanceof SpeculativeSessions) sessions.emit = emit;
         return sessions;
       },
-      front: (node) => new Service(options, rules, sessions, node).#handler,
+      createHandler: (node) => new Service(options, rules, sessions, node).#handler,
     });
     return service;
   }
@@ -340,7 +340,7 @@ interface Serving<Request, Command, Result, Query, Answer, Handler extends Reque
   /** Creates the machine. The clock's wall time follows that of a majority. */
   readonly machine: (clock: Clock, emit: OpenedRaft["tell"]) => StateMachine<Command, Result, Query, Answer>;
   /** Creates the request handler. Called once, when the machine is running. */
-  readonly front: (node: ServingNode<Command, Result, Query, Answer>) => Handler;
+  readonly createHandler: (node: ServingNode<Command, Result, Query, Answer>) => Handler;
 }
 
 /**
@@ -376,7 +376,7 @@ export class ServingNode<Command, Result, Query, Answer> implements AsyncDisposa
    */
   static async start<Request, Command, Result, Query, Answer, Handler extends RequestHandler<Request>>(
     options: ServiceOptions,
-    { readRequest, isCommand, machine, front: createHandler }: Serving<
+    { readRequest, isCommand, machine, createHandler: createHandler }: Serving<
       Request,
       Command,
       Result,

@@ -11,7 +11,7 @@ import { ShardClerk } from "../../../kv/shards/client/clerk.ts";
 import type { Outcome } from "../../../kv/state/store.ts";
 import { currentVersion } from "../../../raft/core/version.ts";
 import { type IntegerLimits, type TextLimits, utf8Bytes } from "../../../raft/encoding/fields.ts";
-import { type Fields, Looking } from "../../../raft/encoding/shape.ts";
+import { FieldInspector, type Fields } from "../../../raft/encoding/shape.ts";
 import { SeededRandom } from "../../../raft/testing/seeded_random.ts";
 import { bytesOf, itemFrom, randomBytesOf } from "../../raft/encoding/random_items.ts";
 
@@ -24,7 +24,7 @@ const lastOriginalCode = 20;
 function limitsOf({ fields }: Definition): { readonly strings: TextLimits[]; readonly integers: IntegerLimits[] } {
   const strings: TextLimits[] = [];
   const integers: IntegerLimits[] = [];
-  const io: Fields = new Looking();
+  const io: Fields = new FieldInspector();
   io.text = io.textOrNull = (_text, limits) => String(strings.push(limits));
   io.integer = (_number, limits) => integers.push(limits);
   fields(io, {} as Operation);

@@ -2,7 +2,7 @@
 import { assertEquals } from "@std/assert";
 import { ClerkError } from "../../../mod.ts";
 import { ServiceClient } from "../../../raft/service/client/client.ts";
-import { shownToken } from "../../../raft/service/tokens.ts";
+import { presentedToken } from "../../../raft/service/tokens.ts";
 import { tokensProtocol } from "../../../raft/service/client/tokens_client.ts";
 import { Simulation } from "../../../raft/testing/simulation.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
@@ -16,10 +16,10 @@ async function start(simulation: Simulation) {
     ...cluster.platform(),
     token: "ops.1",
     sessions: false,
-    isAboutTokens: true,
+    sendsTokenCommands: true,
   });
   for (const [name, admin] of [["ops", true], ["app", false], ["other", false]] as const) {
-    const { hash } = shownToken(`${name}.1`);
+    const { hash } = presentedToken(`${name}.1`);
     await tokens.execute({ kind: "add", name, hash, read: true, write: true, admin, prefix: null });
   }
   const remove = async (): Promise<void> => {

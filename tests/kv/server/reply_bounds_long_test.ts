@@ -1,7 +1,7 @@
 /** The largest replies of the store fit a frame, and are one CBOR value that a client can skip. */
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { mutationTypes } from "../../../kv/state/open_kv/messages.ts";
-import { settingOf } from "../../../kv/state/open_kv/table.ts";
+import { setMutationOf } from "../../../kv/state/open_kv/table.ts";
 import { maxKeyBytes, maxPageBytes, maxPageKeys, maxPageLeases } from "../../../kv/limits.ts";
 import { answerShape } from "../../../kv/operations/answers.ts";
 import type { Operation } from "../../../kv/operations/mod.ts";
@@ -68,7 +68,7 @@ Deno.test("replies and snapshots: many leases, locks and attached keys stay belo
     if (at <= count) return { kind: "grantLease", ttlMs: 1_000 };
     if (at <= 2 * count) return { kind: "acquireLock", name, leaseMs: 1_000 };
     if (at <= 3 * count) return { kind: "putWithLease", key: name, value: "", lease: at - 2 * count };
-    const mutation = settingOf({ key: String(at), data: new Uint8Array(), encoding: "bytes", expiresAtMs: 0 });
+    const mutation = setMutationOf({ key: String(at), data: new Uint8Array(), encoding: "bytes", expiresAtMs: 0 });
     return { kind: "connectWrite", checks: [], mutations: [mutation] };
   });
   const page = { ...range, limit: maxPageKeys };
@@ -82,7 +82,7 @@ Deno.test("replies: a query of the Deno.openKv table requests at most 1,000 entr
   const ranges = [600, 401].map((limit) => ({ start: "", end: "\xff", limit, reverse: false }));
   const write = (): void => queries.write(new CborWriter(), { kind: "connect", ranges, unless: [] });
   assertThrows(write, ShapeError, "add up to 1001; use at most 1000");
-  const set = settingOf({ key: "k".repeat(2_049), data: new Uint8Array(4_096), encoding: "bytes", expiresAtMs: 0 });
+  const set = setMutationOf({ key: "k".repeat(2_049), data: new Uint8Array(4_096), encoding: "bytes", expiresAtMs: 0 });
   const mutations = [{ ...set, type: mutationTypes.setVersionstampedKey }];
   const machine = machineWith(1_000, () => ({ kind: "connectWrite", checks: [], mutations }));
   assertRepliesFit(machine, table(10), table(1_000));

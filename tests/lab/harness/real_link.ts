@@ -9,8 +9,8 @@ import type { Listener, Socket } from "../../../raft/ports/network.ts";
 import {
   type FrameFaults,
   FrameSplitter,
-  judgeFrame,
   kindOfFrame,
+  randomVerdict,
   roleOfHello,
 } from "../../../raft/testing/frame_faults.ts";
 import type { SeededRandom } from "../../../raft/testing/mod.ts";
@@ -142,7 +142,7 @@ class ProxiedConnection {
       if (isGreeting) this.isBroken = true;
       return;
     }
-    const verdict = judgeFrame(this.#shared.faults, kind, this.#shared.random);
+    const verdict = randomVerdict(this.#shared.faults, kind, this.#shared.random);
     if (verdict.kind === "drop") return;
     if (verdict.kind === "cut") return this.close("cut within a frame");
     const copies = verdict.duplicate ? 2 : 1;

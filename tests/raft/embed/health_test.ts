@@ -44,8 +44,8 @@ Deno.test("health: each condition emits its warning, and a healthy node emits no
   assertEquals(eventsOf({ isDirectoryDeleted: true }), ["directoryDeleted"]);
   assertEquals(eventsOf({ clockOffsetMs: -1_500 }), ["clockWrong"]);
   assertEquals(eventsOf({ clusterTimeAheadMs: 86_400_000 }), ["clusterTimeAhead"]);
-  assertEquals(eventsOf({ certificate: { warnMs: 1_001, endMs: 2_000 } }), []);
-  assertEquals(eventsOf({ certificate: { warnMs: 1_000, endMs: 2_000 } }), ["certificateExpires"]);
+  assertEquals(eventsOf({ certificate: { warnMs: 1_001, expiresMs: 2_000 } }), []);
+  assertEquals(eventsOf({ certificate: { warnMs: 1_000, expiresMs: 2_000 } }), ["certificateExpires"]);
   assertEquals(eventsOf({ store: { quotaBytes: 104, fitBytes: 100 } }), []);
   assertEquals(eventsOf({ store: { quotaBytes: 200, fitBytes: 100 } }), ["memorySmall"]);
   assertEquals(eventsOf({ backup: { newestMs: 600, everyMs: 200 } }), []);

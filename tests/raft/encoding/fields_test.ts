@@ -1,10 +1,10 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import {
+  describeNumber,
+  describeType,
   integerProblem,
-  numberText,
   type TextLimits,
   textProblem,
-  typeText,
   utf8Bytes,
   valueProblem,
 } from "../../../raft/encoding/fields.ts";
@@ -34,7 +34,7 @@ Deno.test("fields: a number is accepted if it is an integer within the bounds", 
   const limits = { name: "limit", least: -2, most: 9 };
   for (const number of [-2, 0, 9]) assertEquals(integerProblem(number, limits), null);
   for (const wrong of [-3, 10, 0.5, NaN, Infinity, "3", null, undefined, {}, 3n]) {
-    assertEquals(integerProblem(wrong, limits), `limit is ${numberText(wrong)}; use a whole number from -2 to 9`);
+    assertEquals(integerProblem(wrong, limits), `limit is ${describeNumber(wrong)}; use a whole number from -2 to 9`);
   }
   assertEquals(integerProblem(10, { ...limits, advice: "use a smaller limit" }), "limit is 10; use a smaller limit");
 });
@@ -50,6 +50,6 @@ Deno.test("fields: an invalid value is reported by its type", () => {
     [Symbol("s"), "a symbol"],
     [() => {}, "a function"],
   ];
-  for (const [value, name] of named) assertEquals(typeText(value), name);
-  assertEquals([numberText(NaN), numberText("1")], ["NaN", "a string"]);
+  for (const [value, name] of named) assertEquals(describeType(value), name);
+  assertEquals([describeNumber(NaN), describeNumber("1")], ["NaN", "a string"]);
 });

@@ -4,10 +4,10 @@
  */
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { CborError, type CborValue, encodeCbor } from "../../../raft/encoding/cbor.ts";
-import { type Definition, Looking, OneOf, record } from "../../../raft/encoding/shape.ts";
+import { type Definition, FieldInspector, OneOf, record } from "../../../raft/encoding/shape.ts";
 import { ShapeError, type TextLimits } from "../../../raft/encoding/fields.ts";
 import { SeededRandom } from "../../../raft/testing/seeded_random.ts";
-import { bytesOf, isTaken, itemFrom, randomBytesOf } from "./random_items.ts";
+import { bytesOf, isAccepted, itemFrom, randomBytesOf } from "./random_items.ts";
 import { mutate } from "./random_values.ts";
 
 interface Tag {
@@ -199,7 +199,7 @@ Deno.test("one of: all keys of an item are found, including those in lists", () 
   assertEquals(things.keysOf(thing), ["a", "t", "c"]);
   assertEquals(things.keysOf({ kind: "stone" }), []);
   assertEquals([things.sinceOf({ kind: "stone" }), things.sinceOf(thing)], [0, 4], "a coin is in its list");
-  const inspector = new Looking();
+  const inspector = new FieldInspector();
   things.walk(inspector, thing);
   assertEquals(inspector.count, fields.length - 1, "fields of nested items are not counted");
   assertEquals(things.keysOf({ kind: "box" } as Box), [], "missing fields are left to validation");
@@ -217,8 +217,8 @@ Deno.test("one of: random items round-trip, and corrupted items are either refus
   let accepted = 0;
   for (let round = 0; round < 10_000; round++) {
     const bytes = randomBytesOf(box, random);
-    assert(isTaken(things, bytes), bytes.toHex());
-    if (isTaken(things, mutate(random, bytes))) accepted++;
+    assert(isAccepted(things, bytes), bytes.toHex());
+    if (isAccepted(things, mutate(random, bytes))) accepted++;
   }
   assert(accepted > 500 && accepted < 9_500, `${accepted} corrupted items were accepted`);
 });

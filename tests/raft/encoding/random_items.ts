@@ -9,9 +9,9 @@ import { CborReader } from "../../../raft/encoding/cbor_reader.ts";
 import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
 import {
   type Definition,
+  FieldInspector,
   type Fields,
   type ListLimits,
-  Looking,
   OneOf,
   type Shape,
 } from "../../../raft/encoding/shape.ts";
@@ -89,7 +89,7 @@ class RandomFieldWriter implements Fields {
   }
 
   tagged<Item extends { readonly kind: string }>({ code, fields }: Definition<Item>): void {
-    const inspector = new Looking();
+    const inspector = new FieldInspector();
     fields(inspector, {} as Item);
     this.to.array(inspector.count + 1);
     this.to.integer(code);
@@ -113,7 +113,7 @@ class RandomFieldWriter implements Fields {
 
   #item<Item>(of: Shape<Item>): void {
     if (of instanceof OneOf) return this.tagged(this.#random.pick(of.definitions));
-    const inspector = new Looking();
+    const inspector = new FieldInspector();
     of.walk?.(inspector, {} as Item);
     this.to.array(inspector.count);
     of.walk?.(this, {} as Item);
@@ -149,7 +149,7 @@ export function itemFrom<Item>(shape: Shape<Item>, bytes: Uint8Array): Item {
  * Asserts that the bytes are either refused with a proper error or round-trip exactly. Returns whether they were
  * accepted.
  */
-export function isTaken<Item>(shape: Shape<Item>, bytes: Uint8Array): boolean {
+export function isAccepted<Item>(shape: Shape<Item>, bytes: Uint8Array): boolean {
   let item: Item;
   try {
     item = itemFrom(shape, bytes);

@@ -5,7 +5,7 @@ import { Sessions } from "../../../raft/service/server/sessions.ts";
 import {
   exposureProblem,
   maxTokens,
-  shownToken,
+  presentedToken,
   type Token,
   type TokenCommand,
   TokenTable,
@@ -16,7 +16,7 @@ const ops: Token = { name: "ops", read: false, write: false, admin: true, prefix
 const reader: Token = { name: "reader", read: true, write: false, admin: false, prefix: "a/" };
 
 function adding(token: Token, secret = "secret"): TokenCommand {
-  return { kind: "add", ...token, hash: shownToken(`${token.name}.${secret}`).hash };
+  return { kind: "add", ...token, hash: presentedToken(`${token.name}.${secret}`).hash };
 }
 
 Deno.test("tokens: an invalid command is refused with advice, and changes nothing", () => {
@@ -41,7 +41,7 @@ Deno.test("tokens: add is idempotent; a different secret under the same name is 
   assertEquals(table.apply(adding(ops)), { problem: null, tokens: [ops] });
   assertEquals(table.apply(adding(ops)), { problem: null, tokens: [ops] });
   assertStringIncludes(table.apply(adding(ops, "other")).problem ?? "", "there is a token ops already");
-  assertEquals(table.find(shownToken("ops.other")), null);
+  assertEquals(table.find(presentedToken("ops.other")), null);
 });
 
 Deno.test("tokens: the last admin token cannot be removed while other tokens exist", () => {
@@ -65,9 +65,9 @@ Deno.test("tokens: the number of tokens is limited", () => {
 Deno.test("tokens: a lookup needs both name and secret, and the secret is not stored", () => {
   const table = new TokenTable();
   table.apply(adding(ops));
-  assertEquals(table.find(shownToken("ops.secret"))?.name, "ops");
+  assertEquals(table.find(presentedToken("ops.secret"))?.name, "ops");
   for (const text of ["ops.", "ops", "reader.secret", ".secret", "", "ops.secre", "ops.SECRET"]) {
-    assertEquals(table.find(shownToken(text)), null, text);
+    assertEquals(table.find(presentedToken(text)), null, text);
   }
   assertEquals(JSON.stringify(table.toCbor()).includes("secret"), false);
 });
@@ -81,7 +81,7 @@ Deno.test("tokens: a snapshot contains the tokens; without any, it keeps the for
   const restored = new Sessions(new Line());
   await restored.restore(ReadableStream.from(chunks));
   assertEquals(restored.tokens.toCbor(), machine.tokens.toCbor());
-  assertEquals(restored.tokens.find(shownToken("reader.secret"))?.prefix, "a/");
+  assertEquals(restored.tokens.find(presentedToken("reader.secret"))?.prefix, "a/");
   assertNotEquals(chunks[0], before);
   machine.apply({ kind: "tokens", commands: [{ kind: "remove", name: "reader" }] }, context);
   machine.apply({ kind: "tokens", commands: [{ kind: "remove", name: "ops" }] }, context);

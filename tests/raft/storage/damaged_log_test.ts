@@ -7,7 +7,7 @@
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import type { Entry, HardState } from "../../../raft/core/types.ts";
 import { StorageError } from "../../../raft/ports/file_system.ts";
-import { agreement, KnownLog, learnFromEachOther } from "../../../raft/storage/known_log.ts";
+import { agreement, KnownLog, propagateTerms } from "../../../raft/storage/known_log.ts";
 import { type DamagedLog, missingEntries, readDamagedLog, writePatchedLog } from "../../../raft/storage/damaged_log.ts";
 import { setAside } from "../../../raft/storage/directory.ts";
 import { examineDirectory } from "../../../raft/storage/examine.ts";
@@ -127,7 +127,7 @@ async function filled(fileSystem: CrashFileSystem, truth: Truth): Promise<Damage
   const found = await readDamagedLog(fileSystem);
   assert(found !== null);
   for (const entry of truth.entries) {
-    found.log.know(entry);
+    found.log.addTerm(entry);
     found.entries.add(entry);
   }
   return found;
@@ -179,11 +179,11 @@ Deno.test("two logs agree up to the last index that both have in a common term, 
   // An uncommitted entry that conflicts is not adopted.
   const own = KnownLog.of([{ term: 1, first: 1, last: 2 }, { term: 3, first: 5, last: 5 }], 5);
   const other = KnownLog.of([{ term: 1, first: 1, last: 3 }, { term: 2, first: 4, last: 5 }], 5);
-  learnFromEachOther([own, other]);
+  propagateTerms([own, other]);
   assertEquals([...own.terms.keys()].sort(), [1, 2, 5]);
   // A third log supplies the terms that neither of the two could determine.
   const bridge = KnownLog.of([{ term: 1, first: 1, last: 4 }, { term: 3, first: 5, last: 6 }], 5);
-  learnFromEachOther([own, bridge]);
+  propagateTerms([own, bridge]);
   assertEquals([...own.terms].sort(([a], [b]) => a - b), [[1, 1], [2, 1], [3, 1], [4, 1], [5, 3]]);
   // A log that contradicts a known entry is ignored.
   const contradicting = KnownLog.of([{ term: 2, first: 1, last: 4 }, { term: 3, first: 5, last: 5 }], 5);

@@ -147,7 +147,7 @@ Deno.test("listener: a hello must match the node's cluster name and member id", 
 Deno.test("listener: an unauthorized hello is refused with a reason, and reaches no handler", async () => {
   const heard: string[] = [];
   const { greet } = await listenScripted({
-    judge: ({ run }) => run === 1 ? { errorCode: "runsTwice", message: "n2 runs twice" } : null,
+    authorize: ({ run }) => run === 1 ? { errorCode: "runsTwice", message: "n2 runs twice" } : null,
     onPeer: (accepted, { run }) => {
       heard.push(`peer ${run}`);
       accepted.start(ignoreAll);
@@ -183,7 +183,7 @@ Deno.test("listener: a reply has the current cluster id, and for a client the me
   const { greet } = await listenScripted({
     clusterId: () => clusterId,
     addresses: () => clusterId === "" ? [] : ["a:1", "b:2"],
-    judge: ({ run }) => run === 1 ? { errorCode: "repairing", message: "wait" } : null,
+    authorize: ({ run }) => run === 1 ? { errorCode: "repairing", message: "wait" } : null,
     onMember: (accepted) => accepted.start(ignoreAll),
   });
   assertEquals([greet({}).reply.clusterId, greet({}).reply.addresses], ["", []]);

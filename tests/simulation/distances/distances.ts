@@ -99,7 +99,12 @@ export async function runDistances(seed: number, options: RunOptions): Promise<S
   const onViolation = (violation: Violation): void => {
     if (options.only?.has(violation.check) !== false) simulation.scheduler.fail(violation);
   };
-  const monitorOptions = { hasLeases: true, maxRaftState: -1, versionOf: () => currentVersion, goesBack: false };
+  const monitorOptions = {
+    hasLeases: true,
+    maxRaftState: -1,
+    versionOf: () => currentVersion,
+    allowsDowngrades: false,
+  };
   using _observation = observe(new Monitor(simulation, counters, onViolation, monitorOptions));
   return await runScenario(seed, options, {
     simulation,

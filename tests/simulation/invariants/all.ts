@@ -44,12 +44,12 @@ export interface InvariantContext {
   /** What a life of a node understands, by its label. */
   readonly versionOf: (label: string) => number;
   /** Whether nodes go back to an older release. */
-  readonly goesBack: boolean;
+  readonly allowsDowngrades: boolean;
 }
 
 /** Fresh invariants for one run: the special ones first, so that a report names the sharpest. */
 export function allInvariants(context: InvariantContext): Invariant[] {
-  const { committed, viewOf, onRepeat, maxRaftState, versionOf, goesBack } = context;
+  const { committed, viewOf, onRepeat, maxRaftState, versionOf, allowsDowngrades } = context;
   return [
     electionSafety(),
     leaderLease(context),
@@ -68,7 +68,7 @@ export function allInvariants(context: InvariantContext): Invariant[] {
     stateMachineSafety(),
     exactlyOnce(onRepeat),
     keyVersions(),
-    versions(versionOf, goesBack),
+    versions(versionOf, allowsDowngrades),
     replicaState(),
     logBound(maxRaftState),
     nodeState(),

@@ -7,8 +7,8 @@
 import { isNewest, releases } from "../upgrades.ts";
 import type { Invariant } from "./invariant.ts";
 
-/** `versionOf` tells what a life of a node understands, by its label; `goesBack` whether later ones may understand less. */
-export function versions(versionOf: (label: string) => number, goesBack: boolean): Invariant {
+/** `versionOf` tells what a life of a node understands, by its label; `allowsDowngrades` whether later ones may understand less. */
+export function versions(versionOf: (label: string) => number, allowsDowngrades: boolean): Invariant {
   return {
     name: "versions",
     executed({ replica, command, context }) {
@@ -17,7 +17,7 @@ export function versions(versionOf: (label: string) => number, goesBack: boolean
       return kind === undefined ? null : `${replica} executes ${kind} at ${context.index}, and does not know it`;
     },
     logChanged({ label }, _removed, added) {
-      if (goesBack) return null;
+      if (allowsDowngrades) return null;
       const beyond = added.find((entry) =>
         entry.kind === "configuration" && entry.configuration.version > versionOf(label)
       );

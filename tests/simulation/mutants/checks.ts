@@ -33,7 +33,7 @@ const endChecks: Readonly<Record<EndCheckName, string | null>> = {
 export const checkNames: readonly string[] = [
   ...allInvariants({
     ...{ committed: new CommittedLog(), viewOf: () => undefined, onRepeat: () => {}, maxRaftState: -1 },
-    ...{ holdsLease: () => false, leaseHolders: () => [], versionOf: () => 0, goesBack: false },
+    ...{ holdsLease: () => false, leaseHolders: () => [], versionOf: () => 0, allowsDowngrades: false },
   }).map(({ name }) => name),
   ...Object.keys(endChecks),
 ];

@@ -32,7 +32,7 @@ const mutants: readonly Mutant[] = [
     origin: "an export needs the rights that its query needs",
     file: "raft/service/server/access.ts",
     find: ": this.#checkQueries([query]);\n    return {\n      first:",
-    replace: ': this.judge("read", null);\n    return {\n      first:',
+    replace: ': this.authorize("read", null);\n    return {\n      first:',
     whyItMatters: "a token for a prefix exports all keys",
     provokes: ["access"],
   },

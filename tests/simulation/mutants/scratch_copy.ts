@@ -9,7 +9,7 @@ import { type Edit, editsOf, type Mutant, patched } from "./mutant.ts";
 const root = new URL("../../../", import.meta.url);
 
 /** What a simulation is made of. */
-const folders = ["raft", "kv", "tests/simulation"];
+const folders = ["raft", "kv", "tests/simulation", "tests/support"];
 
 /** Files of the repository, from its root, that a simulation is made of. */
 async function sourceFiles(): Promise<string[]> {

@@ -14,7 +14,7 @@ import { openSnapshot } from "../../../raft/node/state_machine.ts";
 import { ServiceClient } from "../../../raft/service/client/client.ts";
 import { excerptRequest } from "../../../raft/service/protocol.ts";
 import { Sessions } from "../../../raft/service/server/sessions.ts";
-import { shownToken, type Token } from "../../../raft/service/tokens.ts";
+import { presentedToken, type Token } from "../../../raft/service/tokens.ts";
 import { TokensClient, tokensProtocol } from "../../../raft/service/client/tokens_client.ts";
 import { fetchView } from "../../../raft/service/views.ts";
 import type { Client, Connection } from "./client.ts";
@@ -29,9 +29,9 @@ export async function addToken(addresses: readonly string[], connection: Connect
   await using client = new ServiceClient(addresses, tokensProtocol, {
     ...connection,
     sessions: false,
-    isAboutTokens: true,
+    sendsTokenCommands: true,
   });
-  const { problem } = await client.execute({ kind: "add", ...token, hash: shownToken(text).hash });
+  const { problem } = await client.execute({ kind: "add", ...token, hash: presentedToken(text).hash });
   expectSame(problem, null, `the problem of the token ${token.name}`, "access");
   return text;
 }

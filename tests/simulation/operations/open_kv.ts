@@ -7,7 +7,7 @@ import { Buffer } from "node:buffer";
 import { expectAnswer } from "../../../kv/client/results.ts";
 import { answer, ConnectClient } from "../../../kv/connect/http.ts";
 import { mutationTypes, type ReadRange, snapshotRead, snapshotReadOutput } from "../../../kv/state/open_kv/messages.ts";
-import { type OpenKvEntry, settingOf } from "../../../kv/state/open_kv/table.ts";
+import { type OpenKvEntry, setMutationOf } from "../../../kv/state/open_kv/table.ts";
 import type { Client } from "./client.ts";
 import { expectSame } from "./model.ts";
 import { resultOf } from "./writes.ts";
@@ -56,7 +56,7 @@ export function connectWrite(client: Client): Promise<void> {
   const key = `${prefixOf(client)}x`.padEnd(random.pick([0, longestKeyBytes]), "x");
   const type = random.pick([mutationTypes.setVersionstampedKey, mutationTypes.set, mutationTypes.min, 255]);
   const expiresAtMs = client.clerk.clock.wallMs() + 5_000;
-  const mutations = [{ ...settingOf({ key, data: args.bytes(), encoding: "bytes", expiresAtMs }), type }];
+  const mutations = [{ ...setMutationOf({ key, data: args.bytes(), encoding: "bytes", expiresAtMs }), type }];
   const checks = random.chance(0.2) ? [{ key, version: -1 }] : [];
   const isSet = type === mutationTypes.set || type === mutationTypes.setVersionstampedKey;
   args.needsAllKeys();

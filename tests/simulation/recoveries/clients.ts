@@ -14,7 +14,7 @@ import { type SeededRandom, type Simulation } from "../../../raft/testing/mod.ts
 import type { BodyReader } from "../../../raft/wire/rpc.ts";
 import { RpcClient, type RpcOutcome } from "../../../raft/wire/rpc_client.ts";
 import { Violation } from "../violation.ts";
-import { neverTold } from "../workload.ts";
+import { discardedResultError } from "../workload.ts";
 import type { Clusters } from "./clusters.ts";
 
 /** Time for a call, in milliseconds. */
@@ -122,7 +122,7 @@ export class Clients {
     } catch (error) {
       if (!(error instanceof ClerkError)) throw error;
       write.fate = error.code === "unknown" ? "unknown" : "notDone";
-      if (neverTold.test(error.message)) {
+      if (discardedResultError.test(error.message)) {
         throw new Violation("exactly-once", `${write.token} to ${key}: ${error.message}`);
       }
       throw error;

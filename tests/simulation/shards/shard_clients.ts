@@ -17,7 +17,7 @@ import { Ledger } from "../ledger.ts";
 import type { ShardPlan } from "./shard_plan.ts";
 import type { ShardedWorld } from "./sharded_world.ts";
 import { Violation } from "../violation.ts";
-import { neverTold } from "../workload.ts";
+import { discardedResultError } from "../workload.ts";
 
 /** Keys are others after so many bytes were written, so that no value, no history and no list of what was read becomes too long. */
 const epochBytes = 24_000;
@@ -168,7 +168,7 @@ export class ShardClients {
       const shard = shardOf(key, this.#plan.shardCount);
       const isKept = !this.#lostShards.has(shard) && !this.#endangered.has(shard);
       const isForgotten = isKept && /its session has expired/.test(String(error));
-      if (isUnknown && (isForgotten || neverTold.test(error.message))) {
+      if (isUnknown && (isForgotten || discardedResultError.test(error.message))) {
         throw new Violation("exactly-once", `${kind} ${key} ${token}: ${error.message}`);
       }
       this.ledger.end(token, isUnknown ? "unknown" : "notDone");
