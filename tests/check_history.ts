@@ -1,5 +1,5 @@
 /**
- * `deno task check-history FILE [--html OUT] [--max-steps N] [--max-seconds N]`: is a recorded history linearizable?
+ * `deno task check-history FILE [--html OUT] [--max-steps N] [--max-seconds N]`: checks a history for linearizability.
  *
  * Prints the verdict. Exit status: 0 linearizable, 1 not linearizable, 2 undecided (not a pass), 3 the history or the command
  * line cannot be read.
@@ -24,12 +24,12 @@ const usage = "Usage: check-history FILE [--html OUT] [--max-steps N] [--max-sec
 const statusOf: Record<Verdict["kind"], number> = { linearizable: 0, notLinearizable: 1, undecided: 2 };
 const unreadableStatus = 3;
 
-/** A mistake of the command line or of the file system, to be shown without a stack. */
+/** A usage or input error, printed without a stack trace. */
 class CommandError extends Error {
   override readonly name = "CommandError";
 }
 
-/** What the command line asks for. */
+/** The parsed command line. */
 interface Command {
   readonly file: string;
   readonly html: string | undefined;

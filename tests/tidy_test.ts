@@ -1,6 +1,6 @@
 /**
- * Style is a test: who may import whom, what a layer may not name, how large a file may be. The tables below are the rules;
- * the checks are pure functions over files, and `checks_test.ts` shows that each finds what is planted for it.
+ * Enforces the style rules: allowed imports, names banned from a layer, and size limits. The tables below are the
+ * rules. The checks are pure functions over files, tested in `checks_test.ts`.
  */
 import { assertEquals } from "@std/assert";
 import {
@@ -22,7 +22,7 @@ import {
 } from "./tidy/checks.ts";
 import type { Source } from "./tidy/source.ts";
 
-/** What the layers above see of a node: the replicated state machine, never the driver under it. */
+/** The interface of a node for the upper layers: the replicated state machine, never the driver under it. */
 const replicatedMachine = [
   "raft/embed/replicated_state_machine.ts",
   "raft/node/errors.ts",
@@ -63,7 +63,7 @@ const mayImport: ImportRules = {
     "raft/ports/",
     "raft/monitoring/",
   ],
-  // The node knows storage and transport as interfaces, never one of their implementations.
+  // The node depends on the storage and transport interfaces, never on an implementation.
   "raft/node/": [
     "raft/core/",
     "raft/collections/",
@@ -171,19 +171,21 @@ const mayImport: ImportRules = {
 
   // Builds for Node, Bun and web pages.
   "tools/": ["web/tape.ts", "package.json"],
-  // A release has a module for each export, and must know its names.
+  // A release has one module per export, and needs the names that each exports.
   "tools/release.ts": ["tools/", "raft/mod.ts", "kv/mod.ts", "raft/testing/mod.ts"],
   // The playground, the live page and the trace replay. Like a test, they inspect the core.
   "web/": ["mod.ts", "raft/"],
 
-  // As a user would write them: from the package.
+  // Examples import the package, as a user would.
   "examples/": [],
 
   "tests/": ["anything"],
   "without_jsr/": [],
 };
 
-/** Who may import which packages. What is not named here imports none, so that it can be imported from a URL. */
+/**
+ * Allowed package imports. Files that are not listed may import no package, so that they can be imported from a URL.
+ */
 const mayImportPackages: ImportRules = {
   "raft/": ["node:"],
   "raft/core/": [],
@@ -199,45 +201,45 @@ const mayImportPackages: ImportRules = {
   "without_jsr/": ["anything"],
 };
 
-/** What a layer may not name. */
+/** Names that are banned from a layer. */
 const banned: Record<string, RegExp> = {
-  // Synchronous, without a clock, without chance, without a world outside.
+  // The core is synchronous and deterministic: no clock, randomness or I/O.
   "raft/core/":
     /\b(?:await|async|Promise|Deno|Date|performance|console|crypto|setTimeout|setInterval|setImmediate|queueMicrotask|fetch|Math\.random)\b/,
-  // The state of the core is for its own tests.
+  // Only the core's tests may inspect its state.
   "raft/node/": /\braft\.state\b/,
-  // What is published works without the stand-ins.
+  // Published code must work without the stand-ins.
   "mod.ts": /without_jsr/,
   "raft/": /without_jsr/,
   "kv/": /without_jsr/,
   "mapreduce/": /without_jsr/,
 };
 
-const mostLinesOfCodeInFile = 450;
-const mostLinesInFunction = 80;
+const maxLinesOfCodeInFile = 450;
+const maxLinesInFunction = 80;
 
-/** Files that comments name and that are not of this repository: Deno's own tests of its store. */
-const filesOfOthers = ["kv_test.ts"];
+/** Files outside this repository that comments may mention: Deno's own tests of Deno KV. */
+const externalFiles = ["kv_test.ts"];
 
-/** Every module here is used by an entry point or tested. */
+/** Every module in these folders must be reachable from an entry point or a test. */
 const foldersInUse = ["raft/", "kv/", "mapreduce/", "shell/"];
 
 const root = new URL("../", import.meta.url);
-const notOurs = new Set([".git", "node_modules", "balsa-data", "coverage", "release", "site", "types"]);
+const ignoredFolders = new Set([".git", "node_modules", "balsa-data", "coverage", "release", "site", "types"]);
 
-/** The files of the repository that end in one of the endings. */
-async function readSources(endings: RegExp, folder = ""): Promise<Source[]> {
+/** Reads the files of the repository whose path matches `pattern`. */
+async function readSources(pattern: RegExp, folder = ""): Promise<Source[]> {
   const sources: Source[] = [];
   for await (const { name, isDirectory } of Deno.readDir(new URL(folder, root))) {
-    if (notOurs.has(name)) continue;
+    if (ignoredFolders.has(name)) continue;
     const path = folder + name;
-    if (isDirectory) sources.push(...await readSources(endings, `${path}/`));
-    else if (endings.test(path)) sources.push({ path, text: await Deno.readTextFile(new URL(path, root)) });
+    if (isDirectory) sources.push(...await readSources(pattern, `${path}/`));
+    else if (pattern.test(path)) sources.push({ path, text: await Deno.readTextFile(new URL(path, root)) });
   }
   return sources.sort((a, b) => a.path < b.path ? -1 : 1);
 }
 
-/** The modules that are run or imported from outside: the exports of deno.json, what its tasks run, and the tests. */
+/** Returns the entry points: the exports of deno.json, the programs that its tasks run, and the tests. */
 async function entryPoints(sources: Source[]): Promise<string[]> {
   const text = await Deno.readTextFile(new URL("deno.json", root));
   const named = [...text.matchAll(/[\w./-]+\.ts\b/g)].map(([path]) => path.replace(/^\.\//, ""));
@@ -256,14 +258,14 @@ Deno.test("tidy: packages are imported only where the table allows", () => {
   assertEquals(forbiddenPackages(sources, mayImportPackages), []);
 });
 
-Deno.test("tidy: imports name their target", () => {
+Deno.test("tidy: import specifiers are literals and resolve", () => {
   // A user's job is the only module whose name is not known in advance.
   const fixed = sources.filter(({ path }) => !path.startsWith("tests/") && path !== "mapreduce/job.ts");
   assertEquals(computedImports(fixed), []);
   assertEquals(brokenImports(sources), []);
 });
 
-Deno.test("tidy: no files import each other in a circle", () => {
+Deno.test("tidy: no import cycle between files", () => {
   assertEquals(importCycles(sources), []);
 });
 
@@ -275,7 +277,7 @@ Deno.test("tidy: every module is reachable", () => {
   assertEquals(unreachable(sources, foldersInUse, entries), []);
 });
 
-Deno.test("tidy: layers name nothing that is banned from them", () => {
+Deno.test("tidy: no layer uses a banned name", () => {
   assertEquals(bannedNames(sources, banned), []);
 });
 
@@ -283,34 +285,34 @@ Deno.test("tidy: nothing is of type any", () => {
   assertEquals(anyTypes(sources), []);
 });
 
-Deno.test("tidy: no test is left out", () => {
+Deno.test("tidy: no test is skipped", () => {
   assertEquals(skippedTests(sources), []);
 });
 
-Deno.test("tidy: no text names a path of one machine", () => {
+Deno.test("tidy: no file contains a machine-specific path", () => {
   assertEquals(machinePaths(texts), []);
 });
 
-Deno.test("tidy: files that comments and docs name are there", () => {
-  assertEquals(missingFiles(texts, filesOfOthers), []);
+Deno.test("tidy: files referenced in comments and docs exist", () => {
+  assertEquals(missingFiles(texts, externalFiles), []);
 });
 
 Deno.test("tidy: files are short", () => {
-  assertEquals(longFiles(sources, mostLinesOfCodeInFile), []);
+  assertEquals(longFiles(sources, maxLinesOfCodeInFile), []);
 });
 
 Deno.test("tidy: functions are short", () => {
-  assertEquals(longFunctions(sources, mostLinesInFunction), []);
+  assertEquals(longFunctions(sources, maxLinesInFunction), []);
 });
 
-// From here on: the tables allow what they should and nothing else.
+// The remaining tests check the rule tables themselves.
 
-/** A file that is not there, for a check to look at. */
-function planted(path: string, ...lines: string[]): Source {
+/** Returns an in-memory source file. */
+function fixture(path: string, ...lines: string[]): Source {
   return { path, text: lines.join("\n") };
 }
 
-const plantedImports: [path: string, line: string, allowed: boolean][] = [
+const importCases: [path: string, line: string, allowed: boolean][] = [
   ["raft/core/raft.ts", 'import { RaftLog } from "./log.ts";', true],
   ["raft/core/raft.ts", 'import { encode } from "../encoding/cbor.ts";', false],
   ["raft/core/raft.ts", 'import type { Clock } from "../node/clock.ts";', false],
@@ -341,16 +343,16 @@ const plantedImports: [path: string, line: string, allowed: boolean][] = [
 ];
 
 Deno.test("tidy: the import rules allow what they should and nothing else", () => {
-  for (const [path, line, allowed] of plantedImports) {
-    const found = forbiddenImports([planted(path, line)], mayImport);
+  for (const [path, line, allowed] of importCases) {
+    const found = forbiddenImports([fixture(path, line)], mayImport);
     assertEquals(found.length, allowed ? 0 : 1, `${path}: ${line}`);
   }
-  const [message = ""] = forbiddenImports([planted("mod.ts", 'import "./tests/a.ts";')], mayImport);
+  const [message = ""] = forbiddenImports([fixture("mod.ts", 'import "./tests/a.ts";')], mayImport);
   assertEquals(message, "mod.ts: Cannot import tests/a.ts: mod.ts may import only raft/mod.ts, kv/mod.ts.");
 });
 
 Deno.test("tidy: the package rules allow what they should and nothing else", () => {
-  const plantedPackages: [path: string, specifier: string, allowed: boolean][] = [
+  const packageCases: [path: string, specifier: string, allowed: boolean][] = [
     ["raft/storage/record.ts", "node:zlib", true],
     ["raft/core/log.ts", "node:assert", false],
     ["raft/wire/frame.ts", "npm:cbor2", false],
@@ -363,28 +365,37 @@ Deno.test("tidy: the package rules allow what they should and nothing else", () 
     ["shell/main.ts", "jsr:@std/fs@^1.0.0", false],
     ["tests/a_test.ts", "@std/assert", true],
   ];
-  for (const [path, specifier, allowed] of plantedPackages) {
-    const found = forbiddenPackages([planted(path, `import { a } from "${specifier}";`)], mayImportPackages);
+  for (const [path, specifier, allowed] of packageCases) {
+    const found = forbiddenPackages([fixture(path, `import { a } from "${specifier}";`)], mayImportPackages);
     assertEquals(found.length, allowed ? 0 : 1, `${path}: ${specifier}`);
   }
 });
 
-Deno.test("tidy: banned names are found in code, and not in words about it", () => {
+Deno.test("tidy: banned names are found in code, but not in comments or strings", () => {
   const lines = [
-    ...["await x;", "async () => {};", "let p: Promise<void>;", "Deno.exit();", "new Date();", "Math.random();"],
-    ...["setTimeout(f, 1);", "performance.now();", "console.log(1);", "crypto.randomUUID();", "`${console.log(1)}`;"],
+    "await x;",
+    "async () => {};",
+    "let p: Promise<void>;",
+    "Deno.exit();",
+    "new Date();",
+    "Math.random();",
+    "setTimeout(f, 1);",
+    "performance.now();",
+    "console.log(1);",
+    "crypto.randomUUID();",
+    "`${console.log(1)}`;",
   ];
-  for (const line of lines) assertEquals(bannedNames([planted("raft/core/a.ts", line)], banned).length, 1, line);
-  assertEquals(bannedNames([planted("raft/node/a.ts", ...lines)], banned), []);
-  assertEquals(bannedNames([planted("raft/node/a.ts", "this.#raft.state.log;")], banned).length, 1);
+  for (const line of lines) assertEquals(bannedNames([fixture("raft/core/a.ts", line)], banned).length, 1, line);
+  assertEquals(bannedNames([fixture("raft/node/a.ts", ...lines)], banned), []);
+  assertEquals(bannedNames([fixture("raft/node/a.ts", "this.#raft.state.log;")], banned).length, 1);
   const fine = [
     "// await Deno",
     'const text = "console.log(new Date())";',
     "Math.max(1, 2);",
     "const update = candidates;",
   ];
-  assertEquals(bannedNames([planted("raft/core/a.ts", ...fine)], banned), []);
-  assertEquals(bannedNames([planted("kv/a.ts", "", "import without_jsr;")], banned), [
+  assertEquals(bannedNames([fixture("raft/core/a.ts", ...fine)], banned), []);
+  assertEquals(bannedNames([fixture("kv/a.ts", "", "import without_jsr;")], banned), [
     'kv/a.ts:2: Cannot use this in kv/: found "without_jsr".',
   ]);
 });

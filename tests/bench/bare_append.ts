@@ -1,26 +1,26 @@
 /**
- * The yardstick: a replicated append with nothing of Raft in it. A leader and two followers, each a process, append fixed
- * frames to a file; an append is acknowledged when it is fsynced on the leader and on one follower. Batches are whatever has
- * arrived while the last write was under way. No terms, no log matching, no sessions, no state machine, no encoding: what
- * the machine can do at all.
+ * The baseline: a replicated append without Raft. A leader and two followers, each in its own process, append
+ * fixed-size frames to a file. An append is acknowledged once the leader and one follower have fsynced it. A batch is
+ * whatever arrived during the previous write. There are no terms, log matching, sessions, state machine or encoding, so
+ * this measures the limit of the machine.
  *
  *     client -> leader      requests: u32 length of what follows (124), u32 id, 120 bytes of content; pipelined
  *     leader -> followers   the same bytes
- *     follower -> leader    u32: how many frames are durable there, in all
+ *     follower -> leader    u32: the total number of frames durable on the follower
  *     leader -> client      replies: u32 length of what follows (4), u32 id; one for each request
  *
- * Numbers are big-endian. Each frame is looked at by itself, as any protocol must: its length is read, its id is noted and
- * answered.
+ * Numbers are big-endian. Each frame is handled individually, as in any real protocol: the leader reads its length,
+ * records its id and replies to it.
  *
  * @module
  */
 
-/** Bytes of a request. */
+/** The size of a request in bytes. */
 export const requestBytes = 128;
-/** Bytes of a reply. */
+/** The size of a reply in bytes. */
 export const replyBytes = 8;
 
-/** A file that is only appended to, each append durable on return. */
+/** Opens an append-only file. Each append is durable when it returns. */
 function openLog(path: string): (bytes: Uint8Array) => void {
   const file = Deno.openSync(path, { create: true, write: true, truncate: true });
   return (bytes) => {
@@ -29,7 +29,7 @@ function openLog(path: string): (bytes: Uint8Array) => void {
   };
 }
 
-/** Writes what is queued, all of it at once, one write at a time. */
+/** Coalesces queued bytes into a single write, with one write in flight at a time. */
 class Sender {
   readonly #connection: Deno.TcpConn;
   #queue: Uint8Array[] = [];
@@ -68,7 +68,7 @@ function join(parts: readonly Uint8Array[]): Uint8Array {
   return whole;
 }
 
-/** Calls `onFrames` with whole frames of `frameBytes` only, as many as have arrived. */
+/** Calls `onFrames` with all complete frames of `frameBytes` that have arrived. */
 async function readFrames(connection: Deno.TcpConn, frameBytes: number, onFrames: (bytes: Uint8Array) => void) {
   const buffer = new Uint8Array(1 << 18);
   let filled = 0;
@@ -105,7 +105,7 @@ async function runLeader(port: number, path: string, followerPorts: readonly num
   let own = 0;
   let replied = 0;
   let client: Sender | null = null;
-  /** Ids of the requests that were not answered yet, oldest first. */
+  /** Ids of the unanswered requests, oldest first. */
   let waiting: number[] = [];
   const reply = (): void => {
     const count = Math.min(own, Math.max(...acknowledged)) - replied;
@@ -132,7 +132,7 @@ async function runLeader(port: number, path: string, followerPorts: readonly num
   for await (const connection of Deno.listen({ hostname: "127.0.0.1", port })) {
     const sender = new Sender(connection);
     void readFrames(connection, requestBytes, (batch) => {
-      // Not before: some connect only to see whether the port is open.
+      // Set on the first request, because some connections only probe whether the port is open.
       client = sender;
       const view = new DataView(batch.buffer);
       for (let offset = 0; offset < batch.length; offset += requestBytes) {

@@ -13,7 +13,7 @@ export class BareAppend implements AsyncDisposable {
   readonly #processes: readonly Deno.ChildProcess[];
   readonly #directory: string;
   readonly #connection: Deno.TcpConn;
-  /** Calls without a reply, by id. */
+  /** Calls awaiting a reply, by id. */
   readonly #waiting: Map<number, () => void> = new Map();
   /** Ids of the calls that are not sent yet. */
   #toSend: number[] = [];
@@ -28,13 +28,13 @@ export class BareAppend implements AsyncDisposable {
     void this.#receive();
   }
 
-  /** Starts a leader, two followers and a client of them. */
+  /** Starts a leader and two followers, and connects to the leader. */
   static async start(): Promise<BareAppend> {
     const directory = await Deno.makeTempDir({ prefix: "balsa-bare-" });
     const [leader = 0, ...followers] = freePorts(3);
     const script = new URL("./bare_append.ts", import.meta.url).href;
-    const spawn = (...words: string[]): Deno.ChildProcess =>
-      new Deno.Command(Deno.execPath(), { args: ["run", "-A", "--no-config", script, ...words] }).spawn();
+    const spawn = (...extraArgs: string[]): Deno.ChildProcess =>
+      new Deno.Command(Deno.execPath(), { args: ["run", "-A", "--no-config", script, ...extraArgs] }).spawn();
     const processes = followers.map((port) => spawn("follower", `${port}`, `${directory}/${port}`));
     for (const port of followers) await untilListening(port);
     processes.push(spawn("leader", `${leader}`, `${directory}/${leader}`, ...followers.map(String)));
@@ -94,7 +94,7 @@ export class BareAppend implements AsyncDisposable {
     done?.();
   }
 
-  /** Ends the processes and removes their files. */
+  /** Kills the processes and removes their files. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#connection.close();
     for (const process of this.#processes) {

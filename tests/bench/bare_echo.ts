@@ -1,6 +1,7 @@
 /**
- * What Deno itself takes for a call: `bare_echo.ts [CONNECTIONS] [SECONDS]`. On each connection one request of 136 bytes follows
- * the reply of 17 bytes to the one before, like the puts of as many Clerks, with nothing else on either side. Linux only.
+ * Measures Deno's own overhead per call: `bare_echo.ts [CONNECTIONS] [SECONDS]`. Each connection sends a 136-byte
+ * request and waits for the 17-byte reply before it sends the next, like a Clerk that puts. Neither side does any other
+ * work. Linux only.
  *
  * @module
  */
@@ -18,7 +19,7 @@ async function answer(connection: Deno.TcpConn): Promise<void> {
   while (await connection.read(request).catch(() => null) !== null) void connection.write(reply);
 }
 
-async function ask(hostname: string, port: number, count: () => boolean): Promise<void> {
+async function sendRequests(hostname: string, port: number, count: () => boolean): Promise<void> {
   const [request, reply] = [new Uint8Array(136), new Uint8Array(4096)];
   using connection = await Deno.connect({ hostname, port });
   connection.setNoDelay(true);
@@ -40,12 +41,14 @@ const before = pids.map(cpuUs);
 const endMs = performance.now() + 1000 * Number(seconds);
 let calls = 0;
 const count = (): boolean => (calls++, performance.now() < endMs);
-await Promise.all(Array.from({ length: Number(connections) }, () => ask(address.hostname, address.port, count)));
+await Promise.all(
+  Array.from({ length: Number(connections) }, () => sendRequests(address.hostname, address.port, count)),
+);
 const [client, other] = pids.map((pid, at) =>
   cpuUs(pid).map((us, kind) => ((us - (before[at]?.[kind] ?? 0)) / calls).toFixed(1)).join(" + ")
 );
 console.log(
-  `${Math.round(calls / Number(seconds))} calls/s; user + system time of a call: client ${client}, server ${other} µs`,
+  `${Math.round(calls / Number(seconds))} calls/s; user + system time per call: client ${client}, server ${other} µs`,
 );
 server.kill("SIGKILL");
 Deno.exit();

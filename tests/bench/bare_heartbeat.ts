@@ -1,12 +1,12 @@
 /**
- * The yardstick of an idle node: a leader that sends heartbeats to two followers, which answer, with nothing of Raft in it. Each
- * is a process: `leader PORT PORT`, `follower PORT`.
+ * The baseline for an idle node: a leader sends heartbeats to two followers, which reply, without Raft. Each is a
+ * process: `leader PORT PORT`, `follower PORT`.
  *
  * @module
  */
 import { defaultTiming } from "../../raft/node/timing.ts";
 
-/** Bytes of a heartbeat and of its answer: about those of Balsa's. */
+/** The size of a heartbeat and of its reply in bytes, about the same as in Balsa. */
 const messageBytes = 64;
 
 async function answer(connection: Deno.TcpConn): Promise<void> {
@@ -27,7 +27,7 @@ async function runLeader(ports: readonly number[]): Promise<void> {
   );
   await Promise.all(followers.map(async (follower) => {
     const buffer = new Uint8Array(4096);
-    while (await follower.read(buffer) !== null) { /* An answer. */ }
+    while (await follower.read(buffer) !== null) { /* Discard the reply. */ }
   }));
 }
 

@@ -1,6 +1,5 @@
 /**
- * Whether the benchmark works. What it measures is no matter of a test: a test that asks for time fails when the machine has
- * something else to do.
+ * Tests that the benchmark works. Its results are not asserted, because timing assertions fail on a busy machine.
  *
  * @module
  */
@@ -14,10 +13,10 @@ import { processesWith } from "../support/processes.ts";
 
 const root = new URL("../..", import.meta.url);
 
-Deno.test("bench: a tiny run prints tables, writes figures and draws a page that needs nothing else", async () => {
+Deno.test("bench: a tiny run prints tables, and writes JSON and a self-contained page", async () => {
   const directory = await Deno.makeTempDir({ prefix: "balsa-bench-" });
   try {
-    // One part with a chart and one without: all of them would take a minute, and say themselves when they fail.
+    // One part with a chart and one without. Running all parts would take a minute, and they report their own failures.
     const tiny = ["--only=log-length,start", "--puts=500", "--entries=500"];
     const files = [`--json=${directory}/bench.json`, `--html=${directory}/bench.html`];
     const { code, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
@@ -41,13 +40,13 @@ Deno.test("bench: a tiny run prints tables, writes figures and draws a page that
       }
     }
     assertEquals(page.split("<svg").length, 1 + 1);
-    assert(!/https?:|<script|<link|src=/.test(page), "the page refers to something outside");
+    assert(!/https?:|<script|<link|src=/.test(page), "the page references an external resource");
   } finally {
     await Deno.remove(directory, { recursive: true });
   }
 });
 
-Deno.test("bench: sizes come from the command line, and what cannot be a size is refused", () => {
+Deno.test("bench: sizes come from the command line, and invalid sizes are rejected", () => {
   assertEquals(benchArguments(["--quick"]).sizes, quickSizes);
   const { sizes, only, html } = benchArguments(["--members", "3,7", "--only=keys,reads", "--html", "out.html"]);
   assertEquals([sizes.members, only, html], [[3, 7], ["keys", "reads"], "out.html"]);
@@ -58,7 +57,7 @@ Deno.test("bench: sizes come from the command line, and what cannot be a size is
   assertThrows(() => benchArguments(["--against", "consul"]), Error, 'Cannot compare with "consul"');
 });
 
-Deno.test("bench: names are shown as they are, also where they look like markup", () => {
+Deno.test("bench: names that look like markup are escaped", () => {
   const table = { title: "a < b", note: "", columns: ["<x>", "n"], rows: [["&", 1234567.8]] };
   const line = { name: "<line>", points: [[1, 10], [100, 0.5]] as const };
   const page = pageHtml("t", [{ tables: [table], charts: [{ title: "c", xLabel: "x", yLabel: "y", lines: [line] }] }]);
@@ -67,7 +66,7 @@ Deno.test("bench: names are shown as they are, also where they look like markup"
   assertEquals(tableText(table), "a < b\n<x>          n\n&    1,234,568\n");
 });
 
-Deno.test("bench: of what a peer needs, the packages are named that are not installed", async () => {
+Deno.test("bench: a peer's missing packages are listed", async () => {
   const packages = {
     "coreutils": "ls",
     "no-command": "balsa-no-such-command",
@@ -77,25 +76,28 @@ Deno.test("bench: of what a peer needs, the packages are named that are not inst
   assertEquals(await missingPackages(packages), ["no-command", "no-file"]);
 });
 
-/** Starts Deno with a directory for temporary files, and sends it a signal once two processes name that. Returns what is left there. */
+/**
+ * Starts Deno with its own temporary directory, and signals it once two processes refer to that directory. Returns the
+ * files left behind.
+ */
 async function interrupt(signal: Deno.Signal, args: readonly string[]): Promise<readonly string[]> {
   const directory = await Deno.makeTempDir({ prefix: "balsa-interrupted-" });
   const env = { TMPDIR: directory };
   const bench = new Deno.Command(Deno.execPath(), { args: [...args], cwd: root, env, stdout: "null" }).spawn();
-  await until("its processes", () => processesWith(directory).length > 1);
+  await until("the child processes start", () => processesWith(directory).length > 1);
   bench.kill(signal);
   await bench.status;
-  await until("their end", () => processesWith(directory).length === 0);
+  await until("the child processes exit", () => processesWith(directory).length === 0);
   const left = [...Deno.readDirSync(directory)].map(({ name }) => name);
   await Deno.remove(directory, { recursive: true });
   return left;
 }
 
-// Other systems do not tell which processes there are.
+// The tests list processes in a way that only works on Linux.
 const ignore = Deno.build.os !== "linux";
 
 Deno.test({
-  name: "bench: interrupted, it leaves neither nodes nor files",
+  name: "bench: an interrupted run leaves no nodes or files behind",
   ignore,
   async fn() {
     const config = new Deno.Command(Deno.execPath(), { args: ["run", "-qA", "without_jsr/config.ts"], cwd: root });
@@ -106,7 +108,7 @@ Deno.test({
 });
 
 Deno.test({
-  name: "bench: the processes of a peer end with the one that has started them",
+  name: "bench: a peer's processes exit with their parent",
   ignore,
   async fn() {
     const program = `

@@ -1,18 +1,17 @@
 /**
- * `deno task big-state`: a million keys of 100 bytes on a node that is a process of its own. What is measured, with the bounds
- * that it must keep:
+ * `deno task bench:big-state`: loads a million keys of 100 bytes into a node process, and checks these limits:
  *
- * - the longest time for which the event loop does not come round while a snapshot is written and writes go on: 50 ms;
- * - from the start of the process to the first linearizable read after a restart: 5 s;
- * - memory resident, at the most: 1 GiB;
- * - bytes in the data directory while keys are written over and over: three snapshots and 256 MiB of log
- *   (`raft/node/snapshots.ts` promises less: half of the log's bound, all of it, and two segments).
+ * - the longest event loop pause while a snapshot is written and writes continue: 50 ms;
+ * - the time from process start to the first linearizable read after a restart: 5 s;
+ * - peak resident memory: 1 GiB;
+ * - the size of the data directory while keys are overwritten continuously: three snapshots and 256 MiB of log
+ *   (`raft/node/snapshots.ts` guarantees less: one and a half times the log limit, plus two segments).
  *
- * Beside that it shows how fast keys are written over and over, and the longest that a call takes then.
+ * It also prints the throughput of those overwrites and their maximum latency.
  *
- *     deno task big-state [--keys N] [--value-bytes N] [--seconds S]
+ *     deno task bench:big-state [--keys N] [--value-bytes N] [--seconds S]
  *
- * Ends with code 1 when a bound is not kept.
+ * Exits with code 1 if a limit is exceeded.
  *
  * @module
  */
@@ -23,32 +22,31 @@ import { sleep } from "../../raft/ports/clock.ts";
 import { eachLine } from "../../raft/encoding/text.ts";
 import { nodeFlags } from "../../shell/process/node_settings.ts";
 
-/** Bounds. */
 const maxPauseMs = 50;
 const maxRestartMs = 5_000;
 const maxResidentBytes = 1024 ** 3;
-/** Two snapshots that are kept and one that is written, */
+/** Two retained snapshots and one being written. */
 const maxSnapshots = 3;
-/** and log: what comes in while a snapshot is written, and several times `maxRaftState` of 32 MiB. */
+/** Covers the entries that arrive while a snapshot is written, and several times the `maxRaftState` of 32 MiB. */
 const maxLogBytes = 256 * 1024 ** 2;
 
-/** Writes under way while keys are loaded. */
+/** Writes in flight while keys are loaded. */
 const inFlight = 1_000;
 
-/** Writes a second while pauses are measured. */
+/** The write rate while pauses are measured. */
 const lightWritesPerSecond = 500;
 
-interface Figures {
+interface Metrics {
   readonly [name: string]: number;
 }
 
-/** What the node's process is asked for, a word a line. It answers each with figures. */
-type Question = "snapshotBegun" | "snapshotEnded" | "quiet" | "peaks";
+/** A query to the node's process, sent as one line. The process replies with metrics. */
+type Query = "snapshotStarted" | "snapshotFinished" | "quiet" | "peaks";
 
-/** Looks how long the event loop takes to come round; resolves to the longest time, in milliseconds, once `isOver`. */
-async function longestPauseMs(isOver: () => boolean): Promise<number> {
+/** Measures event loop delay until `isDone` returns true. Resolves to the longest delay in milliseconds. */
+async function longestPauseMs(isDone: () => boolean): Promise<number> {
   let longestMs = 0;
-  for (let lastMs = performance.now(); !isOver();) {
+  for (let lastMs = performance.now(); !isDone();) {
     await new Promise((resolve) => setTimeout(resolve, 0));
     const nowMs = performance.now();
     longestMs = Math.max(longestMs, nowMs - lastMs);
@@ -57,10 +55,13 @@ async function longestPauseMs(isOver: () => boolean): Promise<number> {
   return longestMs;
 }
 
-/** The node's process. */
+/** The main function of the node's process. */
 async function serve(dataDir: string): Promise<void> {
   const server = await KvServer.start({
-    ...{ id: "n1", listen: "127.0.0.1:0", peers: { n1: "127.0.0.1:0" }, dataDir },
+    id: "n1",
+    listen: "127.0.0.1:0",
+    peers: { n1: "127.0.0.1:0" },
+    dataDir,
   });
   const { promise: ready, resolve } = Promise.withResolvers<number>();
   void server.service.read({ kind: "get", key: keyOf(7, 1_000) }).finally(() => resolve(performance.now()));
@@ -68,12 +69,12 @@ async function serve(dataDir: string): Promise<void> {
   let peakResidentBytes = 0;
   setInterval(() => peakResidentBytes = Math.max(peakResidentBytes, Deno.memoryUsage().rss), 50);
   const isTaking = (): boolean => server.service.isTakingSnapshot;
-  const answers: Readonly<Record<string, () => Promise<Figures>>> = {
-    async snapshotBegun() {
+  const handlers: Readonly<Record<string, () => Promise<Metrics>>> = {
+    async snapshotStarted() {
       while (!isTaking()) await sleep(realClock, 1);
       return {};
     },
-    async snapshotEnded() {
+    async snapshotFinished() {
       const startedMs = performance.now();
       return { pauseMs: await longestPauseMs(() => !isTaking()), tookMs: performance.now() - startedMs };
     },
@@ -85,11 +86,11 @@ async function serve(dataDir: string): Promise<void> {
       return Promise.resolve({ peakResidentBytes });
     },
   };
-  for await (const line of eachLine(Deno.stdin.readable)) console.log(JSON.stringify(await answers[line]?.()));
+  for await (const line of eachLine(Deno.stdin.readable)) console.log(JSON.stringify(await handlers[line]?.()));
   Deno.exit(0);
 }
 
-/** The node's process, as seen from here. */
+/** A handle to the node's process. */
 class NodeProcess implements AsyncDisposable {
   readonly #process: Deno.ChildProcess;
   readonly #input: WritableStreamDefaultWriter<Uint8Array>;
@@ -98,20 +99,22 @@ class NodeProcess implements AsyncDisposable {
   constructor(dataDir: string) {
     this.#process = new Deno.Command(Deno.execPath(), {
       args: ["run", "--no-config", "--no-lock", "--quiet", ...nodeFlags, "-A", import.meta.url, "serve", dataDir],
-      ...{ stdin: "piped", stdout: "piped", stderr: "inherit" },
+      stdin: "piped",
+      stdout: "piped",
+      stderr: "inherit",
     }).spawn();
     this.#input = this.#process.stdin.getWriter();
     this.#lines = eachLine(this.#process.stdout)[Symbol.asyncIterator]();
   }
 
-  async next(): Promise<Figures> {
+  async next(): Promise<Metrics> {
     const line = await this.#lines.next();
-    if (line.done === true) throw new Error("the node's process has ended");
+    if (line.done === true) throw new Error("the node's process has exited");
     return JSON.parse(line.value);
   }
 
-  async ask(question: Question): Promise<Figures> {
-    await this.#input.write(new TextEncoder().encode(`${question}\n`));
+  async request(query: Query): Promise<Metrics> {
+    await this.#input.write(new TextEncoder().encode(`${query}\n`));
     return await this.next();
   }
 
@@ -127,13 +130,13 @@ function keyOf(serial: number, keys: number): string {
   return `key-${String(serial % keys).padStart(12, "0")}`;
 }
 
-/** Writes keys, one after the other and over and over. */
+/** Writes the keys in round-robin order. */
 class Writer {
   readonly #clerk: Clerk;
   readonly #keys: number;
   readonly #value: string;
   written = 0;
-  /** The longest that a call has taken, in milliseconds. */
+  /** The maximum latency of a call, in milliseconds. */
   longestMs = 0;
 
   constructor(clerk: Clerk, keys: number, valueBytes: number) {
@@ -148,17 +151,17 @@ class Writer {
     this.longestMs = Math.max(this.longestMs, performance.now() - startedMs);
   }
 
-  /** As fast as it goes, until it is told to end. */
-  async flood(isOver: () => boolean): Promise<void> {
+  /** Writes as fast as possible until `isDone` returns true. */
+  async flood(isDone: () => boolean): Promise<void> {
     const run = async (): Promise<void> => {
-      while (!isOver()) await this.put();
+      while (!isDone()) await this.put();
     };
     await Promise.all(Array.from({ length: inFlight }, run));
   }
 
-  /** Slowly, until it is told to end. */
-  async trickle(isOver: () => boolean): Promise<void> {
-    while (!isOver()) {
+  /** Writes at a low rate until `isDone` returns true. */
+  async trickle(isDone: () => boolean): Promise<void> {
+    while (!isDone()) {
       await Promise.all([this.put(), sleep(realClock, 1000 / lightWritesPerSecond)]);
     }
   }
@@ -170,14 +173,14 @@ function directoryBytes(dataDir: string): number {
     try {
       bytes += Deno.statSync(`${dataDir}/${name}`).size;
     } catch {
-      // Gone meanwhile.
+      // The file was deleted in the meantime.
     }
   }
   return bytes;
 }
 
-/** Loads a node, and has it take a snapshot while few writes go on. */
-async function load(dataDir: string, keys: number, valueBytes: number, seconds: number): Promise<Figures> {
+/** Loads the keys into a node, measures a snapshot under light load, then overwrites keys for `seconds`. */
+async function load(dataDir: string, keys: number, valueBytes: number, seconds: number): Promise<Metrics> {
   await using node = new NodeProcess(dataDir);
   const address = `127.0.0.1:${(await node.next())["port"]}`;
   await using clerk = new Clerk([address], { timeoutMs: Infinity });
@@ -187,15 +190,15 @@ async function load(dataDir: string, keys: number, valueBytes: number, seconds: 
   const startedMs = performance.now();
   await writer.flood(() => writer.written >= keys);
   const loadMs = performance.now() - startedMs;
-  let hasBegun = false;
-  const begun = node.ask("snapshotBegun").then(() => hasBegun = true);
-  await writer.flood(() => hasBegun);
-  await begun;
-  let isOver = false;
-  const trickling = writer.trickle(() => isOver);
-  const snapshot = await node.ask("snapshotEnded");
-  const quiet = await node.ask("quiet");
-  isOver = true;
+  let hasStarted = false;
+  const started = node.request("snapshotStarted").then(() => hasStarted = true);
+  await writer.flood(() => hasStarted);
+  await started;
+  let isDone = false;
+  const trickling = writer.trickle(() => isDone);
+  const snapshot = await node.request("snapshotFinished");
+  const quiet = await node.request("quiet");
+  isDone = true;
   await trickling;
   const untilMs = performance.now() + seconds * 1000;
   const writtenBefore = writer.written;
@@ -203,23 +206,28 @@ async function load(dataDir: string, keys: number, valueBytes: number, seconds: 
   await writer.flood(() => performance.now() > untilMs);
   clearInterval(sampling);
   const { snapshotBytes } = await clerk.status(address);
-  const { peakResidentBytes } = await node.ask("peaks");
+  const { peakResidentBytes } = await node.request("peaks");
   return {
-    ...{ loadMs, peakDirectoryBytes, snapshotBytes },
-    ...{ writesPerSecond: (writer.written - writtenBefore) / seconds, longestCallMs: writer.longestMs },
-    ...{ peakResidentBytes: peakResidentBytes ?? NaN, snapshotMs: snapshot["tookMs"] ?? NaN },
-    ...{ snapshotPauseMs: snapshot["pauseMs"] ?? NaN, quietPauseMs: quiet["pauseMs"] ?? NaN },
+    loadMs,
+    peakDirectoryBytes,
+    snapshotBytes,
+    writesPerSecond: (writer.written - writtenBefore) / seconds,
+    longestCallMs: writer.longestMs,
+    peakResidentBytes: peakResidentBytes ?? NaN,
+    snapshotMs: snapshot["tookMs"] ?? NaN,
+    snapshotPauseMs: snapshot["pauseMs"] ?? NaN,
+    quietPauseMs: quiet["pauseMs"] ?? NaN,
   };
 }
 
-/** Starts a node again, on what is there. */
-async function restart(dataDir: string): Promise<Figures> {
+/** Restarts a node on its existing data directory. */
+async function restart(dataDir: string): Promise<Metrics> {
   await using node = new NodeProcess(dataDir);
   const { port, readyMs = NaN } = await node.next();
   await sleep(realClock, 200);
   await using clerk = new Clerk([`127.0.0.1:${port}`], { timeoutMs: Infinity });
   const { keys } = await clerk.status(`127.0.0.1:${port}`);
-  const { peakResidentBytes = NaN } = await node.ask("peaks");
+  const { peakResidentBytes = NaN } = await node.request("peaks");
   return { readyMs, keys, peakResidentBytes };
 }
 
@@ -227,7 +235,7 @@ function mebibytes(bytes: number): string {
   return `${(bytes / 1024 ** 2).toFixed(0)} MiB`;
 }
 
-/** Measures, prints, and returns whether all bounds were kept. */
+/** Prints the measurements, and returns whether all are within their limits. */
 async function measure(keys: number, valueBytes: number, seconds: number): Promise<boolean> {
   const dataDir = await Deno.makeTempDir({ prefix: "balsa-big-" });
   try {
@@ -240,19 +248,21 @@ async function measure(keys: number, valueBytes: number, seconds: number): Promi
     const pause = of("snapshotPauseMs");
     const directory = of("peakDirectoryBytes");
     const rate = Math.round(keys / of("loadMs") * 1000);
-    const rows: readonly (readonly [what: string, found: string, isKept: boolean])[] = [
+    const rows: readonly (readonly [what: string, found: string, isWithinLimit: boolean])[] = [
       [`${restarted["keys"]} keys of ${valueBytes} bytes, loaded at`, `${rate} a second`, restarted["keys"] === keys],
-      ["written over and over at", `${Math.round(of("writesPerSecond"))} a second`, true],
-      ["longest call meanwhile", `${Math.round(of("longestCallMs"))} ms`, true],
+      ["overwritten at", `${Math.round(of("writesPerSecond"))} a second`, true],
+      ["maximum latency of an overwrite", `${Math.round(of("longestCallMs"))} ms`, true],
       ["snapshot", `${mebibytes(of("snapshotBytes"))} in ${Math.round(of("snapshotMs"))} ms`, true],
       ["longest pause without a snapshot", `${of("quietPauseMs").toFixed(1)} ms`, true],
       [`longest pause during a snapshot (${maxPauseMs} ms)`, `${pause.toFixed(1)} ms`, pause <= maxPauseMs],
       [`restart to first linearizable read (${maxRestartMs} ms)`, `${Math.round(readyMs)} ms`, readyMs <= maxRestartMs],
-      [`memory resident at most (${mebibytes(maxResidentBytes)})`, mebibytes(resident), resident <= maxResidentBytes],
-      [`data directory at most (${mebibytes(bound)})`, mebibytes(directory), directory <= bound],
+      [`peak resident memory (${mebibytes(maxResidentBytes)})`, mebibytes(resident), resident <= maxResidentBytes],
+      [`peak size of the data directory (${mebibytes(bound)})`, mebibytes(directory), directory <= bound],
     ];
-    for (const [what, found, isKept] of rows) console.log(`${what.padEnd(56)} ${found}${isKept ? "" : "  NOT KEPT"}`);
-    return rows.every(([, , isKept]) => isKept);
+    for (const [what, found, isWithinLimit] of rows) {
+      console.log(`${what.padEnd(56)} ${found}${isWithinLimit ? "" : "  EXCEEDED"}`);
+    }
+    return rows.every(([, , isWithinLimit]) => isWithinLimit);
   } finally {
     await Deno.remove(dataDir, { recursive: true });
   }
@@ -267,7 +277,7 @@ if (import.meta.main) {
   const valueBytes = Number(values["value-bytes"] ?? 100);
   const seconds = Number(values.seconds ?? 10);
   if (!(keys > 0 && valueBytes > 0 && seconds > 0)) {
-    console.error("Cannot run: --keys, --value-bytes and --seconds are numbers above 0");
+    console.error("Cannot run: --keys, --value-bytes and --seconds must be numbers above 0");
     Deno.exit(2);
   }
   Deno.exit(await measure(keys, valueBytes, seconds) ? 0 : 1);

@@ -1,21 +1,21 @@
 /**
- * How much memory a key takes: `deno run --v8-flags=--expose-gc key_memory.ts KEYS VALUE_BYTES` prints a {@link KeyMemory} as
- * JSON. Of what can be reached only, so garbage is collected first.
+ * Measures the memory per key: `deno run --v8-flags=--expose-gc key_memory.ts KEYS VALUE_BYTES` prints a
+ * {@link KeyMemory} as JSON. It collects garbage first, so only reachable memory counts.
  *
  * @module
  */
 import { Store } from "../../kv/state/store.ts";
 import { reachableBytes } from "../lab/memory/reachable_bytes.ts";
 
-/** What is printed. */
+/** The output of this program. */
 export interface KeyMemory {
-  /** Bytes that a key takes in all. */
+  /** Total bytes per key. */
   readonly bytes: number;
-  /** Of which neither the key's own nor the value's. */
+  /** Bytes per key, excluding the key and the value themselves. */
   readonly overheadBytes: number;
 }
 
-/** A text as it comes off a wire: one piece, which a text put together from others need not be. */
+/** Returns a flat string, like one decoded from the wire. A concatenated string may be a rope in V8. */
 function flat(text: string): string {
   return new TextDecoder().decode(new TextEncoder().encode(text));
 }
@@ -30,7 +30,7 @@ function measure(keys: number, valueBytes: number): KeyMemory {
     ownBytes += key.length + valueBytes;
   }
   const bytes = (reachableBytes() - before) / keys;
-  // Looked at again, so that it cannot have been collected.
+  // Use the store after the measurement, so that it cannot have been garbage collected.
   if (store.entry("key0") === undefined) throw new Error("the store has lost a key");
   return { bytes, overheadBytes: bytes - ownBytes / keys };
 }

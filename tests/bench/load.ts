@@ -1,5 +1,5 @@
 /**
- * Clusters under load, and what they cost the machine.
+ * Clusters under load, and their CPU and memory usage.
  *
  * @module
  */
@@ -7,10 +7,10 @@ import type { Clerk, TlsOptions } from "../../mod.ts";
 import { ProcessCluster } from "../support/process_cluster.ts";
 import { measure, type Measurement, type Operation } from "./measure.ts";
 
-/** The value of most puts. */
+/** The value that most puts write. */
 export const value = "v".repeat(100);
 
-/** A cluster that has a leader, its processes, and a Clerk of it. */
+/** A cluster of processes that has elected a leader, and a Clerk connected to it. */
 export class LoadedCluster implements AsyncDisposable {
   readonly nodes: ProcessCluster;
   readonly clerk: Clerk;
@@ -20,7 +20,7 @@ export class LoadedCluster implements AsyncDisposable {
     this.clerk = clerk;
   }
 
-  /** Starts `count` nodes, which speak TLS if they are told with which files. */
+  /** Starts `count` nodes, with TLS if `tls` is given. */
   static async start(count = 3, tls?: TlsOptions): Promise<LoadedCluster> {
     const nodes = ProcessCluster.start({ count, tls });
     const clerk = nodes.client();
@@ -28,13 +28,13 @@ export class LoadedCluster implements AsyncDisposable {
     return new LoadedCluster(nodes, clerk);
   }
 
-  /** Puts to so many keys in turn. */
+  /** Returns an operation that puts to `keys` keys in round-robin order. */
   puts(keys: number, text = value): Operation {
     let serial = 0;
     return (done) => void this.clerk.put(`key${serial++ % keys}`, text).then(done, fail);
   }
 
-  /** Gets of so many keys in turn. */
+  /** Returns an operation that gets `keys` keys in round-robin order. */
   gets(keys: number): Operation {
     let serial = 0;
     return (done) => void this.clerk.get(`key${serial++ % keys}`).then(done, fail);
@@ -65,7 +65,10 @@ export class Clerks implements AsyncDisposable {
     this.#cluster = cluster;
   }
 
-  /** Puts to so many keys in turn, by `count` clients in turn: at least as many as before. */
+  /**
+   * Returns an operation that puts to `keys` keys from `count` clients, both in round-robin order. Earlier clients are
+   * reused.
+   */
   async puts(count: number, keys: number): Promise<Operation> {
     const clerks = this.#clerks;
     while (clerks.length < count) {
@@ -85,22 +88,22 @@ export class Clerks implements AsyncDisposable {
   }
 }
 
-/** For operations: none of them may fail. */
+/** The rejection handler for benchmark operations, which must not fail. */
 export function fail(error: unknown): never {
   throw error;
 }
 
-/** Runs `operation` so many times, so many of them at a time; resolves to milliseconds. */
+/** Runs `operation` `count` times with `concurrency` calls in flight. Resolves to the elapsed milliseconds. */
 export function runCount(concurrency: number, count: number, operation: Operation): Promise<number> {
   const { promise, resolve } = Promise.withResolvers<number>();
   const startMs = performance.now();
-  let begun = 0;
-  let ended = 0;
+  let started = 0;
+  let completed = 0;
   const next = (): void => {
-    if (begun >= count) return;
-    begun++;
+    if (started >= count) return;
+    started++;
     operation(() => {
-      if (++ended === count) resolve(performance.now() - startMs);
+      if (++completed === count) resolve(performance.now() - startMs);
       else next();
     });
   };
@@ -108,13 +111,13 @@ export function runCount(concurrency: number, count: number, operation: Operatio
   return promise;
 }
 
-/** What {@link measureCost} found. */
+/** The result of {@link measureCost}. */
 export interface Cost extends Measurement {
-  /** Processors' time of a call, in microseconds; NaN except on Linux. */
+  /** CPU time per call, in microseconds; NaN except on Linux. */
   readonly cpuMicroseconds: number;
 }
 
-/** Measures an operation, and the time that the processes of `pids` take for it. */
+/** Measures an operation, including the CPU time that the processes `pids` spend on it. */
 export async function measureCost(
   pids: readonly number[],
   concurrency: number,

@@ -1,6 +1,6 @@
 /**
- * `deno task bench`: what clusters of processes on this machine do, beside a bare replicated append measured in the same
- * run. `sizes.ts` has its arguments.
+ * `deno task bench`: benchmarks clusters of local processes, and compares them with a bare replicated append measured
+ * in the same run. See `sizes.ts` for the arguments.
  *
  * @module
  */
@@ -42,13 +42,14 @@ const sections: Readonly<Record<string, (sizes: Sizes) => Promise<Findings>>> = 
 const parts = Object.keys(sections).join(", ");
 
 /**
- * Makes a directory for all that the benchmark stores. A process of its own removes it when this one has ended, also by a
- * signal or an error.
+ * Creates a temporary directory for everything the benchmark stores. A helper process removes it when this process
+ * exits, even after a signal or an error.
  */
-async function useOwnDirectory(): Promise<void> {
+async function useTempDirectory(): Promise<void> {
   const directory = await Deno.makeTempDir({ prefix: "balsa-bench-" });
   Deno.env.set("TMPDIR", directory);
-  // Its input ends with this process. Nodes end later, and one that was just starting makes its directory once more.
+  // The helper's stdin closes when this process exits. It then waits for the nodes, because one that is still starting
+  // would recreate its directory.
   const script =
     `trap "" HUP INT TERM; cat; while left=$(pgrep -f "$0"); [ "\${left:-$$}" != $$ ]; do sleep 0.1; done; rm -rf "$0"`;
   new Deno.Command("sh", { args: ["-c", script, directory], stdin: "piped", stdout: "null" }).spawn().unref();
@@ -60,7 +61,7 @@ async function run({ sizes, only, against: peers, json, html }: BenchArguments):
     throw new Error(`Cannot run ${unknown.join(", ")}: the parts are ${parts}`);
   }
   const chosen = peers === null ? sections : { against: (sizes: Sizes) => against(peers, sizes) };
-  await useOwnDirectory();
+  await useTempDirectory();
   const found: (Findings & { readonly name: string })[] = [];
   for (const [name, section] of Object.entries(chosen)) {
     if (only.length > 0 && !only.includes(name)) continue;
@@ -75,12 +76,12 @@ async function run({ sizes, only, against: peers, json, html }: BenchArguments):
 }
 
 if (import.meta.main) {
-  let words: BenchArguments;
+  let args: BenchArguments;
   try {
-    words = benchArguments(Deno.args);
+    args = benchArguments(Deno.args);
   } catch (error) {
     console.error(`${error instanceof Error ? error.message : error}\n\n${usage}\n\nParts: ${parts}`);
     Deno.exit(2);
   }
-  await run(words);
+  await run(args);
 }

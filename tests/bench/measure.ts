@@ -1,20 +1,20 @@
 /**
- * Runs an operation with a given number of calls in flight, and says how many finished and how long they took.
+ * Runs an operation with a given number of calls in flight, and measures throughput and latency.
  *
  * @module
  */
 
-/** Figures of one run. */
+/** The results of one run. */
 export interface Measurement {
   /** Calls in flight at any time. */
   readonly concurrency: number;
-  /** Finished calls a second. */
+  /** Completed calls per second. */
   readonly perSecond: number;
-  /** Time that half of the calls stayed below, in milliseconds. */
+  /** Median latency, in milliseconds. */
   readonly p50Ms: number;
-  /** Time that 99 of 100 calls stayed below, in milliseconds. */
+  /** 99th percentile latency, in milliseconds. */
   readonly p99Ms: number;
-  /** The longest call, in milliseconds. */
+  /** Maximum latency, in milliseconds. */
   readonly maxMs: number;
 }
 

@@ -1,8 +1,9 @@
 /**
- * Where the time of one put goes, hop by hop, beside the same hops of the bare append: `one_call.ts [SECONDS]`. The kernel notes
- * the system calls of all four processes on one clock, so nothing in them changes. Needs Linux on x86-64, `perf` and root.
+ * Breaks down the latency of one put by hop, and compares it with the bare append: `one_call.ts [SECONDS]`. The kernel
+ * traces the system calls of all four processes on one clock, so they need no instrumentation. Requires Linux on
+ * x86-64, `perf` and root.
  *
- * The hops follow the follower that acknowledges first, and add up to the whole time.
+ * The hops follow the follower that acknowledges first, and add up to the total latency.
  *
  * @module
  */
@@ -10,7 +11,7 @@ import { BareAppend } from "./bare_client.ts";
 import { fail, LoadedCluster } from "./load.ts";
 import { measure, type Operation } from "./measure.ts";
 
-/** Numbers of system calls. */
+/** System call numbers. */
 const sendto = 44;
 const recvfrom = 45;
 const fdatasync = 75;
@@ -25,13 +26,13 @@ interface Processes {
 interface SystemCall {
   readonly pid: number;
   readonly number: number;
-  readonly begin: number;
+  readonly start: number;
   readonly end: number;
 }
 
 /**
- * Calls go on for so many times the duration of the measurement before it, one after the other, too: right after 2 s with 64 at a
- * time, a single put took 0.9 ms instead of 0.66.
+ * The length of the warm-up, as a multiple of the measurement. The warm-up also makes one call at a time: right after 2
+ * s with 64 calls in flight, a single put took 0.9 ms instead of 0.66 ms.
  */
 const warmUps = 3;
 
@@ -51,7 +52,7 @@ const hops: readonly (readonly [string, Kind])[] = [
   ["client: reply to next call", "code"],
 ];
 
-/** Records the system calls of this process and others while one call follows another. */
+/** Records the system calls of this process and the nodes while `operation` runs sequentially. */
 async function trace({ leader, followers }: Processes, seconds: number, operation: Operation): Promise<SystemCall[]> {
   const file = await Deno.makeTempFile({ prefix: "balsa-perf-" });
   const run = async (...args: string[]): Promise<string> => {
@@ -73,68 +74,71 @@ async function trace({ leader, followers }: Processes, seconds: number, operatio
 
 function systemCalls(text: string): SystemCall[] {
   const line = /^\s*(\d+)\/(\d+)\s+([\d.]+):\s+raw_syscalls:sys_(enter|exit):\s+NR (\d+)/gm;
-  const begun = new Map<string, number>();
+  const enteredAt = new Map<string, number>();
   const calls: SystemCall[] = [];
   for (const [, pid, thread, time, phase, number] of text.matchAll(line)) {
     const key = `${thread} ${number}`;
     const us = 1e6 * Number(time);
-    const begin = begun.get(key);
-    if (phase === "enter") begun.set(key, us);
-    else if (begin !== undefined) calls.push({ pid: Number(pid), number: Number(number), begin, end: us });
+    const start = enteredAt.get(key);
+    if (phase === "enter") enteredAt.set(key, us);
+    else if (start !== undefined) calls.push({ pid: Number(pid), number: Number(number), start, end: us });
   }
-  return calls.sort((one, other) => one.begin - other.begin);
+  return calls.sort((one, other) => one.start - other.start);
 }
 
-/** Returns the duration of each hop, for a call that begins at `from` and is followed by one at `to`; null if one is missing. */
+/**
+ * Returns the duration of each hop of the call that starts at `from`; the next call starts at `to`. Returns null if a
+ * hop is missing.
+ */
 function hopsOf(calls: readonly SystemCall[], from: number, to: number, processes: Processes): number[] | null {
   const { leader, followers } = processes;
-  const all = calls.filter(({ begin, end }) => end >= from && begin < to);
+  const all = calls.filter(({ start, end }) => end >= from && start < to);
   const after = (us: number, pid: number, number: number) =>
-    all.find((call) => call.pid === pid && call.number === number && call.begin >= us);
+    all.find((call) => call.pid === pid && call.number === number && call.start >= us);
   const request = all.find((call) => call.pid === leader && call.number === recvfrom && call.end > from);
   const sent = after(request?.end ?? to, leader, sendto);
   const own = after(sent?.end ?? to, leader, fdatasync);
   const paths = followers.flatMap((pid) => {
-    const entry = all.find((call) => call.pid === pid && call.number === recvfrom && call.end > (sent?.begin ?? to));
+    const entry = all.find((call) => call.pid === pid && call.number === recvfrom && call.end > (sent?.start ?? to));
     const sync = after(entry?.end ?? to, pid, fdatasync);
     const answer = after(sync?.end ?? to, pid, sendto);
     return entry === undefined || sync === undefined || answer === undefined ? [] : [{ entry, sync, answer }];
-  }).sort((one, other) => one.answer.begin - other.answer.begin);
+  }).sort((one, other) => one.answer.start - other.answer.start);
   const reply = all.findLast((call) => call.pid === Deno.pid && call.number === recvfrom);
   const replied = all.findLast((call) =>
-    call.pid === leader && call.number === sendto && call.begin < (reply?.end ?? 0)
+    call.pid === leader && call.number === sendto && call.start < (reply?.end ?? 0)
   );
   const heard = all.findLast((call) =>
-    call.pid === leader && call.number === recvfrom && call.end < (replied?.begin ?? 0)
+    call.pid === leader && call.number === recvfrom && call.end < (replied?.start ?? 0)
   );
   const [first] = paths;
   if (!request || !sent || !own || !first || !reply || !replied || !heard) return null;
   const { entry, sync, answer } = first;
-  const times = [from, request.end, sent.begin, entry.end, sync.begin, sync.end, answer.begin];
-  times.push(Math.min(heard.end, Math.max(answer.begin, own.end)), heard.end, replied.begin, reply.end, to);
+  const times = [from, request.end, sent.start, entry.end, sync.start, sync.end, answer.start];
+  times.push(Math.min(heard.end, Math.max(answer.start, own.end)), heard.end, replied.start, reply.end, to);
   const durations = times.slice(1).map((time, at) => time - (times[at] ?? 0));
   return durations.every((us) => us >= 0) ? durations : null;
 }
 
-/** Returns the mean of each hop over the middle half of the calls, by their duration. */
+/** Returns the mean duration of each hop, over the calls whose latency is in the interquartile range. */
 async function average(processes: Processes, seconds: number, operation: Operation): Promise<number[]> {
   const calls = await trace(processes, seconds, operation);
-  const begins = calls.filter(({ pid, number }) => pid === Deno.pid && number === sendto).map(({ begin }) => begin);
+  const starts = calls.filter(({ pid, number }) => pid === Deno.pid && number === sendto).map(({ start }) => start);
   let first = 0;
   const found: number[][] = [];
-  for (const [at, from] of begins.entries()) {
-    const to = begins[at + 1];
+  for (const [at, from] of starts.entries()) {
+    const to = starts[at + 1];
     if (to === undefined) break;
-    // Calls that began long before are over.
-    while ((calls[first]?.begin ?? from) < from - 5_000) first++;
-    const last = calls.findIndex(({ begin }, position) => position >= first && begin >= to);
+    // System calls that started more than 5 ms earlier have returned.
+    while ((calls[first]?.start ?? from) < from - 5_000) first++;
+    const last = calls.findIndex(({ start }, position) => position >= first && start >= to);
     const durations = hopsOf(calls.slice(first, last), from, to, processes);
     if (durations !== null) found.push(durations);
   }
   const total = (durations: readonly number[]): number => durations.reduce((sum, us) => sum + us, 0);
   const sorted = found.sort((one, other) => total(one) - total(other));
   const middle = sorted.slice(Math.floor(sorted.length / 4), Math.ceil(3 * sorted.length / 4));
-  if (middle.length < 100) throw new Error(`Cannot average ${middle.length} calls of ${begins.length}: 100 are needed`);
+  if (middle.length < 100) throw new Error(`Cannot average ${middle.length} calls of ${starts.length}: 100 are needed`);
   return hops.map((_, at) => middle.reduce((sum, durations) => sum + (durations[at] ?? 0), 0) / middle.length);
 }
 

@@ -1,5 +1,5 @@
 /**
- * The findings of a benchmark as one self-contained HTML page: charts as inline SVG, no script, nothing from the network.
+ * The results of a benchmark as one self-contained HTML page: charts as inline SVG, no script, nothing from the network.
  *
  * @module
  */
@@ -13,17 +13,17 @@ const top = 20;
 const right = 470;
 const colors = ["#0b6e99", "#c4512c", "#4a8a2a", "#7a4fa3", "#a8862b", "#555555"];
 
-/** Powers of ten from at or below `least` to at or above `most`. */
-function decades(least: number, most: number): number[] {
+/** Returns the powers of ten that span the range from `min` to `max`. */
+function decades(min: number, max: number): number[] {
   const ticks: number[] = [];
-  for (let power = Math.floor(Math.log10(least)); power <= Math.ceil(Math.log10(most)); power++) {
+  for (let power = Math.floor(Math.log10(min)); power <= Math.ceil(Math.log10(max)); power++) {
     ticks.push(10 ** power);
   }
   if (ticks.length === 1) ticks.push(10 * (ticks[0] ?? 1));
   return ticks;
 }
 
-/** Both axes are logarithmic: figures of this kind differ by factors. */
+/** Renders a chart. Both axes are logarithmic, because the results span orders of magnitude. */
 export function chartSvg({ title, xLabel, yLabel, lines }: Chart): string {
   const points = lines.flatMap((line) => line.points).filter(([x, y]) => x > 0 && y > 0);
   if (points.length === 0) return "";
@@ -68,7 +68,7 @@ table{border-collapse:collapse;font-variant-numeric:tabular-nums}td,th{padding:.
 td:first-child,th:first-child{text-align:left}tr:nth-child(even){background:#f3f3f3}figure{margin:1rem 0}
 svg{width:100%;max-width:${width}px;font-size:12px}.grid{stroke:#ddd}`;
 
-/** The page. */
+/** Renders the page. */
 export function pageHtml(title: string, findings: readonly Findings[]): string {
   const body = findings.map(({ tables, charts }) => tables.map(tableHtml).join("") + charts.map(chartSvg).join(""));
   return `<!DOCTYPE html>

@@ -1,6 +1,6 @@
 /**
- * Word count without Balsa: each thread counts its share of the files in a Map, and the sums are written sorted. What a
- * MapReduce job is compared with. Says first how many threads there are, then where the output goes, then the files.
+ * The baseline for a MapReduce job: word count without Balsa. Each thread counts its share of the files in a Map, and
+ * the totals are written in sorted order. Arguments: `THREADS OUTPUT FILE…`.
  *
  * @module
  */

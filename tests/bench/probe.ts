@@ -1,16 +1,16 @@
 /// <reference lib="deno.worker" />
 /**
- * A thread that asks one server for a stale read every two milliseconds, and tells how long the answers took.
+ * A worker thread that sends a stale read to one server every two milliseconds, and reports the latencies.
  *
  * @module
  */
 import { Clerk } from "../../kv/client/clerk.ts";
 
-/** What a probe has found. */
+/** The results of a probe. */
 export interface ProbeStatistics {
-  /** Answers. */
+  /** The number of replies. */
   readonly count: number;
-  /** Time that half of them, 99 of 100 of them, and all of them stayed below, in milliseconds. */
+  /** Median, 99th percentile and maximum latency, in milliseconds. */
   readonly p50Ms: number;
   readonly p99Ms: number;
   readonly maxMs: number;
@@ -36,5 +36,5 @@ async function probe(address: string, seconds: number): Promise<ProbeStatistics>
 self.addEventListener("message", (event) => {
   if (!(event instanceof MessageEvent)) return;
   const { address, seconds } = event.data;
-  void probe(String(address), Number(seconds)).then((figures) => self.postMessage(figures));
+  void probe(String(address), Number(seconds)).then((statistics) => self.postMessage(statistics));
 });

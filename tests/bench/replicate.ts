@@ -1,7 +1,7 @@
 /**
- * Calls a second of `replicate()`, for several versions of Balsa in one run: `replicate.ts SECONDS ROUNDS NAME=CHECKOUT …`.
- * Each has a cluster of three processes. They take turns, so the ratios hold on a busy machine, too; so does the time that
- * the processors have spent for a call, on the busiest node and on all three. Linux only.
+ * Compares the throughput of `replicate()` across versions of Balsa: `replicate.ts SECONDS ROUNDS NAME=CHECKOUT …`.
+ * Each version runs a cluster of three processes. The clusters take turns, so the ratios are valid even on a busy
+ * machine. It also prints the CPU time per call, on the busiest node and on all three. Linux only.
  *
  * @module
  */
@@ -15,14 +15,17 @@ interface Calls {
   };
 }
 
-/** The program of each node. It runs with every version, so it is a text. */
+/** The program of each node. It is a string because it must run against every checkout. */
 const program = (checkout: string): string => `
 import { replicate } from "file://${checkout}/mod.ts";
 const [id, peersJson, folder] = Deno.args;
 const peers = JSON.parse(peersJson);
 const accounts = Object.fromEntries(Array.from({ length: 1000 }, (_, at) => ["account " + at, 1000]));
 const node = await replicate({
-  ...{ id, listen: peers[id], peers, dataDir: folder + "/" + id },
+  id,
+  listen: peers[id],
+  peers,
+  dataDir: folder + "/" + id,
   state: () => ({ accounts }),
   commands: {
     transfer({ accounts }, { from, to }) {
@@ -30,10 +33,10 @@ const node = await replicate({
       accounts["account " + to] += 1;
       return accounts["account " + from];
     },
-    /** Reads far and writes little. */
+    /** Reads every account and writes one. */
     raise({ accounts }) {
-      let [most, richest] = [0, ""];
-      for (const [name, money] of Object.entries(accounts)) if (money > most) [most, richest] = [money, name];
+      let [max, richest] = [0, ""];
+      for (const [name, money] of Object.entries(accounts)) if (money > max) [max, richest] = [money, name];
       accounts[richest] -= 1;
     },
   },
@@ -50,7 +53,7 @@ interface Cluster {
   readonly pids: readonly number[];
 }
 
-/** Milliseconds that the processor has spent on each process. */
+/** Returns the CPU time of each process, in milliseconds. */
 function cpuMs({ pids }: Cluster): number[] {
   return pids.map((pid) => {
     const fields = Deno.readTextFileSync(`/proc/${pid}/stat`).split(") ")[1]?.split(" ") ?? [];
@@ -74,7 +77,7 @@ async function start(version: string): Promise<Cluster> {
 
 interface Measured {
   readonly rate: number;
-  /** Microseconds of each node for a call. */
+  /** CPU time per call on each node, in microseconds. */
   readonly cpuUs: readonly number[];
 }
 
@@ -114,7 +117,7 @@ try {
       console.log(
         `${callers} in flight${isLong ? ", each reads 1,000 accounts" : ""}: ${name} ${
           Math.round(median(own.map(({ rate }) => rate)))
-        }/s, × ${ratio.toFixed(2)}; ${Math.round(busiest)} µs of the busiest node, ${Math.round(all)} µs of all`,
+        }/s, × ${ratio.toFixed(2)}; ${Math.round(busiest)} µs on the busiest node, ${Math.round(all)} µs in total`,
       );
     }
   }

@@ -1,6 +1,6 @@
 /**
- * What a ReplicatedMap costs: `deno run --v8-flags=--expose-gc replicated_map.ts ENTRIES` (a million unless given) prints how long
- * commands take, and how long the longest piece of work in a snapshot and in a restore keeps everything else waiting.
+ * Benchmarks ReplicatedMap: `deno run --v8-flags=--expose-gc replicated_map.ts ENTRIES` (default: a million) prints how
+ * long commands take, and the longest time that a snapshot and a restore block the event loop.
  *
  * @module
  */
@@ -18,7 +18,7 @@ const entries = Number(Deno.args[0] ?? 1_000_000);
 const commands = 100_000;
 
 function timed<Result>(work: () => Result): { readonly ms: number; readonly result: Result } {
-  // Other programs on the machine do not count; the garbage collector's threads do.
+  // CPU time excludes other programs on the machine, but includes the garbage collector's threads.
   const before = process.cpuUsage();
   const result = work();
   const { user, system } = process.cpuUsage(before);
@@ -57,16 +57,16 @@ for (const fails of [false, true]) {
       try {
         transfer((command * 7919) % entries, (command * 104729) % entries, fails);
       } catch {
-        // Refused, as it should be.
+        // The command is expected to fail.
       }
     }
   });
-  print(fails ? "transfer between two entries, undone" : "transfer between two entries", all.ms / commands, "µs");
+  print(fails ? "transfer between two entries, rolled back" : "transfer between two entries", all.ms / commands, "µs");
 }
 
 print("digest of the state", timed(() => state.digest()).ms);
 const snapshot = timed(() => state.slices());
-print("snapshot, to take it", snapshot.ms);
+print("snapshot, capture", snapshot.ms);
 const slices: Uint8Array[] = [];
 let longestMs = 0;
 const written = timed(() => {
@@ -78,7 +78,7 @@ const written = timed(() => {
     slices.push(next.result.value);
   }
 });
-print("snapshot, to make all slices", written.ms);
+print("snapshot, encode all slices", written.ms);
 print("snapshot, the longest slice", longestMs);
 console.log(`snapshot                                    ${slices.reduce((sum, { length }) => sum + length, 0)} bytes`);
 
@@ -87,6 +87,6 @@ longestMs = 0;
 const read = timed(() => {
   for (const slice of slices) longestMs = Math.max(longestMs, timed(() => reader.push(slice)).ms);
 });
-print("restore, to take all slices", read.ms);
+print("restore, decode all slices", read.ms);
 print("restore, the longest slice", longestMs);
-print("restore, to replace the state", timed(() => state.restore(reader)).ms);
+print("restore, replace the state", timed(() => state.restore(reader)).ms);

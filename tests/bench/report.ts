@@ -1,42 +1,39 @@
 /**
- * What a section of the benchmark has found: tables of figures, and charts of them; and both as text.
+ * The results of a benchmark section, as tables and charts, and their rendering as text and HTML.
  *
  * @module
  */
 
-/** Figures in rows. */
+/** A table of results. */
 export interface Table {
-  /** What they are of. */
   readonly title: string;
-  /** What to keep in mind when reading them; may be empty. */
+  /** Conditions and caveats of the measurement; may be empty. */
   readonly note: string;
-  /** Headings; numbers stand under those with their unit. */
+  /** Column headings, including units. */
   readonly columns: readonly string[];
   /** A cell for each column. */
   readonly rows: readonly (readonly (string | number)[])[];
 }
 
-/** Lines over one axis. */
+/** A line chart. */
 export interface Chart {
-  /** What it shows. */
   readonly title: string;
-  /** What is to the right, with its unit. */
+  /** The label of the x axis, with its unit. */
   readonly xLabel: string;
-  /** What is upwards, with its unit. */
+  /** The label of the y axis, with its unit. */
   readonly yLabel: string;
-  /** Points from left to right, positive. */
+  /** The points of each line are positive and ordered by x. */
   readonly lines: readonly { readonly name: string; readonly points: readonly (readonly [x: number, y: number])[] }[];
 }
 
-/** What a section has found. */
+/** The results of a section. */
 export interface Findings {
-  /** Its tables. */
   readonly tables: readonly Table[];
-  /** Its charts; each has figures of the tables. */
+  /** Charts of data from the tables. */
   readonly charts: readonly Chart[];
 }
 
-/** A figure with as many digits as say something. */
+/** Formats a number, rounding fractions to about three significant digits. */
 export function shownNumber(value: number): string {
   if (!Number.isFinite(value)) return "-";
   if (Number.isInteger(value) && Math.abs(value) < 1e15) return value.toLocaleString("en");
@@ -48,7 +45,7 @@ function shownCell(cell: string | number): string {
   return typeof cell === "number" ? shownNumber(cell) : cell;
 }
 
-/** A table for a terminal. */
+/** Renders a table for a terminal. */
 export function tableText({ title, note, columns, rows }: Table): string {
   const cells = [columns, ...rows.map((row) => row.map(shownCell))];
   const widths = columns.map((_, at) => Math.max(...cells.map((row) => row[at]?.length ?? 0)));
@@ -58,7 +55,7 @@ export function tableText({ title, note, columns, rows }: Table): string {
   return `${title}\n${note === "" ? "" : `(${note})\n`}${lines.join("\n")}\n`;
 }
 
-/** A table for a page; texts are escaped. */
+/** Renders a table as HTML, escaping its strings. */
 export function tableHtml({ title, note, columns, rows }: Table): string {
   const row = (tag: string, cells: readonly (string | number)[]): string =>
     `<tr>${cells.map((cell) => `<${tag}>${escapeHtml(shownCell(cell))}</${tag}>`).join("")}</tr>`;
@@ -66,7 +63,7 @@ export function tableHtml({ title, note, columns, rows }: Table): string {
     `${row("th", columns)}\n${rows.map((cells) => row("td", cells)).join("\n")}\n</table>\n`;
 }
 
-/** Text that may stand in HTML. */
+/** Escapes a string for HTML. */
 export function escapeHtml(text: string): string {
   return text.replaceAll("&", "&amp;").replaceAll("<", "&lt;").replaceAll(">", "&gt;").replaceAll('"', "&quot;");
 }

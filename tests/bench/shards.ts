@@ -1,7 +1,7 @@
 /**
- * What an operation costs on one, two and three groups: `deno run -A tests/bench/shards.ts [SECONDS]`. All groups, the
- * controller and the client are processes of this machine, so throughput says how many cores it has; the CPU time of an
- * operation says what sharding costs.
+ * Measures the cost of a put with one, two and three groups: `deno run -A tests/bench/shards.ts [SECONDS]`. All groups,
+ * the controller and the client run on this machine, so throughput is limited by its cores. The CPU time per put shows
+ * the cost of sharding.
  *
  * @module
  */
@@ -11,12 +11,12 @@ import { LocalCluster, LocalShards } from "../../shell/process/local_cluster.ts"
 import { cpuMsOf } from "./load.ts";
 import { waitMs } from "./shards_load.ts";
 
-/** Calls under way for each group: as many as there are fill a batch of each. */
+/** Calls in flight per group: enough to fill a batch. */
 const inFlightPerGroup = 256;
 const keys = 1_000;
 const value = "x".repeat(100);
 
-interface Figures {
+interface Metrics {
   readonly puts: number;
   readonly seconds: number;
   readonly serverCpuMs: number;
@@ -30,10 +30,10 @@ async function load(
   seconds: number,
   servers: readonly number[],
   controllers: readonly number[],
-): Promise<Figures> {
-  let [isOver, puts] = [false, 0];
+): Promise<Metrics> {
+  let [isDone, puts] = [false, 0];
   const running = Array.from({ length: inFlight }, async (_, place) => {
-    for (let turn = place; !isOver; turn++) {
+    for (let turn = place; !isDone; turn++) {
       await clerk.put(`key ${(turn * 7919) % keys}`, value);
       puts++;
     }
@@ -47,19 +47,19 @@ async function load(
     controllers: cpuMsOf(controllers),
   };
   await waitMs(1_000 * seconds);
-  const figures: Figures = {
+  const metrics: Metrics = {
     puts: puts - before.puts,
     seconds: (performance.now() - before.ms) / 1000,
     serverCpuMs: cpuMsOf(servers) - before.servers,
     controllerCpuMs: cpuMsOf(controllers) - before.controllers,
     clientCpuMs: cpuMsOf([Deno.pid]) - before.own,
   };
-  isOver = true;
+  isDone = true;
   await Promise.all(running);
-  return figures;
+  return metrics;
 }
 
-function print(name: string, { puts, seconds, serverCpuMs, controllerCpuMs, clientCpuMs }: Figures): void {
+function print(name: string, { puts, seconds, serverCpuMs, controllerCpuMs, clientCpuMs }: Metrics): void {
   const each = (cpuMs: number): string => (1000 * cpuMs / puts).toFixed(1).padStart(6);
   console.log(
     `${name.padEnd(24)} ${(puts / seconds).toFixed(0).padStart(8)} puts/s   CPU µs a put: servers${each(serverCpuMs)}` +

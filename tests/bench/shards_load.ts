@@ -1,21 +1,21 @@
 /**
- * What the measurements of sharded stores on real processes have in common.
+ * Helpers shared by the measurements of sharded stores on real processes.
  *
  * @module
  */
 import type { LocalShards } from "../../shell/process/local_cluster.ts";
 
-/** Where the servers of a group listen. */
+/** Returns the addresses of a group's servers. */
 export function serversOf(shards: LocalShards, group: number): readonly string[] {
   return shards.groups.get(group)?.map((child) => child.settings.listen) ?? [];
 }
 
-/** The middle of some numbers; 0 for none. */
+/** Returns the median, or 0 for an empty array. */
 export function median(numbers: readonly number[]): number {
   return numbers.toSorted((left, right) => left - right)[Math.floor(numbers.length / 2)] ?? 0;
 }
 
-/** Resolves after the time. */
+/** Resolves after `durationMs`. */
 export function waitMs(durationMs: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, durationMs));
 }

@@ -1,5 +1,5 @@
 /**
- * How large each part of the benchmark is.
+ * The sizes of the benchmark's parts, and its command line.
  *
  * @module
  */
@@ -9,27 +9,27 @@ import { parseArgs } from "node:util";
 export interface Sizes {
   /** How long each measurement takes, in seconds. */
   readonly seconds: number;
-  /** Puts made while it is watched whether they grow dearer. */
+  /** The number of puts in the log-length part. */
   readonly puts: number;
-  /** Entries of the log of a node whose start is measured. */
+  /** The number of log entries of the node whose start-up is measured. */
   readonly entries: number;
-  /** The most keys of a store. */
+  /** The maximum number of keys in a store. */
   readonly keys: number;
-  /** The most Clerks at a time. */
+  /** The maximum number of concurrent Clerks. */
   readonly clerks: number;
   /** Appends to one key, of ten bytes each; at most 100,000. */
   readonly appends: number;
-  /** Members of the clusters that are compared; the first is what the others are compared with. */
+  /** The cluster sizes to compare; the first is the baseline. */
   readonly members: readonly number[];
   /** Mebibytes that a follower has missed. */
   readonly missedMebibytes: number;
-  /** Mebibytes of text whose words MapReduce counts; the large reduce task reads as much. */
+  /** Mebibytes of input for the MapReduce word count and for the large reduce task. */
   readonly textMebibytes: number;
-  /** How often a leader is lost in each way, or each peer is measured. */
+  /** The number of trials for each kind of leader failure, or for each peer. */
   readonly trials: number;
 }
 
-/** What is done unless something else is asked for: some minutes. */
+/** The default sizes. A run takes several minutes. */
 export const defaultSizes: Sizes = {
   seconds: 3,
   puts: 1_000_000,
@@ -43,7 +43,7 @@ export const defaultSizes: Sizes = {
   trials: 30,
 };
 
-/** Less than a minute: whether everything works, and the first digit of each figure. */
+/** Sizes for a run of under a minute: a smoke test with rough results. */
 export const quickSizes: Sizes = {
   seconds: 0.5,
   puts: 20_000,
@@ -57,13 +57,13 @@ export const quickSizes: Sizes = {
   trials: 2,
 };
 
-/** For a comparison with peers: about two minutes a trial. */
+/** For a comparison with peers: about two minutes per trial. */
 export const againstSizes: Sizes = { ...defaultSizes, seconds: 2, trials: 3 };
 
-/** Whom Balsa can be compared with. */
+/** The systems that Balsa can be compared with. */
 export const peerNames = ["canonical", "hashicorp", "etcd", "redis"] as const;
 
-/** One of them. */
+/** The name of a peer. */
 export type PeerName = typeof peerNames[number];
 
 /** How to call the benchmark. */
@@ -73,44 +73,44 @@ export const usage = `deno task bench [--quick] [--only PART,PART…] [--json FI
 deno task bench --against PEER,PEER… [--seconds N] [--trials N] [--json FILE] [--html FILE]
 Peers: ${peerNames.join(", ")}; all`;
 
-/** What a run was asked to do. */
+/** The parsed command line. */
 export interface BenchArguments {
-  /** How large. */
   readonly sizes: Sizes;
-  /** Names of the parts; all if there are none. */
+  /** The parts to run; empty for all. */
   readonly only: readonly string[];
-  /** Names of the peers to compare with, and nothing else; null to compare with none. */
+  /** The peers to compare with instead of running the parts; null for no comparison. */
   readonly against: readonly PeerName[] | null;
-  /** Where figures and page go. */
+  /** The output files for the results and the page. */
   readonly json: string | undefined;
   readonly html: string | undefined;
 }
 
-/** Reads the command line; throws an Error that says what is wrong with it. */
-export function benchArguments(words: readonly string[]): BenchArguments {
+/** Parses the command line. Throws if it is invalid. */
+export function benchArguments(args: readonly string[]): BenchArguments {
   const text = { type: "string" } as const;
   const { values } = parseArgs({
-    args: [...words],
+    args: [...args],
     options: {
       quick: { type: "boolean", default: false },
-      ...{
-        seconds: text,
-        puts: text,
-        entries: text,
-        keys: text,
-        clerks: text,
-        appends: text,
-        members: text,
-        "missed-mebibytes": text,
-        "text-mebibytes": text,
-        trials: text,
-      },
-      ...{ only: text, against: text, json: text, html: text },
+      seconds: text,
+      puts: text,
+      entries: text,
+      keys: text,
+      clerks: text,
+      appends: text,
+      members: text,
+      "missed-mebibytes": text,
+      "text-mebibytes": text,
+      trials: text,
+      only: text,
+      against: text,
+      json: text,
+      html: text,
     },
   });
   const base = values.quick ? quickSizes : values.against === undefined ? defaultSizes : againstSizes;
-  const number = (name: string, given: string | undefined, otherwise: number): number => {
-    const value = given === undefined ? otherwise : Number(given);
+  const number = (name: string, given: string | undefined, fallback: number): number => {
+    const value = given === undefined ? fallback : Number(given);
     if (value > 0) return value;
     throw new Error(`Cannot run with --${name} ${given}: give a number above 0`);
   };
@@ -139,6 +139,6 @@ function readPeers(text: string): readonly PeerName[] {
   return names.map((name) => {
     const peer = peerNames.find((known) => known === name);
     if (peer !== undefined) return peer;
-    throw new Error(`Cannot compare with "${name}": write ${peerNames.join(", ")}, or all`);
+    throw new Error(`Cannot compare with "${name}": use ${peerNames.join(", ")}, or all`);
   });
 }

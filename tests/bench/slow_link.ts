@@ -1,39 +1,39 @@
 /**
- * A line between two processes of this machine that is as long and as slow as asked for.
+ * A TCP proxy between two local processes, with configurable latency and bandwidth.
  *
  * @module
  */
 
-/** What a line is like, in each direction. */
-export interface LineProfile {
-  /** How long a byte travels, in milliseconds. */
+/** The latency and bandwidth of a link, in each direction. */
+export interface LinkProfile {
+  /** One-way latency, in milliseconds. */
   readonly delayMs: number;
-  /** Bytes that leave in a second. */
+  /** Bandwidth. */
   readonly bytesPerSecond: number;
 }
 
-/** Most bytes that are read at a time; fewer on slow lines, so that they arrive as evenly as they leave. */
+/** The maximum size of a read. Slow links use smaller chunks, so that bytes arrive at an even rate. */
 const maxChunkBytes = 64 * 1024;
 
 function sleep(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms));
 }
 
-/** Forwards connections from a port of its own to another one, both on 127.0.0.1. */
-export class SlowLine implements Disposable {
-  /** Whether all bytes are lost, as behind a router without power. */
+/** Forwards connections from its own port to a target port, both on 127.0.0.1. */
+export class SlowLink implements Disposable {
+  /** If true, all bytes are silently dropped, as if a router had lost power. */
   isCut = false;
-  readonly #profile: LineProfile;
+  readonly #profile: LinkProfile;
   readonly #listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
-  readonly #sides = new Set<Deno.TcpConn>();
+  readonly #connections = new Set<Deno.TcpConn>();
 
-  /** Listens at once. `port` is looked up for each connection. */
-  constructor(port: () => number, profile: LineProfile) {
+  /** Starts listening immediately. `port` is called for each connection to get the target port. */
+  constructor(port: () => number, profile: LinkProfile) {
     this.#profile = profile;
     void this.#accept(port);
   }
 
-  /** Where it listens, `HOST:PORT`. */
+  /** The listening address, as `HOST:PORT`. */
   get address(): string {
     return `127.0.0.1:${this.#listener.addr.port}`;
   }
@@ -41,33 +41,33 @@ export class SlowLine implements Disposable {
   /** Closes the port and all connections. */
   [Symbol.dispose](): void {
     this.#listener.close();
-    this.#close(...this.#sides);
+    this.#close(...this.#connections);
   }
 
   async #accept(port: () => number): Promise<void> {
     try {
       for await (const near of this.#listener) void this.#forward(near, port());
     } catch {
-      // It is closed.
+      // The listener was closed.
     }
   }
 
   async #forward(near: Deno.TcpConn, port: number): Promise<void> {
-    this.#sides.add(near);
+    this.#connections.add(near);
     try {
       await sleep(this.#profile.delayMs);
       const far = await Deno.connect({ hostname: "127.0.0.1", port });
-      this.#sides.add(far);
+      this.#connections.add(far);
       near.setNoDelay(true);
       far.setNoDelay(true);
-      void this.#carry(near, far);
-      void this.#carry(far, near);
+      void this.#pipe(near, far);
+      void this.#pipe(far, near);
     } catch {
       this.#close(near);
     }
   }
 
-  async #carry(from: Deno.TcpConn, to: Deno.TcpConn): Promise<void> {
+  async #pipe(from: Deno.TcpConn, to: Deno.TcpConn): Promise<void> {
     const { delayMs, bytesPerSecond } = this.#profile;
     const chunkBytes = Math.min(maxChunkBytes, Math.max(512, Math.floor(bytesPerSecond / 100)));
     let arrived = Promise.resolve();
@@ -78,7 +78,7 @@ export class SlowLine implements Disposable {
         const size = await from.read(chunk);
         const nowMs = performance.now();
         freeAtMs = Math.max(freeAtMs, nowMs) + 1_000 * (size ?? 0) / bytesPerSecond;
-        // Timers are late by a millisecond or so. What is sent then makes up for it.
+        // Timers fire about a millisecond late. The following chunks make up for the delay.
         if (freeAtMs - nowMs > 2) await sleep(freeAtMs - nowMs);
         const [before, travelled] = [arrived, sleep(delayMs)];
         arrived = (async () => {
@@ -96,13 +96,13 @@ export class SlowLine implements Disposable {
     }
   }
 
-  #close(...sides: readonly Deno.TcpConn[]): void {
-    for (const side of sides) {
-      if (!this.#sides.delete(side)) continue;
+  #close(...connections: readonly Deno.TcpConn[]): void {
+    for (const connection of connections) {
+      if (!this.#connections.delete(connection)) continue;
       try {
-        side.close();
+        connection.close();
       } catch {
-        // It is closed.
+        // Already closed.
       }
     }
   }

@@ -4,7 +4,7 @@
  * @module
  */
 import { assertEquals } from "@std/assert";
-import { publishedFigures } from "./published.ts";
+import { publishedResults } from "./published.ts";
 import { runVirtual } from "./run_case.ts";
 import { memoryCases } from "./scenarios/memory.ts";
 import { caseName, labCases } from "./suites.ts";
@@ -21,7 +21,7 @@ for (const test of labCases) {
   });
 }
 
-Deno.test("lab: every official test is there, once", () => {
+Deno.test("lab: every official test exists exactly once", () => {
   const count = (suite: string, part = ""): number =>
     labCases.filter((test) => test.suite === suite && test.name.endsWith(part)).length;
   assertEquals((["kvsrv", "kvsrv1", "lock"] as const).map((suite) => count(suite)), [4, 3, 6]);
@@ -38,15 +38,15 @@ Deno.test("lab: every official test is there, once", () => {
   assertEquals(new Set(labCases.map(caseName)).size, labCases.length);
 });
 
-Deno.test("lab: what is published stands under the name of a test", () => {
+Deno.test("lab: every published result belongs to a test", () => {
   const names = new Set([...labCases, ...memoryCases].map(caseName));
-  const unknown = Object.entries(publishedFigures)
+  const unknown = Object.entries(publishedResults)
     .flatMap(([suite, tests]) => Object.keys(tests).map((name) => `${suite}/${name}`))
     .filter((name) => !names.has(name));
   assertEquals(unknown, []);
 });
 
-Deno.test("lab: a seed says everything about a run, and another seed says something else", async () => {
+Deno.test("lab: the same seed reproduces a run, and a different seed changes it", async () => {
   for (const name of ["raft/TestUnreliableChurn3C", "rsm/TestRestartReplay4A", "kvraft/TestUnreliableOneKey4A"]) {
     const test = labCases.find((candidate) => caseName(candidate) === name);
     if (test === undefined) throw new Error(`there is no ${name}`);

@@ -10,24 +10,24 @@ import { chosenMapReduceCases, runMapReduceCases } from "./run_mapreduce.ts";
 import { shardsVariable } from "./scenarios/shard_checks.ts";
 import { caseName, labCases } from "./suites.ts";
 import { heading, line } from "./table.ts";
-import type { WorkerAnswer, WorkerTask } from "./worker.ts";
+import type { WorkerResult, WorkerTask } from "./worker.ts";
 import { CommandLine, runProgram, UsageError } from "../support/command_line.ts";
 
 const usage = `Usage: deno task lab [--filter TEXT] [--seeds N] [--jobs N] [--shards N] [--real | --processes]
        deno task lab --filter SUITE/NAME --seed S [--trace FILE]
 
-  --filter TEXT  only tests whose SUITE/NAME contains it, or begins with it if it has a slash; may be repeated
+  --filter TEXT  only tests whose SUITE/NAME contains it, or starts with it if it has a slash; may be repeated
   --seeds N      runs of each test in virtual time, with the seeds 1 to N (100)
-  --jobs N       threads (one for each core)
+  --jobs N       threads (one per core)
   --seed S       one run with this seed
-  --trace FILE   writes what happened in that run, line by line
-  --real         on TCP, files and the real clock, one after another, each once unless --seeds says more
-  --processes    as --real, with each server a process of its own, crashed by SIGKILL
+  --trace FILE   writes the trace of that run
+  --real         on TCP, files and the real clock, sequentially, once each unless --seeds is given
+  --processes    like --real, with each server in its own process, crashed with SIGKILL
   --shards N     shards in the tests of the sharded store, in place of the course's 10 and 12
 
-The MapReduce suite and the tests of memory are always run as processes and in real time, each test once.`;
+The MapReduce suite and the memory tests always run once, as processes and in real time.`;
 
-/** What the command line asks for. */
+/** The parsed command line. */
 interface Settings {
   readonly filters: readonly string[];
   readonly seeds: number;
@@ -51,17 +51,17 @@ function parse(args: readonly string[]): Settings {
   const shards = flags.integer("shards", 1);
   // Worker threads read it from the environment.
   if (shards !== undefined) Deno.env.set(shardsVariable, String(shards));
-  if (traceFile !== null && seed === null) throw new UsageError("Cannot write a trace: name the run with --seed");
-  if (traceFile !== null && isReal) throw new UsageError("Cannot write a trace of real time");
+  if (traceFile !== null && seed === null) throw new UsageError("Cannot write a trace: choose the run with --seed");
+  if (traceFile !== null && isReal) throw new UsageError("Cannot write a trace in real time: traces need virtual time");
   return { filters, seeds: seeds ?? (isReal ? 1 : 100), jobs, seed, traceFile, isReal, usesProcesses };
 }
 
-/** A filter with a slash in it must be how SUITE/NAME begins; another one may stand anywhere in it. */
-function isMeant(test: LabCase, filter: string): boolean {
+/** A filter with a slash matches a prefix of SUITE/NAME. Any other filter matches a substring. */
+function matches(test: LabCase, filter: string): boolean {
   return filter.includes("/") ? caseName(test).startsWith(filter) : caseName(test).includes(filter);
 }
 
-/** Runs all tests on threads; calls back with each test in order, when its last run is over. */
+/** Runs all tests on worker threads. Calls `onDone` for each test, in order, once all its runs have completed. */
 async function runOnThreads(
   tests: readonly LabCase[],
   { seeds, jobs }: Settings,
@@ -77,7 +77,7 @@ async function runOnThreads(
   );
   const results = new Map(tests.map((test) => [caseName(test), { test, runs: [] as LabRun[] }]));
   const unreported = [...tests];
-  const take = (answer: WorkerAnswer): void => {
+  const onResult = (answer: WorkerResult): void => {
     const result = results.get(answer.test);
     if (result === undefined) return;
     result.runs.push(...answer.runs);
@@ -88,11 +88,11 @@ async function runOnThreads(
       onDone(test, runs.sort((left, right) => left.seed - right.seed));
     }
   };
-  await Promise.all(Array.from({ length: Math.min(jobs, tasks.length) }, () => runThread(tasks, take)));
+  await Promise.all(Array.from({ length: Math.min(jobs, tasks.length) }, () => runThread(tasks, onResult)));
 }
 
-/** One thread, which takes tasks until none is left. */
-function runThread(tasks: WorkerTask[], take: (answer: WorkerAnswer) => void): Promise<void> {
+/** Starts a worker thread that runs tasks until none are left. */
+function runThread(tasks: WorkerTask[], onResult: (answer: WorkerResult) => void): Promise<void> {
   return new Promise((resolve, reject) => {
     const worker = new Worker(new URL("./worker.ts", import.meta.url), { type: "module" });
     const next = (): void => {
@@ -101,16 +101,16 @@ function runThread(tasks: WorkerTask[], take: (answer: WorkerAnswer) => void): P
       worker.terminate();
       resolve();
     };
-    worker.onmessage = (event: MessageEvent<WorkerAnswer>) => {
-      take(event.data);
+    worker.onmessage = (event: MessageEvent<WorkerResult>) => {
+      onResult(event.data);
       next();
     };
-    worker.onerror = (event) => reject(new Error(`A thread has failed: ${event.message}`));
+    worker.onerror = (event) => reject(new Error(`A worker thread failed: ${event.message}`));
     next();
   });
 }
 
-/** Prints what is wrong with a test, and how to see it again. */
+/** Prints a test's failures and the commands that replay them. */
 function reportFailures(test: LabCase, runs: readonly LabRun[], isReal: boolean): void {
   const failures = runs.filter(({ failure }) => failure !== null);
   for (const { seed, failure } of failures.slice(0, 3)) {
@@ -123,7 +123,7 @@ function reportFailures(test: LabCase, runs: readonly LabRun[], isReal: boolean)
   if (failures.length > 3) console.log(`  … seeds ${failures.slice(3).map(({ seed }) => seed).join(", ")}, too`);
 }
 
-/** Runs a test with one seed, and writes its trace where that is wanted. */
+/** Runs a test with one seed, and writes its trace if `traceFile` is set. */
 async function runTraced(test: LabCase, seed: number, traceFile: string | null): Promise<LabRun> {
   const onTrace = (lines: readonly string[]): void => {
     if (traceFile !== null) Deno.writeTextFileSync(traceFile, `${lines.join("\n")}\n`);
@@ -133,12 +133,12 @@ async function runTraced(test: LabCase, seed: number, traceFile: string | null):
   return run;
 }
 
-/** Runs what the command line asks for; returns the exit code. */
+/** Runs the selected tests, and returns the exit code. */
 async function main(args: readonly string[]): Promise<number> {
   const settings = parse(args);
   const { filters, seeds, seed, isReal } = settings;
-  const tests = labCases.filter((test) => filters.length === 0 || filters.some((filter) => isMeant(test, filter)));
-  // Whole processes: there is no seed that repeats them.
+  const tests = labCases.filter((test) => filters.length === 0 || filters.some((filter) => matches(test, filter)));
+  // These tests use real processes, so no seed can reproduce them.
   const mapReduceCases = seed === null ? chosenMapReduceCases(filters) : [];
   const memoryCases = seed === null ? chosenMemoryCases(filters) : [];
   const count = tests.length + memoryCases.length + mapReduceCases.length;

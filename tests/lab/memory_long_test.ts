@@ -1,5 +1,5 @@
 /**
- * The course's tests of memory; `deno task lab` also runs those that take 100,000 clients.
+ * The course's memory tests; `deno task lab` also runs those that need 100,000 clients.
  *
  * @module
  */

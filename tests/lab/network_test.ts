@@ -1,9 +1,10 @@
 /**
- * The course's tests of its own simulated network (labrpc, tester1), on ours: RPCs between an {@link RpcClient} and an
+ * The course's tests of its own simulated network (labrpc, tester1), ported to ours: RPCs between an {@link RpcClient}
+ * and an
  * {@link RpcServer} over simulated sockets, in virtual time.
  *
- * A call of the course fails by itself when its network loses it. Ours waits, because TCP would: so the callers here give
- * up after a time of their own.
+ * In the course, a call fails as soon as the network loses it. Ours keeps waiting, as it would over TCP, so the callers
+ * here use a timeout.
  *
  * @module
  */
@@ -15,7 +16,7 @@ import { readAnyBody } from "../../raft/wire/rpc.ts";
 import { RpcClient, type RpcOutcome } from "../../raft/wire/rpc_client.ts";
 import { RpcServer } from "../../raft/wire/rpc_server.ts";
 
-/** What a handler gets: the request, and a way to answer later. */
+/** Handles a request, and may respond later. */
 type Handler = (request: CborValue, respond: (reply: CborValue) => void) => void;
 
 /** The course's "junk server" and its clients. */
@@ -29,7 +30,7 @@ class Lab {
     this.simulation = new Simulation({ seed });
   }
 
-  /** Starts the server, anew after a kill. */
+  /** Starts the server, or restarts it after a kill. */
   async serve(handler: Handler): Promise<void> {
     const { clock, network } = this.simulation.process("server").start();
     const server = new RpcServer(
@@ -41,19 +42,21 @@ class Lab {
       { clock },
     );
     await WireListener.listen(network, "server:1", {
-      ...{ clusterName: "lab", nodeId: "server", clock },
+      clusterName: "lab",
+      nodeId: "server",
+      clock,
       onPeer: (accepted) => accepted.connection.close("no peers here"),
       onClient: (accepted) => server.accept(accepted),
     });
   }
 
-  /** A client on a machine of its own. */
+  /** Connects a client on its own machine. */
   connect(): Promise<RpcClient> {
     const { clock, network } = this.simulation.process(`client ${++this.#clients}`).start();
     return RpcClient.connect(network, "server:1", { clock, timeoutMs: 10_000 });
   }
 
-  /** Calls; null when nothing came within the time. */
+  /** Makes a call. Resolves to null if it fails or times out. */
   call(client: RpcClient, body: CborValue, timeoutMs = 7_000): Promise<CborValue | null> {
     return new Promise((resolve) => {
       const cancel = client.call(body, (outcome: RpcOutcome) => {
@@ -163,7 +166,7 @@ labTest("TestRegression1", async (lab, client) => {
   assertEquals(await lab.call(client, 99), "handler2-99");
   assertLess(lab.simulation.nowMs - startedMs, 30);
   assertEquals(await Promise.all(lost), new Array(20).fill(null));
-  assertEquals(lab.handled, 1, "what was sent while the link was disabled was not executed");
+  assertEquals(lab.handled, 1, "calls sent while the link was disabled must not be executed");
 });
 
 labTest("TestKilled", async (lab, client) => {
@@ -179,7 +182,7 @@ labTest("TestKilled", async (lab, client) => {
   simulation.process("server").kill();
   assertEquals(await call, null);
   assertLess(endedMs - killedMs, 100);
-}, () => {/* It would take 20 seconds, and is killed before. */});
+}, () => {/* Never responds: the course's handler takes 20 seconds and is killed first. */});
 
 labTest("TestShutdownServer", async (lab, client) => {
   assertEquals(await lab.call(client, 1), "handler2-1");
@@ -191,26 +194,26 @@ labTest("TestShutdownServer", async (lab, client) => {
 });
 
 labTest("TestLongDelayRace", async (lab) => {
-  // Replies that are still on their way for seconds race with the server's death and return. None may reach a call that
-  // its own life of the server has not handled, and every call ends once.
+  // Replies that are delayed for seconds race with the server's crash and restart. A call may only get a reply from the
+  // instance that handled it, and every call completes exactly once.
   const { simulation } = lab;
   simulation.network.setFaults(mergeFaults(courseUnreliable, courseLongReordering));
-  let ends = 0, successes = 0;
-  for (let life = 1; life <= 10; life++) {
-    if (life > 1) await lab.serve((request, respond) => respond(`${life}-${request}`));
+  let completed = 0, successes = 0;
+  for (let instance = 1; instance <= 10; instance++) {
+    if (instance > 1) await lab.serve((request, respond) => respond(`${instance}-${request}`));
     const client = await lab.connect();
     const calls = Array.from({ length: 20 }, (_, index) =>
       lab.call(client, index).then((reply) => {
-        ends++;
+        completed++;
         if (reply === null) return;
         successes++;
-        assertEquals(reply, life === 1 ? `handler2-${index}` : `${life}-${index}`);
+        assertEquals(reply, instance === 1 ? `handler2-${index}` : `${instance}-${index}`);
       }));
     await simulation.sleep(700);
     simulation.process("server").kill();
     await Promise.all(calls);
   }
-  assertEquals(ends, 200);
+  assertEquals(completed, 200);
   assert(successes > 20 && successes < 180, `${successes} of 200 calls succeeded`);
 });
 
@@ -227,6 +230,6 @@ Deno.test("TestBenchmark", async () => {
   const seconds = (performance.now() - startedMs) / 1_000;
   console.log(`${count} RPCs in ${seconds.toFixed(2)} s, ${(seconds * 1e6 / count).toFixed(1)} µs each`);
   assertGreater(lab.handled, count - 1);
-  // 7 µs each on an idle machine; the bound leaves room for a busy one.
+  // 7 µs each on an idle machine; the limit allows for a busy one.
   assertLess(seconds, 30);
 });

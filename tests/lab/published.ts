@@ -1,17 +1,17 @@
 /**
- * What the course's pages print for each test, by edition: seconds, RPCs, bytes (2024, Raft only) and operations, which are
- * agreements for Raft and calls of clients for the others. 2026 runs separate processes under the race detector.
+ * The results that the course's pages publish for each test, by edition: seconds, RPCs, bytes (2024, Raft only) and
+ * operations, which are agreements for Raft and client calls for the other suites. The 2026 edition runs separate
+ * processes under the race detector.
  *
  * @module
  */
 
-/** The figures of one edition; absent where the page gives none. */
-export interface PublishedFigures {
-  /** Duration. */
+/** The results of one edition. A field is absent if the page does not give it. */
+export interface PublishedResults {
   readonly seconds: number;
   /** Requests. */
   readonly rpcs?: number;
-  /** Bytes, both ways. */
+  /** Bytes in both directions. */
   readonly bytes?: number;
   /** Agreements or calls. */
   readonly operations?: number;
@@ -20,13 +20,13 @@ export interface PublishedFigures {
 /** Editions of the course. */
 export type Edition = 2024 | 2025 | 2026;
 
-/** What is published of one test. */
-export type Published = { readonly [edition in Edition]?: PublishedFigures };
+/** The published results of one test. */
+export type Published = { readonly [edition in Edition]?: PublishedResults };
 
 /** seconds, RPCs, operations, bytes. */
 type Row = readonly [seconds: number, rpcs?: number, operations?: number, bytes?: number];
 
-function figures(row: Row | null): PublishedFigures | undefined {
+function parseRow(row: Row | null): PublishedResults | undefined {
   if (row === null) return undefined;
   const [seconds, rpcs, operations, bytes] = row;
   return {
@@ -38,7 +38,7 @@ function figures(row: Row | null): PublishedFigures | undefined {
 }
 
 function published(y2024: Row | null, y2025: Row | null = null, y2026: Row | null = null): Published {
-  const rows = [[2024, figures(y2024)], [2025, figures(y2025)], [2026, figures(y2026)]] as const;
+  const rows = [[2024, parseRow(y2024)], [2025, parseRow(y2025)], [2026, parseRow(y2026)]] as const;
   return Object.fromEntries(rows.filter(([, row]) => row !== undefined));
 }
 
@@ -106,7 +106,7 @@ const rsm: Readonly<Record<string, Published>> = {
   TestRestartSubmit4A: published(null, null, [39.8, 463]),
 };
 
-/** Editions 2025 and 2026 have versioned puts in the place of these: `kvraft1`. */
+/** The 2025 and 2026 editions replace these tests with ones that use versioned puts: `kvraft1`. */
 const kvraft: Readonly<Record<string, Published>> = {
   TestBasic4A: published([15.5, 4576, 903]),
   TestSpeed4A: published([15.7, 3022]),
@@ -134,7 +134,7 @@ const kvraft: Readonly<Record<string, Published>> = {
   TestSnapshotUnreliableRecoverConcurrentPartitionLinearizable4B: published([37.7, 8378, 681]),
 };
 
-/** In the page's one-second shape; ours has clients run for five. TestOnePartition4B is the sum of its three parts. */
+/** The page's clients run for one second, ours for five. TestOnePartition4B is the sum of its three parts. */
 const kvraft1: Readonly<Record<string, Published>> = {
   TestBasic4B: published(null, [3.2, 1041, 183], [3.5, 395, 122]),
   TestSpeed4B: published(null, [15.9, 3169], [33.4, 3291, 1002]),
@@ -160,7 +160,7 @@ const kvraft1: Readonly<Record<string, Published>> = {
   TestSnapshotUnreliableRecoverConcurrentPartitionLinearizable4C: published(null, null, [19.6, 2957, 368]),
 };
 
-/** The page of 2024 gives a total only, 101.5 s. */
+/** The 2024 page gives a total only, 101.5 s. */
 const shardkv1: Readonly<Record<string, Published>> = {
   TestInitQuery5A: published(null, [0.0, 3]),
   TestStaticOneShardGroup5A: published(null, [5.1, 792, 180]),
@@ -188,7 +188,7 @@ const shardkv1: Readonly<Record<string, Published>> = {
 };
 
 /** By suite, then by official name. */
-export const publishedFigures: Readonly<Record<string, Readonly<Record<string, Published>>>> = {
+export const publishedResults: Readonly<Record<string, Readonly<Record<string, Published>>>> = {
   raft,
   kvsrv,
   kvsrv1,

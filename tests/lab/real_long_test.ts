@@ -1,5 +1,5 @@
 /**
- * Some tests of the course outside virtual time: on TCP and files, and on processes that are killed. `deno task lab --real`
+ * A few course tests in real time: on TCP and files, and on processes that are killed. `deno task lab --real`
  * and `--processes` run all of them.
  *
  * @module

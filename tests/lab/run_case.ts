@@ -9,25 +9,25 @@ import { RealWorld } from "./harness/real_world.ts";
 import { SimulatedWorld } from "./harness/simulated_world.ts";
 import { LabFailure } from "./harness/world.ts";
 
-/** How a run went. */
+/** The outcome of a run. */
 export interface LabRun {
   /** The run's seed. */
   readonly seed: number;
-  /** Null when it has passed. */
+  /** Null if the run passed. */
   readonly failure: string | null;
-  /** Time it took, in the world's own seconds. */
+  /** The duration on the world's clock. */
   readonly seconds: number;
   /** Requests sent. */
   readonly rpcs: number;
-  /** Bytes sent, both ways. */
+  /** Bytes sent in both directions. */
   readonly bytes: number;
   /** Agreements or calls. */
   readonly operations: number;
-  /** Hash of all that happened; equal seeds give equal hashes. Empty in real time. */
+  /** The hash of the trace; equal seeds give equal hashes. Empty in real time. */
   readonly hash: string;
 }
 
-/** Runs `test` with a seed. With `onTrace` the readable trace is handed over at the end. */
+/** Runs `test` in virtual time. If `onTrace` is given, it receives the readable trace at the end. */
 export async function runVirtual(
   test: LabCase,
   seed: number,
@@ -43,19 +43,22 @@ export async function runVirtual(
   }
   onTrace?.(world.simulation.trace.lines);
   return {
-    ...{ seed, failure, operations, ...world.traffic() },
+    seed,
+    failure,
+    operations,
+    ...world.traffic(),
     seconds: world.simulation.nowMs / 1000,
     hash: world.simulation.trace.hash,
   };
 }
 
 /**
- * Runs `test` on TCP and files; with `usesProcesses` each server in a process of its own. The seed decides the scenario's
- * choices, and nothing else.
+ * Runs `test` on TCP and files. With `usesProcesses`, each server runs in its own process. The seed determines only the
+ * scenario's choices.
  */
 export async function runReal(test: LabCase, seed: number, usesProcesses: boolean): Promise<LabRun> {
   let onRejection = (_reason: unknown): void => {};
-  // Declared first, to be disposed of last: what is left behind may fail while the world is taken down.
+  // Declared first so that it is disposed of last: leftover tasks may reject during teardown.
   using _rejections = listenForRejections((reason) => onRejection(reason));
   await using world = await RealWorld.make(`${test.suite}/${test.name}`, seed, usesProcesses);
   onRejection = (reason) => world.fail(reason);
@@ -64,11 +67,11 @@ export async function runReal(test: LabCase, seed: number, usesProcesses: boolea
   let operations = 0;
   const limit = new AbortController();
   try {
-    const late = sleep(realClock, courseTimeLimitMs, limit.signal).then(() => {
+    const timeout = sleep(realClock, courseTimeLimitMs, limit.signal).then(() => {
       throw new LabFailure(`it took more than ${courseTimeLimitMs / 1000} s`);
     });
-    late.catch(() => {});
-    ({ operations } = await Promise.race([test.run(world), world.failed, late]));
+    timeout.catch(() => {});
+    ({ operations } = await Promise.race([test.run(world), world.failed, timeout]));
   } catch (error) {
     failure = error instanceof Error ? error.stack ?? error.message : String(error);
   } finally {
@@ -78,7 +81,7 @@ export async function runReal(test: LabCase, seed: number, usesProcesses: boolea
   return { seed, failure, operations, ...world.traffic(), seconds, hash: "" };
 }
 
-/** Tells `onRejection` of every unhandled rejection. */
+/** Calls `onRejection` for every unhandled rejection. */
 function listenForRejections(onRejection: (reason: unknown) => void): Disposable {
   const listener = (event: PromiseRejectionEvent): void => {
     event.preventDefault();

@@ -7,7 +7,7 @@ import { type MapReduceCase, mapReduceCases } from "./scenarios/mapreduce.ts";
 
 const nameWidth = 70;
 
-/** The scenarios that the filters of the command line mean; all without filters. */
+/** Returns the scenarios that match the filters, or all of them if there are no filters. */
 export function chosenMapReduceCases(filters: readonly string[]): readonly MapReduceCase[] {
   return mapReduceCases.filter(({ name }) =>
     filters.length === 0 ||
@@ -17,7 +17,7 @@ export function chosenMapReduceCases(filters: readonly string[]): readonly MapRe
   );
 }
 
-/** Runs scenarios one after another and prints a line for each; returns how many have failed. */
+/** Runs scenarios sequentially and prints a line for each. Returns the number of failures. */
 export async function runMapReduceCases(cases: readonly MapReduceCase[]): Promise<number> {
   let failed = 0;
   if (cases.length > 0) console.log(`${"mapreduce".padEnd(nameWidth)} seconds   limit  attempts`);

@@ -4,14 +4,14 @@
  * @module
  */
 import type { LabCase } from "./harness/lab_test_case.ts";
-import { type Edition, type PublishedFigures, publishedFigures } from "./published.ts";
+import { type Edition, type PublishedResults, publishedResults } from "./published.ts";
 import type { LabRun } from "./run_case.ts";
 
 const editions: readonly Edition[] = [2024, 2025, 2026];
-/** Columns of a name. */
+/** The width of the name column. */
 export const nameWidth = 70;
 
-/** The first lines. */
+/** Returns the heading of the table. */
 export function heading(): string {
   const columns = ["passed".padStart(9), "seconds".padStart(8), "peers".padStart(6), "RPCs".padStart(7)];
   const more = ["bytes".padStart(9), "ops".padStart(6)];
@@ -19,7 +19,7 @@ export function heading(): string {
   return `${"test".padEnd(nameWidth)}${[...columns, ...more].join("")}   ${published.join("")}`.trimEnd();
 }
 
-/** The line of one test: the medians of its runs beside what is published. */
+/** Returns the row of one test: the medians of its runs, next to the published results. */
 export function line(test: LabCase, runs: readonly LabRun[]): string {
   const passed = runs.filter(({ failure }) => failure === null).length;
   const median = (of: (run: LabRun) => number): number => {
@@ -34,19 +34,19 @@ export function line(test: LabCase, runs: readonly LabRun[]): string {
     String(median(({ bytes }) => bytes)).padStart(9),
     String(median(({ operations }) => operations)).padStart(6),
   ];
-  const published = publishedFigures[test.suite]?.[test.name] ?? {};
+  const published = publishedResults[test.suite]?.[test.name] ?? {};
   const theirs = editions.map((edition) => describe(published[edition]).padEnd(26));
   return `${`${test.suite}/${test.name}`.padEnd(nameWidth)}${ours.join("")}   ${theirs.join("")}`.trimEnd();
 }
 
-/** What is published of a test, for the editions that have it. */
-export function describeFigures({ suite, name }: Pick<LabCase, "suite" | "name">, of: readonly Edition[]): string {
-  const published = publishedFigures[suite]?.[name] ?? {};
+/** Formats the published results of a test for the given editions. */
+export function describePublished({ suite, name }: Pick<LabCase, "suite" | "name">, of: readonly Edition[]): string {
+  const published = publishedResults[suite]?.[name] ?? {};
   return of.map((edition) => describe(published[edition])).join("   ");
 }
 
-function describe(figures: PublishedFigures | undefined): string {
-  if (figures === undefined) return "-";
-  const { seconds, rpcs, bytes, operations } = figures;
+function describe(metrics: PublishedResults | undefined): string {
+  if (metrics === undefined) return "-";
+  const { seconds, rpcs, bytes, operations } = metrics;
   return [seconds.toFixed(1), rpcs ?? "-", bytes ?? "-", operations ?? "-"].join("/");
 }

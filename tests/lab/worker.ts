@@ -1,12 +1,12 @@
 /**
- * A thread of `deno task lab`: runs what it is asked to, one run after another.
+ * A worker thread of `deno task lab`. It runs a test with each requested seed in turn.
  *
  * @module
  */
 import { type LabRun, runVirtual } from "./run_case.ts";
 import { caseName, labCases } from "./suites.ts";
 
-/** What a worker is asked. */
+/** A request to a worker. */
 export interface WorkerTask {
   /** `suite/name`. */
   readonly test: string;
@@ -14,8 +14,8 @@ export interface WorkerTask {
   readonly seeds: readonly number[];
 }
 
-/** What it answers. */
-export interface WorkerAnswer {
+/** The worker's reply. */
+export interface WorkerResult {
   /** `suite/name`. */
   readonly test: string;
   /** One for each seed. */
@@ -25,10 +25,10 @@ export interface WorkerAnswer {
 /** The part of a worker's global scope that is used here. */
 interface WorkerScope {
   onmessage: ((event: MessageEvent<WorkerTask>) => void) | null;
-  postMessage(answer: WorkerAnswer): void;
+  postMessage(answer: WorkerResult): void;
 }
 
-/** Answers the tasks that come as messages. */
+/** Handles the tasks that arrive as messages. */
 function serve(scope: WorkerScope): void {
   scope.onmessage = async ({ data }) => {
     const test = labCases.find((candidate) => caseName(candidate) === data.test);

@@ -1,6 +1,6 @@
 /**
  * `deno task coverage [TEST…]`: runs tests with V8's coverage, prints the lines of three folders that never ran, and fails if a
- * test fails or a folder has less than 95 %. Arguments replace the default tests, and go to `deno test` as they are.
+ * test fails or a folder has less than 95 %. Arguments replace the default tests, and are passed to `deno test` unchanged.
  *
  * @module
  */
@@ -12,7 +12,7 @@ import { configFlags } from "../support/deno_config.ts";
 const folders = ["raft/service/", "raft/replicate/", "kv/"];
 const minPercent = 95;
 
-/** The tests of CI that exercise those folders. Mutants run on copies of the sources, so they would add nothing. */
+/** The CI tests that exercise those folders. Mutants run on copies of the sources, so they would add nothing. */
 const defaultTests = [
   "--ignore=tests/simulation/mutants",
   "tests/kv",
@@ -33,7 +33,7 @@ function deno(args: readonly string[], stdout: "inherit" | "piped"): Promise<Den
 
 async function outputOf(...args: readonly string[]): Promise<string> {
   const { success, stdout } = await deno(args, "piped");
-  if (!success) throw new Error(`Cannot measure coverage: deno ${args.join(" ")} has failed; see its messages above`);
+  if (!success) throw new Error(`Cannot measure coverage: deno ${args.join(" ")} failed; see its messages above`);
   return new TextDecoder().decode(stdout).trim();
 }
 
@@ -57,13 +57,13 @@ async function main(): Promise<number> {
     const flags = ["-A", "--no-check", "--parallel", "--reporter=dot", "--coverage-raw-data-only"];
     const tests = Deno.args.length > 0 ? Deno.args : defaultTests;
     const { success } = await deno(["test", ...config, ...flags, `--coverage=${profiles}`, ...tests], "inherit");
-    // No test has run, and `deno test` has said why.
+    // No test ran, and `deno test` has printed the reason.
     if ((await readdir(profiles)).length === 0) return 1;
     const include = `--include=^${RegExp.escape(new URL("../../", import.meta.url).href)}(${folders.join("|")})`;
     const lcov = await outputOf("coverage", "--quiet", "--lcov", include, profiles);
     const { text, passes } = report(await withAllFiles(parseLcov(lcov, root)), folders, minPercent);
     console.log(`\n${text}`);
-    if (!success) console.log("Some tests have failed");
+    if (!success) console.log("Some tests failed");
     return success && passes ? 0 : 1;
   } finally {
     await Deno.remove(profiles, { recursive: true });

@@ -6,15 +6,15 @@
 
 /** The coverage of one source file. */
 export interface FileCoverage {
-  /** From the root of the repository. */
+  /** Relative to the repository root. */
   readonly path: string;
   /** The number of lines of code. */
   readonly lines: number;
-  /** The numbers of those that never ran, ascending. */
+  /** The line numbers that never ran, ascending. */
   readonly uncovered: readonly number[];
 }
 
-/** Returns the files of an LCOV text that lie below `root`, a path that ends in a slash. */
+/** Parses an LCOV report and returns the files below `root`, a path that ends in a slash. */
 export function parseLcov(text: string, root: string): FileCoverage[] {
   return text.split("end_of_record").flatMap((record) => {
     const path = /^SF:(.*)$/m.exec(record)?.[1]?.replaceAll("\\", "/") ?? "";
@@ -25,13 +25,13 @@ export function parseLcov(text: string, root: string): FileCoverage[] {
   });
 }
 
-/** Returns the coverage of a file that no test has loaded, which LCOV leaves out: all but blank lines and comments is uncovered. */
+/** Returns the coverage of a file that no test loaded, which LCOV omits. Every line of code counts as uncovered. */
 export function neverLoaded(path: string, source: string): FileCoverage {
   const uncovered = source.split("\n").flatMap((line, at) => /^\s*(?:$|\/\/|\/?\*)/.test(line) ? [] : [at + 1]);
   return { path, lines: uncovered.length, uncovered };
 }
 
-/** Lists the uncovered lines of each file, then the share of each folder. Passes if each has at least `minPercent`. */
+/** Lists the uncovered lines of each file, then the coverage of each folder. Passes if each has at least `minPercent`. */
 export function report(
   files: readonly FileCoverage[],
   folders: readonly string[],
@@ -55,7 +55,7 @@ export function report(
   return { text: ["Uncovered lines", ...details, "", "Line coverage", ...totals].join("\n"), passes };
 }
 
-/** Returns ascending numbers as "1-3 7". */
+/** Formats ascending numbers as ranges, such as "1-3 7". */
 function ranges(numbers: readonly number[]): string {
   return numbers.map((number, at) => {
     const [continues, isContinued] = [numbers[at - 1] === number - 1, numbers[at + 1] === number + 1];

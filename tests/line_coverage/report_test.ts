@@ -11,7 +11,7 @@ Deno.test("coverage: all code of a file that was never loaded is uncovered", () 
   assertEquals(neverLoaded("kv/a.ts", "/**\n * A.\n */\nf();\n\n  // B.\ng();\n").uncovered, [4, 7]);
 });
 
-Deno.test("coverage: each folder must reach the minimum by itself", () => {
+Deno.test("coverage: the minimum applies to each folder separately", () => {
   const files = [
     { path: "kv/a.ts", lines: 100, uncovered: [1, 2, 3, 7, 9] },
     { path: "raft/b.ts", lines: 9_999, uncovered: Array.from({ length: 500 }, (_, at) => at + 1) },

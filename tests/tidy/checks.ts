@@ -1,10 +1,10 @@
-/** The checks of `tidy_test.ts`: each takes files and tells what is wrong with them, one line each. */
+/** The checks that `tidy_test.ts` runs. Each takes source files and returns one message per violation. */
 import { codeOf, commentsOf, functionsOf, importsOf, resolveImport, type Source } from "./source.ts";
 
-/** Who may import whom: for a file or folder, the files and folders; those after `!` excepted. */
+/** Maps a file or folder to the files and folders that it may import. A leading `!` excludes an entry. */
 export type ImportRules = Record<string, string[]>;
 
-/** The most specific row of a table whose key is the file or a folder it is in. */
+/** Returns the most specific row whose key is the file or a folder that contains it. */
 function rowFor<Row>(table: Record<string, Row>, path: string): { key: string; row: Row } | undefined {
   const matching = Object.entries(table).filter(([key]) => path === key || (key.endsWith("/") && path.startsWith(key)));
   const [key, row] = matching.sort(([a], [b]) => b.length - a.length)[0] ?? [];
@@ -20,7 +20,7 @@ export function forbiddenImports(sources: Source[], rules: ImportRules): string[
   return sources.flatMap(({ path, text }) => {
     const rule = rowFor(rules, path);
     if (!rule) {
-      return [`${path}: Cannot tell what it may import: no rule names it. Add one to the table in tidy_test.ts.`];
+      return [`${path}: Cannot check its imports: no rule covers it. Add one to the table in tidy_test.ts.`];
     }
     const allowed = rule.key.endsWith("/") ? [rule.key, ...rule.row] : rule.row;
     return importsOf(text).imported.flatMap((specifier) => {
@@ -34,7 +34,7 @@ export function forbiddenImports(sources: Source[], rules: ImportRules): string[
   });
 }
 
-/** Imports from outside of the repository that the rules do not allow. */
+/** Package imports that the rules do not allow. */
 export function forbiddenPackages(sources: Source[], rules: ImportRules): string[] {
   return sources.flatMap(({ path, text }) => {
     const rule = rowFor(rules, path);
@@ -49,15 +49,15 @@ export function forbiddenPackages(sources: Source[], rules: ImportRules): string
   });
 }
 
-/** Imports whose target is not written down, so that no rule can be checked. */
+/** Imports with a computed specifier, which cannot be checked against the rules. */
 export function computedImports(sources: Source[]): string[] {
   return sources
-    // The program itself has a name in each run.
+    // Importing the main module is allowed: its path is only known at run time.
     .filter(({ text }) => /\bimport\s*\(\s*(?!Deno\.mainModule\))[^"'\s]/.test(codeOf(text)))
-    .map(({ path }) => `${path}: Cannot import by a computed name: write the name where it is imported.`);
+    .map(({ path }) => `${path}: Cannot import a computed specifier: use a string literal.`);
 }
 
-/** For each file, the files it imports; with `named`, also those it names by URL. */
+/** Maps each file to the files that it imports. With `named`, includes the files that it references by URL. */
 function graphOf(sources: Source[], { named = false } = {}): Map<string, string[]> {
   return new Map(sources.map(({ path, text }) => {
     const imports = importsOf(text);
@@ -71,9 +71,9 @@ function cyclesOf(graph: ReadonlyMap<string, Iterable<string>>): string[][] {
   const done = new Set<string>();
   const cycles: string[][] = [];
   const visit = (path: string, trail: string[]) => {
-    const begin = trail.indexOf(path);
-    if (begin >= 0) cycles.push([...trail.slice(begin), path]);
-    if (begin >= 0 || done.has(path)) return;
+    const start = trail.indexOf(path);
+    if (start >= 0) cycles.push([...trail.slice(start), path]);
+    if (start >= 0 || done.has(path)) return;
     for (const next of graph.get(path) ?? []) visit(next, [...trail, path]);
     done.add(path);
   };
@@ -83,7 +83,7 @@ function cyclesOf(graph: ReadonlyMap<string, Iterable<string>>): string[][] {
 
 /** Import cycles between files. */
 export function importCycles(sources: Source[]): string[] {
-  return cyclesOf(graphOf(sources)).map((cycle) => `Cannot import in a circle: ${cycle.join(" -> ")}.`);
+  return cyclesOf(graphOf(sources)).map((cycle) => `Cannot have an import cycle: ${cycle.join(" -> ")}.`);
 }
 
 /**
@@ -109,7 +109,7 @@ export function folderCycles(sources: Source[]): string[] {
     });
 }
 
-/** Imports of files that are not there. */
+/** Imports of files that do not exist. */
 export function brokenImports(sources: Source[]): string[] {
   const paths = new Set(sources.map(({ path }) => path));
   return [...graphOf(sources)].flatMap(([path, targets]) =>
@@ -118,7 +118,7 @@ export function brokenImports(sources: Source[]): string[] {
   );
 }
 
-/** Files in the folders that no entry leads to. */
+/** Files in `folders` that no entry point reaches. */
 export function unreachable(sources: Source[], folders: string[], entries: string[]): string[] {
   const graph = graphOf(sources, { named: true });
   const reached = new Set<string>();
@@ -133,7 +133,7 @@ export function unreachable(sources: Source[], folders: string[], entries: strin
     .map((path) => `${path}: Cannot be reached from an entry point in deno.json or from a test: use it or delete it.`);
 }
 
-/** Where a pattern occurs: `path:line: message: text`. */
+/** Returns a `path:line: message: text` line for each match of the pattern. */
 function occurrences({ path }: Source, text: string, pattern: RegExp, message: string): string[] {
   return [...text.matchAll(new RegExp(pattern, "g"))].map((match) => {
     const line = text.slice(0, match.index).split("\n").length;
@@ -153,33 +153,33 @@ export function bannedNames(sources: Source[], rules: Record<string, RegExp>): s
 /** Uses of the type `any`. */
 export function anyTypes(sources: Source[]): string[] {
   return sources.flatMap((source) =>
-    occurrences(source, codeOf(source.text), /(?<![.\w$])any\b(?!\s*[(:?])/, "Cannot use the type any, say what it is")
+    occurrences(source, codeOf(source.text), /(?<![.\w$])any\b(?!\s*[(:?])/, "Cannot use the type any")
   );
 }
 
-/** Tests that are left out, or that leave all others out. */
+/** Tests that are skipped or marked `only`. */
 export function skippedTests(sources: Source[]): string[] {
   const pattern = /\b(?:Deno\.test|describe|it|test)\s*\.\s*(?:only|skip|ignore)\b|\b(?:ignore|only)\s*:\s*true\b/;
-  return sources.flatMap((source) => occurrences(source, codeOf(source.text), pattern, "Cannot leave tests out"));
+  return sources.flatMap((source) => occurrences(source, codeOf(source.text), pattern, "Cannot skip tests"));
 }
 
 /** Paths that exist on one machine only. */
 export function machinePaths(sources: Source[]): string[] {
   const pattern = /(?<=^|[\s"'`(=:,[<])\/(?:home|work|tmp|root|Users)\b/;
-  return sources.flatMap((source) => occurrences(source, source.text, pattern, "Cannot name a path of one machine"));
+  return sources.flatMap((source) => occurrences(source, source.text, pattern, "Cannot use a machine-specific path"));
 }
 
 /**
- * Names of files in comments and docs that are not there. A name without its folder stands for a file in the same folder or in the
- * root, or for the only one of that name. Docs name files of their readers, too; so only names with a folder are looked at there,
- * and not those in examples of code.
+ * References in comments and docs to files that do not exist. A bare file name resolves to the same folder, the root,
+ * or the only file with that name. Docs also mention the reader's own files, so in docs only names with a folder are
+ * checked, and code blocks are skipped.
  */
-export function missingFiles(texts: Source[], filesOfOthers: string[]): string[] {
+export function missingFiles(texts: Source[], externalFiles: string[]): string[] {
   const paths = texts.map(({ path }) => path);
-  const isThere = (name: string, from: string): boolean => {
+  const exists = (name: string, from: string): boolean => {
     const folder = from.slice(0, from.lastIndexOf("/") + 1);
     const found = paths.filter((path) => path === name || path.endsWith(`/${name}`));
-    if (filesOfOthers.some((other) => name === other || name.endsWith(`/${other}`))) return true;
+    if (externalFiles.some((other) => name === other || name.endsWith(`/${other}`))) return true;
     if (found.includes(folder + name) || found.includes(name)) return true;
     return name.includes("/") ? found.length > 0 : found.length === 1;
   };
@@ -189,31 +189,31 @@ export function missingFiles(texts: Source[], filesOfOthers: string[]): string[]
     const prose = isCode ? commentsOf(source.text) : source.text.replace(/^```.*?^```/gms, "");
     const names = [...prose.matchAll(/(?<![\w/.@-])(?:[a-z_\d]+\/)*[a-z][a-z_\d]*\.ts\b/g)].map(([name]) => name);
     return [...new Set(names)]
-      .filter((name) => (isCode || name.includes("/")) && !isThere(name, source.path))
-      .map((name) => `${source.path}: Cannot find ${name}, which it names: say where it is.`);
+      .filter((name) => (isCode || name.includes("/")) && !exists(name, source.path))
+      .map((name) => `${source.path}: Cannot find the referenced file ${name}: give its path.`);
   });
 }
 
 /** Files with more lines of code than allowed; comments and empty lines do not count. */
-export function longFiles(sources: Source[], mostLines: number): string[] {
+export function longFiles(sources: Source[], maxLines: number): string[] {
   return sources.flatMap(({ path, text }) => {
     const lines = linesOfCode(text);
-    return lines <= mostLines
+    return lines <= maxLines
       ? []
-      : [`${path}: Cannot have ${lines} lines of code: split it, ${mostLines} is the most.`];
+      : [`${path}: Cannot have ${lines} lines of code: the maximum is ${maxLines}, split the file.`];
   });
 }
 
 /** Functions with more lines than allowed. */
-export function longFunctions(sources: Source[], mostLines: number): string[] {
+export function longFunctions(sources: Source[], maxLines: number): string[] {
   return sources.flatMap(({ path, text }) =>
-    functionsOf(text).filter(({ lines }) => lines > mostLines).map(({ name, line, lines }) =>
-      `${path}:${line}: Cannot have a function of ${lines} lines: split ${name}, ${mostLines} is the most.`
+    functionsOf(text).filter(({ lines }) => lines > maxLines).map(({ name, line, lines }) =>
+      `${path}:${line}: Cannot have a function of ${lines} lines: the maximum is ${maxLines}, split ${name}.`
     )
   );
 }
 
-/** Lines of code in a text: comments and empty lines do not count. */
+/** Counts lines of code, excluding comments and empty lines. */
 function linesOfCode(text: string): number {
   return codeOf(text).split("\n").filter((line) => line.trim() !== "").length;
 }

@@ -1,4 +1,4 @@
-/** Each check of `checks.ts` finds what is planted for it, and nothing else. */
+/** Each check in `checks.ts` reports the violations in its fixtures, and nothing else. */
 import { assertEquals, assertMatch } from "@std/assert";
 import {
   anyTypes,
@@ -15,12 +15,12 @@ import {
 } from "./checks.ts";
 import { codeOf, functionsOf, importsOf, type Source } from "./source.ts";
 
-/** A file that is not there, for a check to look at. */
-function planted(path: string, ...lines: string[]): Source {
+/** Returns an in-memory source file. */
+function fixture(path: string, ...lines: string[]): Source {
   return { path, text: lines.join("\n") };
 }
 
-Deno.test("tidy: imports are found in every form, and only where they are code", () => {
+Deno.test("tidy: imports are found in every form, but not in comments or strings", () => {
   const text = [
     'import a, { type B } from "./1.ts";',
     "import {",
@@ -40,32 +40,32 @@ Deno.test("tidy: imports are found in every form, and only where they are code",
 });
 
 Deno.test("tidy: computed and broken imports are found", () => {
-  assertEquals(computedImports([planted("kv/a.ts", "await import(name);")]).length, 1);
-  assertEquals(computedImports([planted("kv/a.ts", "await import(`./${name}.ts`);")]).length, 1);
-  assertEquals(computedImports([planted("kv/a.ts", 'await import("./b.ts"); import.meta.url;')]), []);
-  assertEquals(brokenImports([planted("kv/a.ts", 'import "./b.ts";')]).length, 1);
-  assertEquals(brokenImports([planted("kv/a.ts", 'import "./b.ts";'), planted("kv/b.ts")]), []);
+  assertEquals(computedImports([fixture("kv/a.ts", "await import(name);")]).length, 1);
+  assertEquals(computedImports([fixture("kv/a.ts", "await import(`./${name}.ts`);")]).length, 1);
+  assertEquals(computedImports([fixture("kv/a.ts", 'await import("./b.ts"); import.meta.url;')]), []);
+  assertEquals(brokenImports([fixture("kv/a.ts", 'import "./b.ts";')]).length, 1);
+  assertEquals(brokenImports([fixture("kv/a.ts", 'import "./b.ts";'), fixture("kv/b.ts")]), []);
 });
 
-Deno.test("tidy: circles are found", () => {
-  const a = planted("kv/a.ts", 'import "./b.ts";');
-  const b = planted("kv/b.ts", 'import type { C } from "./shards/c.ts";');
-  const c = planted("kv/shards/c.ts", 'export { A } from "../a.ts";');
+Deno.test("tidy: import cycles are found", () => {
+  const a = fixture("kv/a.ts", 'import "./b.ts";');
+  const b = fixture("kv/b.ts", 'import type { C } from "./shards/c.ts";');
+  const c = fixture("kv/shards/c.ts", 'export { A } from "../a.ts";');
   assertEquals(importCycles([a, b]), []);
   assertEquals(importCycles([a, b, c]), [
-    "Cannot import in a circle: kv/a.ts -> kv/b.ts -> kv/shards/c.ts -> kv/a.ts.",
+    "Cannot have an import cycle: kv/a.ts -> kv/b.ts -> kv/shards/c.ts -> kv/a.ts.",
   ]);
-  assertEquals(importCycles([planted("kv/a.ts", 'import "./a.ts";')]).length, 1);
+  assertEquals(importCycles([fixture("kv/a.ts", 'import "./a.ts";')]).length, 1);
 });
 
-Deno.test("tidy: modules that nothing uses are found", () => {
+Deno.test("tidy: unused modules are found", () => {
   const files = [
-    planted("mod.ts", 'export * from "./kv/a.ts";'),
-    planted("kv/a.ts", 'new URL("./worker.ts", import.meta.url);'),
-    planted("kv/worker.ts"),
-    planted("kv/alone.ts", 'import "./a.ts";'),
-    planted("kv/tested.ts"),
-    planted("tests/tested_test.ts", 'import "../kv/tested.ts";'),
+    fixture("mod.ts", 'export * from "./kv/a.ts";'),
+    fixture("kv/a.ts", 'new URL("./worker.ts", import.meta.url);'),
+    fixture("kv/worker.ts"),
+    fixture("kv/alone.ts", 'import "./a.ts";'),
+    fixture("kv/tested.ts"),
+    fixture("tests/tested_test.ts", 'import "../kv/tested.ts";'),
   ];
   const found = unreachable(files, ["raft/", "kv/"], ["mod.ts", "tests/tested_test.ts"]);
   assertEquals(found.map((line) => line.split(":")[0]), ["kv/alone.ts"]);
@@ -73,7 +73,7 @@ Deno.test("tidy: modules that nothing uses are found", () => {
 
 Deno.test("tidy: the type any is found", () => {
   for (const line of ["let a: any;", "b as any;", "let c: any[];", "let d: Map<string, any>;", "type E = any;"]) {
-    assertEquals(anyTypes([planted("a.ts", line)]).length, 1, line);
+    assertEquals(anyTypes([fixture("a.ts", line)]).length, 1, line);
   }
   const fine = [
     "// any",
@@ -83,30 +83,30 @@ Deno.test("tidy: the type any is found", () => {
     "const many = 1;",
     "any(1);",
   ];
-  assertEquals(anyTypes([planted("a.ts", ...fine)]), []);
+  assertEquals(anyTypes([fixture("a.ts", ...fine)]), []);
 });
 
-Deno.test("tidy: tests that are left out are found", () => {
-  const dot = "."; // So that this file is not found itself.
+Deno.test("tidy: skipped tests are found", () => {
+  const dot = "."; // Keeps the check from flagging this file.
   for (const line of [`Deno.test${dot}only("a", f);`, `it${dot}skip("a", f);`, `describe${dot}ignore("a", f);`]) {
-    assertEquals(skippedTests([planted("a.ts", line)]).length, 1, line);
+    assertEquals(skippedTests([fixture("a.ts", line)]).length, 1, line);
   }
-  assertEquals(skippedTests([planted("a.ts", "Deno.test({ ignore: true, name, fn });")]).length, 1);
+  assertEquals(skippedTests([fixture("a.ts", "Deno.test({ ignore: true, name, fn });")]).length, 1);
   const fine = ["reader.skip(4);", 'Deno.test({ ignore: Deno.build.os === "windows", name, fn });', "isReadOnly: true"];
-  assertEquals(skippedTests([planted("a.ts", ...fine)]), []);
+  assertEquals(skippedTests([fixture("a.ts", ...fine)]), []);
 });
 
-Deno.test("tidy: paths of one machine are found, in comments too", () => {
+Deno.test("tidy: machine-specific paths are found, in comments too", () => {
   for (const folder of ["home", "work", "tmp", "root", "Users"]) {
     const path = ["", folder, "me"].join("/");
-    assertEquals(machinePaths([planted("a.ts", `// see ${path}`)]).length, 1);
-    assertEquals(machinePaths([planted("a.ts", `open("${path}");`)]).length, 1);
+    assertEquals(machinePaths([fixture("a.ts", `// see ${path}`)]).length, 1);
+    assertEquals(machinePaths([fixture("a.ts", `open("${path}");`)]).length, 1);
   }
-  assertEquals(machinePaths([planted("a.ts", "https://example.com/home/x", "network/tmp", "./work/a.ts")]), []);
+  assertEquals(machinePaths([fixture("a.ts", "https://example.com/home/x", "network/tmp", "./work/a.ts")]), []);
 });
 
-Deno.test("tidy: names of files that are not there are found, in comments and in docs", () => {
-  const there = [planted("raft/log.ts"), planted("kv/mod.ts"), planted("raft/mod.ts")];
+Deno.test("tidy: references to missing files are found, in comments and in docs", () => {
+  const existing = [fixture("raft/log.ts"), fixture("kv/mod.ts"), fixture("raft/mod.ts")];
   const cases: [path: string, text: string, missing: string | null][] = [
     ["raft/a.ts", "// see `log.ts`, raft/log.ts and mod.ts", null],
     ["kv/a.ts", "/** See log.ts. */", null],
@@ -119,14 +119,14 @@ Deno.test("tidy: names of files that are not there are found, in comments and in
     ["docs/a.md", "See `raft/gone.ts`.", "raft/gone.ts"],
   ];
   for (const [path, text, missing] of cases) {
-    const found = missing === null ? [] : [`${path}: Cannot find ${missing}, which it names: say where it is.`];
-    assertEquals(missingFiles([...there, planted(path, text)], ["theirs.ts"]), found, text);
+    const found = missing === null ? [] : [`${path}: Cannot find the referenced file ${missing}: give its path.`];
+    assertEquals(missingFiles([...existing, fixture(path, text)], ["theirs.ts"]), found, text);
   }
 });
 
 Deno.test("tidy: long files are found; comments do not count", () => {
-  assertEquals(longFiles([planted("a.ts", "a();", "// b", "", "/* c", "d */", "e();")], 2), []);
-  assertMatch(longFiles([planted("a.ts", "a();", "b();", "c();")], 2)[0] ?? "", /^a\.ts: Cannot have 3 lines of code/);
+  assertEquals(longFiles([fixture("a.ts", "a();", "// b", "", "/* c", "d */", "e();")], 2), []);
+  assertMatch(longFiles([fixture("a.ts", "a();", "b();", "c();")], 2)[0] ?? "", /^a\.ts: Cannot have 3 lines of code/);
 });
 
 Deno.test("tidy: long functions are found, however they are written", () => {
@@ -147,8 +147,8 @@ Deno.test("tidy: long functions are found, however they are written", () => {
     const text = `${head}\n  if (a) {\n  }\n  const t = \`}\${"}"}\`; // }\n  const r = /[}/]}/;\n}\nafter();\n`;
     assertEquals(Math.max(...functionsOf(text).map(({ lines }) => lines)), 6, head);
     assertEquals([
-      longFunctions([planted("a.ts", text)], 6).length > 0,
-      longFunctions([planted("a.ts", text)], 5).length > 0,
+      longFunctions([fixture("a.ts", text)], 6).length > 0,
+      longFunctions([fixture("a.ts", text)], 5).length > 0,
     ], [
       false,
       true,
@@ -160,10 +160,10 @@ Deno.test("tidy: long functions are found, however they are written", () => {
     "declare function a(): void;\nclass B {\n\n\n\n}",
     'describe("a", () => {\n\n\n\n});',
   ];
-  for (const text of notFunctionsAtAll) assertEquals(longFunctions([planted("a.ts", text)], 3), [], text);
+  for (const text of notFunctionsAtAll) assertEquals(longFunctions([fixture("a.ts", text)], 3), [], text);
 });
 
-Deno.test("tidy: code is told from comments, strings, templates and regular expressions", () => {
+Deno.test("tidy: code is distinguished from comments, strings, templates and regular expressions", () => {
   const cases: [text: string, code: string][] = [
     ['a("b//c"); // d', 'a("    ");     '],
     ["'it\\'s' /* x */ + 1", "'     '         + 1"],
@@ -176,12 +176,12 @@ Deno.test("tidy: code is told from comments, strings, templates and regular expr
 
 Deno.test("tidy: a cycle between folders is found even if no files form a cycle", () => {
   const layered = [
-    planted("kv/mod.ts", 'import "./client/clerk.ts";'),
-    planted("kv/client/clerk.ts", 'import "../state/store.ts"; import "./options.ts";'),
-    planted("kv/state/store.ts", 'import "../limits.ts";'),
+    fixture("kv/mod.ts", 'import "./client/clerk.ts";'),
+    fixture("kv/client/clerk.ts", 'import "../state/store.ts"; import "./options.ts";'),
+    fixture("kv/state/store.ts", 'import "../limits.ts";'),
   ];
   assertEquals(folderCycles(layered), []);
-  const upward = planted("kv/state/deep/table.ts", 'import type { A } from "../../client/options.ts";');
+  const upward = fixture("kv/state/deep/table.ts", 'import type { A } from "../../client/options.ts";');
   assertEquals(importCycles([...layered, upward]), []);
   assertEquals(folderCycles([...layered, upward]), [
     "Cannot have an import cycle between folders: kv/client/clerk.ts imports kv/state/store.ts; " +

@@ -1,4 +1,4 @@
-/** Reads TypeScript as text: what is code, what it imports, where its functions begin and end. */
+/** Scans TypeScript source without a parser, to find its code, its imports and the extent of its functions. */
 
 /** A file of the repository; the path is relative to its root. */
 export interface Source {
@@ -6,7 +6,7 @@ export interface Source {
   text: string;
 }
 
-/** After these, a slash begins a regular expression and does not divide. */
+/** After these tokens, a slash starts a regular expression rather than a division. */
 const beforeRegExp =
   /(?:^|[([{}=,;:!&|?+\-*%~^<>]|=>|\b(?:return|typeof|case|in|of|do|else|void|throw|await|yield))\s*$/;
 
@@ -23,10 +23,10 @@ function matchAt(pattern: RegExp, text: string, index: number): string | undefin
   return pattern.exec(text)?.[0];
 }
 
-/** The same text with spaces for comments, and, unless `keepStrings`, for what is inside of strings; lines stay. */
+/** Replaces comments and, unless `keepStrings` is set, the contents of strings with spaces. Preserves line breaks. */
 export function codeOf(text: string, { keepStrings = false } = {}): string {
   let code = "";
-  /** For each template we are inside of: how many braces are open in its current `${…}`. */
+  /** For each enclosing template literal, the number of open braces in its current `${…}`. */
   const templates: number[] = [];
   const blank = (part: string) => part.replace(/[^\n]/g, " ");
   const inside = (part: string) => keepStrings ? part : part.slice(0, 1) + blank(part.slice(1, -1)) + part.slice(-1);
@@ -64,7 +64,7 @@ export function codeOf(text: string, { keepStrings = false } = {}): string {
   return code;
 }
 
-/** The comments of a text, with spaces for everything else. */
+/** Replaces everything but comments with spaces. */
 export function commentsOf(text: string): string {
   const code = codeOf(text, { keepStrings: true });
   let comments = "";
@@ -75,13 +75,15 @@ export function commentsOf(text: string): string {
   return comments;
 }
 
-/** What a file imports or re-exports, as it is written there; and the modules it names by URL, as for a worker. */
+/**
+ * Returns the specifiers that a file imports or re-exports, and the modules that it references by URL, such as workers.
+ */
 export function importsOf(text: string): { imported: string[]; named: string[] } {
   const code = codeOf(text, { keepStrings: true });
-  const codeAlone = codeOf(text);
-  // What looks like an import inside of a string is blank in the code alone.
+  const withoutStrings = codeOf(text);
+  // Ignore matches inside string literals.
   const isCode = (match: RegExpExecArray) =>
-    /\b(?:import|export|new)\b/.test(codeAlone.slice(match.index, match.index + match[0].length));
+    /\b(?:import|export|new)\b/.test(withoutStrings.slice(match.index, match.index + match[0].length));
   const find = (pattern: RegExp) => [...code.matchAll(pattern)].filter(isCode).map((match) => match[1] ?? "");
   return {
     imported: [
@@ -96,7 +98,7 @@ export function importsOf(text: string): { imported: string[]; named: string[] }
   };
 }
 
-/** The path, from the root, of what `from` imports as `specifier`; `undefined` for what is no file of the repository. */
+/** Resolves `specifier`, imported by `from`, to a path relative to the root. Returns `undefined` for a package. */
 export function resolveImport(from: string, specifier: string): string | undefined {
   if (!specifier.startsWith(".")) return undefined;
   return new URL(specifier, `file:///${from}`).pathname.slice(1);
@@ -113,7 +115,10 @@ function closing(code: string, start: number): number {
   return code.length;
 }
 
-/** Where the body begins of a function whose parameters end at `end`: after its return type; -1 where there is none. */
+/**
+ * Returns the index of the body of a function whose parameters end at `end`, skipping the return type; -1 if it has no
+ * body.
+ */
 function bodyStart(code: string, end: number): number {
   for (let index = end; index < code.length; index++) {
     const character = code.charAt(index);
@@ -136,7 +141,7 @@ const functionHeads = [
 
 const notFunctions = new Set(["if", "for", "while", "switch", "catch", "return", "function", "with", "await", "super"]);
 
-/** A function and its length in lines, its first and last line among them. */
+/** A function and its length in lines, including its first and last line. */
 export interface FunctionLength {
   name: string;
   line: number;
@@ -154,7 +159,7 @@ export function functionsOf(text: string): FunctionLength[] {
       if (notFunctions.has(name)) continue;
       const head = match.index + match[0].length;
       const isArrow = kind === 2;
-      // What `describe` is given is a list of tests, each a function of its own.
+      // The callback of `describe` is only a list of tests, which are measured individually.
       if (isArrow && /\bdescribe\(\s*["'`][^"'`]*["'`],\s*$/.test(code.slice(0, match.index))) continue;
       const parameters = isArrow ? head : code.indexOf("(", head);
       const start = isArrow ? head : bodyStart(code, closing(code, parameters));

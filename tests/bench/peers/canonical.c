@@ -1,9 +1,8 @@
 /*
  * One of three servers of canonical/raft, the C library under dqlite; `programs.ts` has the arguments and the output.
  *
- * The server that is told how many calls to keep in flight leads, for the others wait longer before they campaign. It makes the
- * calls itself, on the thread that runs Raft: there is no client and no request. Its state machine is empty, and no snapshots are
- * taken.
+ * The server that gets the IN_FLIGHT arguments becomes the leader, because the others have a longer election timeout. It makes
+ * the calls itself, on the thread that runs Raft, so there is no client. Its state machine is empty, and it takes no snapshots.
  */
 #include <raft.h>
 #include <raft/uv.h>
@@ -12,7 +11,7 @@
 #include <string.h>
 #include <uv.h>
 
-/* A key of 12 bytes and a value of 100. The library wants multiples of 8. */
+/* A key of 12 bytes and a value of 100. The library requires multiples of 8. */
 enum { COMMAND_BYTES = 112, SERVERS = 3 };
 
 struct call {
@@ -22,11 +21,11 @@ struct call {
 
 static struct raft raft;
 
-/* Seconds of each measurement, and the calls in flight of those that are left. */
+/* The duration of each measurement, and the concurrency of the remaining measurements. */
 static double seconds;
 static char **levels;
 
-/* The measurement under way. Calls that begin before `from_ns` warm it up; after `until_ns`, none begins. */
+/* The current measurement. Calls that start before `from_ns` are the warm-up; no call starts after `until_ns`. */
 static int in_flight;
 static uint64_t from_ns, until_ns;
 static double *durations_ms;

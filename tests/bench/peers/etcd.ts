@@ -1,5 +1,5 @@
 /**
- * A cluster of etcd processes and a client of it, to compare with.
+ * A cluster of etcd processes and its client, for comparison.
  *
  * The client speaks gRPC: `POST /etcdserverpb.KV/Put`, one HTTP/2 stream for each call. A body is one message:
  *
@@ -7,7 +7,7 @@
  * 0 (not compressed), length (4 bytes, big-endian), protobuf
  * ```
  *
- * etcd's gateway for JSON would be simpler, but costs etcd a second request.
+ * etcd's JSON gateway would be simpler, but it costs etcd a second request.
  *
  * @module
  */
@@ -69,20 +69,20 @@ export class EtcdCluster implements AsyncDisposable {
     return this.#nodes.pids;
   }
 
-  /** Puts to so many keys in turn. */
+  /** Returns an operation that puts to `keys` keys in round-robin order. */
   puts(keys: number): Operation {
     let serial = 0;
     const encodedValue = field(2, value);
     return (done) => void this.#call("KV/Put", [field(1, `key${serial++ % keys}`), encodedValue]).then(done, fail);
   }
 
-  /** Gets of so many keys in turn. They are linearizable, etcd's default. */
+  /** Returns an operation that gets `keys` keys in round-robin order. The gets are linearizable, etcd's default. */
   gets(keys: number): Operation {
     let serial = 0;
     return (done) => {
       const key = `key${serial++ % keys}`;
       void this.#call("KV/Range", [field(1, key)]).then((reply) => {
-        if (!reply.includes(value)) throw new Error(`etcd has no value of ${key}`);
+        if (!reply.includes(value)) throw new Error(`etcd has no value for ${key}`);
         done();
       }).catch(fail);
     };
@@ -105,7 +105,7 @@ export class EtcdCluster implements AsyncDisposable {
           return true;
         }
       } catch {
-        // The node does not listen yet.
+        // The node is not listening yet.
       }
       session.destroy();
     }
@@ -137,7 +137,7 @@ function callOn(session: ClientHttp2Session, method: string, fields: readonly Bu
   stream.on("error", reject);
   stream.on("close", () => {
     if (Number(status) === 0) resolve(Buffer.concat(parts).subarray(frameHeaderBytes));
-    else reject(new Error(`etcd's ${method} ended with status ${status}`));
+    else reject(new Error(`etcd's ${method} failed with status ${status}`));
   });
   stream.end(message);
   return promise;

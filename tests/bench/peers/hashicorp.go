@@ -1,7 +1,7 @@
 // One of three servers of hashicorp/raft with its BoltDB store; `programs.ts` has the arguments and the output.
 //
-// The server that is told how many calls to keep in flight founds the cluster, so it leads. It makes the calls itself, each
-// from a goroutine of its own: there is no client and no request. Its state machine is empty, and no snapshots are taken.
+// The server that gets the IN_FLIGHT arguments bootstraps the cluster, so it becomes the leader. It makes the calls itself,
+// each from its own goroutine, so there is no client. Its state machine is empty, and it takes no snapshots.
 package main
 
 import (
@@ -55,7 +55,7 @@ func start(directory, address string) *raft.Raft {
 	config.LocalID = raft.ServerID(address)
 	config.LogOutput = io.Discard
 	config.SnapshotThreshold = 1 << 30
-	// The most that the library takes: entries of one write and one message.
+	// The library's maximum for the entries per write and per message.
 	config.MaxAppendEntries = 1024
 	store, err := raftboltdb.NewBoltStore(filepath.Join(directory, "raft.db"))
 	check("open the store", err)
@@ -66,7 +66,7 @@ func start(directory, address string) *raft.Raft {
 	return server
 }
 
-// Founds the cluster and waits until this server leads it.
+// Bootstraps the cluster and waits until this server is the leader.
 func found(server *raft.Raft, addresses []string) {
 	var members raft.Configuration
 	for _, address := range addresses {
@@ -78,7 +78,7 @@ func found(server *raft.Raft, addresses []string) {
 	}
 }
 
-// Calls that begin in the first tenth of the duration before `from` warm the measurement up.
+// Calls that start before `from`, during a tenth of the duration, are the warm-up.
 func measure(server *raft.Raft, inFlight int, duration time.Duration) {
 	from := time.Now().Add(duration / 10)
 	until := from.Add(duration)

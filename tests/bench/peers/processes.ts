@@ -4,13 +4,13 @@
  * @module
  */
 
-/** Debian's packages that a peer needs, each with a command or a file by which it is known to be there. */
+/** The Debian packages that a peer needs, each with a command or file that shows it is installed. */
 export type Packages = Readonly<Record<string, string>>;
 
 /** Returns the packages that are not installed. */
 export async function missingPackages(packages: Packages): Promise<string[]> {
   const names = Object.keys(packages);
-  // Prints a line for each command and file that is not there.
+  // Prints a line for each missing command or file.
   const script = 'for it; do command -v "$it" || test -e "$it" || echo "missing $it"; done';
   const { stdout } = await new Deno.Command("sh", { args: ["-c", script, "sh", ...Object.values(packages)] }).output();
   const lines = new TextDecoder().decode(stdout).split("\n");
@@ -19,7 +19,7 @@ export async function missingPackages(packages: Packages): Promise<string[]> {
 
 /** Processes of one peer and the directory that they share. */
 export class PeerProcesses implements AsyncDisposable {
-  /** Removed in the end. */
+  /** Removed on disposal. */
   readonly directory: string;
   readonly #running: Deno.ChildProcess[] = [];
 
@@ -27,7 +27,7 @@ export class PeerProcesses implements AsyncDisposable {
     this.directory = directory;
   }
 
-  /** Makes the directory. */
+  /** Creates the directory. */
   static async create(): Promise<PeerProcesses> {
     return new PeerProcesses(await Deno.makeTempDir({ prefix: "balsa-peer-" }));
   }
@@ -37,9 +37,9 @@ export class PeerProcesses implements AsyncDisposable {
     return this.#running.map(({ pid }) => pid);
   }
 
-  /** Starts a process, which ends with this one, however this one ends. */
+  /** Starts a process that dies with this one, even if this one is killed. */
   start(program: string, args: readonly string[], options: Deno.CommandOptions = {}): Deno.ChildProcess {
-    // Only Linux can tell a process that its parent has ended.
+    // Only Linux can signal a process when its parent exits.
     const [command = program, ...before] = Deno.build.os === "linux"
       ? ["setpriv", "--pdeathsig", "KILL", "--", program]
       : [];
@@ -54,7 +54,7 @@ export class PeerProcesses implements AsyncDisposable {
       try {
         process.kill("SIGKILL");
       } catch (error) {
-        if (!(error instanceof TypeError)) throw error; // It has ended already.
+        if (!(error instanceof TypeError)) throw error; // It has already exited.
       }
       await process.status;
     }
@@ -62,7 +62,7 @@ export class PeerProcesses implements AsyncDisposable {
   }
 }
 
-/** Runs a program to its end and returns what it prints; fails with its last words. */
+/** Runs a program to completion and returns its stdout. If it fails, throws an error with its stderr. */
 export async function outputOf(
   program: string,
   args: readonly string[],

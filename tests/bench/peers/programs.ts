@@ -1,16 +1,17 @@
 /**
- * Peers that are called by programs of their own.
+ * Peers that are driven by separate programs.
  *
  * For the two libraries these are `canonical.c` and `hashicorp.go`. Each server of a library's cluster is a process:
  *
  *     PROGRAM DIRECTORY ID ADDRESS ADDRESS ADDRESS [SECONDS IN_FLIGHT…]
  *
- * ID is 1, 2 or 3 and says which address is its own. The process with the last arguments leads. It measures each number of calls
- * in flight for SECONDS, after a tenth of that as a warm-up, prints a line for each, and ends:
+ * ID is 1, 2 or 3 and selects the process's own address. The process that gets the optional arguments is the leader. It
+ * measures each number of calls in flight for SECONDS, after a tenth of that as a warm-up, prints a line for each, and
+ * exits:
  *
  *     IN_FLIGHT CALLS_A_SECOND MEDIAN_MS
  *
- * Redis comes with a client that measures.
+ * Redis ships with its own benchmark client.
  *
  * @module
  */
@@ -23,7 +24,7 @@ import { outputOf, PeerProcesses } from "./processes.ts";
 /** How long a library's cluster may take to elect its leader, in milliseconds. */
 const startTimeoutMs = 20_000;
 
-/** What is known of each number of calls in flight. */
+/** The result for one number of calls in flight. */
 export type Point = Pick<Measurement, "concurrency" | "perSecond" | "p50Ms">;
 
 /** Compiles `canonical.c`. */
@@ -31,13 +32,13 @@ export function compileC(source: string, program: string): Promise<string> {
   return outputOf("cc", ["-O2", "-o", program, source, "-lraft", "-luv"]);
 }
 
-/** Compiles `hashicorp.go`. Debian keeps the sources of libraries where Go looked for them before it had modules. */
+/** Compiles `hashicorp.go`. Debian installs library sources in a GOPATH, so modules are turned off. */
 export function compileGo(source: string, program: string): Promise<string> {
   const env = { GO111MODULE: "off", GOPATH: "/usr/share/gocode" };
   return outputOf("go", ["build", "-o", program, source], { env });
 }
 
-/** Compiles a program and has its leader measure itself. */
+/** Compiles a program, starts a cluster of it, and returns the measurements that the leader prints. */
 export async function measureLibrary(
   source: string,
   compile: typeof compileC,
@@ -55,12 +56,13 @@ export async function measureLibrary(
   };
   for (const id of [2, 3]) processes.start(program, await argumentsOf(id), { stderr: "inherit" });
   const leader = processes.start(program, [...await argumentsOf(1), `${seconds}`, ...levels.map(String)], {
-    ...{ stdout: "piped", stderr: "inherit" },
+    stdout: "piped",
+    stderr: "inherit",
     signal: AbortSignal.timeout(startTimeoutMs + 2_000 * seconds * levels.length),
   });
   const lines = (await new Response(leader.stdout).text()).trim().split("\n");
   if (!(await leader.status).success) {
-    throw new Error(`Cannot measure ${source}: its leader has failed or was too slow`);
+    throw new Error(`Cannot measure ${source}: its leader failed or timed out`);
   }
   return lines.map((line) => {
     const [concurrency = NaN, perSecond = NaN, p50Ms = NaN] = line.split(" ").map(Number);
@@ -68,28 +70,33 @@ export async function measureLibrary(
   });
 }
 
-/** One Redis server that syncs its log before it answers, and a connection for each call. */
+/** Measures one Redis server that fsyncs its log before it replies, with one connection per call in flight. */
 export async function measureRedis(keys: number, levels: readonly number[], seconds: number): Promise<Point[]> {
   await using processes = await PeerProcesses.create();
   const [port = 0] = freePorts(1);
   const settings = {
-    ...{ port, bind: "127.0.0.1", dir: processes.directory, save: "" },
-    ...{ appendonly: "yes", appendfsync: "always", "auto-aof-rewrite-percentage": 0 },
+    port,
+    bind: "127.0.0.1",
+    dir: processes.directory,
+    save: "",
+    appendonly: "yes",
+    appendfsync: "always",
+    "auto-aof-rewrite-percentage": 0,
   };
   processes.start("redis-server", Object.entries(settings).flatMap(([name, setting]) => [`--${name}`, `${setting}`]));
   await until("Redis answers", () => outputOf("redis-cli", ["-p", `${port}`, "ping"]).then(() => true, () => false));
   const run = async (concurrency: number, calls: number): Promise<Point> => {
     const size = ["-c", `${concurrency}`, "-n", `${Math.max(concurrency, Math.round(calls))}`, "-r", `${keys}`];
     const command = ["SET", "key:__rand_int__", value];
-    const [titles = [], figures = []] =
+    const [titles = [], cells = []] =
       (await outputOf("redis-benchmark", ["-p", `${port}`, ...size, "--csv", ...command]))
         .trim().split("\n").slice(-2).map((line) => line.slice(1, -1).split('","'));
-    const figure = (title: string): number => Number(figures[titles.indexOf(title)]);
-    return { concurrency, perSecond: figure("rps"), p50Ms: figure("p50_latency_ms") };
+    const column = (title: string): number => Number(cells[titles.indexOf(title)]);
+    return { concurrency, perSecond: column("rps"), p50Ms: column("p50_latency_ms") };
   };
   const points: Point[] = [];
   for (const concurrency of levels) {
-    // It counts calls, not seconds. The first run says how many there are in a second, and warms up.
+    // redis-benchmark takes a number of calls, not a duration. The first run warms up and estimates the rate.
     const { perSecond } = await run(concurrency, 2_000 + 10 * concurrency);
     points.push(await run(concurrency, perSecond * seconds));
   }

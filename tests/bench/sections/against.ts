@@ -1,8 +1,9 @@
 /**
- * Balsa beside its peers: the same durable puts on one machine, in turn. `tests/bench/peers/` has what runs them.
+ * Compares Balsa with its peers by running the same durable puts on one machine. The drivers are in
+ * `tests/bench/peers/`.
  *
- * Each trial starts every system anew and lets it have the machine for itself. Balsa and etcd are called by this process, so they
- * can be asked for more: linearizable gets, and the processors' time that their nodes take for a put.
+ * Each trial starts every system from scratch and runs it alone. This process calls Balsa and etcd directly, so for
+ * those two it also measures linearizable gets and the nodes' CPU time per put.
  *
  * @module
  */
@@ -21,20 +22,20 @@ const keys = 10_000;
 const titles = {
   puts: "Durable puts a second (median ms), by calls in flight",
   gets: "Linearizable gets a second (median ms), by calls in flight",
-  cpu: "Processors' time of the nodes for a put in µs, by calls in flight",
+  cpu: "CPU time of the nodes per put in µs, by calls in flight",
 };
 
-/** What a trial has found for a row of a table. */
+/** One trial's results for one row of a table. */
 interface Series {
   readonly table: keyof typeof titles;
   readonly title: string;
-  /** For each level. */
-  readonly points: readonly { readonly figure: number; readonly ms?: number }[];
+  /** One point per concurrency level. */
+  readonly points: readonly { readonly value: number; readonly ms?: number }[];
 }
 
 interface Peer {
   readonly packages: Packages;
-  /** Makes a trial; each level takes so many seconds. */
+  /** Runs one trial, measuring each level for `seconds`. */
   readonly run: (seconds: number) => Promise<Series[]>;
 }
 
@@ -76,14 +77,14 @@ const peers: Readonly<Record<PeerName, Peer>> = {
   },
 };
 
-/** Measures Balsa and the peers of these names, as far as they are installed. */
+/** Measures Balsa and those of the named peers that are installed. */
 export async function against(names: readonly PeerName[], { seconds, trials }: Sizes): Promise<Findings> {
   const systems = [(seconds: number) => measureBalsa(seconds, names.includes("etcd"))];
   for (const name of names) {
     const { packages, run } = peers[name];
     const missing = await missingPackages(packages);
     if (missing.length === 0) systems.push(run);
-    else console.error(`Left out ${name}, which is not installed; on Debian: apt-get install ${missing.join(" ")}`);
+    else console.error(`Skipping ${name}, which is not installed; on Debian: apt-get install ${missing.join(" ")}`);
   }
   if (systems.length === 1) throw new Error(`Cannot compare with ${names.join(", ")}: not installed`);
   const found: Series[] = [];
@@ -99,7 +100,7 @@ export async function against(names: readonly PeerName[], { seconds, trials }: S
       yLabel: "puts/s",
       lines: byTitle("puts", found).map(([name, own]) => ({
         name,
-        points: levels.map((level, at) => [level, median(own.map(({ points }) => points[at]?.figure ?? NaN))] as const),
+        points: levels.map((level, at) => [level, median(own.map(({ points }) => points[at]?.value ?? NaN))] as const),
       })),
     }],
   };
@@ -109,60 +110,60 @@ function byTitle(kind: keyof typeof titles, found: readonly Series[]): [title: s
   return [...Map.groupBy(found.filter(({ table }) => table === kind), ({ title }) => title)];
 }
 
-/** Two rows for each system: medians of the trials, and between what they are. */
+/** Builds a table with two rows per system: the median of the trials, and their range. */
 function tableOf(kind: keyof typeof titles, found: readonly Series[], trials: number): Table {
   const rows = byTitle(kind, found).flatMap(([title, own]) => {
     const cells = levels.map((_, at) => {
       const points = own.flatMap(({ points }) => points[at] ?? []);
-      const figures = points.map(({ figure }) => Math.round(figure));
+      const values = points.map(({ value }) => Math.round(value));
       const times = points.flatMap(({ ms }) => ms ?? []);
       return {
-        middle: `${shownNumber(median(figures))}${times.length === 0 ? "" : ` (${shownNumber(median(times))})`}`,
-        range: `${shownNumber(Math.min(...figures))}-${shownNumber(Math.max(...figures))}`,
+        medianText: `${shownNumber(median(values))}${times.length === 0 ? "" : ` (${shownNumber(median(times))})`}`,
+        range: `${shownNumber(Math.min(...values))}-${shownNumber(Math.max(...values))}`,
       };
     });
-    const middles = [title, ...cells.map(({ middle }) => middle)];
-    return trials === 1 ? [middles] : [middles, ["  least and most", ...cells.map(({ range }) => range)]];
+    const medians = [title, ...cells.map(({ medianText }) => medianText)];
+    return trials === 1 ? [medians] : [medians, ["  min and max", ...cells.map(({ range }) => range)]];
   });
-  const note = `100-byte values; three nodes each, where nothing else is said; ${
+  const note = `100-byte values; three nodes each unless noted; ${
     trials === 1 ? "one trial" : `medians of ${trials} trials`
   }`;
   return { title: titles[kind], note, columns: ["", ...levels.map((level) => shownNumber(level))], rows };
 }
 
 function putSeries(title: string, points: readonly { readonly perSecond: number; readonly p50Ms: number }[]): Series {
-  return { table: "puts", title, points: points.map(({ perSecond, p50Ms }) => ({ figure: perSecond, ms: p50Ms })) };
+  return { table: "puts", title, points: points.map(({ perSecond, p50Ms }) => ({ value: perSecond, ms: p50Ms })) };
 }
 
-async function measureBalsa(seconds: number, hasMore: boolean): Promise<Series[]> {
+async function measureBalsa(seconds: number, withGetsAndCpu: boolean): Promise<Series[]> {
   await using cluster = await LoadedCluster.start();
-  const found = await measureCluster("Balsa", cluster, seconds, hasMore);
+  const found = await measureCluster("Balsa", cluster, seconds, withGetsAndCpu);
   await using clerks = new Clerks(cluster);
   const points = [];
   for (const level of levels) points.push(await measure(level, seconds, await clerks.puts(level, keys)));
   return [...found, putSeries("Balsa, a client for each call", points)];
 }
 
-/** Measures nodes that this process calls; on request, more than puts. */
+/** Measures puts on a cluster that this process calls, and optionally gets and CPU time. */
 async function measureCluster(
   name: string,
   cluster: Pick<LoadedCluster, "puts" | "gets" | "pids">,
   seconds: number,
-  hasMore: boolean,
+  withGetsAndCpu: boolean,
 ): Promise<Series[]> {
   // Every key has a value before the first get.
   await runCount(256, keys, cluster.puts(keys));
-  // Nodes run for months, so the figures are not about the seconds in which V8 compiles.
+  // Warm up: nodes run for months, so JIT compilation should not count.
   await measure(16, 2 * seconds, cluster.puts(keys));
   const costs = [];
   for (const level of levels) costs.push(await measureCost(cluster.pids, level, seconds, cluster.puts(keys)));
   const puts = putSeries(`${name}, one client`, costs);
-  if (!hasMore) return [puts];
+  if (!withGetsAndCpu) return [puts];
   const gets = [];
   for (const level of levels) gets.push(await measure(level, seconds, cluster.gets(keys)));
   return [
     puts,
     { ...putSeries(name, gets), table: "gets" },
-    { table: "cpu", title: name, points: costs.map(({ cpuMicroseconds }) => ({ figure: cpuMicroseconds })) },
+    { table: "cpu", title: name, points: costs.map(({ cpuMicroseconds }) => ({ value: cpuMicroseconds })) },
   ];
 }

@@ -1,5 +1,5 @@
 /**
- * Throughput and latency against the number of calls in flight, beside the bare append.
+ * Throughput and latency by number of calls in flight, compared with the bare append.
  *
  * @module
  */
@@ -18,7 +18,7 @@ interface Series {
 }
 
 async function series(name: string, seconds: number, operation: Operation): Promise<Series> {
-  // Nodes run for months, so the figures are not about the seconds in which V8 compiles.
+  // Warm up: nodes run for months, so JIT compilation should not count.
   await measure(16, 2 * seconds, operation);
   const measurements: Measurement[] = [];
   for (const concurrency of concurrencies) measurements.push(await measure(concurrency, seconds, operation));
@@ -43,10 +43,10 @@ export async function concurrency({ seconds }: Sizes): Promise<Findings> {
       return [name, concurrency, Math.round(perSecond), p50Ms, p99Ms, maxMs, p99Ms / p50Ms, ratio];
     })
   );
-  const lines = (figure: (measurement: Measurement) => number) =>
+  const lines = (metric: (measurement: Measurement) => number) =>
     all.map(({ name, measurements }) => ({
       name,
-      points: measurements.map((one) => [one.concurrency, figure(one)] as const),
+      points: measurements.map((one) => [one.concurrency, metric(one)] as const),
     }));
   return {
     tables: [{
@@ -58,7 +58,7 @@ export async function concurrency({ seconds }: Sizes): Promise<Findings> {
     charts: [
       { title: "Throughput", xLabel: "calls in flight", yLabel: "ops/s", lines: lines((one) => one.perSecond) },
       { title: "Latency, median", xLabel: "calls in flight", yLabel: "ms", lines: lines((one) => one.p50Ms) },
-      { title: "Latency, 99 of 100", xLabel: "calls in flight", yLabel: "ms", lines: lines((one) => one.p99Ms) },
+      { title: "Latency, 99th percentile", xLabel: "calls in flight", yLabel: "ms", lines: lines((one) => one.p99Ms) },
     ],
   };
 }

@@ -1,18 +1,18 @@
 /**
- * From which distance and bandwidth on the default settings hold.
+ * Measures how the default settings cope with high latency and low bandwidth between nodes.
  *
  * @module
  */
 import { Clerk, KvServer } from "../../../kv/mod.ts";
 import type { Findings } from "../report.ts";
 import type { Sizes } from "../sizes.ts";
-import { type LineProfile, SlowLine } from "../slow_link.ts";
+import { type LinkProfile, SlowLink } from "../slow_link.ts";
 import { freePorts } from "../../support/free_ports.ts";
 
 const names = ["n1", "n2", "n3"] as const;
 
 /** Round trips in milliseconds, and bandwidths in Mbit/s. */
-const lines: readonly (readonly [roundTripMs: number, megabits: number])[] = [
+const links: readonly (readonly [roundTripMs: number, megabits: number])[] = [
   [1, 1_000],
   [20, 100],
   [100, 100],
@@ -24,27 +24,27 @@ const lines: readonly (readonly [roundTripMs: number, megabits: number])[] = [
   [20, 1],
 ];
 
-/** Three servers in this process, with a line between any two. Clients are next to all of them. */
+/** Three servers in this process, with a slow link between each pair. Clients connect to the servers directly. */
 class DistantServers implements AsyncDisposable {
   readonly clerk: Clerk;
   readonly #servers = new Map<string, KvServer>();
-  readonly #lines: (readonly [from: string, to: string, line: SlowLine])[] = [];
-  readonly #directory = Deno.makeTempDirSync({ prefix: "balsa-lines-" });
+  readonly #links: (readonly [from: string, to: string, link: SlowLink])[] = [];
+  readonly #directory = Deno.makeTempDirSync({ prefix: "balsa-links-" });
 
   private constructor(ports: ReadonlyMap<string, number>) {
     this.clerk = new Clerk([...ports.values()].map((port) => `127.0.0.1:${port}`), { timeoutMs: 120_000 });
   }
 
-  static async start(profile: LineProfile): Promise<DistantServers> {
+  static async start(profile: LinkProfile): Promise<DistantServers> {
     const ports = new Map(names.map((name) => [name, freePorts(1)[0] ?? 0]));
     const all = new DistantServers(ports);
     await Promise.all(names.map(async (id) => {
       const peers: Record<string, string> = { [id]: `127.0.0.1:${ports.get(id)}` };
       for (const other of names) {
         if (other === id) continue;
-        const line = new SlowLine(() => ports.get(other) ?? 0, profile);
-        all.#lines.push([id, other, line]);
-        peers[other] = line.address;
+        const link = new SlowLink(() => ports.get(other) ?? 0, profile);
+        all.#links.push([id, other, link]);
+        peers[other] = link.address;
       }
       const dataDir = `${all.#directory}/${id}`;
       all.#servers.set(id, await KvServer.start({ id, listen: peers[id] ?? "", peers, dataDir }));
@@ -56,15 +56,15 @@ class DistantServers implements AsyncDisposable {
     return Math.max(...[...this.#servers.values()].map((server) => server.status().term));
   }
 
-  /** Cuts the leader off from the others, without a word. */
+  /** Partitions the leader from the others by silently dropping its traffic. */
   cutLeaderOff(): void {
     const leader = [...this.#servers].find(([, server]) => server.status().role === "leader")?.[0];
-    for (const [from, to, line] of this.#lines) if (from === leader || to === leader) line.isCut = true;
+    for (const [from, to, link] of this.#links) if (from === leader || to === leader) link.isCut = true;
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.clerk.close();
-    for (const [, , line] of this.#lines) line[Symbol.dispose]();
+    for (const [, , link] of this.#links) link[Symbol.dispose]();
     await Promise.all([...this.#servers.values()].map((server) => server[Symbol.asyncDispose]()));
     await Deno.remove(this.#directory, { recursive: true });
   }
@@ -94,14 +94,14 @@ async function row(roundTripMs: number, megabits: number, trials: number): Promi
   return [roundTripMs, megabits, startS, medianMs, largeS, elections, lostS];
 }
 
-/** Three servers with the default settings, on lines of all sorts. */
+/** Measures three servers with the default settings over each kind of link. */
 export async function distance({ trials }: Sizes): Promise<Findings> {
   const rows: (string | number)[][] = [];
-  for (const [roundTripMs, megabits] of lines) rows.push(await row(roundTripMs, megabits, trials));
+  for (const [roundTripMs, megabits] of links) rows.push(await row(roundTripMs, megabits, trials));
   return {
     tables: [{
-      title: "Nodes that are far from each other, or have a slow line",
-      note: "three servers with the default settings; the client is near to all of them",
+      title: "Distant nodes and slow links",
+      note: "three servers with the default settings; the client connects directly to all of them",
       columns: ["round trip ms", "Mbit/s", "first put s", "put ms", "1 MB s", "elections", "leader lost s"],
       rows,
     }],

@@ -1,5 +1,5 @@
 /**
- * How long nothing is written when the leader is lost: the longest gap between acknowledged puts.
+ * Measures write unavailability when the leader is lost: the longest gap between acknowledged puts.
  *
  * @module
  */
@@ -14,17 +14,19 @@ import { ProcessCluster } from "../../support/process_cluster.ts";
 import { until } from "../../support/until.ts";
 import { RealLink, type RealNetwork } from "../../lab/harness/real_link.ts";
 
-/** Puts under way at a time. */
 const inFlight = 4;
 
-/** Before a trial all nodes have followed their leader for so long, in milliseconds: some election timeouts. */
+/** How long all nodes must have followed one leader before a trial, in milliseconds: a few election timeouts. */
 const settledMs = 1_000;
 
-/** Puts are made for so long before the fault and after it, in milliseconds. */
+/** How long puts run before and after the fault, in milliseconds. */
 const beforeMs = 300;
 const afterMs = 1_000;
 
-/** Three nodes whose messages to each other go through proxies, so that they can be cut off from each other alone. */
+/**
+ * Three nodes whose peer traffic can go through proxies, so that a node can be cut off from its peers but not from
+ * clients.
+ */
 class BenchCluster implements AsyncDisposable {
   readonly nodes: ProcessCluster;
   readonly #links: readonly (readonly [ids: string, link: RealLink])[];
@@ -36,7 +38,11 @@ class BenchCluster implements AsyncDisposable {
 
   static start(hasProxies: boolean): BenchCluster {
     const network: RealNetwork = {
-      ...{ network: new DenoNetwork(), random: new SeededRandom("failover"), faults: {}, rpcs: 0, bytes: 0 },
+      network: new DenoNetwork(),
+      random: new SeededRandom("failover"),
+      faults: {},
+      rpcs: 0,
+      bytes: 0,
     };
     const links: [string, RealLink][] = [];
     const commandLine: typeof nodeCommandLine = (settings) => {
@@ -67,8 +73,8 @@ async function settledLeader({ nodes }: BenchCluster): Promise<string> {
   let leader = "";
   let sinceMs = 0;
   await until("all nodes follow one leader", async () => {
-    const asked = nodes.addresses.map((address) => clerk.status(address, { timeoutMs: 500 }).catch(() => null));
-    const [first = null, ...others] = (await Promise.all(asked)).map((status) => status?.leader ?? null);
+    const statuses = nodes.addresses.map((address) => clerk.status(address, { timeoutMs: 500 }).catch(() => null));
+    const [first = null, ...others] = (await Promise.all(statuses)).map((status) => status?.leader ?? null);
     if (first === null || first !== leader || others.some((other) => other !== first)) sinceMs = performance.now();
     leader = first ?? "";
     return performance.now() - sinceMs >= settledMs;
@@ -76,19 +82,20 @@ async function settledLeader({ nodes }: BenchCluster): Promise<string> {
   return leader;
 }
 
-/** Puts without a pause, first at the server that leads; returns the longest time without an answer, in milliseconds. */
+/** Puts continuously, starting at the leader. Returns the longest time without a reply, in milliseconds. */
 async function longestGapMs({ nodes }: BenchCluster, leader: string, fault: () => void): Promise<number> {
   const first = nodes.peers[leader] ?? "";
   await using clerk = new Clerk([first, ...nodes.addresses.filter((address) => address !== first)], {
     timeoutMs: Infinity,
-    // It begins with the first server: others would send it to the leader by an address that only nodes use.
+    // Start with the first server. The others would redirect to the leader's proxy address, which only nodes should
+    // use.
     random: { next: () => 0 },
   });
   await clerk.put("warm", value);
   let lastMs = performance.now();
   const endMs = lastMs + beforeMs + afterMs;
   let longestMs = 0;
-  const putOn = async (key: string): Promise<void> => {
+  const keepPutting = async (key: string): Promise<void> => {
     while (lastMs < endMs) {
       await clerk.put(key, value).catch(fail);
       const nowMs = performance.now();
@@ -97,7 +104,7 @@ async function longestGapMs({ nodes }: BenchCluster, leader: string, fault: () =
     }
   };
   const timer = setTimeout(fault, beforeMs);
-  await Promise.all(Array.from({ length: inFlight }, (_, at) => putOn(`key${at}`)));
+  await Promise.all(Array.from({ length: inFlight }, (_, at) => keepPutting(`key${at}`)));
   clearTimeout(timer);
   return longestMs;
 }
@@ -106,42 +113,42 @@ interface Kind {
   readonly name: string;
   /** Whether the nodes reach each other through proxies. */
   readonly hasProxies?: boolean;
-  readonly inflict: (cluster: BenchCluster, leader: string) => void;
+  readonly inject: (cluster: BenchCluster, leader: string) => void;
   readonly undo: (cluster: BenchCluster, leader: string) => void;
 }
 
 const restart = ({ nodes }: BenchCluster, leader: string): void => nodes.start(leader);
 
 const kinds: readonly Kind[] = [
-  // What the machine's other work does to the others' figures, too.
-  { name: "not lost", inflict: () => {}, undo: () => {} },
-  { name: "killed", inflict: ({ nodes }, leader) => void nodes.kill(leader), undo: restart },
+  // The control: shows how much other load on the machine adds to every row.
+  { name: "not lost", inject: () => {}, undo: () => {} },
+  { name: "killed", inject: ({ nodes }, leader) => void nodes.kill(leader), undo: restart },
   {
     name: "stopped with SIGTERM",
-    inflict: ({ nodes }, leader) => void nodes.stop(leader),
+    inject: ({ nodes }, leader) => void nodes.stop(leader),
     undo: restart,
   },
   {
     name: "cut off from its peers",
     hasProxies: true,
-    inflict: (cluster, leader) => cluster.setCut(leader, true),
+    inject: (cluster, leader) => cluster.setCut(leader, true),
     undo: (cluster, leader) => cluster.setCut(leader, false),
   },
   {
     name: "paused with SIGSTOP",
-    inflict: ({ nodes }, leader) => nodes.pause(leader),
+    inject: ({ nodes }, leader) => nodes.pause(leader),
     undo: ({ nodes }, leader) => nodes.resume(leader),
   },
 ];
 
 export async function failover({ trials }: Sizes): Promise<Findings> {
   const rows: (string | number)[][] = [];
-  for (const { name, hasProxies = false, inflict, undo } of kinds) {
+  for (const { name, hasProxies = false, inject, undo } of kinds) {
     await using cluster = BenchCluster.start(hasProxies);
     const gaps: number[] = [];
     for (let trial = 0; trial < trials; trial++) {
       const leader = await settledLeader(cluster);
-      gaps.push(await longestGapMs(cluster, leader, () => inflict(cluster, leader)));
+      gaps.push(await longestGapMs(cluster, leader, () => inject(cluster, leader)));
       undo(cluster, leader);
     }
     gaps.sort((one, other) => one - other);

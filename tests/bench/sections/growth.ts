@@ -1,6 +1,6 @@
 /**
- * Whether anything grows dearer: as the log grows, with keys, with Clerks, with the size of values, and with the length of
- * one value that is appended to.
+ * Measures whether operations slow down as the log, the number of keys, Clerks or members, the size of values, or one
+ * appended value grows.
  *
  * @module
  */
@@ -10,7 +10,7 @@ import { measure, type Operation } from "../measure.ts";
 import type { Findings, Table } from "../report.ts";
 import type { Sizes } from "../sizes.ts";
 
-/** Puts in a row, in ten parts. */
+/** Measures a long run of puts, in ten parts. */
 export async function logLength({ puts }: Sizes): Promise<Findings> {
   await using cluster = await LoadedCluster.start();
   const operation = cluster.puts(1000);
@@ -26,7 +26,7 @@ export async function logLength({ puts }: Sizes): Promise<Findings> {
   return {
     tables: [{
       title: "Length of the log",
-      note: "256 in flight, 1,000 keys; an entry has up to 256 puts; CPU of all processes",
+      note: "256 in flight, 1,000 keys; an entry holds up to 256 puts; CPU of all processes",
       columns: ["puts so far", "entries so far", "puts/s", "CPU us/put"],
       rows,
     }],
@@ -34,7 +34,7 @@ export async function logLength({ puts }: Sizes): Promise<Findings> {
   };
 }
 
-/** Stores of more and more keys. */
+/** Measures stores with an increasing number of keys. */
 export async function keyCount({ keys, seconds }: Sizes): Promise<Findings> {
   await using cluster = await LoadedCluster.start();
   const empty = await followerBytes(cluster);
@@ -55,7 +55,7 @@ export async function keyCount({ keys, seconds }: Sizes): Promise<Findings> {
   return {
     tables: [{
       title: "Keys",
-      note: "256 in flight; the memory of a follower beyond that of an empty one includes log, snapshot and garbage",
+      note: "256 in flight; bytes/key is the growth of a follower's memory, including log, snapshot and garbage",
       columns: ["keys", "puts/s", "gets/s", "bytes/key"],
       rows,
     }, await keyMemory(keys)],
@@ -63,7 +63,7 @@ export async function keyCount({ keys, seconds }: Sizes): Promise<Findings> {
   };
 }
 
-/** What a key takes that can be reached, measured in a process of its own whose garbage is collected. */
+/** Measures the reachable memory per key, in a separate process that forces garbage collection. */
 async function keyMemory(keys: number): Promise<Table> {
   const rows: number[][] = [];
   for (const valueBytes of [10, 100]) {
@@ -75,8 +75,8 @@ async function keyMemory(keys: number): Promise<Table> {
   }
   return {
     title: "Memory of a key",
-    note: "what can be reached, in a store alone",
-    columns: ["keys", "bytes of a value", "bytes of a key in all", "of which neither key nor value"],
+    note: "reachable memory of the store alone",
+    columns: ["keys", "value bytes", "total bytes/key", "overhead bytes/key"],
     rows,
   };
 }
@@ -86,20 +86,20 @@ async function followerBytes({ nodes }: LoadedCluster): Promise<number> {
   return residentBytes(nodes.pid(nodes.ids.find((id) => id !== leader) ?? leader));
 }
 
-/** The same number of calls in flight, made by more and more Clerks. */
-export async function clerkCount({ clerks: most, seconds }: Sizes): Promise<Findings> {
+/** Spreads a fixed number of calls in flight over an increasing number of Clerks. */
+export async function clerkCount({ clerks: maxClerks, seconds }: Sizes): Promise<Findings> {
   await using cluster = await LoadedCluster.start();
   const rows: number[][] = [];
   await using clerks = new Clerks(cluster);
-  for (const count of [...new Set([1, Math.ceil(most / 100), Math.ceil(most / 10), most])]) {
-    const { perSecond, p50Ms, p99Ms } = await measure(most, seconds, await clerks.puts(count, 10_000));
+  for (const count of [...new Set([1, Math.ceil(maxClerks / 100), Math.ceil(maxClerks / 10), maxClerks])]) {
+    const { perSecond, p50Ms, p99Ms } = await measure(maxClerks, seconds, await clerks.puts(count, 10_000));
     rows.push([count, Math.round(perSecond), p50Ms, p99Ms]);
   }
   return {
     tables: [{
       title: "Clerks",
       note:
-        `${most} puts in flight altogether, all Clerks in one process; a connection costs a system call in each direction`,
+        `${maxClerks} puts in flight, all Clerks in one process; a connection costs a system call in each direction`,
       columns: ["Clerks", "puts/s", "p50 ms", "p99 ms"],
       rows,
     }],
@@ -140,7 +140,7 @@ export async function oneKey({ appends }: Sizes): Promise<Findings> {
   return {
     tables: [{
       title: "Appends to one key",
-      note: "256 in flight; the time of each tenth stays the same if appending is linear in all",
+      note: "256 in flight; each tenth takes the same time if the cost of an append is constant",
       columns: ["appends so far", "ms for this tenth", "appends/s"],
       rows,
     }],
@@ -148,7 +148,7 @@ export async function oneKey({ appends }: Sizes): Promise<Findings> {
   };
 }
 
-/** Clusters of more members. */
+/** Measures clusters of increasing size. */
 export async function memberCount({ members, seconds }: Sizes): Promise<Findings> {
   const rows: number[][] = [];
   for (const count of members) {

@@ -1,5 +1,5 @@
 /**
- * What nodes cost while nothing happens, beside a bare echo of heartbeats.
+ * Measures the CPU usage of idle nodes, compared with a bare heartbeat echo.
  *
  * @module
  */
@@ -11,17 +11,23 @@ import type { Findings } from "../report.ts";
 import { waitMs } from "../shards_load.ts";
 import type { Sizes } from "../sizes.ts";
 
-/** Times that a measurement is as long as others: it counts few milliseconds, and the system tells tens of them. */
-const patience = 10;
+/**
+ * This measurement runs longer than the others by this factor: idle nodes use little CPU time, and the OS reports it in
+ * 10 ms ticks.
+ */
+const durationFactor = 10;
 
-/** The same for the time before it: V8 compiles what runs often, for two minutes, and that costs as much as the nodes do later. */
-const settling = 40;
+/**
+ * The same factor for the warm-up: V8 keeps compiling hot code for two minutes, which costs as much CPU as the idle
+ * nodes do.
+ */
+const warmUpFactor = 40;
 
 export async function idle({ seconds }: Sizes): Promise<Findings> {
   await using bare = await PeerProcesses.create();
   const script = new URL("../bare_heartbeat.ts", import.meta.url).href;
-  const start = (...words: string[]): number =>
-    bare.start(Deno.execPath(), ["run", "-A", "--no-config", script, ...words]).pid;
+  const start = (...args: string[]): number =>
+    bare.start(Deno.execPath(), ["run", "-A", "--no-config", script, ...args]).pid;
   const ports = freePorts(2);
   const followers = ports.map((port) => start("follower", `${port}`));
   for (const port of ports) await untilListening(port);
@@ -36,18 +42,18 @@ export async function idle({ seconds }: Sizes): Promise<Findings> {
     "bare followers, on average": followers,
   };
   await cluster.clerk.close();
-  await waitMs(1_000 * seconds * settling);
+  await waitMs(1_000 * seconds * warmUpFactor);
 
   const beforeMs = Object.values(processes).map(cpuMsOf);
-  await waitMs(1_000 * seconds * patience);
+  await waitMs(1_000 * seconds * durationFactor);
   const rows = Object.entries(processes).map(([name, pids], at) => {
     const tookMs = (cpuMsOf(pids) - (beforeMs[at] ?? NaN)) / pids.length;
-    return [name, 100 * tookMs / (1_000 * seconds * patience)];
+    return [name, 100 * tookMs / (1_000 * seconds * durationFactor)];
   });
   return {
     tables: [{
       title: "Idle nodes",
-      note: "three nodes without clients; the bare ones send heartbeats as often, and answer them",
+      note: "three nodes without clients; the bare processes exchange heartbeats at the same rate",
       columns: ["process", "% of a processor"],
       rows,
     }],

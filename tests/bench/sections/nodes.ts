@@ -1,5 +1,5 @@
 /**
- * What a node costs, how soon it is back, and how long it is ever busy with one thing.
+ * Measures a node's memory, its restart and catch-up times, and its event loop pauses.
  *
  * @module
  */
@@ -17,7 +17,7 @@ async function aFollower({ nodes }: LoadedCluster): Promise<string> {
   return nodes.ids.find((id) => id !== leader) ?? leader;
 }
 
-/** Resolves when node `id` has applied as much as `index`; to the milliseconds since `sinceMs`. */
+/** Waits until node `id` has applied `index`. Resolves to the milliseconds since `sinceMs`. */
 async function untilApplied({ nodes, clerk }: LoadedCluster, id: string, index: number, sinceMs: number) {
   await until(`node ${id} at index ${index}`, async () => {
     const status = await clerk.status(nodes.peers[id] ?? "", { timeoutMs: 500 }).catch(() => null);
@@ -30,11 +30,11 @@ async function appliedAt({ nodes, clerk }: LoadedCluster, id: string): Promise<n
   return (await clerk.status(nodes.peers[id] ?? "")).lastApplied;
 }
 
-/** Commands under way while a log is filled, to so many keys in turn. */
+/** The commands in flight while a log is filled, and the number of keys that they cycle through. */
 const fillWindow = 2000;
 const fillKeys = 1000;
 
-/** Fills the log of a node that does not run, one put an entry. */
+/** Fills the log of a stopped node, with one put per entry. */
 async function fillLog(settings: NodeSettings, entries: number): Promise<void> {
   await using server = await KvServer.start(settings);
   await until("a leader", () => server.status().role === "leader");
@@ -48,7 +48,7 @@ async function fillLog(settings: NodeSettings, entries: number): Promise<void> {
   await runCount(fillWindow, entries, operation);
 }
 
-/** Memory of a node without keys, and a start behind a long log. */
+/** Measures the memory of an empty node, and its start-up time with a long log. */
 export async function start({ entries }: Sizes): Promise<Findings> {
   await using cluster = await LoadedCluster.start(1);
   const { nodes } = cluster;
@@ -63,13 +63,13 @@ export async function start({ entries }: Sizes): Promise<Findings> {
   return {
     tables: [{
       title: "Memory and start of a node",
-      note: "from the start of the process until it has applied all it had applied before",
-      columns: ["figure", "value"],
+      note: "from process start until the node has replayed its log",
+      columns: ["metric", "value"],
       rows: [
         ["resident, without keys, MB", emptyBytes / 1e6],
-        ["entries of the log in all", lastApplied],
-        ["of which behind the snapshot", lastApplied - snapshotIndex],
-        ["bytes of log behind the snapshot", logBytes],
+        ["total log entries", lastApplied],
+        ["of which after the snapshot", lastApplied - snapshotIndex],
+        ["bytes of log after the snapshot", logBytes],
         ["start, ms", tookMs],
       ],
     }],
@@ -77,7 +77,7 @@ export async function start({ entries }: Sizes): Promise<Findings> {
   };
 }
 
-/** A follower that was away comes back. */
+/** Measures how fast a follower catches up after downtime. */
 export async function catchUp({ missedMebibytes }: Sizes): Promise<Findings> {
   await using cluster = await LoadedCluster.start();
   const { nodes } = cluster;
@@ -100,8 +100,8 @@ export async function catchUp({ missedMebibytes }: Sizes): Promise<Findings> {
   const tookMs = await untilApplied(cluster, id, index, sinceMs) - startMs;
   return {
     tables: [{
-      title: "A follower that was away",
-      note: "keys of 16 KiB written meanwhile; the time of a start with nothing to catch up with is taken off",
+      title: "Follower catch-up",
+      note: "keys of 16 KiB written while it was down; the time of a plain restart is subtracted",
       columns: ["MB missed", "start ms", "catching up ms", "MB/s"],
       rows: [[count * bytes / 1e6, startMs, tookMs, count * bytes / 1e3 / Math.max(1, tookMs)]],
     }],
@@ -109,7 +109,7 @@ export async function catchUp({ missedMebibytes }: Sizes): Promise<Findings> {
   };
 }
 
-/** How long a node lets others wait while it has much to do: stale reads, answered by the event loop itself. */
+/** Measures event loop pauses under load, using stale reads, which wait for nothing but the event loop. */
 export async function pauses({ seconds }: Sizes): Promise<Findings> {
   await using cluster = await LoadedCluster.start();
   const { nodes } = cluster;
@@ -120,14 +120,14 @@ export async function pauses({ seconds }: Sizes): Promise<Findings> {
     const [idle, busy] = [await probe(nodes.peers[id] ?? "", seconds), probe(nodes.peers[id] ?? "", 2 * seconds)];
     await measure(256, 2 * seconds, cluster.puts(50_000, value));
     const name = id === leader ? "leader" : "follower";
-    for (const [state, figures] of [["idle", idle], ["256 puts in flight", await busy]] as const) {
-      rows.push([`${name}, ${state}`, figures.count, figures.p50Ms, figures.p99Ms, figures.maxMs]);
+    for (const [state, statistics] of [["idle", idle], ["256 puts in flight", await busy]] as const) {
+      rows.push([`${name}, ${state}`, statistics.count, statistics.p50Ms, statistics.p99Ms, statistics.maxMs]);
     }
   }
   return {
     tables: [{
       title: "Pauses of the event loop",
-      note: "answers to stale reads, asked for every 2 ms from another thread; snapshots are taken meanwhile",
+      note: "latency of stale reads, sent every 2 ms from another thread; snapshots are taken meanwhile",
       columns: ["node", "probes", "p50 ms", "p99 ms", "max ms"],
       rows,
     }],
@@ -135,7 +135,7 @@ export async function pauses({ seconds }: Sizes): Promise<Findings> {
   };
 }
 
-/** Probes a server from a thread of its own, whose pauses are not those of the load. */
+/** Probes a server from a separate thread, so that pauses of the load generator do not count. */
 async function probe(address: string, seconds: number): Promise<ProbeStatistics> {
   const worker = new Worker(new URL("../probe.ts", import.meta.url), { type: "module" });
   const { promise, resolve, reject } = Promise.withResolvers<ProbeStatistics>();

@@ -1,5 +1,5 @@
 /**
- * Reads: at the leader, at every node, by the leader's lease, and stale ones.
+ * Measures linearizable, lease and stale reads at the leader and at followers.
  *
  * @module
  */

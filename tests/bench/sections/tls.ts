@@ -1,5 +1,5 @@
 /**
- * What TLS costs: puts of two clusters that run side by side, one of which speaks it, measured in turn.
+ * Measures the cost of TLS by alternating puts between two clusters, one with TLS and one without.
  *
  * @module
  */
@@ -10,7 +10,7 @@ import type { Sizes } from "../sizes.ts";
 
 const concurrencies = [1, 64, 1000];
 const keys = 10_000;
-/** Each figure is the best of so many: what else the machine does only ever slows it. */
+/** Each result is the best of this many rounds, because other load on the machine can only slow it down. */
 const rounds = 3;
 
 export async function tls({ seconds }: Sizes): Promise<Findings> {
@@ -39,7 +39,7 @@ export async function tls({ seconds }: Sizes): Promise<Findings> {
     return {
       tables: [{
         title: "Puts with and without TLS",
-        note: "three nodes each, 100-byte values; the processors' time is that of all nodes and the Clerk",
+        note: "three nodes each, 100-byte values; CPU time covers all nodes and the Clerk",
         columns: ["in flight", "without, ops/s", "with, ops/s", "ratio", "µs of CPU without", "µs of CPU with"],
         rows,
       }],

@@ -1,5 +1,5 @@
 /**
- * Watches: what a thousand of them cost while nothing changes, and how soon all have a change.
+ * Measures the CPU usage of a thousand idle watches, and how long a change takes to reach all of them.
  *
  * @module
  */
@@ -12,14 +12,14 @@ const changes = 30;
 
 export async function watches({ seconds }: Sizes): Promise<Findings> {
   await using cluster = await LoadedCluster.start();
-  /** The share of a processor that all processes take while nothing happens, in percent. */
-  const restShare = async (): Promise<number> => {
+  /** Measures the idle CPU usage of all processes, in percent of one core. */
+  const idleCpuPercent = async (): Promise<number> => {
     const beforeMs = cluster.cpuMs();
-    const restMs = 1_000 * seconds;
-    await new Promise((resolve) => setTimeout(resolve, restMs));
-    return 100 * (cluster.cpuMs() - beforeMs) / restMs;
+    const idleMs = 1_000 * seconds;
+    await new Promise((resolve) => setTimeout(resolve, idleMs));
+    return 100 * (cluster.cpuMs() - beforeMs) / idleMs;
   };
-  const shareBefore = await restShare();
+  const shareBefore = await idleCpuPercent();
   await using watcher = cluster.nodes.client();
   let missing = 0;
   let received = Promise.withResolvers<void>();
@@ -30,17 +30,17 @@ export async function watches({ seconds }: Sizes): Promise<Findings> {
   });
   Promise.all(ended).catch(fail);
 
-  const shareWith = await restShare();
+  const shareWith = await idleCpuPercent();
 
   const durations: number[] = [];
   const [nodesBeforeMs, clientBeforeMs] = [cpuMsOf(cluster.pids), cpuMsOf([Deno.pid])];
   for (let change = 0; change < changes; change++) {
     missing = watchCount;
     received = Promise.withResolvers();
-    const beganMs = performance.now();
+    const startMs = performance.now();
     await cluster.clerk.put("watched", String(change));
     await received.promise;
-    durations.push(performance.now() - beganMs);
+    durations.push(performance.now() - startMs);
   }
   durations.sort((a, b) => a - b);
   const nodesMs = (cpuMsOf(cluster.pids) - nodesBeforeMs) / changes;

@@ -1,15 +1,16 @@
 /**
- * What all lives of all servers have applied: no two may differ in any slot (State Machine Safety, paper section 5.4.3).
+ * Checks State Machine Safety (paper section 5.4.3): all servers, across restarts, must apply the same entry at each
+ * index.
  *
  * @module
  */
 import type { EntryId } from "../../../raft/core/types.ts";
 import { LabFailure } from "./world.ts";
 
-/** Text of a command, null for an entry without one. */
+/** The command as a string, or null for an entry without one. */
 export type AppliedValue = string | null;
 
-/** Is told what servers apply. */
+/** Observes the entries that servers apply. */
 export interface AppliedObserver {
   /** `server` applies an entry. */
   apply(server: string, entry: EntryId, value: AppliedValue): void;
@@ -17,12 +18,12 @@ export interface AppliedObserver {
   restore(server: string, last: EntryId, commands: readonly string[]): void;
 }
 
-/** The slots that a server has applied. */
+/** The entries that any server has applied. */
 export class AgreedLog implements AppliedObserver {
-  /** By index of the log; slot 0 is never used. */
+  /** By log index; slot 0 is never used. */
   readonly #slots: ({ readonly term: number; readonly value: AppliedValue } | undefined)[] = [];
 
-  /** Notes what `server` applies; throws when another server has applied something else there. */
+  /** Records an applied entry. Throws if another server applied a different entry at that index. */
   apply(server: string, entry: EntryId, value: AppliedValue): void {
     const { index, term } = entry;
     const known = this.#slots[index];
@@ -30,7 +31,7 @@ export class AgreedLog implements AppliedObserver {
       this.#slots[index] = { term, value };
     } else if (known.term !== term || known.value !== value) {
       throw new LabFailure(
-        `${server} applies ${describe(term, value)} at index ${index} of its log; another one has applied ` +
+        `${server} applies ${describe(term, value)} at index ${index} of its log; another server applied ` +
           describe(known.term, known.value),
       );
     }
@@ -43,7 +44,7 @@ export class AgreedLog implements AppliedObserver {
     if (differing < 0 && commands.length === known.length && this.#slots[last.index]?.term === last.term) return;
     throw new LabFailure(
       `${server} restores a snapshot of index ${last.index}, term ${last.term}, with ${commands.length} commands; ` +
-        `${known.length} were applied up to there` +
+        `${known.length} were applied up to that index` +
         (differing < 0 ? "" : `, and number ${differing + 1} is ${known[differing]}, not ${commands[differing]}`),
     );
   }

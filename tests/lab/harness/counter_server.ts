@@ -1,5 +1,5 @@
 /**
- * One life of a server of the course's generic replicated state machine: a counter under the production
+ * A server for the course's generic replicated state machine tests: a counter on top of the production
  * {@link ReplicatedStateMachine}.
  *
  * @module
@@ -8,13 +8,13 @@ import { encodeCbor } from "../../../raft/encoding/cbor.ts";
 import type { SubmitOutcome } from "../../../raft/node/errors.ts";
 import { ReplicatedStateMachine } from "../../../raft/embed/replicated_state_machine.ts";
 import type { SnapshotSource, StateMachine } from "../../../raft/node/state_machine.ts";
-import type { ServerLife } from "./lab_cluster.ts";
+import type { ServerInstance } from "./lab_cluster.ts";
 import { LabFailure, type ServerHost } from "./world.ts";
 
-/** `inc` counts, `null` does nothing, `dec` must never be executed. */
+/** `inc` increments, `null` does nothing, `dec` must never be executed. */
 export type CounterCommand = "inc" | "null" | "dec";
 
-/** Is told what a counter does. */
+/** Observes a counter. */
 interface CounterObserver {
   /** A Dec was executed. */
   onDec(): void;
@@ -22,7 +22,6 @@ interface CounterObserver {
   onTotal(total: number): void;
 }
 
-/** Counts. */
 class Counter implements StateMachine<CounterCommand, number> {
   total = 0;
   readonly #observer: CounterObserver;
@@ -50,35 +49,33 @@ class Counter implements StateMachine<CounterCommand, number> {
   }
 }
 
-/** A server, as the cluster sees it. */
-export interface CounterLife extends ServerLife {
-  /** What it has counted. */
+/** A counter server, as seen by the cluster. */
+export interface CounterInstance extends ServerInstance {
+  /** The value of the counter. */
   readonly total: number;
-  /** Whether it leads. */
+  /** Whether the server is the leader. */
   readonly isLeader: boolean;
-  /** Index that its newest snapshot stands for, 0 for none; see {@link ServerLife.refresh}. */
+  /** The last index of the newest snapshot, or 0 if there is none; see {@link ServerInstance.refresh}. */
   readonly snapshotIndex: number;
-  /** The course's Submit: waits for no leader. */
+  /** The course's Submit. Does not wait for a leader. */
   submit(command: CounterCommand): Promise<SubmitOutcome<number>>;
-  /** Stops in order, as the course's Kill does: everyone who waits is told. */
+  /** Shuts down gracefully, like the course's Kill: all pending calls return. */
   shutDown(): Promise<void>;
 }
 
-/** What a {@link CounterServer} is made of. */
+/** Options of a {@link CounterServer}. */
 export interface CounterServerOptions {
-  /** Where it lives. */
   readonly world: ServerHost;
-  /** Its name. */
   readonly name: string;
-  /** Bytes of Raft state beyond which a snapshot is taken, -1 for never. */
+  /** The Raft state size in bytes that triggers a snapshot, or -1 for no snapshots. */
   readonly maxRaftState: number;
-  /** Is told when the total has changed. */
+  /** Called when the total changes. */
   readonly onTotal?: (total: number) => void;
-  /** Is told when leadership has been won or lost. */
+  /** Called when the server gains or loses leadership. */
   readonly onState?: (state: { readonly term: number; readonly isLeader: boolean }) => void;
 }
 
-export class CounterServer implements CounterLife {
+export class CounterServer implements CounterInstance {
   readonly #world: ServerHost;
   readonly #name: string;
   readonly #counter: Counter;
@@ -94,13 +91,18 @@ export class CounterServer implements CounterLife {
     });
   }
 
-  /** Begins a life on what the disk holds. */
+  /** Starts an instance from the state on disk. */
   static async boot(options: CounterServerOptions): Promise<CounterServer> {
     const { world, name, maxRaftState, onState } = options;
     const server = new CounterServer(options);
     server.#replica = await ReplicatedStateMachine.start<CounterCommand, number>({
-      ...{ id: name, listen: world.listenAddress(name), peers: world.addressesFor(name), dataDir: world.dataDir(name) },
-      ...{ platform: world.boot(name), machine: server.#counter, maxRaftState },
+      id: name,
+      listen: world.listenAddress(name),
+      peers: world.addressesFor(name),
+      dataDir: world.dataDir(name),
+      platform: world.boot(name),
+      machine: server.#counter,
+      maxRaftState,
       onStatus: ({ currentTerm, role }) => onState?.({ term: currentTerm, isLeader: role === "leader" }),
       onStopped: (reason) => {
         if (reason !== null) world.fail(reason);
@@ -109,42 +111,39 @@ export class CounterServer implements CounterLife {
     return server;
   }
 
-  /** Whether the life goes on. */
   get isAlive(): boolean {
     return this.#isAlive;
   }
 
-  /** What it has counted. */
   get total(): number {
     return this.#counter.total;
   }
 
-  /** Whether it leads. */
   get isLeader(): boolean {
     return this.#replica?.status().role === "leader";
   }
 
-  /** See {@link ServerLife.state}. */
+  /** See {@link ServerInstance.state}. */
   state(): { readonly term: number; readonly isLeader: boolean } {
     return { term: this.#replica?.status().currentTerm ?? 0, isLeader: this.isLeader };
   }
 
-  /** See {@link ServerLife.raftStateBytes}. */
+  /** See {@link ServerInstance.raftStateBytes}. */
   get raftStateBytes(): number {
     return this.#replica?.status().storage.logBytes ?? 0;
   }
 
-  /** See {@link ServerLife.refresh}. */
+  /** See {@link ServerInstance.refresh}. */
   refresh(): Promise<void> {
     return Promise.resolve();
   }
 
-  /** See {@link CounterLife.snapshotIndex}. */
+  /** See {@link CounterInstance.snapshotIndex}. */
   get snapshotIndex(): number {
     return this.#replica?.status().snapshot.last.index ?? 0;
   }
 
-  /** The course's Submit: waits for no leader. */
+  /** See {@link CounterInstance.submit}. */
   submit(command: CounterCommand): Promise<SubmitOutcome<number>> {
     return new Promise((resolve) => {
       if (this.#replica === null) return resolve({ kind: "notDone", reason: "stopped", leader: null });
@@ -152,13 +151,13 @@ export class CounterServer implements CounterLife {
     });
   }
 
-  /** See {@link ServerLife.crash}. */
+  /** See {@link ServerInstance.crash}. */
   async crash(): Promise<void> {
     this.#isAlive = false;
     await this.#world.crash(this.#name, async () => await this.#replica?.[Symbol.asyncDispose]());
   }
 
-  /** Stops in order, as the course's Kill does: everyone who waits is told. */
+  /** See {@link CounterInstance.shutDown}. */
   async shutDown(): Promise<void> {
     await this.#replica?.[Symbol.asyncDispose]();
     await this.crash();

@@ -1,48 +1,47 @@
 /**
- * The course counts commands: the first is 1, whatever else the log holds. Balsa's log also holds a no-op for each term
- * (thesis section 6.4), so this maps slots of a node's log to the course's indexes.
+ * The course numbers only commands, starting at 1. Balsa's log also holds a no-op for each term (thesis section 6.4),
+ * so this module maps a node's log indexes to the course's indexes.
  *
  * @module
  */
 import type { Entry, EntryId, LogIndex, Term } from "../../../raft/core/types.ts";
 import type { Storage, WriteBatch } from "../../../raft/storage/storage.ts";
 
-/** The course's index of a command: its place among the commands. */
+/** The course's index of a command: its position among the commands. */
 export type CommandIndex = number;
 
-/** What is known of one slot. */
 interface Slot {
   readonly term: Term;
   readonly isCommand: boolean;
 }
 
-/** One node's log, as far as numbering its commands needs it. */
+/** Tracks enough of one node's log to number its commands. */
 export class IndexMap {
-  /** What the node has written, by slot; slots before its first snapshot are missing. */
+  /** The entries that the node has written, by log index. Entries before its first snapshot are missing. */
   readonly #slots: Slot[] = [];
-  /** Commands up to each slot that was applied or restored. */
+  /** For each applied or restored log index, the number of commands up to it. */
   readonly #applied = new Map<LogIndex, CommandIndex>([[0, 0]]);
 
-  /** Begins with what the node found on its disk. */
+  /** Starts with the entries that the node recovered from disk. */
   constructor(entries: readonly Entry[]) {
     this.#add(entries);
   }
 
-  /** Follows a write. */
+  /** Records a write. */
   wrote(batch: WriteBatch): void {
-    // Entries before another server's snapshot say nothing about it: the count goes on when it is restored.
+    // An installed snapshot replaces the earlier entries. Counting resumes once it is restored.
     if (batch.logStart !== null) this.#slots.length = 0;
     this.#add(batch.entries);
   }
 
-  /** The node has applied `index`, and so many commands up to there. */
+  /** Records that the node has applied `index`, which covers `commands` commands. */
   applied(index: LogIndex, commands: CommandIndex): void {
     this.#applied.set(index, commands);
   }
 
-  /** The number of a command that this node took as leader; null while that is not known. */
+  /** Returns the course's index of a command that this node accepted as leader, or null if it is not known yet. */
   commandIndex(entry: EntryId): CommandIndex | null {
-    // Behind the no-op a leader begins with there are only commands, so those not written yet can be counted.
+    // Only commands follow a leader's initial no-op, so entries that are not written yet can be counted.
     const written = Math.min(entry.index, this.#slots.length - 1);
     if (written < entry.index && this.#slots[written]?.term !== entry.term) return null;
     let commands = entry.index - written;
@@ -64,7 +63,7 @@ export class IndexMap {
   }
 }
 
-/** A storage whose writes an {@link IndexMap} follows. */
+/** Wraps a storage so that an {@link IndexMap} sees its writes. */
 export function watchStorage(storage: Storage, map: IndexMap): Storage {
   return {
     get initial() {

@@ -8,43 +8,44 @@ import type { PutIfVersionResult } from "../../../kv/client/options.ts";
 import { type HeldLock, Lock, type LockClerk } from "../../../kv/client/lock.ts";
 import type { Platform } from "../../../raft/embed/platform.ts";
 import { checkLinearizability, HistoryRecorder, type JsonValue } from "../../../raft/testing/mod.ts";
-import { type KvLife, KvLocal } from "./kv_server.ts";
+import { type KvInstance, KvLocal } from "./kv_server.ts";
 import { LabCluster } from "./lab_cluster.ts";
 import { KvProcess } from "./server_processes.ts";
 import { demand, type LabWorld, type WorldProfile } from "./world.ts";
 
-/** Longer than a node holds calls during an election, which is 400 ms: a client that gives up earlier does not learn their outcome. */
-const usualAttemptTimeoutMs = 500;
+/**
+ * Longer than the 400 ms for which a node holds calls during an election. A client that times out sooner never learns
+ * their outcome.
+ */
+const defaultAttemptTimeoutMs = 500;
 
-/** What differs between clusters. */
+/** Options of a {@link KvCluster}. */
 export interface KvClusterOptions extends WorldProfile {
-  /** Servers. */
+  /** The number of servers. */
   readonly size: number;
-  /** Bytes of Raft state beyond which a snapshot is taken, -1 for never. */
+  /** The Raft state size in bytes that triggers a snapshot, or -1 for no snapshots. */
   readonly maxRaftState: number;
   /** False for the course's unreliable network. */
   readonly isReliable: boolean;
   /**
-   * Milliseconds in which a client expects an answer before it tries another server. The course's network tells a client at
-   * once that it has lost a message; ours does not, as TCP would not lose it, so a client finds out by waiting.
+   * Milliseconds that a client waits for a reply before it tries another server. The course's network reports a lost
+   * message to the client immediately. Ours behaves like TCP and does not, so a client relies on this timeout.
    */
   readonly attemptTimeoutMs?: number;
 }
 
-/** Where a client runs. */
+/** The machine of a client. */
 export interface ClientMachine {
-  /** The machine's name. */
   readonly name: string;
-  /** What it runs on. */
   readonly platform: Platform;
-  /** Where it dials the servers. */
+  /** The addresses at which it dials the servers. */
   readonly addresses: readonly string[];
 }
 
-export class KvCluster extends LabCluster<KvLife> {
-  /** Bytes of Raft state beyond which a snapshot is taken, -1 for never. */
+export class KvCluster extends LabCluster<KvInstance> {
+  /** The Raft state size in bytes that triggers a snapshot, or -1 for no snapshots. */
   readonly maxRaftState: number;
-  /** Calls made. */
+  /** The number of calls made. */
   operations = 0;
   readonly #recorder: HistoryRecorder;
   readonly #attemptTimeoutMs: number;
@@ -54,36 +55,40 @@ export class KvCluster extends LabCluster<KvLife> {
   private constructor(world: LabWorld, options: KvClusterOptions) {
     super(world, options.size, options);
     this.maxRaftState = options.maxRaftState;
-    this.#attemptTimeoutMs = options.attemptTimeoutMs ?? usualAttemptTimeoutMs;
+    this.#attemptTimeoutMs = options.attemptTimeoutMs ?? defaultAttemptTimeoutMs;
     this.#recorder = new HistoryRecorder(() => world.clock.monotonicMs() * 1e6);
   }
 
   /** Starts all servers. */
   static async make(world: LabWorld, options: KvClusterOptions): Promise<KvCluster> {
     const cluster = new KvCluster(world, options);
-    await cluster.found();
+    await cluster.bootstrap();
     world.setReliable(options.isReliable);
     return cluster;
   }
 
-  /** Begins a life. */
-  protected override begin(name: string): Promise<KvLife> {
+  protected override startInstance(name: string): Promise<KvInstance> {
     const options = { world: this.world, name, maxRaftState: this.maxRaftState };
     return this.world.usesProcesses ? KvProcess.boot(options) : KvLocal.boot(options);
   }
 
-  /** A client of its own machine, which reaches these servers only. */
+  /** Creates a client on its own machine that can reach only `servers`. */
   client(servers: readonly number[] = this.everyone, options: { readonly sessions?: boolean } = {}): KvClient {
     const { name, platform: { clock, network, random }, addresses } = this.machine(servers);
     const clerk = new Clerk(this.world.random.shuffle(addresses), {
-      ...{ clock, network, random, attemptTimeoutMs: this.#attemptTimeoutMs, timeoutMs: Infinity, ...options },
+      clock,
+      network,
+      random,
+      attemptTimeoutMs: this.#attemptTimeoutMs,
+      timeoutMs: Infinity,
+      ...options,
     });
     this.#clerks.push(clerk);
     this.world.atEnd(() => clerk.close());
     return new KvClient(this, name, clerk, this.#recorder);
   }
 
-  /** A machine for a client that reaches these servers only, and where it dials them. */
+  /** Creates a client machine that can reach only `servers`. */
   machine(servers: readonly number[] = this.everyone): ClientMachine {
     const name = `client ${++this.#clients}`;
     const platform = this.world.boot(name);
@@ -97,11 +102,11 @@ export class KvCluster extends LabCluster<KvLife> {
     this.world.confine(client, servers.map((server) => this.name(server)));
   }
 
-  /** The leader of the highest term among the servers that are up, waited for. */
+  /** Waits for a leader, and returns the running leader with the highest term. */
   async leader(): Promise<number> {
     const leaders = (): number[] =>
-      this.everyone.filter((server) => this.isUp(server) && this.life(server).state().isLeader)
-        .sort((left, right) => this.life(right).state().term - this.life(left).state().term);
+      this.everyone.filter((server) => this.isUp(server) && this.instance(server).state().isLeader)
+        .sort((left, right) => this.instance(right).state().term - this.instance(left).state().term);
     await this.until("a leader", () => leaders().length > 0);
     return leaders()[0] ?? 0;
   }
@@ -116,19 +121,21 @@ export class KvCluster extends LabCluster<KvLife> {
     return { minority, majority };
   }
 
-  /** Fails when the Raft state is larger than eight times its limit, or a snapshot was taken that must not be. */
+  /**
+   * Fails if the Raft state exceeds eight times its limit, or if a snapshot was taken although snapshots are disabled.
+   */
   async checkSizes(): Promise<void> {
     await this.refresh();
     if (this.maxRaftState < 0) {
-      const bytes = Math.max(...this.lives.map((life) => life.snapshotBytes));
-      demand(bytes === 0, `a snapshot of ${bytes} bytes was taken although none may be`);
+      const bytes = Math.max(...this.instances.map((instance) => instance.snapshotBytes));
+      demand(bytes === 0, `a snapshot of ${bytes} bytes was taken although snapshots are disabled`);
       return;
     }
     const bytes = this.raftStateBytes;
     demand(bytes <= 8 * this.maxRaftState, `the Raft state was not trimmed: ${bytes} > 8 * ${this.maxRaftState} bytes`);
   }
 
-  /** Ends all clients, and fails unless their calls are linearizable; undecided is a failure. */
+  /** Closes all clients, and fails unless their history is linearizable. An undecided check is a failure. */
   async finish(): Promise<void> {
     await Promise.all(this.#clerks.map((clerk) => clerk.close()));
     const verdict = checkLinearizability(this.#recorder.history());
@@ -136,7 +143,7 @@ export class KvCluster extends LabCluster<KvLife> {
   }
 }
 
-/** A value and how often it was written. */
+/** A value and its key version. */
 export interface VersionedValue {
   /** The value, "" if there is none. */
   readonly value: string;
@@ -144,12 +151,12 @@ export interface VersionedValue {
   readonly version: number;
 }
 
-/** What a client's calls go to. */
+/** The methods of a Clerk that {@link KvClient} uses. */
 type ClientCalls = LockClerk & Pick<Clerk, "put" | "append" | "get" | "putIfVersion" | "getWithVersion">;
 
-/** A client. */
+/** A client that records its calls in a history. */
 export class KvClient {
-  /** Its machine. */
+  /** The name of its machine. */
   readonly name: string;
   readonly #cluster: { operations: number };
   readonly #clerk: ClientCalls;
@@ -170,7 +177,7 @@ export class KvClient {
     call.ok();
   }
 
-  /** Adds to a value. */
+  /** Appends to a value. */
   async append(key: string, value: string): Promise<void> {
     const call = this.#begin("append", key, value);
     await this.#clerk.append(key, value);
@@ -185,13 +192,13 @@ export class KvClient {
     return value;
   }
 
-  /** Fails unless the value is this one. */
+  /** Fails unless the key has the expected value. */
   async check(key: string, expected: string): Promise<void> {
     const value = await this.get(key);
     demand(value === expected, `get of ${key}: ${JSON.stringify(value)}, expected ${JSON.stringify(expected)}`);
   }
 
-  /** Replaces a value of that version; 0 stands for none. */
+  /** Replaces a value if the key has this version; 0 means that the key must not exist. */
   async putIfVersion(key: string, value: string, version: number): Promise<PutIfVersionResult> {
     const call = this.#begin("putIfVersion", key, { value, version });
     const result = await this.#clerk.putIfVersion(key, value, version);
@@ -204,12 +211,12 @@ export class KvClient {
   async getWithVersion(key: string): Promise<VersionedValue> {
     const call = this.#begin("getWithVersion", key, null);
     const { value, version } = await this.#clerk.getWithVersion(key);
-    demand(typeof value === "string", `the value of ${key} is no text`);
+    demand(typeof value === "string", `the value of ${key} is not a string`);
     call.ok({ value, version });
     return { value, version };
   }
 
-  /** Waits for a lock. */
+  /** Acquires a lock, waiting if it is held. */
   async acquire(name: string): Promise<HeldLock> {
     const call = this.#begin("acquire", `lock ${name}`, this.name);
     const held = await new Lock(this.#clerk, name).acquire();
@@ -217,7 +224,7 @@ export class KvClient {
     return held;
   }
 
-  /** Gives a lock up; false if it was lost before. */
+  /** Releases a lock. Returns false if it was already lost. */
   async release(held: HeldLock): Promise<boolean> {
     const call = this.#begin("release", `lock ${held.name}`, held.token);
     const isReleased = await held.release();

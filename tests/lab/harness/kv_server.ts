@@ -1,41 +1,39 @@
 /**
- * One life of a key/value server.
+ * An in-process instance of a key/value server.
  *
  * @module
  */
 import { KvServer } from "../../../kv/kv_server.ts";
-import type { ServerLife } from "./lab_cluster.ts";
+import type { ServerInstance } from "./lab_cluster.ts";
 import type { ServerHost } from "./world.ts";
 
-/** A server, as the cluster sees it. */
-export interface KvLife extends ServerLife {
-  /** Bytes of the newest snapshot; see {@link ServerLife.refresh}. */
+/** A key/value server, as seen by the cluster. */
+export interface KvInstance extends ServerInstance {
+  /** Bytes of the newest snapshot; see {@link ServerInstance.refresh}. */
   readonly snapshotBytes: number;
 }
 
-/** What a {@link KvLocal} is made of. */
-export interface KvLifeOptions {
-  /** Where it lives. */
+/** Options of a {@link KvLocal}. */
+export interface KvInstanceOptions {
   readonly world: ServerHost;
-  /** Its name. */
   readonly name: string;
-  /** Bytes of Raft state beyond which a snapshot is taken, -1 for never. */
+  /** The Raft state size in bytes that triggers a snapshot, or -1 for no snapshots. */
   readonly maxRaftState: number;
-  /** Names of the cluster's servers; all servers of the world unless given. */
+  /** The names of the cluster's servers. Defaults to all servers in the world. */
   readonly members?: readonly string[];
-  /** The cluster's name, where it matters. */
+  /** The cluster's name. Defaults to "balsa". */
   readonly clusterName?: string;
-  /** Is told when leadership has been won or lost. */
+  /** Called when the server gains or loses leadership. */
   readonly onState?: (state: { readonly term: number; readonly isLeader: boolean }) => void;
 }
 
-/** Where `name` dials these servers; all of the world unless given. */
+/** Returns the addresses at which `name` dials `servers`, by default all servers in the world. */
 export function addressesOf(world: ServerHost, name: string, servers?: readonly string[]): Record<string, string> {
   const all = Object.entries(world.addressesFor(name));
   return Object.fromEntries(all.filter(([server]) => servers === undefined || servers.includes(server)));
 }
 
-export class KvLocal implements KvLife {
+export class KvLocal implements KvInstance {
   readonly #world: ServerHost;
   readonly #server: KvServer;
   #isAlive = true;
@@ -45,14 +43,18 @@ export class KvLocal implements KvLife {
     this.#server = server;
   }
 
-  /** Begins a life on what the disk holds. */
+  /** Starts an instance from the state on disk. */
   static async boot(
-    { world, name, maxRaftState, members, clusterName = "balsa", onState }: KvLifeOptions,
+    { world, name, maxRaftState, members, clusterName = "balsa", onState }: KvInstanceOptions,
   ): Promise<KvLocal> {
     const server = await KvServer.start({
-      ...{ id: name, listen: world.listenAddress(name), dataDir: world.dataDir(name) },
+      id: name,
+      listen: world.listenAddress(name),
+      dataDir: world.dataDir(name),
       peers: addressesOf(world, name, members),
-      ...{ platform: world.boot(name), maxRaftState, clusterName },
+      platform: world.boot(name),
+      maxRaftState,
+      clusterName,
       onStatus: ({ currentTerm, role }) => onState?.({ term: currentTerm, isLeader: role === "leader" }),
       onStopped: (reason) => {
         if (reason !== null) world.fail(reason);
@@ -61,33 +63,32 @@ export class KvLocal implements KvLife {
     return new KvLocal(world, server);
   }
 
-  /** Whether the life goes on. */
   get isAlive(): boolean {
     return this.#isAlive;
   }
 
-  /** See {@link ServerLife.state}. */
+  /** See {@link ServerInstance.state}. */
   state(): { readonly term: number; readonly isLeader: boolean } {
     const { role, term } = this.#server.status();
     return { term, isLeader: role === "leader" };
   }
 
-  /** See {@link ServerLife.refresh}. */
+  /** See {@link ServerInstance.refresh}. */
   refresh(): Promise<void> {
     return Promise.resolve();
   }
 
-  /** See {@link ServerLife.raftStateBytes}. */
+  /** See {@link ServerInstance.raftStateBytes}. */
   get raftStateBytes(): number {
     return this.#server.service.node.storageStatus().logBytes;
   }
 
-  /** See {@link KvLife.snapshotBytes}. */
+  /** See {@link KvInstance.snapshotBytes}. */
   get snapshotBytes(): number {
     return this.#server.service.node.storageStatus().snapshotBytes;
   }
 
-  /** See {@link ServerLife.crash}. */
+  /** See {@link ServerInstance.crash}. */
   async crash(): Promise<void> {
     this.#isAlive = false;
     await this.#world.crash(this.#server.id, async () => await this.#server[Symbol.asyncDispose]());

@@ -1,5 +1,6 @@
 /**
- * Servers that are cut off, crashed and started again, whatever runs on them. They are numbered from 0, as in the course.
+ * The base of all lab clusters: servers that can be disconnected, crashed and restarted. They are numbered from 0, as
+ * in the course.
  *
  * @module
  */
@@ -8,78 +9,79 @@ import { LabFailure, type LabWorld, type WorldProfile } from "./world.ts";
 /** The course's RaftElectionTimeout: a generous bound on the time that an election takes. */
 export const electionTimeoutMs = 1_000;
 
-/** One life of a server. */
-export interface ServerLife {
-  /** Whether the life goes on. */
+/** One instance of a server, from its start until it crashes. */
+export interface ServerInstance {
+  /** Whether the instance is still running. */
   readonly isAlive: boolean;
   /** Bytes of Raft state that the disk holds, without the snapshot. */
   readonly raftStateBytes: number;
-  /** currentTerm, 0 before the server has first been in its cluster, and whether it believes that it leads. */
+  /**
+   * Returns currentTerm (0 until the server has joined its cluster), and whether the server believes it is the leader.
+   */
   state(): { readonly term: number; readonly isLeader: boolean };
-  /** Brings the figures up to date, where they come from another process. */
+  /** Updates the metrics, if they come from another process. */
   refresh(): Promise<void>;
-  /** Ends the life without warning. */
+  /** Kills the instance without warning. */
   crash(): Promise<void>;
 }
 
-export abstract class LabCluster<Life extends ServerLife> {
+export abstract class LabCluster<Instance extends ServerInstance> {
   /** Number of servers. */
   readonly size: number;
-  /** Where they live. */
   readonly world: LabWorld;
   readonly #names: readonly string[];
-  /** The latest life of each server. */
-  readonly #lives: (Life | undefined)[] = [];
+  /** The latest instance of each server. */
+  readonly #instances: (Instance | undefined)[] = [];
   readonly #isConnected: boolean[];
 
   /**
-   * Names the servers; none runs before {@link bootAll}. `names` are those of a cluster that is not the only one of its
-   * world, which has begun then.
+   * Names the servers, but does not start them; see {@link bootAll}. Pass `names` if the world holds several clusters.
+   * The caller must then have initialized the world.
    */
   constructor(world: LabWorld, size: number, profile: WorldProfile = {}, names?: readonly string[]) {
     this.world = world;
     this.size = size;
     this.#names = names ?? Array.from({ length: size }, (_, at) => `n${at + 1}`);
     this.#isConnected = this.#names.map(() => true);
-    if (names === undefined) world.begin(this.#names, profile);
+    if (names === undefined) world.init(this.#names, profile);
     world.atEnd(async () => {
-      await Promise.all(this.lives.map((life) => life.isAlive ? life.crash() : null));
+      await Promise.all(this.instances.map((instance) => instance.isAlive ? instance.crash() : null));
     });
   }
 
-  /** Begins a life. */
-  protected abstract begin(name: string): Promise<Life>;
+  /** Starts an instance of a server. */
+  protected abstract startInstance(name: string): Promise<Instance>;
 
   /** All servers. */
   get everyone(): number[] {
     return this.#names.map((_, at) => at);
   }
 
-  /** Servers that are up and not cut off. */
+  /** The servers that are up and connected. */
   get reachable(): number[] {
     return this.everyone.filter((server) => this.isConnected(server) && this.isUp(server));
   }
 
-  /** The latest life of each server that was ever started. */
-  get lives(): readonly Life[] {
-    return this.#lives.flatMap((life) => life ?? []);
+  /** The latest instance of each server that was ever started. */
+  get instances(): readonly Instance[] {
+    return this.#instances.flatMap((instance) => instance ?? []);
   }
 
-  /** The latest life of a server. */
-  life(server: number): Life {
-    const life = this.#lives[server];
-    if (life === undefined) throw new LabFailure(`server ${server} was never started`);
-    return life;
+  /** The latest instance of a server. */
+  instance(server: number): Instance {
+    const instance = this.#instances[server];
+    if (instance === undefined) throw new LabFailure(`server ${server} was never started`);
+    return instance;
   }
 
-  /** Brings the figures of all servers up to date. */
+  /** Updates the metrics of all servers. */
   async refresh(): Promise<void> {
-    await Promise.all(this.lives.map((life) => life.isAlive ? life.refresh() : null));
+    await Promise.all(this.instances.map((instance) => instance.isAlive ? instance.refresh() : null));
   }
 
-  /** Most bytes of Raft state that any server has; see {@link refresh}. */
+  /** The largest Raft state of any server, in bytes; see {@link refresh}. */
   get raftStateBytes(): number {
-    return Math.max(...this.lives.map((life) => life.raftStateBytes));
+    return Math.max(...this.instances.map((instance) => instance.raftStateBytes));
   }
 
   /** Names of all servers. */
@@ -94,16 +96,19 @@ export abstract class LabCluster<Life extends ServerLife> {
 
   /** Starts a server that is down. Does not connect it. */
   async boot(server: number): Promise<void> {
-    this.#lives[server] = await this.begin(this.name(server));
+    this.#instances[server] = await this.startInstance(this.name(server));
   }
 
   /**
-   * Starts all servers for the first time, and waits until they are in their cluster: the course's servers know each other from
-   * the start, and what happens to them happens after that.
+   * Starts all servers for the first time, and waits until they have formed a cluster. The course's servers know each
+   * other from the start, so faults must come after the bootstrap.
    */
-  async found(): Promise<void> {
+  async bootstrap(): Promise<void> {
     await this.bootAll();
-    await this.until("all servers to be in their cluster", () => this.lives.every((life) => life.state().term > 0));
+    await this.until(
+      "all servers to join the cluster",
+      () => this.instances.every((instance) => instance.state().term > 0),
+    );
   }
 
   /** Starts all servers. */
@@ -111,10 +116,10 @@ export abstract class LabCluster<Life extends ServerLife> {
     await Promise.all(this.everyone.map((server) => this.boot(server)));
   }
 
-  /** Crashes a server, which is disconnected by that. Harmless when it is down. */
+  /** Disconnects and crashes a server. Safe to call if it is already down. */
   async crash(server: number): Promise<void> {
     this.disconnect(server);
-    if (this.isUp(server)) await this.#lives[server]?.crash();
+    if (this.isUp(server)) await this.#instances[server]?.crash();
   }
 
   /** Crashes all servers. */
@@ -123,8 +128,8 @@ export abstract class LabCluster<Life extends ServerLife> {
   }
 
   /**
-   * Stops a server unless it is down, connects it and starts it again: a server that must ask the others about what it has
-   * written last could not start while it is cut off.
+   * Crashes a server if it is up, connects it, and starts it again. It is connected first because a server that must
+   * request its peers about its last write cannot start while disconnected.
    */
   async restart(server: number): Promise<void> {
     await this.crash(server);
@@ -132,7 +137,7 @@ export abstract class LabCluster<Life extends ServerLife> {
     await this.boot(server);
   }
 
-  /** Starts all servers that were crashed, or crashes those that are up first. */
+  /** Crashes the servers that are up, then connects and starts all of them. */
   async restartAll(): Promise<void> {
     await this.crashAll();
     for (const server of this.everyone) this.connect(server);
@@ -141,27 +146,27 @@ export abstract class LabCluster<Life extends ServerLife> {
 
   /** Whether the server has not crashed. */
   isUp(server: number): boolean {
-    return this.#lives[server]?.isAlive === true;
+    return this.#instances[server]?.isAlive === true;
   }
 
-  /** Whether the server is not cut off. */
+  /** Whether the server is connected to the network. */
   isConnected(server: number): boolean {
     return this.#isConnected[server] === true;
   }
 
-  /** Cuts a server off. */
+  /** Disconnects a server from the network. */
   disconnect(server: number): void {
     this.#isConnected[server] = false;
     this.world.disconnect(this.name(server));
   }
 
-  /** Ends {@link disconnect}. */
+  /** Reverts {@link disconnect}. */
   connect(server: number): void {
     this.#isConnected[server] = true;
     this.world.connect(this.name(server));
   }
 
-  /** Splits the servers; no group heals. */
+  /** Partitions the servers into groups. Without arguments, heals the partition. */
   partition(...groups: readonly (readonly number[])[]): void {
     this.world.partition(groups.map((group) => group.map((server) => this.name(server))));
   }

@@ -1,5 +1,5 @@
 /**
- * A test of the course, as the runner sees it.
+ * The runner's view of a course test.
  *
  * @module
  */
@@ -19,25 +19,24 @@ export type SuiteName =
   | "shardkv"
   | "shardkv1";
 
-/** What a scenario has to report when it has passed. */
+/** The result of a scenario that passed. */
 export interface LabReport {
-  /** Agreements (raft), or calls of clients (the others); as the course counts them. */
+  /** Agreements (raft), or client calls (other suites), as the course counts them. */
   readonly operations: number;
 }
 
 /** One official test. */
 export interface LabCase {
-  /** Where it belongs. */
   readonly suite: SuiteName;
   /** Its official name. */
   readonly name: string;
-  /** Servers. */
+  /** The number of servers. */
   readonly peers: number;
-  /** Seeds that `deno task test` runs; fewer for what takes long. */
+  /** The number of seeds that `deno task test` runs; fewer for slow tests. */
   readonly seedsInTest: number;
-  /** Runs it once; throws when anything does not hold. */
+  /** Runs the test once. Throws if a check fails. */
   readonly run: (world: LabWorld) => Promise<LabReport>;
 }
 
-/** Any test of the course must be over within this time, in milliseconds. */
+/** The time limit of every course test, in milliseconds. */
 export const courseTimeLimitMs = 120_000;

@@ -1,24 +1,24 @@
 /**
- * The course's Raft test harness: servers that are offered commands, cut off, crashed and restarted, and what must hold.
+ * The course's Raft test harness: it proposes commands, disconnects, crashes and restarts servers, and checks
+ * invariants.
  *
  * @module
  */
 import { AgreedLog } from "./agreed_log.ts";
 import type { CommandIndex } from "./index_map.ts";
 import { LabCluster } from "./lab_cluster.ts";
-import { type LabState, type RaftLife, RaftServer, type Started } from "./raft_server.ts";
+import { type LabState, type RaftInstance, RaftServer, type Started } from "./raft_server.ts";
 import { RaftProcess } from "./server_processes.ts";
 import { demand, LabFailure, type LabWorld, type WorldProfile } from "./world.ts";
 
-/** How many servers have applied a command, and which. */
+/** The command at an index, and how many servers have applied it. */
 export interface Committed {
-  /** Servers. */
   readonly count: number;
   /** The command; null if no server has applied it. */
   readonly command: string | null;
 }
 
-/** What differs between clusters. */
+/** Options of a {@link RaftCluster}. */
 export interface RaftClusterOptions extends WorldProfile {
   /** Whether the servers take snapshots. */
   readonly takesSnapshots?: boolean;
@@ -26,10 +26,10 @@ export interface RaftClusterOptions extends WorldProfile {
   readonly isReliable?: boolean;
 }
 
-export class RaftCluster extends LabCluster<RaftLife> {
+export class RaftCluster extends LabCluster<RaftInstance> {
   readonly #agreed = new AgreedLog();
   readonly #takesSnapshots: boolean;
-  #startsOffered = 0;
+  #proposals = 0;
   #commandsMade = 0;
 
   private constructor(world: LabWorld, size: number, options: RaftClusterOptions) {
@@ -44,32 +44,32 @@ export class RaftCluster extends LabCluster<RaftLife> {
     options: RaftClusterOptions = {},
   ): Promise<RaftCluster> {
     const cluster = new RaftCluster(world, size, options);
-    await cluster.found();
+    await cluster.bootstrap();
     world.setReliable(options.isReliable ?? true);
     return cluster;
   }
 
-  /** Highest number of a command that any server has applied. */
+  /** The highest command index that any server has applied. */
   get agreements(): number {
-    return Math.max(...this.lives.map((life) => life.commands.length));
+    return Math.max(...this.instances.map((instance) => instance.commands.length));
   }
 
-  /** Another command, like no other. */
+  /** Returns a new, unique command. */
   command(): string {
     return String(1_000_000 * ++this.#commandsMade + this.world.random.integer(1_000_000));
   }
 
   /** The course's GetState. */
   state(server: number): LabState {
-    return this.life(server).state();
+    return this.instance(server).state();
   }
 
-  /** The course's Start: null unless the server takes itself for the leader. */
+  /** The course's Start. Returns null unless the server believes it is the leader. */
   async start(server: number, command: string): Promise<Started | null> {
-    return await this.life(server).start(command);
+    return await this.instance(server).start(command);
   }
 
-  /** Waits for a leader among the connected servers, and returns it; fails when two lead one term, or none does. */
+  /** Waits for a leader among the connected servers, and returns it. Fails if there is none, or if a term has two. */
   async checkOneLeader(): Promise<number> {
     for (let round = 0; round < 10; round++) {
       await this.world.sleep(450 + this.world.random.integer(100));
@@ -83,7 +83,7 @@ export class RaftCluster extends LabCluster<RaftLife> {
       const newest = leaders.get(Math.max(...leaders.keys()));
       if (newest !== undefined) return newest;
     }
-    throw new LabFailure("expected one leader: there is none");
+    throw new LabFailure("expected one leader, found none");
   }
 
   /** The term, on which all connected servers agree. */
@@ -98,13 +98,12 @@ export class RaftCluster extends LabCluster<RaftLife> {
     for (const server of this.reachable) {
       demand(
         !this.state(server).isLeader,
-        `expected no leader among the connected servers, but ${server} claims to be it`,
+        `expected no leader among the connected servers, but ${server} claims to be the leader`,
       );
     }
   }
 
-  /** Begins a life. */
-  protected override begin(name: string): Promise<RaftLife> {
+  protected override startInstance(name: string): Promise<RaftInstance> {
     const { world } = this;
     const options = { world, name, agreed: this.#agreed, takesSnapshots: this.#takesSnapshots };
     return world.usesProcesses ? RaftProcess.boot(options) : RaftServer.boot(options);
@@ -114,7 +113,7 @@ export class RaftCluster extends LabCluster<RaftLife> {
   committed(index: CommandIndex): Committed {
     let count = 0;
     let command: string | null = null;
-    for (const { commands } of this.lives) {
+    for (const { commands } of this.instances) {
       const applied = commands[index - 1];
       if (applied === undefined) continue;
       demand(
@@ -128,13 +127,13 @@ export class RaftCluster extends LabCluster<RaftLife> {
   }
 
   /**
-   * Has a command agreed on by at least `expected` servers within 10 s, and returns its index. With `retries` it may be
-   * offered again when the leader that took it failed, and be committed twice.
+   * Commits a command on at least `expected` servers within 10 s, and returns its index. With `retries`, the command is
+   * proposed again if the leader that accepted it fails, so it may be committed twice.
    */
   async one(command: string, expected: number, retries: boolean): Promise<CommandIndex> {
     const deadlineMs = this.#nowMs() + 10_000;
     while (this.#nowMs() < deadlineMs) {
-      const started = await this.#offer(command);
+      const started = await this.#propose(command);
       if (started === null) {
         await this.world.sleep(50);
         continue;
@@ -151,8 +150,8 @@ export class RaftCluster extends LabCluster<RaftLife> {
   }
 
   /**
-   * Waits for at least `expected` servers to apply the command number `index`, and returns it; null when some server's term
-   * has moved on from `startTerm`.
+   * Waits until at least `expected` servers have applied the command at `index`, and returns it. Returns null if any
+   * server's term has advanced past `startTerm`.
    */
   async wait(index: CommandIndex, expected: number, startTerm: number | null): Promise<string | null> {
     let pauseMs = 10;
@@ -163,14 +162,14 @@ export class RaftCluster extends LabCluster<RaftLife> {
       if (startTerm !== null && this.everyone.some((server) => this.state(server).term > startTerm)) return null;
     }
     const { count, command } = this.committed(index);
-    demand(count >= expected, `only ${count} servers decided index ${index}; ${expected} were expected to`);
+    demand(count >= expected, `only ${count} servers decided index ${index}, expected ${expected}`);
     return command;
   }
 
-  /** Offers a command to the connected servers in turn. */
-  async #offer(command: string): Promise<Started | null> {
+  /** Proposes a command to the connected servers in turn. */
+  async #propose(command: string): Promise<Started | null> {
     for (let tries = 0; tries < this.size; tries++) {
-      const server = ++this.#startsOffered % this.size;
+      const server = ++this.#proposals % this.size;
       if (!this.isConnected(server) || !this.isUp(server)) continue;
       const started = await this.start(server, command);
       if (started !== null) return started;

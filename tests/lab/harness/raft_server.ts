@@ -1,6 +1,6 @@
 /**
- * One life of a Raft server of the course: a production {@link RaftNode} on production storage and transport, with an
- * applier that keeps every command it is given.
+ * An instance of the course's Raft server: a production {@link RaftNode} with production storage and transport, and an
+ * applier that records every command.
  *
  * @module
  */
@@ -12,14 +12,14 @@ import { RaftNode } from "../../../raft/node/node.ts";
 import { type OpenedRaft, openRaft } from "../../../raft/embed/open.ts";
 import type { AppliedObserver } from "./agreed_log.ts";
 import { type CommandIndex, IndexMap, watchStorage } from "./index_map.ts";
-import type { ServerLife } from "./lab_cluster.ts";
+import type { ServerInstance } from "./lab_cluster.ts";
 import type { ServerHost } from "./world.ts";
 
 /** What the course's `Start` returns. */
 export interface Started {
-  /** Where the command stands among the commands if it is ever committed. */
+  /** The index that the command will have if it is committed. */
   readonly index: CommandIndex;
-  /** The term it was taken in. */
+  /** The term in which it was accepted. */
   readonly term: number;
 }
 
@@ -34,30 +34,28 @@ export interface LabState {
 /** The course takes a snapshot when (index + 1) % 10 == 0. */
 export const snapshotInterval = 10;
 
-/** What the servers of a cluster share. */
+/** Options of a {@link RaftServer}. */
 export interface RaftServerOptions {
-  /** Where it lives. */
   readonly world: ServerHost;
-  /** Its name. */
   readonly name: string;
-  /** Is told what it applies. */
+  /** Observes the entries that the server applies. */
   readonly agreed: AppliedObserver;
   /** Whether it takes snapshots. */
   readonly takesSnapshots: boolean;
-  /** Is told when the state has changed. */
+  /** Called when the state changes. */
   readonly onState?: (state: LabState) => void;
 }
 
-/** A server, as the cluster sees it. */
-export interface RaftLife extends ServerLife {
-  /** The commands applied, the first at 0: index 1 of the course. */
+/** A Raft server, as seen by the cluster. */
+export interface RaftInstance extends ServerInstance {
+  /** The applied commands. Element 0 is the course's index 1. */
   readonly commands: readonly string[];
-  /** Offers a command; null unless this server leads. */
+  /** Proposes a command. Returns null unless this server is the leader. */
   start(command: string): Promise<Started | null>;
 }
 
-export class RaftServer implements Applier, RaftLife {
-  /** The commands applied, the first at 0: index 1 of the course. */
+export class RaftServer implements Applier, RaftInstance {
+  /** See {@link RaftInstance.commands}. */
   commands: string[] = [];
   readonly #options: RaftServerOptions;
   /** As of the last entry applied. */
@@ -66,34 +64,33 @@ export class RaftServer implements Applier, RaftLife {
   #opened: OpenedRaft | null = null;
   #map: IndexMap | null = null;
   #isAlive = true;
-  /** Ends the waits of {@link start} when the life ends. */
+  /** Resolves the pending calls of {@link start} on a crash. */
   readonly #starting = new Set<(started: null) => void>();
-  /** The newest snapshot asked for while another one was being saved. */
-  #wanted: { readonly snapshot: SnapshotMeta; readonly bytes: Uint8Array } | null = null;
+  /** The newest snapshot requested while another one was being saved. */
+  #pendingSnapshot: { readonly snapshot: SnapshotMeta; readonly bytes: Uint8Array } | null = null;
   #isSaving = false;
 
   private constructor(options: RaftServerOptions) {
     this.#options = options;
   }
 
-  /** Begins a life on what the disk holds. */
+  /** Starts an instance from the state on disk. */
   static async boot(options: RaftServerOptions): Promise<RaftServer> {
     const server = new RaftServer(options);
     await server.#run();
     return server;
   }
 
-  /** Whether the life goes on. */
   get isAlive(): boolean {
     return this.#isAlive;
   }
 
-  /** See {@link ServerLife.refresh}. */
+  /** See {@link ServerInstance.refresh}. */
   refresh(): Promise<void> {
     return Promise.resolve();
   }
 
-  /** See {@link ServerLife.raftStateBytes}. */
+  /** See {@link ServerInstance.raftStateBytes}. */
   get raftStateBytes(): number {
     return this.#node?.storageStatus().logBytes ?? 0;
   }
@@ -105,27 +102,30 @@ export class RaftServer implements Applier, RaftLife {
     return { term: currentTerm, isLeader: role === "leader" };
   }
 
-  /** Proposes a command; returns null unless this server leads. Does not wait for an election, as the course's `Start`. */
+  /**
+   * Proposes a command. Returns null unless this server is the leader. Like the course's `Start`, it does not wait for
+   * an election.
+   */
   start(command: string): Promise<Started | null> {
     if (!this.state().isLeader) return Promise.resolve(null);
     return new Promise((resolve) => {
       if (this.#node === null || !this.#isAlive) return resolve(null);
-      const end = (started: Started | null): void => {
-        this.#starting.delete(end);
+      const settle = (started: Started | null): void => {
+        this.#starting.delete(settle);
         resolve(started);
       };
-      this.#starting.add(end);
+      this.#starting.add(settle);
       this.#node.propose(new TextEncoder().encode(command), (outcome) => {
-        if (outcome.kind === "accepted") this.#number(outcome.entry, end);
-        else end(null);
+        if (outcome.kind === "accepted") this.#resolveIndex(outcome.entry, settle);
+        else settle(null);
       });
     });
   }
 
-  /** Ends the life: nothing it does counts any more. */
+  /** Crashes the instance. Anything that it applies afterwards is ignored. */
   async crash(): Promise<void> {
     this.#isAlive = false;
-    for (const end of [...this.#starting]) end(null);
+    for (const settle of [...this.#starting]) settle(null);
     await this.#options.world.crash(this.#options.name, async () => {
       await this.#node?.stop();
       await this.#opened?.[Symbol.asyncDispose]();
@@ -148,7 +148,7 @@ export class RaftServer implements Applier, RaftLife {
     const parts: number[] = [];
     for await (const chunk of chunks) parts.push(...chunk);
     const commands = decodeCbor(Uint8Array.from(parts));
-    if (!Array.isArray(commands)) throw new Error("Cannot restore: the snapshot is no list of commands");
+    if (!Array.isArray(commands)) throw new Error("Cannot restore: the snapshot is not a list of commands");
     this.commands = commands.map(String);
     this.#configuration = snapshot.configuration;
     this.#map?.applied(snapshot.last.index, this.commands.length);
@@ -164,7 +164,10 @@ export class RaftServer implements Applier, RaftLife {
   async #run(): Promise<void> {
     const { world, name, onState } = this.#options;
     const opened = await openRaft({
-      ...{ id: name, listen: world.listenAddress(name), peers: world.addressesFor(name), dataDir: world.dataDir(name) },
+      id: name,
+      listen: world.listenAddress(name),
+      peers: world.addressesFor(name),
+      dataDir: world.dataDir(name),
       platform: world.boot(name),
     });
     this.#opened = opened;
@@ -190,28 +193,31 @@ export class RaftServer implements Applier, RaftLife {
     this.#map?.applied(entry.index, this.commands.length);
     if (value === null || !takesSnapshots || (this.commands.length + 1) % snapshotInterval !== 0) return;
     const last = { index: entry.index, term: entry.term };
-    this.#wanted = { snapshot: { last, configuration: this.#configuration }, bytes: encodeCbor(this.commands) };
+    this.#pendingSnapshot = {
+      snapshot: { last, configuration: this.#configuration },
+      bytes: encodeCbor(this.commands),
+    };
     if (!this.#isSaving) void this.#saveSnapshots();
   }
 
   async #saveSnapshots(): Promise<void> {
     this.#isSaving = true;
-    // Not within the applier's call: the slot is applied when that has returned.
+    // Leave the applier's call first: the entry only counts as applied once that call has returned.
     await Promise.resolve();
-    for (let wanted = this.#wanted; wanted !== null; wanted = this.#wanted) {
-      this.#wanted = null;
-      const { snapshot, bytes } = wanted;
+    for (let pending = this.#pendingSnapshot; pending !== null; pending = this.#pendingSnapshot) {
+      this.#pendingSnapshot = null;
+      const { snapshot, bytes } = pending;
       await this.#node?.saveSnapshot(snapshot, chunksOf(bytes));
     }
     this.#isSaving = false;
   }
 
-  /** Tells the number of an entry that this leader took, as soon as it is known. */
-  #number(entry: EntryId, end: (started: Started | null) => void): void {
+  /** Reports the course's index of an entry that this leader accepted, as soon as it is known. */
+  #resolveIndex(entry: EntryId, settle: (started: Started | null) => void): void {
     const index = this.#map?.commandIndex(entry) ?? null;
-    if (index !== null) return end({ index, term: entry.term });
-    // The no-op of its term is not written yet, or a snapshot not restored: a matter of one disk operation.
-    if (this.#isAlive) this.#options.world.clock.after(1, () => this.#number(entry, end));
+    if (index !== null) return settle({ index, term: entry.term });
+    // The term's no-op is not written yet, or a snapshot is not restored yet. Either takes one disk operation.
+    if (this.#isAlive) this.#options.world.clock.after(1, () => this.#resolveIndex(entry, settle));
   }
 }
 

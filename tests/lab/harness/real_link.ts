@@ -1,6 +1,6 @@
 /**
- * A proxy on the way from one machine to one server, over TCP: it loses, delays and repeats whole frames, and can be cut.
- * A cut link stays open and drops what is sent on it.
+ * A TCP proxy from one machine to one server. It drops, delays and duplicates whole frames, and can be cut. A cut link
+ * stays open and drops all traffic.
  *
  * @module
  */
@@ -16,13 +16,12 @@ import {
 import type { SeededRandom } from "../../../raft/testing/mod.ts";
 import type { ConnectionRole } from "../../../raft/wire/hello.ts";
 
-/** What all links share. */
+/** The state that all links share. */
 export interface RealNetwork {
-  /** Sockets. */
   readonly network: DenoNetwork;
-  /** For the faults. */
+  /** Decides which frames the faults affect. */
   readonly random: SeededRandom;
-  /** Present faults. */
+  /** The current faults. */
   faults: FrameFaults;
   /** Requests sent, lost ones included. */
   rpcs: number;
@@ -37,25 +36,25 @@ export class RealLink {
   readonly #listener: Listener;
   #isCut = false;
 
-  /** Listens at once, and connects to `target`. */
+  /** Starts listening immediately, and forwards connections to `target`. */
   constructor(shared: RealNetwork, target: string) {
     this.#shared = shared;
     this.#target = target;
-    // On a port that is not looked for before: another process that looks at the same time could find the same.
+    // Let the OS assign the port. Probing for a free one would race with other processes.
     this.#listener = shared.network.listenNow("127.0.0.1:0", (near) => this.#accept(near));
   }
 
-  /** Where it listens. */
+  /** The listening address. */
   get address(): string {
     return this.#listener.address;
   }
 
-  /** Whether what is sent is lost. */
+  /** Whether all traffic is dropped. */
   get isCut(): boolean {
     return this.#isCut;
   }
 
-  /** Cuts or mends the link. Connections that were being made on a cut link are broken, for their beginning is lost. */
+  /** Cuts or restores the link. Restoring it closes the connections whose handshake was dropped while it was cut. */
   set isCut(isCut: boolean) {
     this.#isCut = isCut;
     if (isCut) return;
@@ -81,7 +80,7 @@ export class RealLink {
 
 /** One connection through the proxy. */
 class ProxiedConnection {
-  /** Whether a part of the handshake was lost: this connection will never be of use. */
+  /** Whether part of the handshake was dropped, which makes the connection unusable. */
   isBroken = false;
   readonly #shared: RealNetwork;
   readonly #near: Socket;
@@ -89,10 +88,12 @@ class ProxiedConnection {
   readonly #onClosed: () => void;
   #far: Socket | null = null;
   #role: ConnectionRole | null = null;
-  /** Sides (whether the near one) that have sent their first frame, which belongs to the handshake. */
+  /**
+   * The sides that have sent their first frame, which is the handshake: true for the near side, false for the far side.
+   */
   readonly #greeted = new Set<boolean>();
   #isOpen = true;
-  /** What came before the far side was connected. */
+  /** Frames that arrived before the far side was connected. */
   #waiting: Uint8Array[] = [];
 
   constructor(shared: RealNetwork, near: Socket, isCut: () => boolean, onClosed: () => void) {
@@ -110,7 +111,7 @@ class ProxiedConnection {
   /** Connects to the far side. */
   connect(target: string): void {
     this.#shared.network.connect(target).then((far) => {
-      if (!this.#isOpen) return far.close("the other side has gone");
+      if (!this.#isOpen) return far.close("the other side has closed");
       this.#far = far;
       const splitter = new FrameSplitter(true);
       far.start({
@@ -121,7 +122,7 @@ class ProxiedConnection {
     }, () => this.close("the target does not answer"));
   }
 
-  /** Ends both halves. */
+  /** Closes both sides. */
   close(reason: string): void {
     if (!this.#isOpen) return;
     this.#isOpen = false;
@@ -154,7 +155,7 @@ class ProxiedConnection {
 
   #forward(frame: Uint8Array, isFromNear: boolean): void {
     if (!this.#isOpen) return;
-    // A socket keeps what it is given, and a frame may be given twice.
+    // Copy the frame: a socket takes ownership of its buffer, and a frame may be sent twice.
     if (!isFromNear) this.#near.write(frame.slice());
     else if (this.#far === null) this.#waiting.push(frame.slice());
     else this.#far.write(frame.slice());

@@ -1,6 +1,6 @@
 /**
- * A {@link LabWorld} on this machine: TCP, files and the real clock. Every way from a machine to a server leads through a
- * proxy of its own: a server listens in one place, and each of the others dials it in another.
+ * A {@link LabWorld} on this machine, with TCP, files and the real clock. Each machine reaches each server through a
+ * dedicated proxy, so a server listens on one address and every other machine dials it at a different one.
  *
  * @module
  */
@@ -13,13 +13,13 @@ import { freePorts } from "../../support/free_ports.ts";
 import { RealLink, type RealNetwork } from "./real_link.ts";
 import type { LabWorld, Traffic } from "./world.ts";
 
-/** Dispose of it to stop what runs and to remove all files. */
+/** Disposing of the world stops everything in it and removes its files. */
 export class RealWorld implements LabWorld, AsyncDisposable {
   readonly usesProcesses: boolean;
   readonly seed: number;
   readonly random: SeededRandom;
   readonly clock: Clock = realClock;
-  /** Rejects when something has called {@link fail}. */
+  /** Rejects when {@link fail} is called. */
   readonly failed: Promise<never>;
   readonly #directory: string;
   readonly #shared: RealNetwork;
@@ -28,9 +28,9 @@ export class RealWorld implements LabWorld, AsyncDisposable {
   /** By dialling machine, then by server. */
   readonly #links = new Map<string, Map<string, RealLink>>();
   readonly #addresses = new Map<string, Record<string, string>>();
-  readonly #endings: (() => Promise<void>)[] = [];
+  readonly #cleanups: (() => Promise<void>)[] = [];
   readonly #timers = new Set<Timer>();
-  #isOver = false;
+  #isDisposed = false;
   readonly #disconnected = new Set<string>();
   #groups: readonly (readonly string[])[] = [];
   readonly #confined = new Map<string, readonly string[]>();
@@ -56,15 +56,15 @@ export class RealWorld implements LabWorld, AsyncDisposable {
     promise.catch(() => {});
   }
 
-  /** An empty world, with a directory of its own. */
+  /** Creates an empty world with its own temporary directory. */
   static async make(name: string, seed: number, usesProcesses: boolean): Promise<RealWorld> {
     return new RealWorld(name, seed, await Deno.makeTempDir({ prefix: "balsa-lab-" }), usesProcesses);
   }
 
-  /** See {@link LabWorld.sleep}. After the run it never resolves, so that code left behind does nothing more. */
+  /** See {@link LabWorld.sleep}. After the run it never resolves, so that leftover tasks stop. */
   sleep(delayMs: number): Promise<void> {
     return new Promise((resolve) => {
-      if (this.#isOver) return;
+      if (this.#isDisposed) return;
       const timer = this.clock.after(delayMs, () => {
         this.#timers.delete(timer);
         resolve();
@@ -78,10 +78,10 @@ export class RealWorld implements LabWorld, AsyncDisposable {
   }
 
   atEnd(action: () => Promise<void>): void {
-    this.#endings.push(action);
+    this.#cleanups.push(action);
   }
 
-  begin(servers: readonly string[]): void {
+  init(servers: readonly string[]): void {
     const ports = freePorts(servers.length);
     for (const [at, server] of servers.entries()) this.#ports.set(server, ports[at] ?? 0);
     for (const server of servers) this.#connectMachine(server);
@@ -144,9 +144,9 @@ export class RealWorld implements LabWorld, AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    this.#isOver = true;
+    this.#isDisposed = true;
     for (const timer of this.#timers) timer.cancel();
-    await Promise.allSettled(this.#endings.map((action) => action()));
+    await Promise.allSettled(this.#cleanups.map((action) => action()));
     for (const links of this.#links.values()) {
       for (const link of links.values()) link.close();
     }

@@ -1,41 +1,41 @@
 /**
- * A server in a process of its own: started, asked, killed by SIGKILL.
+ * Runs a server in a separate process, sends it requests, and kills it with SIGKILL.
  *
  * @module
  */
-import type { ServerLife } from "./lab_cluster.ts";
+import type { ServerInstance } from "./lab_cluster.ts";
 import {
   linesOf,
   type ServerEvent,
-  type ServerFigures,
+  type ServerMetrics,
   type ServerRequest,
   type ServerSettings,
 } from "./server_protocol.ts";
 import { LabFailure, type ServerHost } from "./world.ts";
 
-/** A request without its number. */
-type Asked = ServerRequest extends infer Request ? Request extends ServerRequest ? Omit<Request, "call"> : never
+/** A request without its call id. */
+type RequestBody = ServerRequest extends infer Request ? Request extends ServerRequest ? Omit<Request, "call"> : never
   : never;
 
 const program = new URL("./server_process_main.ts", import.meta.url).href;
 
-export abstract class ServerProcess implements ServerLife {
-  /** Resolves when the server runs, or has ended before. */
+export abstract class ServerProcess implements ServerInstance {
+  /** Resolves when the server is running, or when its process exits. */
   readonly ready: Promise<void>;
   /** As of the last {@link refresh}. */
-  protected figures: ServerFigures = { raftStateBytes: 0, snapshotBytes: 0, snapshotIndex: 0 };
+  protected metrics: ServerMetrics = { raftStateBytes: 0, snapshotBytes: 0, snapshotIndex: 0 };
   readonly #world: ServerHost;
   readonly #name: string;
   readonly #child: Deno.ChildProcess;
   readonly #input: WritableStreamDefaultWriter<Uint8Array>;
   readonly #onReady: () => void;
-  /** Calls without an answer; null tells them that none will come. */
+  /** The pending calls. They are resolved with null if the process exits. */
   readonly #calls = new Map<number, (value: unknown) => void>();
   #nextCall = 1;
   #state = { term: 0, isLeader: false };
   #isAlive = true;
-  /** Resolves when the process has ended and all that it said was heard. */
-  readonly #ended: Promise<void>;
+  /** Resolves when the process has exited and all its output has been handled. */
+  readonly #exited: Promise<void>;
 
   /** Starts the process. */
   constructor(world: ServerHost, settings: Pick<ServerSettings, "kind" | "name" | "maxRaftState" | "takesSnapshots">) {
@@ -43,42 +43,46 @@ export abstract class ServerProcess implements ServerLife {
     this.#world = world;
     this.#name = name;
     world.boot(name);
-    const whole: ServerSettings = {
+    const allSettings: ServerSettings = {
       ...settings,
-      ...{ listen: world.listenAddress(name), addresses: world.addressesFor(name), dataDir: world.dataDir(name) },
+      listen: world.listenAddress(name),
+      addresses: world.addressesFor(name),
+      dataDir: world.dataDir(name),
     };
     this.#child = new Deno.Command(Deno.execPath(), {
-      args: ["run", "--no-check", "--no-lock", "-A", program, JSON.stringify(whole)],
-      ...{ stdin: "piped", stdout: "piped", stderr: "piped" },
+      args: ["run", "--no-check", "--no-lock", "-A", program, JSON.stringify(allSettings)],
+      stdin: "piped",
+      stdout: "piped",
+      stderr: "piped",
     }).spawn();
     this.#input = this.#child.stdin.getWriter();
     const { promise, resolve } = Promise.withResolvers<void>();
     this.ready = promise;
     this.#onReady = resolve;
-    this.#ended = this.#run();
+    this.#exited = this.#run();
   }
 
-  /** Is told all that the process tells about its own kind. */
-  protected abstract heard(event: ServerEvent): void;
+  /** Handles the events that are specific to one kind of server. */
+  protected abstract onEvent(event: ServerEvent): void;
 
-  /** See {@link ServerLife.isAlive}. */
+  /** See {@link ServerInstance.isAlive}. */
   get isAlive(): boolean {
     return this.#isAlive;
   }
 
-  /** See {@link ServerLife.raftStateBytes}. */
+  /** See {@link ServerInstance.raftStateBytes}. */
   get raftStateBytes(): number {
-    return this.figures.raftStateBytes;
+    return this.metrics.raftStateBytes;
   }
 
-  /** The last state that the process told. */
+  /** The last state that the process reported. */
   state(): { readonly term: number; readonly isLeader: boolean } {
     return this.#state;
   }
 
-  /** See {@link ServerLife.refresh}. */
+  /** See {@link ServerInstance.refresh}. */
   async refresh(): Promise<void> {
-    this.figures = await this.ask<ServerFigures>({ kind: "refresh" }) ?? this.figures;
+    this.metrics = await this.request<ServerMetrics>({ kind: "refresh" }) ?? this.metrics;
   }
 
   /** Kills the process, as `kill -9` does. */
@@ -87,16 +91,16 @@ export abstract class ServerProcess implements ServerLife {
       this.#isAlive = false;
       this.#child.kill("SIGKILL");
     }
-    await this.#ended;
+    await this.#exited;
   }
 
-  /** Asks the process; null when it ends before it has answered. What it answers is taken for a `Value`. */
-  protected ask<Value>(request: Asked): Promise<Value | null> {
+  /** Sends a request, and casts the reply to `Value`. Resolves to null if the process exits before it replies. */
+  protected request<Value>(request: RequestBody): Promise<Value | null> {
     return new Promise((resolve) => {
       if (!this.#isAlive) return resolve(null);
       const call = this.#nextCall++;
       this.#calls.set(call, (value) => resolve(value as Value | null));
-      // A process that has just died does not read; its calls end with it.
+      // The write fails if the process has just died. The call is then resolved when the exit is handled.
       this.#input.write(new TextEncoder().encode(`${JSON.stringify({ ...request, call })}\n`)).catch(() => {});
     });
   }
@@ -104,7 +108,7 @@ export abstract class ServerProcess implements ServerLife {
   async #run(): Promise<void> {
     const errors = new Response(this.#child.stderr).text();
     try {
-      for await (const line of linesOf(this.#child.stdout)) this.#hear(JSON.parse(line));
+      for await (const line of linesOf(this.#child.stdout)) this.#handle(JSON.parse(line));
     } catch (error) {
       this.#world.fail(error);
     }
@@ -113,21 +117,21 @@ export abstract class ServerProcess implements ServerLife {
     const text = await errors;
     if (this.#isAlive) {
       this.#isAlive = false;
-      this.#world.fail(new LabFailure(`the process of ${this.#name} ended with ${signal ?? code}: ${text}`));
+      this.#world.fail(new LabFailure(`the process of ${this.#name} exited with ${signal ?? code}: ${text}`));
     }
-    for (const end of this.#calls.values()) end(null);
+    for (const settle of this.#calls.values()) settle(null);
     this.#calls.clear();
     this.#onReady();
   }
 
-  #hear(event: ServerEvent): void {
+  #handle(event: ServerEvent): void {
     switch (event.kind) {
       case "ready":
         return this.#onReady();
       case "reply": {
-        const end = this.#calls.get(event.call);
+        const settle = this.#calls.get(event.call);
         this.#calls.delete(event.call);
-        return end?.(event.value);
+        return settle?.(event.value);
       }
       case "state":
         this.#state = { term: event.term, isLeader: event.isLeader };
@@ -135,7 +139,7 @@ export abstract class ServerProcess implements ServerLife {
       case "failed":
         return this.#world.fail(new LabFailure(`${this.#name} failed: ${event.message}`));
       default:
-        return this.heard(event);
+        return this.onEvent(event);
     }
   }
 }

@@ -1,21 +1,22 @@
 /**
- * Servers in processes of their own, as the harness sees them. What they tell is mirrored here, a moment later.
+ * The harness's handles to servers in separate processes. Each mirrors the state that its process reports, with a short
+ * delay.
  *
  * @module
  */
 import type { SubmitOutcome } from "../../../raft/node/errors.ts";
-import type { CounterCommand, CounterLife, CounterServerOptions } from "./counter_server.ts";
-import type { KvLife, KvLifeOptions } from "./kv_server.ts";
-import type { RaftLife, RaftServerOptions, Started } from "./raft_server.ts";
+import type { CounterCommand, CounterInstance, CounterServerOptions } from "./counter_server.ts";
+import type { KvInstance, KvInstanceOptions } from "./kv_server.ts";
+import type { RaftInstance, RaftServerOptions, Started } from "./raft_server.ts";
 import { ServerProcess } from "./server_process.ts";
 import type { ServerEvent } from "./server_protocol.ts";
 import type { ServerHost } from "./world.ts";
 
 const noSettings = { maxRaftState: -1, takesSnapshots: false };
 
-/** A {@link RaftLife} in a process of its own. */
-export class RaftProcess extends ServerProcess implements RaftLife {
-  /** See {@link RaftLife.commands}. */
+/** A {@link RaftInstance} in its own process. */
+export class RaftProcess extends ServerProcess implements RaftInstance {
+  /** See {@link RaftInstance.commands}. */
   readonly commands: string[] = [];
   readonly #options: RaftServerOptions;
 
@@ -24,20 +25,20 @@ export class RaftProcess extends ServerProcess implements RaftLife {
     this.#options = options;
   }
 
-  /** Starts the process, and waits until the server runs. */
+  /** Starts the process, and waits until the server is running. */
   static async boot(options: RaftServerOptions): Promise<RaftProcess> {
     const process = new RaftProcess(options);
     await process.ready;
     return process;
   }
 
-  /** See {@link RaftLife.start}. */
+  /** See {@link RaftInstance.start}. */
   async start(command: string): Promise<Started | null> {
-    return await this.ask<Started>({ kind: "start", command });
+    return await this.request<Started>({ kind: "start", command });
   }
 
-  /** See {@link ServerProcess.heard}. */
-  protected override heard(event: ServerEvent): void {
+  /** See {@link ServerProcess.onEvent}. */
+  protected override onEvent(event: ServerEvent): void {
     const { agreed, name } = this.#options;
     if (event.kind === "applied") {
       agreed.apply(name, event, event.value);
@@ -49,72 +50,72 @@ export class RaftProcess extends ServerProcess implements RaftLife {
   }
 }
 
-/** A {@link CounterLife} in a process of its own. */
-export class CounterProcess extends ServerProcess implements CounterLife {
+/** A {@link CounterInstance} in its own process. */
+export class CounterProcess extends ServerProcess implements CounterInstance {
   #total = 0;
 
   private constructor(world: ServerHost, name: string, maxRaftState: number) {
     super(world, { kind: "counter", name, ...noSettings, maxRaftState });
   }
 
-  /** Starts the process, and waits until the server runs. */
+  /** Starts the process, and waits until the server is running. */
   static async boot({ world, name, maxRaftState }: CounterServerOptions): Promise<CounterProcess> {
     const process = new CounterProcess(world, name, maxRaftState);
     await process.ready;
     return process;
   }
 
-  /** See {@link CounterLife.total}. */
+  /** See {@link CounterInstance.total}. */
   get total(): number {
     return this.#total;
   }
 
-  /** See {@link CounterLife.isLeader}. */
+  /** See {@link CounterInstance.isLeader}. */
   get isLeader(): boolean {
     return this.state().isLeader;
   }
 
-  /** See {@link CounterLife.snapshotIndex}. */
+  /** See {@link CounterInstance.snapshotIndex}. */
   get snapshotIndex(): number {
-    return this.figures.snapshotIndex;
+    return this.metrics.snapshotIndex;
   }
 
-  /** See {@link CounterLife.submit}. */
+  /** See {@link CounterInstance.submit}. */
   async submit(command: CounterCommand): Promise<SubmitOutcome<number>> {
-    const outcome = await this.ask<SubmitOutcome<number>>({ kind: "submit", command });
+    const outcome = await this.request<SubmitOutcome<number>>({ kind: "submit", command });
     return outcome ?? { kind: "unknown", reason: "stopped" };
   }
 
-  /** See {@link CounterLife.shutDown}. */
+  /** See {@link CounterInstance.shutDown}. */
   async shutDown(): Promise<void> {
-    await this.ask({ kind: "shutDown" });
+    await this.request({ kind: "shutDown" });
     await this.crash();
   }
 
-  /** See {@link ServerProcess.heard}. */
-  protected override heard(event: ServerEvent): void {
+  /** See {@link ServerProcess.onEvent}. */
+  protected override onEvent(event: ServerEvent): void {
     if (event.kind === "total") this.#total = event.total;
   }
 }
 
-/** A {@link KvLife} in a process of its own. */
-export class KvProcess extends ServerProcess implements KvLife {
+/** A {@link KvInstance} in its own process. */
+export class KvProcess extends ServerProcess implements KvInstance {
   private constructor(world: ServerHost, name: string, maxRaftState: number) {
     super(world, { kind: "kv", name, ...noSettings, maxRaftState });
   }
 
-  /** Starts the process, and waits until the server runs. */
-  static async boot({ world, name, maxRaftState }: KvLifeOptions): Promise<KvProcess> {
+  /** Starts the process, and waits until the server is running. */
+  static async boot({ world, name, maxRaftState }: KvInstanceOptions): Promise<KvProcess> {
     const process = new KvProcess(world, name, maxRaftState);
     await process.ready;
     return process;
   }
 
-  /** See {@link KvLife.snapshotBytes}. */
+  /** See {@link KvInstance.snapshotBytes}. */
   get snapshotBytes(): number {
-    return this.figures.snapshotBytes;
+    return this.metrics.snapshotBytes;
   }
 
-  /** See {@link ServerProcess.heard}. */
-  protected override heard(_event: ServerEvent): void {}
+  /** See {@link ServerProcess.onEvent}. */
+  protected override onEvent(_event: ServerEvent): void {}
 }

@@ -1,31 +1,27 @@
 /**
- * What the harness and a server in a process of its own say to each other: one JSON value a line, on the process's standard
- * input and output.
+ * The protocol between the harness and a server process: one JSON value per line, on the process's stdin and stdout.
  *
  * @module
  */
 import type { AppliedValue } from "./agreed_log.ts";
 import type { CounterCommand } from "./counter_server.ts";
 
-/** What a process is started with, as its only argument. */
+/** The only argument of a server process. */
 export interface ServerSettings {
-  /** What it runs. */
   readonly kind: "raft" | "counter" | "kv";
-  /** Its name. */
   readonly name: string;
-  /** Where it listens. */
+  /** The listening address. */
   readonly listen: string;
-  /** Where it dials the servers. */
+  /** The addresses at which it dials the other servers. */
   readonly addresses: Readonly<Record<string, string>>;
-  /** Where its files are. */
   readonly dataDir: string;
-  /** Bytes of Raft state beyond which a snapshot is taken, -1 for never; not for `raft`. */
+  /** The Raft state size in bytes that triggers a snapshot, or -1 for no snapshots; not for `raft`. */
   readonly maxRaftState: number;
   /** Whether a `raft` takes snapshots. */
   readonly takesSnapshots: boolean;
 }
 
-/** What a process is asked; each is answered by a `reply` with the same number. */
+/** A request to a process, which answers with a `reply` that has the same `call` id. */
 export type ServerRequest =
   & { readonly call: number }
   & (
@@ -35,20 +31,20 @@ export type ServerRequest =
     | { readonly kind: "shutDown" }
   );
 
-/** Figures that change all the time. */
-export interface ServerFigures {
+/** Metrics that change too often to be sent as events. */
+export interface ServerMetrics {
   /** Bytes of Raft state. */
   readonly raftStateBytes: number;
   /** Bytes of the newest snapshot. */
   readonly snapshotBytes: number;
-  /** Index that it stands for. */
+  /** The last index of that snapshot. */
   readonly snapshotIndex: number;
 }
 
-/** What a process tells. */
+/** An event that a process sends to the harness. */
 export type ServerEvent =
   | { readonly kind: "ready" }
-  /** `value` is the answer to the call of that number. */
+  /** The reply to the request with this `call` id. */
   | { readonly kind: "reply"; readonly call: number; readonly value: unknown }
   | { readonly kind: "state"; readonly term: number; readonly isLeader: boolean }
   | { readonly kind: "applied"; readonly index: number; readonly term: number; readonly value: AppliedValue }
@@ -56,7 +52,7 @@ export type ServerEvent =
   | { readonly kind: "total"; readonly total: number }
   | { readonly kind: "failed"; readonly message: string };
 
-/** Cuts bytes into lines; what follows the last line break waits. */
+/** Splits a byte stream into lines, buffering an incomplete last line. */
 export async function* linesOf(stream: ReadableStream<Uint8Array>): AsyncGenerator<string> {
   let rest = "";
   for await (const text of stream.pipeThrough(new TextDecoderStream())) {

@@ -1,5 +1,5 @@
 /**
- * The course's harness of a sharded store: a controller's servers, groups of servers, and clients whose calls are recorded.
+ * The course's harness for a sharded store: controller servers, replica groups, and clients whose calls are recorded.
  *
  * @module
  */
@@ -16,39 +16,38 @@ import { ShardServer } from "../../../kv/shards/server/server.ts";
 import { checkLinearizability, HistoryRecorder, type MsRange } from "../../../raft/testing/mod.ts";
 import { type ClientMachine, KvClient } from "./kv_cluster.ts";
 import { addressesOf, KvLocal } from "./kv_server.ts";
-import { LabCluster, type ServerLife } from "./lab_cluster.ts";
+import { LabCluster, type ServerInstance } from "./lab_cluster.ts";
 import { demand, type LabWorld } from "./world.ts";
 import { changed } from "../scenarios/shard_checks.ts";
 
-/** What differs between sharded stores. */
+/** Options of a {@link ShardLab}. */
 export interface ShardLabOptions {
-  /** Groups by number; none has joined. */
+  /** The ids of the groups to start. None has joined yet. */
   readonly groups: readonly GroupId[];
-  /** Servers of the controller; 3 unless given. */
+  /** The number of controller servers. Defaults to 3. */
   readonly controllers?: number;
-  /** Servers of a second controller, which the groups know nothing of; none unless given. */
+  /** The number of servers of a second controller that the groups do not know. Defaults to 0. */
   readonly falseControllers?: number;
-  /** Shards. */
   readonly shardCount: number;
-  /** Bytes of Raft state beyond which a snapshot is taken, -1 for never. */
+  /** The Raft state size in bytes that triggers a snapshot, or -1 for no snapshots. */
   readonly maxRaftState: number;
   /** False for the course's unreliable network. */
   readonly isReliable: boolean;
-  /** One-way latency in virtual time; that of a quick local network unless given. */
+  /** One-way latency in virtual time. Defaults to that of a fast local network. */
   readonly latency?: MsRange;
 }
 
-/** Servers of each group. */
+/** The number of servers per group. */
 export const groupSize = 3;
 
-/** Milliseconds in which a client expects an answer before it tries another server. */
+/** Milliseconds that a client waits for a reply before it tries another server. */
 const attemptTimeoutMs = 250;
 
-/** The machine by whose addresses all others dial the groups: those that the configurations name. */
+/** Configurations list the groups' addresses as seen from this machine, so all other machines dial those. */
 const commonMachine = "common";
 
-/** One life of a group's server. */
-class ShardLife implements ServerLife {
+/** An instance of a group's server. */
+class ShardInstance implements ServerInstance {
   readonly server: ShardServer;
   readonly #world: LabWorld;
   #isAlive = true;
@@ -86,7 +85,7 @@ class ShardLife implements ServerLife {
 }
 
 /** The servers of one group. */
-export class GroupCluster extends LabCluster<ShardLife> {
+export class GroupCluster extends LabCluster<ShardInstance> {
   readonly #group: GroupId;
   readonly #maxRaftState: number;
   readonly #controllers: readonly string[];
@@ -98,48 +97,51 @@ export class GroupCluster extends LabCluster<ShardLife> {
     this.#controllers = controllers;
   }
 
-  /** The server that leads, if one is known. */
+  /** The leader, if there is one. */
   get leader(): number | undefined {
-    return this.everyone.find((server) => this.isUp(server) && this.life(server).server.status().role === "leader");
+    return this.everyone.find((server) => this.isUp(server) && this.instance(server).server.status().role === "leader");
   }
 
-  protected override async begin(name: string): Promise<ShardLife> {
+  protected override async startInstance(name: string): Promise<ShardInstance> {
     const { world } = this;
     const server = await ShardServer.start({
-      ...{ id: name, listen: world.listenAddress(name), dataDir: world.dataDir(name), group: this.#group },
+      id: name,
+      listen: world.listenAddress(name),
+      dataDir: world.dataDir(name),
+      group: this.#group,
       peers: addressesOf(world, name, this.names),
       controllers: Object.values(addressesOf(world, name, this.#controllers)),
-      ...{ platform: world.boot(name), maxRaftState: this.#maxRaftState, askTimeoutMs: attemptTimeoutMs },
+      platform: world.boot(name),
+      maxRaftState: this.#maxRaftState,
+      askTimeoutMs: attemptTimeoutMs,
       onStopped: (reason) => {
         if (reason !== null) world.fail(reason);
       },
     });
-    return new ShardLife(world, server);
+    return new ShardInstance(world, server);
   }
 }
 
 /** The servers of a controller. */
 class ControllerCluster extends LabCluster<KvLocal> {
-  protected override begin(name: string): Promise<KvLocal> {
+  protected override startInstance(name: string): Promise<KvLocal> {
     const options = { name, maxRaftState: -1, members: this.names, clusterName: controllerClusterName };
     return KvLocal.boot({ world: this.world, ...options });
   }
 }
 
 export class ShardLab {
-  /** Where all live. */
   readonly world: LabWorld;
-  /** Shards. */
   readonly shardCount: number;
-  /** Bytes of Raft state beyond which a snapshot is taken, -1 for never. */
+  /** The Raft state size in bytes that triggers a snapshot, or -1 for no snapshots. */
   readonly maxRaftState: number;
   /** The controller's servers. */
   readonly controllers: ControllerCluster;
-  /** Those of a second one. */
+  /** The servers of the second controller. */
   readonly falseControllers: ControllerCluster;
   /** Groups by number. */
   readonly groups: ReadonlyMap<GroupId, GroupCluster>;
-  /** Calls made. */
+  /** The number of calls made. */
   operations = 0;
   readonly #recorder: HistoryRecorder;
   readonly #closing: (() => Promise<void>)[] = [];
@@ -153,7 +155,7 @@ export class ShardLab {
     const [controllerNames, falseNames] = [numbered("c", controllers), numbered("f", falseControllers)];
     const namesOf = (group: GroupId): string[] => numbered(`g${group}-`, groupSize);
     const profile = latency === undefined ? {} : { latency };
-    world.begin([...controllerNames, ...falseNames, ...groups.flatMap(namesOf)], profile);
+    world.init([...controllerNames, ...falseNames, ...groups.flatMap(namesOf)], profile);
     world.boot(commonMachine);
     this.controllers = new ControllerCluster(world, controllers, {}, controllerNames);
     this.falseControllers = new ControllerCluster(world, falseControllers, {}, falseNames);
@@ -166,9 +168,9 @@ export class ShardLab {
   /** Starts all servers. */
   static async make(world: LabWorld, options: ShardLabOptions): Promise<ShardLab> {
     const lab = new ShardLab(world, options);
-    await lab.controllers.found();
-    await lab.falseControllers.found();
-    await Promise.all([...lab.groups.values()].map((group) => group.found()));
+    await lab.controllers.bootstrap();
+    await lab.falseControllers.bootstrap();
+    await Promise.all([...lab.groups.values()].map((group) => group.bootstrap()));
     world.setReliable(options.isReliable);
     return lab;
   }
@@ -180,7 +182,7 @@ export class ShardLab {
     return group;
   }
 
-  /** A client of the controller, on a machine of its own. */
+  /** Creates a client of the controller on its own machine. */
   controller(controllers: ControllerCluster = this.controllers): LabController {
     const { name, platform: { clock, network, random }, addresses } = this.#machine(controllers);
     const options = { clock, network, random, shardCount: this.shardCount, attemptTimeoutMs, timeoutMs: Infinity };
@@ -189,7 +191,7 @@ export class ShardLab {
     return new LabController(this, name, client);
   }
 
-  /** A client of the store, on a machine of its own. */
+  /** Creates a client of the store on its own machine. */
   client(controllers: ControllerCluster = this.controllers): KvClient {
     const { name, platform: { clock, network, random }, addresses } = this.#machine(controllers);
     const options = { clock, network, random, attemptTimeoutMs, timeoutMs: Infinity };
@@ -198,7 +200,7 @@ export class ShardLab {
     return new KvClient(this, name, clerk, this.#recorder);
   }
 
-  /** Where groups are dialled. */
+  /** Returns the addresses of a group's servers. */
   serversOf(group: GroupId): readonly string[] {
     return Object.values(addressesOf(this.world, commonMachine, this.group(group).names));
   }
@@ -208,7 +210,7 @@ export class ShardLab {
     for (const group of groups) await this.group(group).crashAll();
   }
 
-  /** Starts them again. */
+  /** Restarts all servers of these groups. */
   async start(...groups: readonly GroupId[]): Promise<void> {
     await Promise.all(groups.map((group) => this.group(group).restartAll()));
   }
@@ -218,7 +220,7 @@ export class ShardLab {
     return shardOf(key, this.shardCount);
   }
 
-  /** Keys of which number n belongs to shard n, modulo the number of shards. */
+  /** Returns `count` keys, where key n belongs to shard n modulo the number of shards. */
   keys(count: number): string[] {
     return Array.from({ length: count }, (_, number) => {
       for (let suffix = 0;; suffix++) {
@@ -228,31 +230,40 @@ export class ShardLab {
     });
   }
 
-  /** Fails when the Raft state of any server is larger than eight times its limit, or a snapshot must not be. */
+  /**
+   * Fails if any server's Raft state exceeds eight times its limit, or if a snapshot was taken although snapshots are
+   * disabled.
+   */
   checkSizes(): void {
-    for (const life of this.lives) {
+    for (const instance of this.instances) {
       if (this.maxRaftState < 0) {
-        demand(life.snapshotBytes === 0, `a snapshot of ${life.snapshotBytes} bytes was taken although none may be`);
+        demand(
+          instance.snapshotBytes === 0,
+          `a snapshot of ${instance.snapshotBytes} bytes was taken although snapshots are disabled`,
+        );
       } else {
-        const most = 8 * this.maxRaftState;
-        demand(life.raftStateBytes <= most, `the Raft state was not trimmed: ${life.raftStateBytes} > ${most} bytes`);
+        const maxBytes = 8 * this.maxRaftState;
+        demand(
+          instance.raftStateBytes <= maxBytes,
+          `the Raft state was not trimmed: ${instance.raftStateBytes} > ${maxBytes} bytes`,
+        );
       }
     }
   }
 
-  /** The latest lives of all servers of all groups. */
-  get lives(): readonly ShardLife[] {
-    return [...this.groups.values()].flatMap((group) => group.lives);
+  /** The latest instances of all servers of all groups. */
+  get instances(): readonly ShardInstance[] {
+    return [...this.groups.values()].flatMap((group) => group.instances);
   }
 
-  /** Ends all clients, and fails unless their calls are linearizable; undecided is a failure. */
+  /** Closes all clients, and fails unless their history is linearizable. An undecided check is a failure. */
   async finish(): Promise<void> {
     await Promise.all(this.#closing.map((close) => close()));
     const verdict = checkLinearizability(this.#recorder.history());
     demand(verdict.kind === "linearizable", () => "explanation" in verdict ? verdict.explanation : verdict.kind);
   }
 
-  /** A machine, and where it dials the controller's servers. */
+  /** Creates a client machine with the addresses of the controller's servers. */
   #machine(controllers: ControllerCluster): ClientMachine {
     const name = `client ${++this.#clients}`;
     const platform = this.world.boot(name);
@@ -265,11 +276,10 @@ export class ShardLab {
   }
 }
 
-/** A client of the controller whose changes must be made. */
+/** A client of the controller that fails the test if a change is not applied. */
 export class LabController {
-  /** Its machine. */
+  /** The name of its machine. */
   readonly name: string;
-  /** The client. */
   readonly client: ShardController;
   readonly #lab: ShardLab;
 
@@ -279,28 +289,28 @@ export class LabController {
     this.client = client;
   }
 
-  /** Takes groups in, as in the course whether their servers run or not. */
+  /** Adds groups. As in the course, their servers need not be running. */
   async join(...groups: readonly GroupId[]): Promise<ShardConfiguration> {
     const joining = Object.fromEntries(groups.map((group) => [group, this.#lab.serversOf(group)]));
     return changed(await this.client.join(joining, { asksServers: false }));
   }
 
-  /** Lets groups go. */
+  /** Removes groups. */
   async leave(...groups: readonly GroupId[]): Promise<ShardConfiguration> {
     return changed(await this.client.leave(groups));
   }
 
-  /** Takes groups in, and waits until they have their shards. */
+  /** Adds groups, and waits until they have their shards. */
   async joinAndSettle(...groups: readonly GroupId[]): Promise<ShardConfiguration> {
     return await this.client.settled((await this.join(...groups)).number);
   }
 
-  /** Lets groups go, and waits until the others have their shards. */
+  /** Removes groups, and waits until the others have their shards. */
   async leaveAndSettle(...groups: readonly GroupId[]): Promise<ShardConfiguration> {
     return await this.client.settled((await this.leave(...groups)).number);
   }
 
-  /** The newest configuration; what everything begins with while there is none. */
+  /** Returns the newest configuration, or the initial one if there is none yet. */
   async query(): Promise<ShardConfiguration> {
     return await this.client.query() ?? firstConfiguration(this.#lab.shardCount);
   }

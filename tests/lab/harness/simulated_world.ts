@@ -21,16 +21,16 @@ export class SimulatedWorld implements LabWorld, Disposable {
   readonly usesProcesses = false;
   readonly seed: number;
   readonly random: SeededRandom;
-  /** The world underneath, for its trace. */
+  /** The underlying simulation, exposed for its trace. */
   readonly simulation: Simulation;
   readonly #crashes: SeededRandom;
   #servers: readonly string[] = [];
   #isReliable = true;
   #isReordering = false;
-  /** Instead of the network's own. */
+  /** Overrides the network's default latency. */
   #latency: WorldProfile["latency"];
 
-  /** `name` makes the runs of two scenarios with one seed differ. */
+  /** `name` is mixed into the seed, so that two scenarios with the same seed run differently. */
   constructor(name: string, seed: number, options: { readonly record?: boolean } = {}) {
     this.seed = seed;
     this.simulation = new Simulation({ seed: `${name} ${seed}`, ...options });
@@ -52,7 +52,7 @@ export class SimulatedWorld implements LabWorld, Disposable {
 
   atEnd(_action: () => Promise<void>): void {}
 
-  begin(servers: readonly string[], profile: WorldProfile): void {
+  init(servers: readonly string[], profile: WorldProfile): void {
     this.#servers = servers;
     const { latency } = profile;
     if (latency === undefined) return;

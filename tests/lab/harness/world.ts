@@ -1,6 +1,6 @@
 /**
- * What a scenario runs on. The scenarios are written once, against this port: a simulated world with virtual time, where a
- * seed decides everything, or this machine, with TCP, files and proxies that lose, delay and cut.
+ * The environment of a scenario. Scenarios are written once, against this interface. It is implemented by a
+ * deterministic simulation in virtual time, and by this machine, with TCP, files and fault-injecting proxies.
  *
  * @module
  */
@@ -8,77 +8,83 @@ import type { Platform } from "../../../raft/embed/platform.ts";
 import type { Clock } from "../../../raft/ports/clock.ts";
 import type { MsRange, SeededRandom } from "../../../raft/testing/mod.ts";
 
-/** What was sent since the beginning. */
+/** The traffic since the start of the run. */
 export interface Traffic {
-  /** Requests: the messages between peers that ask for something, and the calls of clients. Lost ones count. */
+  /** Requests between peers, and client calls. Includes lost ones. */
   readonly rpcs: number;
-  /** Bytes, both ways. */
+  /** Bytes in both directions. */
   readonly bytes: number;
 }
 
-/** What a scenario may ask of the network before it begins. */
+/** The network settings that a scenario can choose before it starts. */
 export interface WorldProfile {
-  /** One-way latency between machines; that of a quick local network unless given. Counts only in virtual time. */
+  /** One-way latency between machines, in virtual time only. Defaults to that of a fast local network. */
   readonly latency?: MsRange;
 }
 
-/** What one life of a server needs of its world. */
+/** The part of the world that a server instance needs. */
 export interface ServerHost {
-  /** A clock that no crash stops. */
+  /** A clock that keeps running across crashes. */
   readonly clock: Clock;
 
-  /** Makes the run fail, whatever the scenario waits for. */
+  /** Fails the run immediately, even if the scenario is waiting. */
   fail(error: unknown): void;
-  /** Begins a life of a machine: a server, or a client of any other name. */
+  /** Boots a machine. Any name that is not a server's is a client. */
   boot(name: string): Platform;
   /**
-   * Ends a life without warning. In virtual time it is over at once, by kill or by power failure; on a real machine
-   * `stop`, which closes what the program has open, is all that can be done within one process.
+   * Crashes a machine without warning. In virtual time this is an immediate kill or power failure. A real server that
+   * shares this process cannot be killed, so `stop` is called to close its resources.
    */
   crash(name: string, stop: () => Promise<void>): Promise<void>;
-  /** Where a server listens. */
+  /** Returns a server's listening address. */
   listenAddress(server: string): string;
-  /** Where a machine dials the servers, by name. */
+  /** Returns the addresses at which a machine dials the servers, by server name. */
   addressesFor(name: string): Readonly<Record<string, string>>;
-  /** Where a server keeps its files. */
+  /** Returns a server's data directory. */
   dataDir(server: string): string;
 }
 
 /** Machines, the links between them, and time. */
 export interface LabWorld extends ServerHost {
-  /** Names the run. */
+  /** Identifies the run. */
   readonly seed: number;
-  /** Whether each server is to be a process of the operating system, crashed by SIGKILL. */
+  /** Whether each server runs in its own OS process and is crashed with SIGKILL. */
   readonly usesProcesses: boolean;
-  /** For the choices of the scenario. */
+  /** The source of the scenario's random choices. */
   readonly random: SeededRandom;
 
   /** Resolves after `delayMs`. */
   sleep(delayMs: number): Promise<void>;
 
-  /** Has `action` called when the run is over, however it ended; in virtual time everything just ceases. */
+  /**
+   * Registers a cleanup that runs after the run, pass or fail. Ignored in virtual time, where nothing needs cleaning
+   * up.
+   */
   atEnd(action: () => Promise<void>): void;
 
-  /** Names the servers; to be called once, before any other thing. */
-  begin(servers: readonly string[], profile: WorldProfile): void;
+  /** Declares the servers. Must be called once, before any other method. */
+  init(servers: readonly string[], profile: WorldProfile): void;
 
   /** Cuts a server off from all others, both ways. The connections stay open. */
   disconnect(server: string): void;
-  /** Ends {@link disconnect}. */
+  /** Reverts {@link disconnect}. */
   connect(server: string): void;
-  /** Splits the servers into groups that do not reach each other; clients reach all. An empty list heals. */
+  /**
+   * Partitions the servers into groups that cannot reach each other. Clients reach all of them. An empty list heals the
+   * partition.
+   */
   partition(groups: readonly (readonly string[])[]): void;
   /** Lets a client reach these servers only. */
   confine(client: string, servers: readonly string[]): void;
-  /** The course's `Reliable(false)`: requests wait 0 to 26 ms, one in ten is lost, and one in ten replies. */
+  /** The course's `Reliable(false)`: requests are delayed by 0 to 26 ms, and 10% of requests and of replies are lost. */
   setReliable(isReliable: boolean): void;
   /** The course's `LongReordering(true)`: two thirds of the replies are 200 to 2200 ms late. */
   setLongReordering(isOn: boolean): void;
-  /** What was sent so far. */
+  /** Returns the traffic so far. */
   traffic(): Traffic;
 }
 
-/** What the scenario demands does not hold. */
+/** A check of a scenario failed. */
 export class LabFailure extends Error {
   override readonly name = "LabFailure";
 }

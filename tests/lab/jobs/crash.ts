@@ -1,10 +1,10 @@
 /**
- * Tasks of which a third ends the process and a third takes up to ten seconds: in which file or key that happens is left to
- * chance, so that it happens to each task at most once. With the parameter calm=yes nothing of it happens.
+ * A job whose map and reduce calls, at random, crash the process a third of the time and stall for up to ten seconds
+ * another third. The parameter calm=yes disables both faults.
  */
 import type { JobContext, KeyValue } from "../../../mapreduce/mod.ts";
 
-async function mishap({ parameters }: JobContext): Promise<void> {
+async function injectFault({ parameters }: JobContext): Promise<void> {
   if (parameters["calm"] === "yes") return;
   const chance = Math.random();
   if (chance < 0.33) Deno.exit(1);
@@ -12,7 +12,7 @@ async function mishap({ parameters }: JobContext): Promise<void> {
 }
 
 export async function map(filename: string, contents: string, context: JobContext): Promise<KeyValue[]> {
-  await mishap(context);
+  await injectFault(context);
   return [
     { key: "a", value: filename },
     { key: "b", value: String(filename.length) },
@@ -23,6 +23,6 @@ export async function map(filename: string, contents: string, context: JobContex
 
 export async function reduce(_key: string, values: Iterable<string>, context: JobContext): Promise<string> {
   const sorted = [...values].sort();
-  await mishap(context);
+  await injectFault(context);
   return sorted.join(" ");
 }

@@ -1,4 +1,4 @@
-/** Word count, except that some reduce tasks take long: a worker that has nothing more to do must not leave before them. */
+/** Word count with some slow reduce tasks. An idle worker must not exit before they complete. */
 import { mapLine as mapWords, reduce as sum } from "../../../mapreduce/samples/word_count.ts";
 
 export const mapLine: typeof mapWords = mapWords;

@@ -1,4 +1,4 @@
-/** Map tasks of 2 to 5 seconds, each call of which leaves a file. */
+/** Map tasks that take 2 to 5 seconds. Each call creates a file, so that calls can be counted. */
 import type { JobContext, KeyValue } from "../../../mapreduce/mod.ts";
 import { scratchOf } from "./presence.ts";
 

@@ -1,4 +1,4 @@
-/** Map tasks that tell how many of them run at the same time. */
+/** Map tasks that report how many of them run concurrently. */
 import type { JobContext, KeyValue } from "../../../mapreduce/mod.ts";
 import { countPresent, scratchOf } from "./presence.ts";
 

@@ -1,13 +1,13 @@
 /**
- * How tasks that run at the same time, in different processes, see one another: each leaves a file while it runs.
+ * Lets concurrent tasks in different processes detect each other: each keeps a marker file while it runs.
  *
  * @module
  */
 
-/** Milliseconds that a task stays, for others to see it. */
+/** Milliseconds for which a task keeps its marker file. */
 const stayMs = 1000;
 
-/** Stays for a second in `directory`; returns how many processes were there at its beginning, this one among them. */
+/** Keeps a marker file in `directory` for a second. Returns the number of markers at the start, including its own. */
 export async function countPresent(directory: string, kind: string): Promise<number> {
   await Deno.mkdir(directory, { recursive: true });
   const file = `${directory}/${kind}-${Deno.pid}`;
@@ -19,9 +19,9 @@ export async function countPresent(directory: string, kind: string): Promise<num
   return count;
 }
 
-/** The directory that the test has chosen. */
+/** Returns the scratch directory that the test passed as a parameter. */
 export function scratchOf({ parameters }: { readonly parameters: Readonly<Record<string, string>> }): string {
   const { scratch } = parameters;
-  if (scratch === undefined) throw new Error("the test must give the parameter scratch");
+  if (scratch === undefined) throw new Error("the test must pass the scratch parameter");
   return scratch;
 }

@@ -1,4 +1,4 @@
-/** Reduce tasks that tell how many of them run at the same time. */
+/** Reduce tasks that report how many of them run concurrently. */
 import type { JobContext, KeyValue } from "../../../mapreduce/mod.ts";
 import { countPresent, scratchOf } from "./presence.ts";
 
@@ -10,7 +10,7 @@ export async function reduce(_key: string, _values: Iterable<string>, context: J
   return String(await countPresent(scratchOf(context), "reduce"));
 }
 
-/** A reduce task for each key, as there are ten of both. */
+/** Assigns each of the ten keys to its own reduce task. */
 export function partition(key: string): number {
   return key.charCodeAt(0) - "a".charCodeAt(0);
 }

@@ -1,33 +1,32 @@
 /**
- * The course's tests of memory: what a server still holds when its clients are done.
+ * The course's memory tests, which measure what a server retains after its clients have finished.
  *
  * @module
  */
 import type { Clerk, ClerkOptions } from "../../../kv/mod.ts";
 import type { SuiteName } from "../harness/lab_test_case.ts";
 
-/** What a test of memory works with. */
+/** The environment of a memory test. */
 export interface MemoryBench {
-  /** Clients of the tests with very many of them. */
+  /** The number of clients in the many-clients tests. */
   readonly clients: number;
-  /** A new client of the one server, with a connection of its own. */
+  /** Creates a client of the single server, with its own connection. */
   clerk(options?: ClerkOptions): Clerk;
 }
 
 /** One official test. */
 export interface MemoryCase {
-  /** Where it belongs. */
   readonly suite: Extract<SuiteName, "kvsrv" | "kvsrv1">;
   /** Its official name. */
   readonly name: string;
-  /** By how much memory may have grown at the end, in bytes; for so many clients. */
+  /** Returns the allowed memory growth in bytes for this number of clients. */
   limitBytes(clients: number): number;
-  /** Whether there are very many clients, which takes a while. */
+  /** Whether the test uses a very large number of clients, which makes it slow. */
   readonly hasManyClients?: boolean;
-  /** Whether the disk may be in memory too, since little is ever on it: for what is done one after another. */
+  /** Whether the test stores so little that it can use an in-memory disk, which speeds up sequential calls. */
   readonly isDiskSmall?: boolean;
-  /** What must be done before memory is measured for the first time, as far as it is not only code that gets warm. */
+  /** Set-up that runs before the baseline measurement, other than warming up the code. */
   readonly prepare?: (bench: MemoryBench) => Promise<void>;
-  /** Runs it; resolves to the number of calls. */
+  /** Runs the test, and resolves to the number of calls. */
   readonly run: (bench: MemoryBench) => Promise<number>;
 }

@@ -1,9 +1,9 @@
 /**
- * One test of memory, in a process of its own whose garbage can be collected at will:
+ * Runs one memory test in a separate process that can force garbage collection:
  * `deno run -A --v8-flags=--expose-gc process.ts SUITE/NAME CLIENTS memory|tcp`. Prints a {@link MemoryReport} as JSON.
  *
- * The disk is real, as what a server has written down is not what it keeps in memory; the network is the program's own, so
- * that 100,000 clients do not wear out the machine's ports, unless TCP is asked for.
+ * The disk is real, so that persisted data does not count as memory. Unless TCP is requested, the network is in memory,
+ * so that 100,000 clients do not exhaust the machine's ports.
  *
  * @module
  */
@@ -12,34 +12,34 @@ import { memoryCases } from "../scenarios/memory.ts";
 import type { MemoryBench, MemoryCase } from "./memory_case.ts";
 import { reachableBytes } from "./reachable_bytes.ts";
 
-/** What the process has found. */
+/** The output of the process. */
 export interface MemoryReport {
-  /** Growth of what is reachable, in bytes. */
+  /** The growth of reachable memory, in bytes. */
   readonly growthBytes: number;
-  /** Calls made. */
+  /** The number of calls made. */
   readonly operations: number;
   /** Duration of the test itself. */
   readonly seconds: number;
 }
 
-/** Log bytes behind which a snapshot is taken: little, so that what is measured is not the log. */
+/** The log size that triggers a snapshot. It is small so that the log does not dominate the measurement. */
 const maxRaftState = 256 * 1024;
 
-/** Clients of the run that makes all code warm. */
+/** The number of clients in the warm-up run. */
 const warmClients = 300;
 
-/** What is under way may take so long to end, in milliseconds. */
+/** The maximum time to wait for in-flight work to complete, in milliseconds. */
 const settleMs = 10_000;
 
 /**
- * Bytes that can be reached once what is under way has ended: connections that are closing, and a snapshot that is being
- * written, which holds the state that it is of. Looks again until it is no more than `enoughBytes`, or time is up.
+ * Returns the reachable bytes once in-flight work has completed: closing connections, and a snapshot in progress, which
+ * retains its state. Polls until the result is at most `enoughBytes`, or until the timeout.
  */
 async function settledBytes(server: KvServer, enoughBytes: number): Promise<number> {
   const endMs = performance.now() + settleMs;
   for (;;) {
     await new Promise((resolve) => setTimeout(resolve, 100));
-    // Counts its connections, and lets go of the few hundred closed ones that it has not looked at since.
+    // This makes the server count its connections, which releases up to a few hundred closed ones.
     server.status();
     const bytes = reachableBytes();
     if (bytes <= enoughBytes || performance.now() >= endMs) return bytes;
@@ -51,14 +51,19 @@ function platformInMemory({ isDiskSmall = false }: MemoryCase): Platform {
   return isDiskSmall ? memory : { ...realPlatform, network: memory.network };
 }
 
-/** Runs a test once; says by how much memory has grown if that is wanted, having waited until it is little enough. */
+/** Runs a test once and reports the memory growth. If `isMeasured`, waits for the growth to fall within the limit. */
 async function runOnce(test: MemoryCase, clients: number, network: "memory" | "tcp", isMeasured: boolean) {
   const dataDir = await Deno.makeTempDir();
   const platform = network === "tcp" ? realPlatform : platformInMemory(test);
   const address = "127.0.0.1:0";
   try {
     await using server = await KvServer.start({
-      ...{ id: "n1", listen: address, peers: { n1: address }, dataDir, platform, maxRaftState },
+      id: "n1",
+      listen: address,
+      peers: { n1: address },
+      dataDir,
+      platform,
+      maxRaftState,
     });
     const bench: MemoryBench = { clients, clerk: (options) => server.clerk(options) };
     await test.prepare?.(bench);
@@ -77,7 +82,7 @@ async function runOnce(test: MemoryCase, clients: number, network: "memory" | "t
 if (import.meta.main) {
   const [name, clients, network] = Deno.args;
   const test = memoryCases.find((candidate) => `${candidate.suite}/${candidate.name}` === name);
-  if (test === undefined) throw new Error(`Cannot run ${name}: there is no such test of memory`);
+  if (test === undefined) throw new Error(`Cannot run ${name}: there is no such memory test`);
   const where = network === "tcp" ? "tcp" : "memory";
   await runOnce(test, warmClients, where, false);
   console.log(JSON.stringify(await runOnce(test, Number(clients), where, true)));

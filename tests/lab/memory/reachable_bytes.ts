@@ -1,10 +1,10 @@
 /**
- * How much memory a program holds on to.
+ * Measures the memory that a program retains.
  *
  * @module
  */
 
-/** Bytes of all that can still be reached, on the heap and beside it; needs `--v8-flags=--expose-gc`. */
+/** Returns the reachable bytes, on and off the heap. Requires `--v8-flags=--expose-gc`. */
 export function reachableBytes(): number {
   const collect: unknown = Reflect.get(globalThis, "gc");
   if (typeof collect !== "function") throw new Error("Cannot measure: run with --v8-flags=--expose-gc");

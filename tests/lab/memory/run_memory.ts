@@ -1,24 +1,24 @@
 /**
- * Runs the tests of memory for `deno task lab` and `deno task test`: always in real time, each in a process of its own.
+ * Runs the memory tests for `deno task lab` and `deno task test`: always in real time, each in its own process.
  *
  * @module
  */
 import { courseTimeLimitMs } from "../harness/lab_test_case.ts";
 import { memoryCases } from "../scenarios/memory.ts";
-import { describeFigures, nameWidth } from "../table.ts";
+import { describePublished, nameWidth } from "../table.ts";
 import type { MemoryCase } from "./memory_case.ts";
 import type { MemoryReport } from "./process.ts";
 
-/** So many clients has the course. */
+/** The number of clients that the course uses. */
 export const courseClients = 100_000;
 
-/** How a test of memory went. */
+/** The outcome of a memory test. */
 export interface MemoryRun extends MemoryReport {
-  /** Null when it has passed. */
+  /** Null if the test passed. */
   readonly failure: string | null;
 }
 
-/** The tests of memory that the filters of the command line mean; all without filters. */
+/** Returns the memory tests that match the filters, or all of them if there are no filters. */
 export function chosenMemoryCases(filters: readonly string[]): readonly MemoryCase[] {
   return memoryCases.filter(({ suite, name }) =>
     filters.length === 0 ||
@@ -26,19 +26,19 @@ export function chosenMemoryCases(filters: readonly string[]): readonly MemoryCa
   );
 }
 
-/** Runs a test with so many clients; over TCP where that is wanted. */
+/** Runs a test with `clients` clients, over TCP if `isReal`. */
 export async function runMemoryCase(test: MemoryCase, clients: number, isReal: boolean): Promise<MemoryRun> {
   const child = new Deno.Command(Deno.execPath(), {
     args: [
-      ...[
-        "run",
-        "-A",
-        "--quiet",
-        "--no-check",
-        "--v8-flags=--expose-gc",
-        new URL("./process.ts", import.meta.url).href,
-      ],
-      ...[`${test.suite}/${test.name}`, String(clients), isReal ? "tcp" : "memory"],
+      "run",
+      "-A",
+      "--quiet",
+      "--no-check",
+      "--v8-flags=--expose-gc",
+      new URL("./process.ts", import.meta.url).href,
+      `${test.suite}/${test.name}`,
+      String(clients),
+      isReal ? "tcp" : "memory",
     ],
     stdout: "piped",
     stderr: "piped",
@@ -47,8 +47,8 @@ export async function runMemoryCase(test: MemoryCase, clients: number, isReal: b
   const { success, stdout, stderr } = await child.output();
   clearTimeout(timer);
   if (!success) {
-    const said = new TextDecoder().decode(stderr).trim() || `it took more than ${courseTimeLimitMs / 1000} s`;
-    return { growthBytes: NaN, operations: 0, seconds: NaN, failure: said };
+    const reason = new TextDecoder().decode(stderr).trim() || `it took more than ${courseTimeLimitMs / 1000} s`;
+    return { growthBytes: NaN, operations: 0, seconds: NaN, failure: reason };
   }
   const report: MemoryReport = JSON.parse(new TextDecoder().decode(stdout));
   const limitBytes = test.limitBytes(clients);
@@ -59,7 +59,7 @@ export async function runMemoryCase(test: MemoryCase, clients: number, isReal: b
   };
 }
 
-/** Runs tests one after another and prints a line for each; returns how many have failed. */
+/** Runs tests sequentially and prints a line for each. Returns the number of failures. */
 export async function runMemoryCases(cases: readonly MemoryCase[], isReal: boolean): Promise<number> {
   let failed = 0;
   if (cases.length > 0) {
@@ -75,7 +75,7 @@ export async function runMemoryCases(cases: readonly MemoryCase[], isReal: boole
       String(operations).padStart(7),
     ];
     const name = `${test.suite}/${test.name}`.padEnd(nameWidth);
-    console.log(`${name}${columns.join("")}   ${describeFigures(test, [2024, 2025])}`.trimEnd());
+    console.log(`${name}${columns.join("")}   ${describePublished(test, [2024, 2025])}`.trimEnd());
     if (failure === null) continue;
     console.log(`  ${failure}`);
     failed++;

@@ -1,5 +1,5 @@
 /**
- * Makes a key/value scenario a test case.
+ * Turns a key/value scenario into a test case.
  *
  * @module
  */
@@ -7,19 +7,19 @@ import type { MsRange } from "../../../raft/testing/mod.ts";
 import { KvCluster } from "../harness/kv_cluster.ts";
 import type { LabCase, SuiteName } from "../harness/lab_test_case.ts";
 
-/** What differs between key/value tests. */
+/** Options of a key/value test. */
 export interface KvCaseOptions {
-  /** Servers. */
+  /** The number of servers. */
   readonly peers: number;
-  /** False for the course's unreliable network; true unless given. */
+  /** False for the course's unreliable network. Defaults to true. */
   readonly isReliable?: boolean;
-  /** Bytes beyond which a snapshot is taken; -1, for never, unless given. */
+  /** The Raft state size in bytes that triggers a snapshot. Defaults to -1, for no snapshots. */
   readonly maxRaftState?: number;
-  /** Seeds in `deno task test`; 3 unless given. */
+  /** The number of seeds in `deno task test`. Defaults to 3. */
   readonly seeds?: number;
   /** See `KvClusterOptions`. */
   readonly attemptTimeoutMs?: number;
-  /** One-way latency in virtual time; that of a quick local network unless given. */
+  /** One-way latency in virtual time. Defaults to that of a fast local network. */
   readonly latency?: MsRange;
 }
 
@@ -32,7 +32,10 @@ export function kvCase(
 ): LabCase {
   const { peers, isReliable = true, maxRaftState = -1, seeds = 3, latency, attemptTimeoutMs } = options;
   return {
-    ...{ suite, name, peers, seedsInTest: seeds },
+    suite,
+    name,
+    peers,
+    seedsInTest: seeds,
     run: async (world) => {
       const profile = {
         ...(latency === undefined ? {} : { latency }),

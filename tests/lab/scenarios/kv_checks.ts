@@ -6,17 +6,17 @@
 import type { KvCluster } from "../harness/kv_cluster.ts";
 import { demand } from "../harness/world.ts";
 
-/** A third of a heartbeat: what one call may take on average, in milliseconds. */
-const mostMsPerCall = 100 / 3;
+/** The maximum mean latency of a call, in milliseconds: a third of a heartbeat interval. */
+const maxMsPerCall = 100 / 3;
 
-/** Fails when calls made one after another took too long. */
+/** Fails if sequential calls took too long on average. */
 export function checkSpeed(tookMs: number, calls: number): void {
   const meanMs = tookMs / calls;
-  demand(meanMs <= mostMsPerCall, `a call took ${meanMs.toFixed(1)} ms, more than ${mostMsPerCall.toFixed(1)} ms`);
+  demand(meanMs <= maxMsPerCall, `a call took ${meanMs.toFixed(1)} ms, more than ${maxMsPerCall.toFixed(1)} ms`);
 }
 
-/** Fails when the snapshot of one short key and one client is large: what tells repeated calls apart must be small. */
+/** Fails if a snapshot with one short key and one client is large: the deduplication state must be small. */
 export function checkSnapshotSize(cluster: KvCluster): void {
-  const bytes = Math.max(...cluster.lives.map((life) => life.snapshotBytes));
+  const bytes = Math.max(...cluster.instances.map((instance) => instance.snapshotBytes));
   demand(bytes > 0 && bytes <= 500, `the snapshot has ${bytes} bytes; it should have 1 to 500`);
 }

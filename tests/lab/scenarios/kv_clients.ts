@@ -1,5 +1,5 @@
 /**
- * What the course's generic key/value tests have in common: clients that go on for some seconds, while servers are cut off,
+ * The shared part of the course's generic key/value tests: clients run for a few seconds while servers are partitioned,
  * crashed and restarted.
  *
  * @module
@@ -9,45 +9,45 @@ import type { KvCluster } from "../harness/kv_cluster.ts";
 import { electionTimeoutMs } from "../harness/lab_cluster.ts";
 import type { KvCaseOptions } from "./kv_case.ts";
 
-/** What differs between the generic tests. */
+/** Options of a generic test. */
 export interface GenericOptions {
-  /** Clients; 1 unless given. */
+  /** The number of clients. Defaults to 1. */
   readonly clients?: number;
-  /** Servers; 5 unless given. */
+  /** The number of servers. Defaults to 5. */
   readonly peers?: number;
   /** Whether the network is the course's unreliable one. */
   readonly isUnreliable?: boolean;
   /** Whether all servers crash at the end of each iteration. */
   readonly crashes?: boolean;
-  /** Whether a partition is drawn again every second. */
+  /** Whether the servers are repartitioned at random every second. */
   readonly partitions?: boolean;
-  /** Bytes beyond which a snapshot is taken; -1, for never, unless given. */
+  /** The Raft state size in bytes that triggers a snapshot. Defaults to -1, for no snapshots. */
   readonly maxRaftState?: number;
   /** Whether clients share keys, and put as well. */
   readonly randomKeys?: boolean;
-  /** Seeds in `deno task test`; 2 unless given. */
+  /** The number of seeds in `deno task test`. Defaults to 2. */
   readonly seeds?: number;
-  /** How long the clients of an iteration go on, in milliseconds; 5000 unless given. */
+  /** How long the clients run in each iteration, in milliseconds. Defaults to 5000. */
   readonly clientsMs?: number;
-  /** Iterations; 3 unless given. */
+  /** The number of iterations. Defaults to 3. */
   readonly iterations?: number;
-  /** One-way latency in virtual time; such that there are about as many calls as in the course unless given. */
+  /** One-way latency in virtual time. The default yields about as many calls as in the course. */
   readonly latency?: MsRange;
 }
 
-/** How often clients, faults and checks follow each other, and how long the clients go on; unless told otherwise. */
-export const usualIterations = 3;
-const usualClientsMs = 5_000;
+/** The default number of iterations (clients, faults, checks), and the default time that clients run in each. */
+export const defaultIterations = 3;
+const defaultClientsMs = 5_000;
 
-/** A flag that others look at. */
+/** A shared flag that stops background tasks. */
 export interface Stop {
-  isOver: boolean;
+  isDone: boolean;
 }
 
-/** Draws another partition every second, until told to stop. */
+/** Repartitions the servers at random every second, until stopped. */
 async function partitioner(cluster: KvCluster, stop: Stop): Promise<void> {
   const { world } = cluster;
-  while (!stop.isOver) {
+  while (!stop.isDone) {
     const sides = cluster.everyone.map((server) => ({ server, side: world.random.integer(2) }));
     const groupOf = (wanted: number): number[] => sides.flatMap(({ server, side }) => side === wanted ? server : []);
     cluster.partition(groupOf(0), groupOf(1));
@@ -55,42 +55,42 @@ async function partitioner(cluster: KvCluster, stop: Stop): Promise<void> {
   }
 }
 
-/** With these, clients that call as fast as they can make about as many calls as those of the course did. */
+/** With these latencies, clients that call as fast as they can make about as many calls as in the course. */
 const oneClientLatency = { minMs: 1.5, maxMs: 5 };
 const manyClientsLatency = { minMs: 5, maxMs: 15 };
 
-/** Options of the case that a generic test is. */
+/** Converts the options of a generic test to those of its test case. */
 export function caseOptions(options: GenericOptions): KvCaseOptions {
   const { clients = 1, peers = 5, isUnreliable = false, maxRaftState = -1, seeds = 2 } = options;
   const { latency = clients === 1 ? oneClientLatency : manyClientsLatency } = options;
   return { peers, isReliable: !isUnreliable, maxRaftState, seeds, latency };
 }
 
-/** Lets clients run for a while, does to the servers what the options say, and returns what the clients return. */
+/** Runs clients for a while, injects the faults that the options select, and returns the clients' results. */
 export async function withClients<T>(
   cluster: KvCluster,
   options: GenericOptions,
   run: (number: number, stop: Stop) => Promise<T>,
 ): Promise<T[]> {
   const { world } = cluster;
-  const { clients = 1, partitions = false, crashes = false, clientsMs = usualClientsMs } = options;
-  const stop: Stop = { isOver: false };
+  const { clients = 1, partitions = false, crashes = false, clientsMs = defaultClientsMs } = options;
+  const stop: Stop = { isDone: false };
   const running = Array.from({ length: clients }, (_, number) => run(number, stop));
-  // A client that fails must be heard now, not when it is waited for.
+  // Report a client's failure immediately, not when it is awaited.
   for (const client of running) client.catch((error) => world.fail(error));
   if (partitions) {
-    // Clients get going first.
+    // Let the clients make some progress first.
     await world.sleep(1_000);
-    const stopPartitions: Stop = { isOver: false };
+    const stopPartitions: Stop = { isDone: false };
     const partitioning = partitioner(cluster, stopPartitions);
     await world.sleep(clientsMs);
-    stop.isOver = stopPartitions.isOver = true;
+    stop.isDone = stopPartitions.isDone = true;
     await partitioning;
     cluster.partition();
     await world.sleep(electionTimeoutMs);
   } else {
     await world.sleep(clientsMs);
-    stop.isOver = true;
+    stop.isDone = true;
   }
   if (crashes) {
     await cluster.crashAll();

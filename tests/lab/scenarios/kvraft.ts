@@ -11,7 +11,7 @@ import { checkSnapshotSize, checkSpeed } from "./kv_checks.ts";
 import { genericCase } from "./kvraft_generic.ts";
 import { unreliableOneKeyCase } from "./one_key.ts";
 
-/** Bytes beyond which the tests of 4B have a snapshot taken. */
+/** The Raft state size in bytes that triggers a snapshot in the 4B tests. */
 const snapshotCap = 1_000;
 
 function speedCase(name: string, maxRaftState: number): LabCase {
@@ -73,7 +73,7 @@ const snapshotRpc = kvCase("kvraft", "TestSnapshotRPC4B", { peers: 3, maxRaftSta
   await first.put("b", "B");
   await cluster.checkSizes();
 
-  // No log still has what server 2 has missed: it needs a snapshot before this pair can go on.
+  // The entries that server 2 missed are compacted, so this pair can only make progress after it installs a snapshot.
   cluster.partition([0, 2], [1]);
   const second = cluster.client([0, 2]);
   await second.put("c", "C");

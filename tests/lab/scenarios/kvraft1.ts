@@ -1,6 +1,6 @@
 /**
- * Labs 4B and 4C of 2025 and 2026: the key/value store with versioned puts, without and with snapshots. The clients run for
- * five seconds, as in 2024, because in the one second of 2025 partitions would hardly meet a client.
+ * Labs 4B and 4C of 2025 and 2026: the key/value store with versioned puts, without and with snapshots. The clients run
+ * for five seconds, as in 2024, because in the single second of 2025 they would rarely overlap with a partition.
  *
  * @module
  */
@@ -12,7 +12,7 @@ import { kvCase } from "./kv_case.ts";
 import { checkSnapshotSize, checkSpeed } from "./kv_checks.ts";
 import { versionedCase } from "./kvraft1_generic.ts";
 
-/** Bytes beyond which the tests of 4C have a snapshot taken. */
+/** The Raft state size in bytes that triggers a snapshot in the 4C tests. */
 const snapshotCap = 1_000;
 
 function speedCase(name: string, maxRaftState: number): LabCase {
@@ -24,7 +24,7 @@ function speedCase(name: string, maxRaftState: number): LabCase {
     const startedMs = clock.monotonicMs();
     for (let version = 0; version < 1_000; version++) {
       const { kind } = await client.putIfVersion("x", String(version), version);
-      demand(kind === "ok", `put number ${version} of a single client was answered ${kind}`);
+      demand(kind === "ok", `put number ${version} of a single client returned ${kind}`);
     }
     checkSpeed(clock.monotonicMs() - startedMs, 1_000);
     const { version } = await client.getWithVersion("x");
@@ -32,10 +32,10 @@ function speedCase(name: string, maxRaftState: number): LabCase {
   });
 }
 
-/** Puts, which must succeed although others may have to ask twice. */
+/** Puts a value, and fails unless the result is `ok`, even if the request had to be retried. */
 async function put(client: KvClient, key: string, value: string, version: number): Promise<void> {
   const { kind } = await client.putIfVersion(key, value, version);
-  demand(kind === "ok", `put of ${key} with the right version ${version} was answered ${kind}`);
+  demand(kind === "ok", `put of ${key} with the right version ${version} returned ${kind}`);
 }
 
 /** Fails unless the key has this value and version. */
@@ -47,7 +47,10 @@ async function check(client: KvClient, key: string, value: string, version: numb
   );
 }
 
-/** Three seconds are few for calls that get lost: so a client here notices nearly as fast as the course's. */
+/**
+ * Three seconds leave little time to retry lost calls, so clients time out almost as fast as the course's detect a
+ * loss.
+ */
 const onePartitionOptions = { peers: 5, isReliable: false, attemptTimeoutMs: 100 };
 
 const onePartition = kvCase("kvraft1", "TestOnePartition4B", onePartitionOptions, async (cluster) => {
@@ -76,7 +79,7 @@ const onePartition = kvCase("kvraft1", "TestOnePartition4B", onePartitionOptions
   for (const client of [inMajority, writer, reader]) cluster.confine(client.name, cluster.everyone);
   await world.sleep(electionTimeoutMs);
   await cluster.until("the calls of the minority to be answered after the partition", () => done.size === 2, 3_000);
-  demand(done.has("versionMismatch"), () => `the late put was answered otherwise: ${[...done].join(", ")}`);
+  demand(done.has("versionMismatch"), () => `the late put did not return versionMismatch: ${[...done].join(", ")}`);
   await check(main, "1", "16", 3);
 });
 
@@ -120,7 +123,7 @@ const cap = { maxRaftState: snapshotCap };
 const harsh = { clients: 5, isUnreliable: true, crashes: true, partitions: true };
 const harshest = { ...harsh, clients: 15, peers: 7, randomKeys: true };
 
-/** The tests of the suite of 2025 and 2026. */
+/** The tests of the 2025 and 2026 suite. */
 export const kvraft1Cases: readonly LabCase[] = [
   versionedCase("TestBasic4B", {}),
   speedCase("TestSpeed4B", -1),

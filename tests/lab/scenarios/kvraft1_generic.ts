@@ -7,9 +7,9 @@ import type { KvClient, KvCluster } from "../harness/kv_cluster.ts";
 import type { LabCase } from "../harness/lab_test_case.ts";
 import { demand } from "../harness/world.ts";
 import { kvCase } from "./kv_case.ts";
-import { caseOptions, type GenericOptions, type Stop, usualIterations, withClients } from "./kv_clients.ts";
+import { caseOptions, defaultIterations, type GenericOptions, type Stop, withClients } from "./kv_clients.ts";
 
-/** What was answered to the puts on one key. */
+/** Counts the outcomes of the puts on one key. */
 interface Tally {
   ok: number;
   maybe: number;
@@ -27,7 +27,7 @@ function tallyOf(tallies: Tallies, key: string): Tally {
   return tally;
 }
 
-/** One client: puts, and reads what has become of it, until told to stop. */
+/** A client that puts and reads the key back, until stopped. */
 async function racer(
   cluster: KvCluster,
   client: KvClient,
@@ -37,33 +37,36 @@ async function racer(
   tallies: Tallies,
 ): Promise<void> {
   const versions = new Map<string, number>();
-  for (let turn = 0; !stop.isOver; turn++) {
+  for (let turn = 0; !stop.isDone; turn++) {
     const key = cluster.world.random.pick(keys);
     const version = versions.get(key) ?? 0;
     const value = JSON.stringify({ client: client.name, number, turn });
     const { kind } = await client.putIfVersion(key, value, version);
     if (kind === "ok") tallyOf(tallies, key).ok++;
     else if (kind === "maybe") tallyOf(tallies, key).maybe++;
-    else demand(kind !== "noKey" || version > 0, "a put of version 0 was told that there is no key");
+    else demand(kind !== "noKey" || version > 0, "a put of version 0 returned noKey");
 
     const got = await client.getWithVersion(key);
     demand(got.version >= version, `the version of ${key} went back from ${version} to ${got.version}`);
     if (kind === "ok") {
       demand(got.version > version, `${key} has version ${got.version} after a put that made ${version + 1}`);
-      demand(got.version > version + 1 || got.value === value, `${key} has another value than the put that made it`);
+      demand(
+        got.version > version + 1 || got.value === value,
+        `${key} does not have the value of the put that created its version`,
+      );
     }
     versions.set(key, got.version);
   }
 }
 
-/** Fails unless each version is the number of puts that were done; of unsure ones any may have been. */
+/** Fails unless each key's version equals its number of successful puts, plus any number of its `maybe` puts. */
 async function checkVersions(main: KvClient, tallies: Tallies): Promise<void> {
   await Promise.all(
     [...tallies].map(async ([key, { ok, maybe }]) => {
       const { version } = await main.getWithVersion(key);
       demand(
         version >= ok && version <= ok + maybe,
-        `${key} has version ${version} after ${ok} puts that were done and ${maybe} that may have been`,
+        `${key} has version ${version} after ${ok} successful puts and ${maybe} with an unknown outcome`,
       );
     }),
   );
@@ -71,10 +74,10 @@ async function checkVersions(main: KvClient, tallies: Tallies): Promise<void> {
 
 /** One of the generic tests. */
 export function versionedCase(name: string, options: GenericOptions, suite: "kvsrv1" | "kvraft1" = "kvraft1"): LabCase {
-  const { isUnreliable = false, crashes = false, partitions = false, iterations = usualIterations } = options;
+  const { isUnreliable = false, crashes = false, partitions = false, iterations = defaultIterations } = options;
   return kvCase(suite, name, caseOptions(options), async (cluster) => {
     const keys = options.randomKeys ? Array.from({ length: 100 }, (_, at) => `k${at}`) : ["k"];
-    // Even seeds go without sessions, as the course's clients do: then a put that was sent twice may be unsure.
+    // Even seeds run without sessions, like the course's clients, so a retried put may return `maybe`.
     const sessions = cluster.world.seed % 2 === 1;
     const main = cluster.client();
     const tallies: Tallies = new Map();
@@ -86,8 +89,8 @@ export function versionedCase(name: string, options: GenericOptions, suite: "kvs
       await checkVersions(main, tallies);
       await cluster.checkSizes();
     }
-    const unsure = [...tallies.values()].reduce((sum, { maybe }) => sum + maybe, 0);
-    const hasSentAgain = !sessions && (isUnreliable || crashes || partitions);
-    demand(hasSentAgain || unsure === 0, `${unsure} puts were unsure although each could be known`);
+    const maybes = [...tallies.values()].reduce((sum, { maybe }) => sum + maybe, 0);
+    const mayBeAmbiguous = !sessions && (isUnreliable || crashes || partitions);
+    demand(mayBeAmbiguous || maybes === 0, `${maybes} puts returned maybe although every outcome could be known`);
   });
 }

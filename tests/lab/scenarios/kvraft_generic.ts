@@ -1,6 +1,6 @@
 /**
- * The course's generic key/value test of 2024: clients that append and read for five seconds, three times over, while
- * servers are cut off, crashed and restarted.
+ * The course's generic key/value test of 2024: in each of three iterations, clients append and read for five seconds
+ * while servers are partitioned, crashed and restarted.
  *
  * @module
  */
@@ -8,16 +8,16 @@ import type { KvClient, KvCluster } from "../harness/kv_cluster.ts";
 import type { LabCase } from "../harness/lab_test_case.ts";
 import { demand } from "../harness/world.ts";
 import { kvCase } from "./kv_case.ts";
-import { caseOptions, type GenericOptions, type Stop, usualIterations, withClients } from "./kv_clients.ts";
+import { caseOptions, defaultIterations, type GenericOptions, type Stop, withClients } from "./kv_clients.ts";
 
-/** One client on a key of its own; returns how often it has appended. */
+/** A client that uses its own key. Returns its number of appends. */
 async function ownKeyClient(cluster: KvCluster, client: KvClient, number: number, stop: Stop): Promise<number> {
   const { random } = cluster.world;
   const key = String(number);
   let expected = "";
   let appended = 0;
   await client.put(key, expected);
-  while (!stop.isOver) {
+  while (!stop.isDone) {
     if (random.chance(0.5)) {
       const word = `x ${number} ${appended++} y`;
       await client.append(key, word);
@@ -29,10 +29,10 @@ async function ownKeyClient(cluster: KvCluster, client: KvClient, number: number
   return appended;
 }
 
-/** One client on the keys of all; what it reads is left to the linearizability check. */
+/** A client that uses random shared keys. Only the linearizability check verifies its reads. */
 async function randomKeysClient(cluster: KvCluster, client: KvClient, number: number, clients: number, stop: Stop) {
   const { random } = cluster.world;
-  for (let written = 0; !stop.isOver;) {
+  for (let written = 0; !stop.isDone;) {
     const key = String(random.integer(clients));
     const word = `x ${number} ${written} y`;
     if (random.chance(0.5)) {
@@ -70,7 +70,7 @@ async function iterate(cluster: KvCluster, options: GenericOptions, main: KvClie
 
 /** One of the generic tests. */
 export function genericCase(name: string, options: GenericOptions, suite: "kvsrv" | "kvraft" = "kvraft"): LabCase {
-  const { iterations = usualIterations } = options;
+  const { iterations = defaultIterations } = options;
   return kvCase(suite, name, caseOptions(options), async (cluster) => {
     const main = cluster.client();
     for (let iteration = 0; iteration < iterations; iteration++) await iterate(cluster, options, main);

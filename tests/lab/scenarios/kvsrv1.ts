@@ -1,5 +1,5 @@
 /**
- * Lab 2 of 2025 and 2026: versioned puts on a single server. The test of memory stands in `memory.ts`.
+ * Lab 2 of 2025 and 2026: versioned puts on a single server. The memory test is in `memory.ts`.
  *
  * @module
  */
@@ -13,7 +13,7 @@ const reliablePut = kvCase("kvsrv1", "TestReliablePut", { peers: 1 }, async (clu
   const client = cluster.client(cluster.everyone, { sessions: false });
   const expect = async (key: string, version: number, expected: string): Promise<void> => {
     const { kind } = await client.putIfVersion(key, "6.5840", version);
-    demand(kind === expected, `put of ${key} at version ${version} was answered ${kind}, not ${expected}`);
+    demand(kind === expected, `put of ${key} at version ${version} returned ${kind}, not ${expected}`);
   };
   await expect("k", 0, "ok");
   const { value, version } = await client.getWithVersion("k");
@@ -25,36 +25,36 @@ const reliablePut = kvCase("kvsrv1", "TestReliablePut", { peers: 1 }, async (clu
 });
 
 /**
- * Puts a round's version until the answer is sure; returns how often it was not. A put that was unsure has been done, as
- * no other client puts: so a repeated request must be refused.
+ * Retries a put until its outcome is definite, and returns the number of `maybe` results. No other client writes, so a
+ * `maybe` put was applied and its retry must be rejected.
  */
-async function putUntilSure(client: KvClient, key: string, round: number): Promise<number> {
-  for (let unsure = 0;; unsure++) {
-    const { kind } = await client.putIfVersion(key, String(unsure), round);
+async function putUntilDefinite(client: KvClient, key: string, round: number): Promise<number> {
+  for (let maybes = 0;; maybes++) {
+    const { kind } = await client.putIfVersion(key, String(maybes), round);
     if (kind === "maybe") continue;
-    demand(kind === (unsure === 0 ? "ok" : "versionMismatch"), `round ${round}: put ${unsure} was answered ${kind}`);
-    return unsure;
+    demand(kind === (maybes === 0 ? "ok" : "versionMismatch"), `round ${round}: put ${maybes} returned ${kind}`);
+    return maybes;
   }
 }
 
 const rounds = 100;
-/** Lost calls are noticed nearly as fast as by the course's client, which its network tells of the loss. */
+/** Clients time out almost as fast as the course's, whose network reports a lost call immediately. */
 const unreliableOptions = { peers: 1, isReliable: false, attemptTimeoutMs: 100 };
 
 const unreliableNet = kvCase("kvsrv1", "TestUnreliableNet", unreliableOptions, async (cluster) => {
   const client = cluster.client(cluster.everyone, { sessions: false });
-  let unsure = 0;
+  let maybes = 0;
   for (let round = 0; round < rounds; round++) {
-    unsure += await putUntilSure(client, "k", round);
+    maybes += await putUntilDefinite(client, "k", round);
     const { value, version } = await client.getWithVersion("k");
     demand(version === round + 1 && value === "0", `round ${round}: the value is ${value} at version ${version}`);
   }
-  demand(unsure > 0, "no put was unsure although one reply in ten is lost");
+  demand(maybes > 0, "no put returned maybe although one reply in ten is lost");
 
-  // What the course cannot ask for: in a session the truth always comes out.
+  // Beyond the course: with a session, the outcome is always definite.
   const inSession = cluster.client();
   for (let round = 0; round < rounds; round++) {
-    demand(await putUntilSure(inSession, "s", round) === 0, `round ${round}: a put in a session was unsure`);
+    demand(await putUntilDefinite(inSession, "s", round) === 0, `round ${round}: a put in a session returned maybe`);
   }
 });
 

@@ -8,14 +8,14 @@ import type { LabCase } from "../harness/lab_test_case.ts";
 import { demand } from "../harness/world.ts";
 import { kvCase } from "./kv_case.ts";
 
-/** How long clients go on, and how long each holds the lock; in milliseconds. */
+/** How long the clients run, and how long each holds the lock, in milliseconds. */
 const clientsMs = 2_000;
 const holdMs = 10;
 
-/** The key that only who holds the lock may touch. */
+/** The key that only the lock holder may access. */
 const guarded = "l0";
 
-/** Two locks, held at the same time for a while; taken by all in the same order. */
+/** Holds two locks at the same time. All clients acquire them in the same order. */
 async function interleave(client: KvClient): Promise<void> {
   const first = await client.acquire("first");
   const second = await client.acquire("second");
@@ -23,7 +23,7 @@ async function interleave(client: KvClient): Promise<void> {
   demand(await client.release(second), "the second of two locks was lost");
 }
 
-/** Takes the lock, marks the key as its own for a while, and gives the lock up. */
+/** Acquires the lock, writes the client's name to the guarded key for a while, and releases the lock. */
 async function holdOnce(cluster: KvCluster, client: KvClient): Promise<void> {
   const held = await client.acquire("l");
   await client.check(guarded, "");
@@ -31,7 +31,7 @@ async function holdOnce(cluster: KvCluster, client: KvClient): Promise<void> {
   await cluster.world.sleep(holdMs);
   await client.check(guarded, client.name);
   await client.put(guarded, "");
-  demand(held.isHeld && await client.release(held), "the lock was lost by who held it");
+  demand(held.isHeld && await client.release(held), "the holder lost the lock");
 }
 
 function clientsCase(name: string, clients: number, isReliable: boolean): LabCase {

@@ -1,6 +1,6 @@
 /**
- * The course's MapReduce suite, re-implemented from its description: 8 books, 10 reduces, worker processes that are
- * replaced when they are lost. Each scenario is one run of the whole, as processes.
+ * The course's MapReduce suite, reimplemented from its description: 8 books, 10 reduce tasks, and worker processes that
+ * are replaced when they die. Each scenario runs a whole job on real processes.
  *
  * @module
  */
@@ -14,11 +14,11 @@ import { JobDirectory, moduleOf, runJob, sequentialLines } from "../../mapreduce
 
 /** One scenario. */
 export interface MapReduceCase {
-  /** Its official names: of the shell script's tests, and of the 2026 edition. */
+  /** Its official names in the shell script and in the 2026 edition. */
   readonly name: string;
-  /** Within so many milliseconds it must be over. */
+  /** The time limit in milliseconds. */
   readonly limitMs: number;
-  /** Runs it once; throws when anything does not hold. Resolves to the attempts handed out. */
+  /** Runs the scenario once, and throws if a check fails. Resolves to the number of task attempts. */
   readonly run: () => Promise<{ readonly operations: number }>;
 }
 
@@ -26,7 +26,7 @@ const bookCount = 8;
 const samples = "../../mapreduce/samples";
 const jobs = "../lab/jobs";
 
-/** Runs a job on 8 books with directory, books and options at hand. */
+/** Runs `work` in a temporary job directory with 8 books. */
 async function withBooks<Result>(
   work: (directory: JobDirectory, books: readonly string[]) => Promise<Result>,
 ): Promise<Result> {
@@ -71,7 +71,10 @@ const mapParallelism: MapReduceCase = {
       const status = await runJob(directory.options(moduleOf(`${jobs}/map_parallel.ts`), scratch(directory)));
       const lines = await directory.outputLines();
       assertEquals(lines.filter((line) => line.startsWith("times-")).length, 2, "workers that took part");
-      assert(lines.some((line) => /^parallel-.*\b2\b/.test(line.replace("\t", " "))), "none saw two at a time");
+      assert(
+        lines.some((line) => /^parallel-.*\b2\b/.test(line.replace("\t", " "))),
+        "no two map tasks ran concurrently",
+      );
       return { operations: status.attempts };
     }),
 };
@@ -84,7 +87,11 @@ const reduceParallelism: MapReduceCase = {
       const status = await runJob(directory.options(moduleOf(`${jobs}/reduce_parallel.ts`), scratch(directory)));
       const lines = await directory.outputLines();
       assertEquals(lines.length, 10);
-      assertGreaterOrEqual(lines.filter((line) => line.endsWith("\t2")).length, 2, "keys that saw two at a time");
+      assertGreaterOrEqual(
+        lines.filter((line) => line.endsWith("\t2")).length,
+        2,
+        "reduce tasks that ran concurrently",
+      );
       return { operations: status.attempts };
     }),
 };
@@ -128,7 +135,7 @@ const crash: MapReduceCase = {
       await runJob(directory.options(module, { parameters: [["calm", "yes"]] }));
       const expected = await directory.outputLines();
       await Deno.remove(directory.output, { recursive: true });
-      // A shorter lease than the longest delay: some tasks are done by two at a time.
+      // The lease is shorter than the longest delay, so some tasks run on two workers concurrently.
       const status = await runJob(directory.options(module, { workers: 3, leaseMs: 3000 }));
       assertEquals(await directory.outputLines(), expected);
       return { operations: status.attempts };

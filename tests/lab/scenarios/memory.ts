@@ -1,9 +1,10 @@
 /**
- * The course's tests of memory, lab 2: a server must not keep what it has answered, nor much for each client it has seen.
+ * The course's memory tests, lab 2: a server must not retain its replies, and may retain only a little state per
+ * client.
  *
- * They differ from the course in two ways. A value has 1 MiB at the most here, so ten keys hold together what one holds
- * there. And a client of the tests with very many hangs up when it is done, since each has a connection: what counts is what
- * the *server* keeps of it, which is the same.
+ * They differ from the course in two ways. Values are limited to 1 MiB here, so ten keys hold the data of one key in
+ * the course. And in the many-clients tests each client has a connection, which it closes when it is done. That does
+ * not affect what is measured: the state that the *server* retains per client.
  *
  * @module
  */
@@ -13,10 +14,10 @@ import type { MemoryBench, MemoryCase } from "../memory/memory_case.ts";
 
 const MiB = 1024 * 1024;
 
-/** Ten keys, of 10 MiB together when each holds this. */
+/** Ten keys, which hold 10 MiB in total when each has a value of `largeBytes`. */
 const keys = Array.from({ length: 10 }, (_, at) => `k${at}`);
 
-/** A text of its own each time: nothing is shared that the server should have copied. */
+/** Returns a fresh string on each call, so that values cannot share memory. */
 function text(bytes: number): string {
   return new TextDecoder().decode(new Uint8Array(bytes).map((_, at) => 97 + (at * 31 + bytes) % 26));
 }
@@ -34,7 +35,7 @@ async function putAll(clerk: Clerk, value: () => string): Promise<void> {
   for (const key of keys) await clerk.put(key, value());
 }
 
-/** Many clients, each of which makes one call and goes; so many at a time. */
+/** Runs many clients, 64 at a time. Each makes one call and disconnects. */
 async function manyClients(
   bench: MemoryBench,
   sessions: boolean,
@@ -54,10 +55,12 @@ async function manyClients(
 const perClient = (bytes: number) => (clients: number): number => bytes * clients;
 const atMost = (bytes: number) => (): number => bytes;
 
-/** The tests of memory, in the course's order. */
+/** The memory tests, in the course's order. */
 export const memoryCases: readonly MemoryCase[] = [
   {
-    ...{ suite: "kvsrv", name: "TestMemGet2", limitBytes: atMost(10 * MiB) },
+    suite: "kvsrv",
+    name: "TestMemGet2",
+    limitBytes: atMost(10 * MiB),
     async run(bench) {
       await using first = bench.clerk();
       await using second = bench.clerk();
@@ -69,7 +72,9 @@ export const memoryCases: readonly MemoryCase[] = [
     },
   },
   {
-    ...{ suite: "kvsrv", name: "TestMemPut2", limitBytes: atMost(10 * MiB) },
+    suite: "kvsrv",
+    name: "TestMemPut2",
+    limitBytes: atMost(10 * MiB),
     async run(bench) {
       await using first = bench.clerk();
       await using second = bench.clerk();
@@ -79,7 +84,9 @@ export const memoryCases: readonly MemoryCase[] = [
     },
   },
   {
-    ...{ suite: "kvsrv", name: "TestMemAppend2", limitBytes: atMost(30 * MiB) },
+    suite: "kvsrv",
+    name: "TestMemAppend2",
+    limitBytes: atMost(30 * MiB),
     async run(bench) {
       await using first = bench.clerk();
       await using second = bench.clerk();
@@ -91,22 +98,30 @@ export const memoryCases: readonly MemoryCase[] = [
     },
   },
   {
-    ...{ suite: "kvsrv", name: "TestMemPutManyClients", limitBytes: perClient(200), hasManyClients: true },
+    suite: "kvsrv",
+    name: "TestMemPutManyClients",
+    limitBytes: perClient(200),
+    hasManyClients: true,
     run: (bench) => manyClients(bench, true, (clerk) => clerk.put("k", text(1000))),
   },
   {
-    ...{ suite: "kvsrv", name: "TestMemGetManyClients", limitBytes: perClient(10), hasManyClients: true },
+    suite: "kvsrv",
+    name: "TestMemGetManyClients",
+    limitBytes: perClient(10),
+    hasManyClients: true,
     async prepare(bench) {
       await using clerk = bench.clerk();
       await clerk.put("k", text(1000));
     },
     run: (bench) =>
       manyClients(bench, true, async (clerk) => {
-        demand((await clerk.get("k")).length === 1000, "the value has another length");
+        demand((await clerk.get("k")).length === 1000, "the value has the wrong length");
       }),
   },
   {
-    ...{ suite: "kvsrv", name: "TestMemManyAppends", limitBytes: atMost(3_000_000) },
+    suite: "kvsrv",
+    name: "TestMemManyAppends",
+    limitBytes: atMost(3_000_000),
     async run(bench) {
       await using clerk = bench.clerk();
       const count = 1000;
@@ -116,15 +131,18 @@ export const memoryCases: readonly MemoryCase[] = [
     },
   },
   {
-    ...{ suite: "kvsrv1", name: "TestMemPutManyClientsReliable", limitBytes: perClient(200), hasManyClients: true },
+    suite: "kvsrv1",
+    name: "TestMemPutManyClientsReliable",
+    limitBytes: perClient(200),
+    hasManyClients: true,
     isDiskSmall: true,
     async run(bench) {
       let version = 0;
-      // Chained: each client's version is the one that the client before it has made.
+      // Each client puts with the version that the previous client created.
       for (; version < bench.clients; version++) {
         await using clerk = bench.clerk({ sessions: false });
         const { kind } = await clerk.putIfVersion("k", text(1000), version);
-        demand(kind === "ok", `put of version ${version} was answered ${kind}`);
+        demand(kind === "ok", `put of version ${version} returned ${kind}`);
       }
       return version;
     },

@@ -10,7 +10,7 @@ import { kvCase } from "./kv_case.ts";
 const clients = 5;
 const appendsOfEach = 10;
 
-/** Fails unless the value holds each word of all clients once, those of each in order, and nothing else. */
+/** Fails unless the value holds each client's words exactly once and in order, and nothing else. */
 function checkConcurrentAppends(value: string, counts: readonly number[]): void {
   const words = value.match(/x \d+ \d+ y/g) ?? [];
   demand(words.join("") === value, `the value holds more than what was appended: ${value}`);
@@ -21,7 +21,7 @@ function checkConcurrentAppends(value: string, counts: readonly number[]): void 
   }
 }
 
-/** The test, with so many servers. */
+/** Returns the test for a cluster of `peers` servers. */
 export function unreliableOneKeyCase(suite: "kvsrv" | "kvraft", name: string, peers: number): LabCase {
   return kvCase(suite, name, { peers, isReliable: false }, async (cluster) => {
     const main = cluster.client();

@@ -10,7 +10,7 @@ import { demand } from "../harness/world.ts";
 import { raft3BCounts } from "./raft_3b_counts.ts";
 import { raftCase } from "./raft_case.ts";
 
-/** Offers a command to one server, which must lead and give it this number; no server may commit it within 2 s. */
+/** Proposes a command to the leader, which must assign it `index`. No server may commit it within 2 s. */
 async function demandUncommitted(cluster: RaftCluster, leader: number, index: number): Promise<void> {
   const started = await cluster.start(leader, cluster.command());
   demand(started !== null, "the leader refused a command");
@@ -20,7 +20,7 @@ async function demandUncommitted(cluster: RaftCluster, leader: number, index: nu
   demand(count === 0, `${count} servers committed without a majority`);
 }
 
-/** Leaves a leader without its followers: it takes commands, and commits none. */
+/** A leader without followers accepts commands, but commits none. */
 const followerFailure = raftCase("TestFollowerFailure3B", 3, async (cluster) => {
   const { world } = cluster;
   await cluster.one(cluster.command(), 3, false);
@@ -73,7 +73,7 @@ const failNoAgree = raftCase("TestFailNoAgree3B", 5, async (cluster) => {
   await demandUncommitted(cluster, leader, 2);
 
   for (const server of away) cluster.connect(server);
-  // The others may have elected a leader without the command, or the old one may have kept its place.
+  // The others may have elected a leader without the command, or the old leader may still lead.
   const started = await cluster.start(await cluster.checkOneLeader(), cluster.command());
   demand(started !== null, "the leader refused a command");
   demand(started.index === 2 || started.index === 3, `expected the index 2 or 3, got ${started.index}`);
@@ -114,7 +114,7 @@ const backup = raftCase("TestBackup3B", 5, async (cluster) => {
   for (const server of majority) cluster.connect(server);
   await agreeOnFifty();
 
-  // Now one of the majority leaves, and what the leader takes is not committed either.
+  // Disconnect one server of the majority, so that the new leader cannot commit either.
   const second = await cluster.checkOneLeader();
   const other = majority.find((server) => server !== second) ?? first;
   cluster.disconnect(other);

@@ -1,5 +1,5 @@
 /**
- * Lab 3B: what agreement may cost, and agreement on many commands at once.
+ * Lab 3B: limits on the RPCs and bytes of an agreement, and concurrent proposals.
  *
  * @module
  */
@@ -23,8 +23,11 @@ const rpcBytes = raftCase("TestRPCBytes3B", 3, async (cluster) => {
   demand(bytes <= 3 * payload + 50_000, `too many bytes: ${bytes} for ${payload} bytes of commands`);
 });
 
-/** Runs `attempt` until it says that the term held still, as the course does. */
-async function whileTermMoves(cluster: RaftCluster, attempt: (leader: number) => Promise<boolean>): Promise<void> {
+/** Retries `attempt` until it reports that the term did not change, as the course does. */
+async function retryUntilTermIsStable(
+  cluster: RaftCluster,
+  attempt: (leader: number) => Promise<boolean>,
+): Promise<void> {
   for (let tries = 0; tries < 5; tries++) {
     if (tries > 0) await cluster.world.sleep(3_000);
     if (await attempt(await cluster.checkOneLeader())) return;
@@ -33,7 +36,7 @@ async function whileTermMoves(cluster: RaftCluster, attempt: (leader: number) =>
 }
 
 const concurrentStarts = raftCase("TestConcurrentStarts3B", 3, async (cluster) => {
-  await whileTermMoves(cluster, async (leader) => {
+  await retryUntilTermIsStable(cluster, async (leader) => {
     const first = await cluster.start(leader, cluster.command());
     if (first === null) return false;
     const commands = Array.from({ length: 5 }, () => cluster.command());
@@ -52,10 +55,10 @@ const concurrentStarts = raftCase("TestConcurrentStarts3B", 3, async (cluster) =
   });
 });
 
-/** RPCs that an agreement of so many commands may take: one each and some more, for each of three servers. */
-const mostAgreementRpcs = (10 + 1 + 3) * 3;
+/** The RPC budget for agreeing on 10 commands: one per command plus a few, for each of three servers. */
+const maxAgreementRpcs = (10 + 1 + 3) * 3;
 
-/** Starts 12 commands in one term and waits for 10: whether the term held, and how many RPCs it took. */
+/** Starts 12 commands in one term, waits for 10, and checks the RPC count. Returns false if the term changed. */
 async function countAgreement(cluster: RaftCluster, leader: number): Promise<boolean> {
   const { world } = cluster;
   const before = world.traffic().rpcs;
@@ -76,25 +79,25 @@ async function countAgreement(cluster: RaftCluster, leader: number): Promise<boo
   }
   if (cluster.everyone.some((server) => cluster.state(server).term !== first.term)) return false;
   const rpcs = world.traffic().rpcs - before;
-  demand(rpcs <= mostAgreementRpcs, `too many RPCs (${rpcs}, at most ${mostAgreementRpcs}) for 12 commands`);
+  demand(rpcs <= maxAgreementRpcs, `too many RPCs (${rpcs}, at most ${maxAgreementRpcs}) for 12 commands`);
   return true;
 }
 
 const count = raftCase("TestCount3B", 3, async (cluster) => {
   const { world } = cluster;
-  const rpcsToFound = world.traffic().rpcs;
+  const bootstrapRpcs = world.traffic().rpcs;
   await cluster.checkOneLeader();
-  const electionRpcs = world.traffic().rpcs - rpcsToFound;
+  const electionRpcs = world.traffic().rpcs - bootstrapRpcs;
   demand(
     electionRpcs >= 1 && electionRpcs <= 30,
     `too many or too few RPCs (${electionRpcs}, should be 1 to 30) to elect the first leader`,
   );
-  await whileTermMoves(cluster, (leader) => countAgreement(cluster, leader));
+  await retryUntilTermIsStable(cluster, (leader) => countAgreement(cluster, leader));
   const before = world.traffic().rpcs;
   await world.sleep(electionTimeoutMs);
   const idleRpcs = world.traffic().rpcs - before;
   demand(idleRpcs <= 60, `too many RPCs (${idleRpcs}, at most 60) for one second of idleness`);
 });
 
-/** The tests of part 3B that count. */
+/** The 3B tests that this file defines. */
 export const raft3BCounts = { rpcBytes, concurrentStarts, count };

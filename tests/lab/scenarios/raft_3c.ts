@@ -1,5 +1,5 @@
 /**
- * Lab 3C: what survives crashes, and what a bad network does.
+ * Lab 3C: persistence across crashes, and agreement on an unreliable network.
  *
  * @module
  */
@@ -67,24 +67,24 @@ const persist3 = raftCase("TestPersist33C", 3, async (cluster) => {
   await cluster.one(cluster.command(), 3, true);
 });
 
-/** Slow enough for a leader to be gone before its entries are everywhere: rounds last 0 to 12 ms. */
+/** Slow enough that a leader can fail before its entries are fully replicated: rounds last 0 to 12 ms. */
 const figure8Latency = { minMs: 1, maxMs: 6 };
 
 /** How the two Figure 8 tests differ. */
 interface Figure8Options {
   /** Called before each round. */
   readonly before: (round: number) => void;
-  /** Whether the leader is to be put out of action in this round. */
-  readonly strikes: () => boolean;
-  /** Puts a leader out of action. */
+  /** Whether to take the leader out in this round. */
+  readonly removesLeader: () => boolean;
+  /** Takes a leader out, by crashing or disconnecting it. */
   readonly remove: (leader: number) => Promise<void>;
-  /** Whether a server is out of action. */
+  /** Whether a server has been taken out. */
   readonly isOut: (server: number) => boolean;
   /** Brings a server back. */
   readonly restore: (server: number) => Promise<void>;
 }
 
-/** Figure 8 of the paper, a thousand times: leaders that come and go before their entries are everywhere. */
+/** Repeats Figure 8 of the paper a thousand times: leaders fail before their entries are fully replicated. */
 async function figure8(cluster: RaftCluster, options: Figure8Options): Promise<void> {
   const { world } = cluster;
   const { random } = world;
@@ -95,7 +95,7 @@ async function figure8(cluster: RaftCluster, options: Figure8Options): Promise<v
     const started = await Promise.all(up.map((server) => cluster.start(server, cluster.command())));
     const leader = up.findLast((server, at) => started[at] !== null && !options.isOut(server));
     await world.sleep(random.chance(0.1) ? random.integer(electionTimeoutMs / 2) : random.integer(13));
-    if (leader !== undefined && options.strikes()) await options.remove(leader);
+    if (leader !== undefined && options.removesLeader()) await options.remove(leader);
     if (cluster.everyone.filter((server) => !options.isOut(server)).length >= 3) continue;
     const server = random.pick(cluster.everyone);
     if (options.isOut(server)) await options.restore(server);
@@ -109,7 +109,7 @@ async function figure8(cluster: RaftCluster, options: Figure8Options): Promise<v
 const figure8Crashing = raftCase("TestFigure83C", 5, (cluster) =>
   figure8(cluster, {
     before: () => {},
-    strikes: () => true,
+    removesLeader: () => true,
     remove: (leader) => cluster.crash(leader),
     isOut: (server) => !cluster.isUp(server),
     restore: (server) => cluster.restart(server),
@@ -120,7 +120,7 @@ const figure8Unreliable = raftCase("TestFigure8Unreliable3C", 5, (cluster) =>
     before: (round) => {
       if (round === 200) cluster.world.setLongReordering(true);
     },
-    strikes: () => cluster.world.random.chance(0.5),
+    removesLeader: () => cluster.world.random.chance(0.5),
     remove: (leader) => Promise.resolve(cluster.disconnect(leader)),
     isOut: (server) => !cluster.isConnected(server),
     restore: (server) => Promise.resolve(cluster.connect(server)),

@@ -1,5 +1,5 @@
 /**
- * Lab 3C: clients that go on while servers come and go.
+ * Lab 3C: clients keep proposing while servers crash, restart and disconnect.
  *
  * @module
  */
@@ -9,14 +9,14 @@ import type { RaftCluster } from "../harness/raft_cluster.ts";
 import { demand } from "../harness/world.ts";
 import { raftCase } from "./raft_case.ts";
 
-/** How long a client waits for a command of its own between looks, in milliseconds. */
+/** The delays between a client's polls for its command, in milliseconds. */
 const pausesMs = [10, 20, 50, 100, 200];
 
-/** Starts commands until told to stop; returns those that it saw committed. */
-async function client(cluster: RaftCluster, number: number, isOver: () => boolean): Promise<string[]> {
+/** Starts commands until stopped. Returns those that it saw committed. */
+async function client(cluster: RaftCluster, number: number, isDone: () => boolean): Promise<string[]> {
   const { world } = cluster;
   const seen: string[] = [];
-  while (!isOver()) {
+  while (!isDone()) {
     const command = cluster.command();
     let index: number | null = null;
     for (const server of cluster.everyone) {
@@ -39,7 +39,7 @@ async function client(cluster: RaftCluster, number: number, isOver: () => boolea
   return seen;
 }
 
-/** Cuts, restarts and crashes servers at random. */
+/** Disconnects, restarts and crashes servers at random. */
 async function churn(cluster: RaftCluster): Promise<void> {
   const { world } = cluster;
   const { random } = world;
@@ -51,15 +51,15 @@ async function churn(cluster: RaftCluster): Promise<void> {
       cluster.connect(server);
     }
     if (random.chance(0.2)) await cluster.crash(random.pick(cluster.everyone));
-    // Long enough for some to agree, and short enough for the next step to come before all have.
+    // Long enough for some commands to commit, but short enough that the next fault interrupts others.
     await world.sleep(0.7 * electionTimeoutMs);
   }
 }
 
 async function scenario(cluster: RaftCluster): Promise<void> {
   const { world } = cluster;
-  let isOver = false;
-  const clients = [0, 1, 2].map((number) => client(cluster, number, () => isOver));
+  let isDone = false;
+  const clients = [0, 1, 2].map((number) => client(cluster, number, () => isDone));
   await churn(cluster);
 
   await world.sleep(electionTimeoutMs);
@@ -68,7 +68,7 @@ async function scenario(cluster: RaftCluster): Promise<void> {
     if (!cluster.isUp(server)) await cluster.boot(server);
     cluster.connect(server);
   }
-  isOver = true;
+  isDone = true;
   const seen = (await Promise.all(clients)).flat();
   await world.sleep(electionTimeoutMs);
 

@@ -1,14 +1,14 @@
 /**
- * Makes a Raft scenario a test case.
+ * Turns a Raft scenario into a test case.
  *
  * @module
  */
 import type { LabCase } from "../harness/lab_test_case.ts";
 import { RaftCluster, type RaftClusterOptions } from "../harness/raft_cluster.ts";
 
-/** What differs between Raft tests. */
+/** Options of a Raft test. */
 export interface RaftCaseOptions extends RaftClusterOptions {
-  /** Seeds in `deno task test`; 10 unless given. */
+  /** The number of seeds in `deno task test`. Defaults to 10. */
   readonly seeds?: number;
 }
 

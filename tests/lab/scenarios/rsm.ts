@@ -4,15 +4,15 @@
  * @module
  */
 import type { SubmitOutcome } from "../../../raft/node/errors.ts";
-import { type CounterCommand, type CounterLife, CounterServer } from "../harness/counter_server.ts";
+import { type CounterCommand, type CounterInstance, CounterServer } from "../harness/counter_server.ts";
 import { electionTimeoutMs, LabCluster } from "../harness/lab_cluster.ts";
 import type { LabCase } from "../harness/lab_test_case.ts";
 import { CounterProcess } from "../harness/server_processes.ts";
 import { demand, LabFailure, type LabWorld } from "../harness/world.ts";
 
 /** Three counters, and the client of the course's tests. */
-class CounterCluster extends LabCluster<CounterLife> {
-  /** Calls made. */
+class CounterCluster extends LabCluster<CounterInstance> {
+  /** The number of calls made. */
   operations = 0;
   readonly #maxRaftState: number;
 
@@ -21,19 +21,22 @@ class CounterCluster extends LabCluster<CounterLife> {
     this.#maxRaftState = maxRaftState;
   }
 
-  protected override begin(name: string): Promise<CounterLife> {
+  protected override startInstance(name: string): Promise<CounterInstance> {
     const options = { world: this.world, name, maxRaftState: this.#maxRaftState };
     return this.world.usesProcesses ? CounterProcess.boot(options) : CounterServer.boot(options);
   }
 
-  /** Asks these servers in turn until one has executed the command, for 10 s at most; the command must not be asked twice. */
+  /**
+   * Tries `servers` in turn, for at most 10 s, until one executes the command. Fails on an unknown outcome, because a
+   * retry could execute it twice.
+   */
   async submit(command: CounterCommand, servers: readonly number[] = this.everyone): Promise<number> {
     this.operations++;
     const deadlineMs = this.world.clock.monotonicMs() + 10_000;
     while (this.world.clock.monotonicMs() < deadlineMs) {
       for (const server of servers) {
         if (!this.isConnected(server) || !this.isUp(server)) continue;
-        const outcome = await this.life(server).submit(command);
+        const outcome = await this.instance(server).submit(command);
         if (outcome.kind === "done") return outcome.result;
         demand(outcome.kind === "notDone", `the outcome of a ${command} is unknown: ${JSON.stringify(outcome)}`);
       }
@@ -42,7 +45,7 @@ class CounterCluster extends LabCluster<CounterLife> {
     throw new LabFailure(`no server has executed a ${command} within 10 s`);
   }
 
-  /** Counts `times` times, one after another, from `from` on. */
+  /** Increments the counter `times` times in sequence, expecting it to start at `from`. */
   async count(times: number, from: number): Promise<void> {
     for (let total = from + 1; total <= from + times; total++) {
       const got = await this.submit("inc");
@@ -50,16 +53,16 @@ class CounterCluster extends LabCluster<CounterLife> {
     }
   }
 
-  /** Waits until so many servers have counted so far, and none farther. */
+  /** Waits until `servers` servers have reached `total`, and checks that none has exceeded it. */
   async checkTotal(total: number, servers = 3): Promise<void> {
-    const agreeing = (): number => this.lives.filter((life) => life.total === total).length;
+    const agreeing = (): number => this.instances.filter((instance) => instance.total === total).length;
     await this.until(`${servers} servers to have counted to ${total}`, () => agreeing() >= servers);
-    demand(this.lives.every((life) => life.total <= total), `a server has counted beyond ${total}`);
+    demand(this.instances.every((instance) => instance.total <= total), `a server has counted beyond ${total}`);
   }
 
-  /** The leader among those that are reachable, waited for. */
+  /** Waits for a leader among the reachable servers, and returns it. */
   async leader(): Promise<number> {
-    const leaders = (): number[] => this.reachable.filter((server) => this.life(server).isLeader);
+    const leaders = (): number[] => this.reachable.filter((server) => this.instance(server).isLeader);
     await this.until("a leader", () => leaders().length > 0);
     return leaders()[0] ?? 0;
   }
@@ -71,20 +74,23 @@ function rsmCase(
   maxRaftState = -1,
 ): LabCase {
   return {
-    ...{ suite: "rsm", name, peers: 3, seedsInTest: 5 },
+    suite: "rsm",
+    name,
+    peers: 3,
+    seedsInTest: 5,
     run: async (world) => {
       const cluster = new CounterCluster(world, maxRaftState);
-      await cluster.found();
+      await cluster.bootstrap();
       await scenario(cluster);
       return { operations: cluster.operations };
     },
   };
 }
 
-/** Submits to one server many times at once; resolves with what became of each. */
+/** Submits a command to one server `count` times concurrently. Returns a promise for each outcome. */
 function submitMany(cluster: CounterCluster, server: number, command: CounterCommand, count: number) {
   cluster.operations += count;
-  return Array.from({ length: count }, () => cluster.life(server).submit(command));
+  return Array.from({ length: count }, () => cluster.instance(server).submit(command));
 }
 
 const leaderPartition = rsmCase("TestLeaderPartition4A", async (cluster) => {
@@ -146,12 +152,12 @@ export const rsmCases: readonly LabCase[] = [
     let returned = 0;
     const leader = await cluster.leader();
     for (const submitted of submitMany(cluster, leader, "null", 100)) void submitted.then(() => returned++);
-    // Some that can never be decided, too.
+    // Also submit some commands that can never commit.
     cluster.disconnect(leader);
     for (const submitted of submitMany(cluster, leader, "null", 100)) void submitted.then(() => returned++);
     await world.sleep(20);
-    await Promise.all(cluster.lives.map((life) => life.shutDown()));
-    await cluster.until("all calls to end", () => returned === 200, 11_000);
+    await Promise.all(cluster.instances.map((instance) => instance.shutDown()));
+    await cluster.until("all calls to return", () => returned === 200, 11_000);
   }),
   rsmCase("TestRestartSubmit4A", async (cluster) => {
     const { world } = cluster;
@@ -161,11 +167,11 @@ export const rsmCases: readonly LabCase[] = [
     await cluster.checkTotal(101);
     const submitted = submitMany(cluster, await cluster.leader(), "null", 100);
     await world.sleep(20);
-    await Promise.all(cluster.lives.map((life) => life.shutDown()));
+    await Promise.all(cluster.instances.map((instance) => instance.shutDown()));
     await Promise.all(submitted);
     await world.sleep(electionTimeoutMs);
     await cluster.restartAll();
-    // Numbers of calls from before must not be taken for those from after.
+    // Call ids from before the restart must not be confused with new ones.
     await cluster.count(1, 101);
     await cluster.checkTotal(102);
   }),
@@ -177,7 +183,10 @@ export const rsmCases: readonly LabCase[] = [
     demand(bytes <= 2_000, `the Raft state is too large: ${bytes} bytes, with a limit of 1000`);
     await cluster.restartAll();
     await cluster.refresh();
-    demand(cluster.lives.every(({ snapshotIndex }) => snapshotIndex > 0), "a server has restarted without a snapshot");
+    demand(
+      cluster.instances.every(({ snapshotIndex }) => snapshotIndex > 0),
+      "a server has restarted without a snapshot",
+    );
     await cluster.count(1, 100);
     await cluster.checkTotal(101);
   }, 1_000),

@@ -1,5 +1,5 @@
 /**
- * What the suites of the sharded store have in common.
+ * Helpers shared by the suites of the sharded store.
  *
  * @module
  */
@@ -12,28 +12,28 @@ import {
 } from "../../../kv/shards/config.ts";
 import { demand } from "../harness/world.ts";
 
-/** The environment's variable that holds another number of shards for the tests of both suites. */
+/** The environment variable that overrides the number of shards in both suites. */
 export const shardsVariable = "BALSA_LAB_SHARDS";
 
-/** Shards in the suite of 2024, and in that of 2025. */
+/** The number of shards in the 2024 suite and in the 2025 suite. */
 export const shardCount2024 = (): number => Number(Deno.env.get(shardsVariable) ?? 10);
 export const shardCount2025 = (): number => Number(Deno.env.get(shardsVariable) ?? 12);
 
-/** Fails unless all shards belong to a group that is there, and shares differ by one at the most. */
+/** Fails unless every shard belongs to an existing group, and the groups' shard counts differ by at most one. */
 export function checkEven(placement: Placement): void {
   const counts = new Map(groupsOf(placement).map((group) => [group, 0]));
   for (const [shard, group] of placement.shards.entries()) {
     const isRight = counts.size === 0 ? group === noGroup : counts.has(group);
-    demand(isRight, () => `shard ${shard} belongs to group ${group}, which is not there`);
+    demand(isRight, () => `shard ${shard} belongs to group ${group}, which does not exist`);
     counts.set(group, (counts.get(group) ?? 0) + 1);
   }
   if (groupsOf(placement).length === 0) return;
-  const [most, least] = [Math.max(...counts.values()), Math.min(...counts.values())];
-  demand(most - least <= 1, () => `a group has ${most} shards, another one ${least}`);
+  const [max, min] = [Math.max(...counts.values()), Math.min(...counts.values())];
+  demand(max - min <= 1, () => `a group has ${max} shards, another one ${min}`);
 }
 
-/** The configuration after a change that must have been made. */
+/** Returns the new configuration. Fails unless the change was applied. */
 export function changed(change: ShardChange): ShardConfiguration {
-  demand(change.kind === "changed", () => `the change was answered ${change.kind}`);
+  demand(change.kind === "changed", () => `the change returned ${change.kind}`);
   return change.configuration;
 }

@@ -1,5 +1,5 @@
 /**
- * The shard controller's suite of 2024, and the test of configurations of 2025.
+ * The shard controller suite of 2024, and the configuration test of 2025.
  *
  * @module
  */
@@ -22,7 +22,7 @@ import { changed, checkEven, shardCount2024, shardCount2025 } from "./shard_chec
 
 const concurrentClients = 10;
 
-/** Fails unless exactly these groups are there, all shards belong to them, and their shares are even. */
+/** Fails unless the configuration has exactly these groups, and all shards are spread evenly over them. */
 function check(configuration: ShardConfiguration, expected: readonly GroupId[]): void {
   const groups = groupsOf(configuration);
   const wanted = expected.toSorted((left, right) => left - right);
@@ -30,13 +30,13 @@ function check(configuration: ShardConfiguration, expected: readonly GroupId[]):
   checkEven(configuration);
 }
 
-/** Fails if a shard has moved between groups that were there before and are there now. */
+/** Fails if a shard moved between two groups that exist in both configurations. */
 function checkMinimal(before: ShardConfiguration, after: ShardConfiguration): void {
   for (const [shard, owner] of after.shards.entries()) {
     const previous = before.shards[shard] ?? noGroup;
     const isNeedless = owner !== previous && Object.hasOwn(after.groups, previous) &&
       Object.hasOwn(before.groups, owner);
-    demand(!isNeedless, () => `shard ${shard} has moved from group ${previous} to ${owner} without need`);
+    demand(!isNeedless, () => `shard ${shard} has moved from group ${previous} to ${owner} unnecessarily`);
   }
 }
 
@@ -67,7 +67,7 @@ class Controllers {
       attemptTimeoutMs: 250,
       timeoutMs: Infinity,
     };
-    // The servers are those of an ordinary cluster, and the groups' do not exist.
+    // The controller is an ordinary cluster here, and the groups' servers do not exist.
     const client = new ShardController(this.cluster.world.random.shuffle(addresses), { ...options, clusterName: "" });
     this.cluster.world.atEnd(() => client[Symbol.asyncDispose]());
     return client;
@@ -107,7 +107,10 @@ class Controllers {
 /** A test of the controller on three servers. */
 function controllerCase(name: string, scenario: (controllers: Controllers) => Promise<void>): LabCase {
   return {
-    ...{ suite: "shardctrler", name, peers: 3, seedsInTest: 3 },
+    suite: "shardctrler",
+    name,
+    peers: 3,
+    seedsInTest: 3,
     run: async (world: LabWorld) => {
       const cluster = await KvCluster.make(world, { size: 3, isReliable: true, maxRaftState: -1 });
       const controllers = new Controllers(cluster);
@@ -157,10 +160,10 @@ async function moves(controllers: Controllers, client: ShardController): Promise
     controllers.operations++;
     const change = await client.move(shard, ownerOf(shard));
     const after = await controllers.query(client);
-    const wasThere = before.shards[shard] === ownerOf(shard);
-    demand(change.kind === (wasThere ? "unchanged" : "changed"), () => `the move of shard ${shard}: ${change.kind}`);
+    const wasOwner = before.shards[shard] === ownerOf(shard);
+    demand(change.kind === (wasOwner ? "unchanged" : "changed"), () => `the move of shard ${shard}: ${change.kind}`);
     demand(
-      after.number === before.number + (wasThere ? 0 : 1),
+      after.number === before.number + (wasOwner ? 0 : 1),
       "a move must make one configuration, unless it moves nothing",
     );
   }
@@ -169,7 +172,7 @@ async function moves(controllers: Controllers, client: ShardController): Promise
   await controllers.leave(client, 503, 504);
 }
 
-/** Ten clients at once, each taking in two groups and letting one go. */
+/** Runs ten clients concurrently. Each adds two sets of groups and removes one of them. */
 async function concurrently(
   controllers: Controllers,
   client: ShardController,
@@ -223,13 +226,13 @@ const minimalAgain = controllerCase("TestMinimalAgain", async (controllers) => {
   const client = controllers.client();
   await controllers.join(client, 1);
   await controllers.join(client, 2);
-  const most = Math.floor(shardCount2024() / 3) + 1;
+  const maxMoves = Math.floor(shardCount2024() / 3) + 1;
   for (const step of [() => controllers.join(client, 3), () => controllers.leave(client, 1)]) {
     const before = await controllers.query(client);
     const after = await step();
     checkMinimal(before, after);
     const moved = after.shards.filter((group, shard) => group !== before.shards[shard]).length;
-    demand(moved <= most, `${moved} shards have moved; ${most} are enough`);
+    demand(moved <= maxMoves, `${moved} shards have moved; ${maxMoves} are enough`);
   }
 });
 
@@ -241,10 +244,10 @@ async function agree(controllers: Controllers, client: ShardController): Promise
   await cluster.crash(leader);
   await cluster.until(
     "a new leader",
-    () => cluster.everyone.some((server) => cluster.isUp(server) && cluster.life(server).state().isLeader),
+    () => cluster.everyone.some((server) => cluster.isUp(server) && cluster.instance(server).state().isLeader),
   );
   const after = await controllers.query(client);
-  demand(JSON.stringify(before) === JSON.stringify(after), "the configuration is another one at the next leader");
+  demand(JSON.stringify(before) === JSON.stringify(after), "the configuration differs on the new leader");
   await cluster.boot(leader);
   cluster.connect(leader);
 }
@@ -267,9 +270,12 @@ const multi = controllerCase("TestMulti", async (controllers) => {
   await agree(controllers, client);
 });
 
-/** Pure: joins and leaves of 2025. */
+/** The 2025 test of the pure `join` and `leave` functions. */
 const configurations: LabCase = {
-  ...{ suite: "shardcfg", name: "TestBasic", peers: 1, seedsInTest: 1 },
+  suite: "shardcfg",
+  name: "TestBasic",
+  peers: 1,
+  seedsInTest: 1,
   run: () => {
     let operations = 0;
     let configuration = firstConfiguration(shardCount2025());

@@ -13,7 +13,7 @@ import {
   checkAndAppend,
   type Expected,
   putAll,
-  randomText,
+  randomString,
   readWithin,
   shardCase,
   type ShardCaseOptions,
@@ -21,7 +21,7 @@ import {
 
 const groups: readonly GroupId[] = [100, 101, 102];
 
-/** Calls that wait for a group that is down are given so long, in milliseconds. */
+/** How long to wait for calls while a group is down, in milliseconds. */
 const waitMs = 2_000;
 
 function case2024(
@@ -52,7 +52,10 @@ const staticShards = case2024("TestStaticShards5A", {}, async (lab) => {
   await checkAll(client, expected);
 });
 
-/** Clients that were told of a configuration that the groups do not know are refused by who does not have the shard. */
+/**
+ * A group rejects calls for shards that it does not own, here from clients with a configuration that the groups never
+ * saw.
+ */
 const rejection = case2024("TestRejection5A", { falseControllers: 1 }, async (lab) => {
   const controller = lab.controller();
   await controller.join(100, 101);
@@ -75,7 +78,7 @@ const joinLeave = case2024("TestJoinLeave5B", {}, async (lab) => {
   await checkAndAppend(lab, client, expected, 5);
   await controller.leave(100);
   await checkAndAppend(lab, client, expected, 5);
-  // Time for the shards to be moved.
+  // Give the shards time to move.
   await world.sleep(1_000);
   lab.checkSizes();
   await lab.shutdown(100);
@@ -138,7 +141,7 @@ const missChange = case2024("TestMissChange5B", { maxRaftState: 1_000 }, async (
   await checkAndAppend(lab, client, expected, 20);
 });
 
-/** A client for each key appends to it while `changes` are made; then each key must hold what was appended, once. */
+/** Runs one appending client per key during `changes`. Afterwards each key must hold every append exactly once. */
 async function appendersDuring(
   lab: ShardLab,
   keys: readonly string[],
@@ -147,11 +150,11 @@ async function appendersDuring(
 ): Promise<void> {
   const main = lab.client();
   const expected = await putAll(lab, main, keys, length);
-  let isOver = false;
+  let isDone = false;
   const appenders = keys.map(async (key) => {
     const client = lab.client();
-    while (!isOver) {
-      const suffix = randomText(lab, 5);
+    while (!isDone) {
+      const suffix = randomString(lab, 5);
       await client.append(key, suffix);
       expected.set(key, `${expected.get(key)}${suffix}`);
       await lab.world.sleep(10);
@@ -159,7 +162,7 @@ async function appendersDuring(
   });
   for (const appender of appenders) appender.catch((error) => lab.world.fail(error));
   await changes();
-  isOver = true;
+  isDone = true;
   await Promise.all(appenders);
   await checkAll(main, expected);
 }
@@ -249,7 +252,7 @@ const unreliable1 = case2024("TestUnreliable1_5B", unreliable, async (lab) => {
     for (let turn = 0; turn < 2 * keys.length; turn++) {
       const key = keys[turn % keys.length] ?? "";
       await client.check(key, expected.get(key) ?? "");
-      const suffix = randomText(lab, 5);
+      const suffix = randomString(lab, 5);
       await client.append(key, suffix);
       expected.set(key, `${expected.get(key)}${suffix}`);
       await client.check(key, expected.get(key) ?? "");
@@ -293,12 +296,12 @@ const unreliable3 = case2024("TestUnreliable3_5B", unreliable, async (lab) => {
   const { world } = lab;
   await lab.controller().join(100);
   const keys = lab.keys(10);
-  let isOver = false;
+  let isDone = false;
   const clients = keys.map(async () => {
     const client = lab.client();
-    while (!isOver) {
+    while (!isDone) {
       const key = world.random.pick(keys);
-      const value = randomText(lab, 5);
+      const value = randomString(lab, 5);
       const draw = world.random.integer(1_000);
       if (draw < 500) await client.append(key, value);
       else if (draw < 600) await client.put(key, value);
@@ -308,7 +311,7 @@ const unreliable3 = case2024("TestUnreliable3_5B", unreliable, async (lab) => {
   });
   for (const client of clients) client.catch((error) => world.fail(error));
   await unreliableChanges(lab);
-  isOver = true;
+  isDone = true;
   world.setReliable(true);
   await Promise.all(clients);
 });
@@ -338,13 +341,13 @@ const challengeDelete = case2024("TestChallenge1Delete", { maxRaftState: 1 }, as
   await world.sleep(1_000);
   await checkAll(client, some);
   await world.sleep(1_000);
-  const total = lab.lives.reduce((sum, life) => sum + life.raftStateBytes + life.snapshotBytes, 0);
-  const most = 3 * ((count - 3) * length + 2 * 3 * length + 6_000);
-  demand(total <= most, `all servers together keep ${total} bytes, more than ${most}`);
+  const total = lab.instances.reduce((sum, instance) => sum + instance.raftStateBytes + instance.snapshotBytes, 0);
+  const maxBytes = 3 * ((count - 3) * length + 2 * 3 * length + 6_000);
+  demand(total <= maxBytes, `all servers together keep ${total} bytes, more than ${maxBytes}`);
   await checkAll(client, expected);
 });
 
-/** Keys whose shards a group has, by the newest configuration. */
+/** Returns the keys that belong to a group in the newest configuration. */
 async function keysOf(lab: ShardLab, expected: Expected, group: GroupId): Promise<Expected> {
   const { shards } = await lab.controller().query();
   return new Map([...expected].filter(([key]) => shards[shardOf(key, lab.shardCount)] === group));
@@ -352,7 +355,7 @@ async function keysOf(lab: ShardLab, expected: Expected, group: GroupId): Promis
 
 /** Each of these keys must be read, written and read again within two seconds. */
 async function checkUsable(lab: ShardLab, keys: Expected): Promise<void> {
-  demand(keys.size > 0, "there should be keys to look at");
+  demand(keys.size > 0, "there should be keys to check");
   const { done } = await readWithin(lab, keys, waitMs);
   demand(done.size === keys.size, () => `only ${done.size} of ${keys.size} keys can be read`);
   const client = lab.client();

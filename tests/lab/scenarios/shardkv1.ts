@@ -1,8 +1,8 @@
 /**
  * Lab 5A of 2025: shards under joins and leaves, groups that are down, and clients that race meanwhile.
  *
- * In the course the controller moves the shards itself, and its calls return when they are moved. Here groups move them of
- * their own accord; a call that must have moved everything waits for that.
+ * In the course the controller moves the shards itself, and its calls return once they have moved. Here the groups move
+ * shards in the background, so a test that depends on the move waits for it explicitly.
  *
  * @module
  */
@@ -14,16 +14,16 @@ import { demand } from "../harness/world.ts";
 import { checkEven } from "./shard_checks.ts";
 import { type Expected, readWithin, shardCase, type ShardCaseOptions } from "./shardkv_case.ts";
 
-/** Keys of the suite. */
+/** The number of keys in each test. */
 const keyCount = 60;
 
-/** Time for the servers between two changes, in milliseconds. */
+/** The pause between two configuration changes, in milliseconds. */
 const betweenChangesMs = 200;
 
-/** Calls to a group that is down are given so long, in milliseconds. */
+/** How long to wait for calls while a group is down, in milliseconds. */
 const waitMs = 2_000;
 
-/** With these, clients that call as fast as they can make about as many calls as those of the course did. */
+/** With this latency, clients that call as fast as they can make about as many calls as in the course. */
 const racingLatency = { minMs: 3, maxMs: 10 };
 
 /** A test of the suite. */
@@ -35,18 +35,18 @@ export function case2025(
   return shardCase("shardkv1", name, options, scenario);
 }
 
-/** Numbers of so many groups. */
+/** Returns the group ids 1 to `count`. */
 export function numbered(count: number): GroupId[] {
   return Array.from({ length: count }, (_, at) => 1 + at);
 }
 
-/** Writes all keys, each for the first time, with values of so many characters at least. */
+/** Creates all keys, with values of at least `length` characters. */
 export async function writeAll(client: KvClient, length = 0): Promise<Expected> {
   const expected: Expected = new Map();
   for (let number = 0; number < keyCount; number++) {
     const value = String(number).padEnd(length, "x");
     const { kind } = await client.putIfVersion(String(number), value, 0);
-    demand(kind === "ok", `the first put of ${number} was answered ${kind}`);
+    demand(kind === "ok", `the first put of ${number} returned ${kind}`);
     expected.set(String(number), value);
   }
   return expected;
@@ -71,7 +71,7 @@ const initQuery = case2025("TestInitQuery5A", { groups: [] }, async (lab) => {
   const again = await lab.controller().query();
   demand(
     JSON.stringify(first) === JSON.stringify(again),
-    "the first configuration is another one when it is asked for again",
+    "the first configuration differs on a second query",
   );
 });
 
@@ -89,7 +89,7 @@ const staticGroup = case2025("TestStaticOneShardGroup5A", { groups: [1] }, async
   await checkKeys(client, expected);
 });
 
-/** Reads with group `down` crashed must leave some keys unread, and some not. */
+/** Checks that some keys, but not all, are unreadable while group `down` is crashed. */
 async function checkSomeHang(lab: ShardLab, expected: Expected, down: GroupId): Promise<void> {
   await lab.shutdown(down);
   const { done, rest } = await readWithin(lab, expected, waitMs);
@@ -120,7 +120,8 @@ const deleteBasic = case2025("TestDeleteBasic5A", { groups: [1, 2], maxRaftState
   await controller.joinAndSettle(1);
   const client = lab.client();
   const expected = await writeAll(client, 1_000);
-  const largest = (group: GroupId): number => Math.max(...lab.group(group).lives.map((life) => life.snapshotBytes));
+  const largest = (group: GroupId): number =>
+    Math.max(...lab.group(group).instances.map((instance) => instance.snapshotBytes));
   const before = largest(1);
   await controller.joinAndSettle(2);
   for (let round = 0; round < 5; round++) await checkKeys(client, expected);
@@ -201,10 +202,10 @@ const progressShutdown = case2025("TestProgressShutdown5A", { groups: numbered(4
 async function keysOfGroups(
   lab: ShardLab,
   expected: Expected,
-  isMeant: (group: GroupId) => boolean,
+  isSelected: (group: GroupId) => boolean,
 ): Promise<Expected> {
   const { shards } = await lab.controller().query();
-  return new Map([...expected].filter(([key]) => isMeant(shards[lab.shardOf(key)] ?? 0)));
+  return new Map([...expected].filter(([key]) => isSelected(shards[lab.shardOf(key)] ?? 0)));
 }
 
 const progressJoin = case2025("TestProgressJoin5A", { groups: numbered(4), latency: racingLatency }, async (lab) => {
@@ -214,13 +215,13 @@ const progressJoin = case2025("TestProgressJoin5A", { groups: numbered(4), laten
   const client = lab.client();
   const expected = await writeAll(client);
   await controller.joinAndSettle(2);
-  // What is group 2's now, and stays so while the others come and go.
+  // Track the shards that keep their owner while groups 3 and 4 join and leave.
   const before = await controller.query();
   const unmoved = new Map<number, boolean>();
-  let isOver = false;
+  let isDone = false;
   let gets = 0;
   const changing = (async () => {
-    while (!isOver) {
+    while (!isDone) {
       const { shards } = await controller.join(3, 4);
       for (const [shard, group] of shards.entries()) {
         unmoved.set(shard, (unmoved.get(shard) ?? true) && group === before.shards[shard]);
@@ -232,9 +233,9 @@ const progressJoin = case2025("TestProgressJoin5A", { groups: numbered(4), laten
   })();
   changing.catch((error) => world.fail(error));
   const reading = (async () => {
-    while (!isOver) {
+    while (!isDone) {
       for (const [key, value] of expected) {
-        if (isOver) break;
+        if (isDone) break;
         if (unmoved.get(lab.shardOf(key)) !== true) {
           await world.sleep(1);
           continue;
@@ -247,13 +248,13 @@ const progressJoin = case2025("TestProgressJoin5A", { groups: numbered(4), laten
   })();
   reading.catch((error) => world.fail(error));
   await world.sleep(4_000);
-  isOver = true;
+  isDone = true;
   await Promise.all([changing, reading]);
   demand([...unmoved.values()].some((isUnmoved) => isUnmoved), "every shard has moved");
   demand(gets >= 100, `only ${gets} gets of shards that did not move were answered in 4 s`);
 });
 
-/** So many clients race to put the next version of a few keys while eight groups join and leave, for twenty seconds. */
+/** For twenty seconds, `clients` clients race to put the next version of a few keys while groups join and leave. */
 function concurrentClerks(name: string, clients: number, isReliable: boolean): LabCase {
   const latency = clients === 1 ? racingLatency : { minMs: 8, maxMs: 20 };
   return case2025(name, { groups: numbered(8), isReliable, latency }, async (lab) => {
@@ -261,8 +262,8 @@ function concurrentClerks(name: string, clients: number, isReliable: boolean): L
     const controller = lab.controller();
     await controller.joinAndSettle(1);
     await writeAll(lab.client());
-    let isOver = false;
-    const racing = Array.from({ length: clients }, () => race(lab, () => isOver));
+    let isDone = false;
+    const racing = Array.from({ length: clients }, () => race(lab, () => isDone));
     for (const one of racing) one.catch((error) => world.fail(error));
     const endMs = world.clock.monotonicMs() + 20_000;
     const others = numbered(8).slice(1);
@@ -276,16 +277,16 @@ function concurrentClerks(name: string, clients: number, isReliable: boolean): L
         await world.sleep(betweenChangesMs);
       }
     }
-    isOver = true;
+    isDone = true;
     await Promise.all(racing);
     await controller.client.settled();
   });
 }
 
-/** A client that puts the next version of one key after the other, and reads what became of it. */
-export async function race(lab: ShardLab, isOver: () => boolean): Promise<void> {
+/** A client that repeatedly reads a random key and tries to put its next version. */
+export async function race(lab: ShardLab, isDone: () => boolean): Promise<void> {
   const client = lab.client();
-  for (let turn = 0; !isOver(); turn++) {
+  for (let turn = 0; !isDone(); turn++) {
     const key = String(lab.world.random.integer(10));
     const { version } = await client.getWithVersion(key);
     await client.putIfVersion(key, JSON.stringify({ client: client.name, turn }), version);

@@ -1,5 +1,5 @@
 /**
- * Makes a scenario of the sharded store a test case.
+ * Turns a scenario of the sharded store into a test case.
  *
  * @module
  */
@@ -12,19 +12,19 @@ import { groupSize, ShardLab } from "../harness/shard_cluster.ts";
 import { demand } from "../harness/world.ts";
 import { shardCount2024, shardCount2025 } from "./shard_checks.ts";
 
-/** What differs between the tests. */
+/** Options of a sharded store test. */
 export interface ShardCaseOptions {
-  /** Groups by number. */
+  /** The ids of the groups to start. */
   readonly groups: readonly GroupId[];
-  /** Servers of a second controller, which the groups know nothing of. */
+  /** The number of servers of a second controller that the groups do not know. */
   readonly falseControllers?: number;
-  /** False for the course's unreliable network; true unless given. */
+  /** False for the course's unreliable network. Defaults to true. */
   readonly isReliable?: boolean;
-  /** Bytes beyond which a snapshot is taken; -1, for never, unless given. */
+  /** The Raft state size in bytes that triggers a snapshot. Defaults to -1, for no snapshots. */
   readonly maxRaftState?: number;
-  /** Seeds in `deno task test`; 1 unless given. */
+  /** The number of seeds in `deno task test`. Defaults to 1. */
   readonly seeds?: number;
-  /** One-way latency in virtual time; that of a quick local network unless given. */
+  /** One-way latency in virtual time. Defaults to that of a fast local network. */
   readonly latency?: MsRange;
 }
 
@@ -39,7 +39,10 @@ export function shardCase(
   // The controller of 2024 is a cluster of three, that of 2025 a single server.
   const controllers = suite === "shardkv" ? 3 : 1;
   return {
-    ...{ suite, name, peers: groups.length * groupSize + controllers, seedsInTest: seeds },
+    suite,
+    name,
+    peers: groups.length * groupSize + controllers,
+    seedsInTest: seeds,
     run: async (world) => {
       const profile = latency === undefined ? {} : { latency };
       const lab = await ShardLab.make(world, {
@@ -58,10 +61,10 @@ export function shardCase(
   };
 }
 
-/** Texts that keys are expected to have. */
+/** The expected value of each key. */
 export type Expected = Map<string, string>;
 
-/** Puts a text of so many characters to each key. */
+/** Puts a random string of `length` characters to each key. */
 export async function putAll(
   lab: ShardLab,
   client: KvClient,
@@ -70,7 +73,7 @@ export async function putAll(
 ): Promise<Expected> {
   const expected: Expected = new Map();
   for (const key of keys) {
-    const value = randomText(lab, length);
+    const value = randomString(lab, length);
     await client.put(key, value);
     expected.set(key, value);
   }
@@ -82,7 +85,7 @@ export async function checkAll(client: KvClient, expected: Expected): Promise<vo
   for (const [key, value] of expected) await client.check(key, value);
 }
 
-/** Checks each key, and appends a text of so many characters. */
+/** Checks each key, and appends a random string of `length` characters. */
 export async function checkAndAppend(
   lab: ShardLab,
   client: KvClient,
@@ -91,20 +94,20 @@ export async function checkAndAppend(
 ): Promise<void> {
   for (const [key, value] of expected) {
     await client.check(key, value);
-    const suffix = randomText(lab, length);
+    const suffix = randomString(lab, length);
     expected.set(key, value + suffix);
     await client.append(key, suffix);
   }
 }
 
-/** A text that cannot be guessed. */
-export function randomText({ world }: ShardLab, length: number): string {
+/** Returns a random string of `length` characters. */
+export function randomString({ world }: ShardLab, length: number): string {
   let text = "";
   while (text.length < length) text += world.random.integer(36 ** 5).toString(36);
   return text.slice(0, length);
 }
 
-/** Has a client of its own read each key, and says which have been read within `waitMs`; the other calls go on. */
+/** Reads each key with a separate client, and returns the keys read within `waitMs`. The other calls stay in flight. */
 export async function readWithin(
   lab: ShardLab,
   expected: Expected,
@@ -118,7 +121,7 @@ export async function readWithin(
     demand(got === value, `get of ${key}: ${JSON.stringify(got)}, expected ${JSON.stringify(value)}`);
   });
   for (const call of calls) {
-    // What is not answered before the clients end is not answered at all.
+    // Calls that are still pending when the clients close are expected to fail.
     call.catch((error) => error instanceof ClerkError && error.code === "closed" ? null : lab.world.fail(error));
   }
   await lab.world.sleep(waitMs);
