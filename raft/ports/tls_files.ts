@@ -139,7 +139,7 @@ export function certificateExpiryOf({ cert, ca }: TlsOptions): CertificateExpiry
     // Warn late for certificates that are renewed every few weeks, to avoid a warning in each cycle, but at least two
     // days before expiry.
     const lifetimeMs = endMs - own.validFromDate.getTime();
-    return { expiresMs, warnMs: endMs - Math.max(2 * dayMs, Math.min(30 * dayMs, lifetimeMs / 4)) };
+    return { expiresMs: endMs, warnMs: endMs - Math.max(2 * dayMs, Math.min(30 * dayMs, lifetimeMs / 4)) };
   } catch {
     // The files were usable at startup; `TlsFiles` reports problems with changed ones.
     return null;
