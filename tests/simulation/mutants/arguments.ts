@@ -7,42 +7,42 @@ import { CommandLine } from "../../support/command_line.ts";
 
 /** Settings of a run. */
 export interface MutantsArguments {
-  /** Parts of names; a mutant is tried when its name contains one of them. Empty for all. */
+  /** Only mutants whose name contains one of these substrings are run. Empty for all mutants. */
   readonly filter: readonly string[];
   /** The first seed. */
   readonly seed: number;
-  /** Seeds for each mutant. */
+  /** Maximum number of seeds per mutant. */
   readonly seeds: number;
-  /** Real time for each mutant, in seconds. */
+  /** Wall-clock time limit per mutant, in seconds. */
   readonly seconds: number;
-  /** Mutants tried at the same time. */
+  /** Number of mutants that run concurrently. */
   readonly workers: number;
-  /** Whether mutants are only listed. */
+  /** Whether to list the mutants instead of running them. */
   readonly list: boolean;
-  /** Whether only those of the sharded store are tried. */
+  /** Whether to run only the mutants of the sharded store. */
   readonly shards: boolean;
-  /** Whether checks are tried alone on the mutants made for them. */
+  /** Whether to also run each check alone against the mutants that name it in `provokes`. */
   readonly checks: boolean;
-  /** Whether the runs that have caught mutants before are not tried first. */
+  /** Whether to ignore the recorded runs that caught mutants before. */
   readonly afresh: boolean;
-  /** Whether those that catch them now are written down for the next time. */
+  /** Whether to record the runs that catch mutants, for next time. */
   readonly remember: boolean;
 }
 
-/** How to call it. */
+/** The help text. */
 export const usage = `deno task mutants [--filter NAME,…] [--seeds N] [--seed S] [--seconds T] [--workers W] [--shards]
                    [--list] [--no-checks] [--afresh] [--remember]
 
   --filter NAME,…   only mutants whose name contains one of these
-  --seeds N         at most N seeds for each mutant, 1000 unless given
-  --seed S          begin with seed S, 1 unless given
-  --seconds T       at most T seconds for each mutant, 900 unless given
-  --workers W       mutants tried at a time, 2 unless given
+  --seeds N         at most N seeds per mutant (default: 1000)
+  --seed S          start with seed S (default: 1)
+  --seconds T       at most T seconds per mutant (default: 900)
+  --workers W       number of mutants to run concurrently (default: 2)
   --shards          only mutants of the sharded store
-  --list            say what there is, and try nothing
-  --no-checks       do not try single checks on the mutants made for them
-  --afresh          do not begin with the run that has caught a mutant before (last_catches.json)
-  --remember        write down which runs have caught mutants
+  --list            list the mutants without running them
+  --no-checks       do not run individual checks against the mutants written for them
+  --afresh          do not start with the run that last caught each mutant (last_catches.json)
+  --remember        record which runs caught the mutants
 `;
 
 /** Parses the command line; throws a `UsageError` if it is invalid. */

@@ -1,5 +1,5 @@
 /**
- * All mutants. They exist as text only: production carries no trace of them.
+ * All mutants. They exist only as text patches, so the production code has no hooks for them.
  *
  * @module
  */

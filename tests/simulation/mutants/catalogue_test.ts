@@ -1,6 +1,6 @@
 /**
- * The catalogue fits the sources as they are today: every patch finds its text. `catalogue_long_test.ts` shows that what comes out is
- * a program.
+ * The catalogue matches the current sources: every patch applies. `catalogue_long_test.ts` checks that the results
+ * compile.
  */
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { catalogue } from "./catalogue.ts";
@@ -11,7 +11,7 @@ import { editsOf, locate, patched, trialName } from "./mutant.ts";
 import { verdictOf } from "./trial.ts";
 import { sourcesOf } from "./scratch_copy.ts";
 
-Deno.test("there are enough mutants, each with a name, an origin and a reason of its own", () => {
+Deno.test("there are enough mutants, each with a unique name, an origin and a consequence", () => {
   assert(catalogue.length >= 45);
   assertEquals(new Set(catalogue.map(({ name }) => name)).size, catalogue.length);
   for (const { name, origin, whyItMatters } of catalogue) {
@@ -20,12 +20,12 @@ Deno.test("there are enough mutants, each with a name, an origin and a reason of
   }
 });
 
-Deno.test("every known bug of Raft systems is among them", () => {
-  const planted = new Set(catalogue.map(({ knownBug }) => knownBug));
-  assertEquals(Object.keys(knownBugs).filter((number) => !planted.has(Number(number))), []);
+Deno.test("every known bug of other Raft systems has a mutant", () => {
+  const covered = new Set(catalogue.map(({ knownBug }) => knownBug));
+  assertEquals(Object.keys(knownBugs).filter((number) => !covered.has(Number(number))), []);
 });
 
-Deno.test("checks that mutants are made for exist", () => {
+Deno.test("every check that a mutant names exists", () => {
   for (const { name, provokes = [] } of catalogue) {
     for (const check of provokes) assert(checkNames.includes(check), `${name}: ${check}`);
   }
@@ -47,14 +47,14 @@ Deno.test("every patch finds its text exactly once, and changes it", async () =>
   assertEquals(problems, []);
 });
 
-Deno.test("a text that has moved or occurs twice is refused", () => {
+Deno.test("a patch is rejected if its text is missing or occurs twice", () => {
   const edit = { file: "a.ts", find: "one", replace: "two" };
   assertEquals(patched("zero one", edit), "zero two");
   assertThrows(() => patched("zero", edit), Error, "does not contain");
   assertThrows(() => patched("one one", edit), Error, "more than once");
 });
 
-Deno.test("what a swarm prints is understood", () => {
+Deno.test("the output of a swarm is parsed into a verdict", () => {
   const line = JSON.stringify({ seed: 7, check: "liveness", message: "no" });
   const caught = { kind: "caught", check: "liveness", message: "no", seed: 7, seeds: 3, isAgain: false } as const;
   assertEquals(verdictOf(1, `${line}\n`, "", { firstSeed: 5 }), caught);
@@ -62,13 +62,13 @@ Deno.test("what a swarm prints is understood", () => {
   assertEquals(verdictOf(1, "", "SyntaxError", { firstSeed: 5 }), { kind: "broken", message: "SyntaxError" });
 });
 
-Deno.test("what is remembered is of mutants that there are", async () => {
+Deno.test("recorded catches refer to existing mutants, and invalid ones are rejected", async () => {
   const names = new Set(
     catalogue.flatMap((mutant) => [null, ...mutant.provokes ?? []].map((only) => trialName(mutant, only))),
   );
   const catches = await readCatches();
   assertEquals([...catches.keys()].filter((name) => !names.has(name)), []);
   assertEquals(parseCatches(formatCatches(catches)), catches);
-  assertThrows(() => parseCatches('{ "a": { "seed": -1 } }'), RangeError, "remembered of a");
-  assertThrows(() => parseCatches('{ "a": { "seed": 1, "focus": "nothing" } }'), RangeError, "remembered of a");
+  assertThrows(() => parseCatches('{ "a": { "seed": -1 } }'), RangeError, "recorded catch of a");
+  assertThrows(() => parseCatches('{ "a": { "seed": 1, "focus": "nothing" } }'), RangeError, "recorded catch of a");
 });

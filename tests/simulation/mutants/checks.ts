@@ -1,5 +1,5 @@
 /**
- * The checks that mutants are to be found by.
+ * The checks that are expected to catch mutants.
  *
  * @module
  */
@@ -7,7 +7,7 @@ import { CommittedLog } from "../committed_log.ts";
 import { allInvariants } from "../invariants/all.ts";
 import type { EndCheckName } from "../violation.ts";
 
-/** Why a check may go without a mutant of its own; null when it may not. */
+/** For each check, the reason why it needs no mutant; null if it must catch at least one. */
 const endChecks: Readonly<Record<EndCheckName, string | null>> = {
   "node-failure": null,
   "node-start": null,
@@ -26,19 +26,25 @@ const endChecks: Readonly<Record<EndCheckName, string | null>> = {
   "convergence": null,
   "divergence": null,
   "determinism": null,
-  "harness": "says that the simulation itself is broken",
+  "harness": "reports that the simulation itself is broken",
 };
 
 /** Names of all checks. */
 export const checkNames: readonly string[] = [
   ...allInvariants({
-    ...{ committed: new CommittedLog(), viewOf: () => undefined, onRepeat: () => {}, maxRaftState: -1 },
-    ...{ holdsLease: () => false, leaseHolders: () => [], versionOf: () => 0, allowsDowngrades: false },
+    committed: new CommittedLog(),
+    viewOf: () => undefined,
+    onRepeat: () => {},
+    maxRaftState: -1,
+    holdsLease: () => false,
+    leaseHolders: () => [],
+    versionOf: () => 0,
+    allowsDowngrades: false,
   }).map(({ name }) => name),
   ...Object.keys(endChecks),
 ];
 
-/** Checks that are not there to find mistakes of the system. */
+/** Checks that do not look for bugs in the system under test. */
 export const exemptChecks: ReadonlySet<string> = new Set(
   Object.entries(endChecks).filter(([, reason]) => reason !== null).map(([name]) => name),
 );

@@ -1,5 +1,5 @@
 /**
- * Mistakes in terms, votes and elections.
+ * Bugs in terms, votes and elections.
  *
  * @module
  */
@@ -20,7 +20,7 @@ export const electionMutants: readonly Mutant[] = [
     find:
       `} else if (message.term < state.currentTerm && message.type !== "ReadIndex") return this.#refuseStale(message);`,
     replace: "}",
-    whyItMatters: "a deposed leader goes on writing, and old votes count in a new election",
+    whyItMatters: "a deposed leader keeps writing, and old votes count in a new election",
   },
   {
     name: "stale-term-ignored",
@@ -32,7 +32,7 @@ export const electionMutants: readonly Mutant[] = [
     replace: `    const header = state.headerTo(message.from);
     if (message.term < state.currentTerm) return;
     switch (message.type) {`,
-    whyItMatters: "a node behind in terms never learns the current one; if only it can win, the cluster has no leader",
+    whyItMatters: "a node with a stale term never learns the current one; if only it can win, no leader is elected",
     focus: "elections",
   },
   {
@@ -41,7 +41,7 @@ export const electionMutants: readonly Mutant[] = [
     file: raft,
     find: "if (adoptsTerm(message)) {",
     replace: `if (adoptsTerm(message) && state.role !== "leader") {`,
-    whyItMatters: "two leaders stay, and the old one takes replies of another term for its own",
+    whyItMatters: "two leaders coexist, and the old one accepts replies from another term",
   },
   {
     name: "pre-vote-terms-adopted",
@@ -60,7 +60,7 @@ export const electionMutants: readonly Mutant[] = [
   request`,
     replace: `if (tally(state) !== null) return startElection(state, false);
   request`,
-    whyItMatters: "a node that was cut off comes back with a higher term and deposes a leader that did nothing wrong",
+    whyItMatters: "a partitioned node rejoins with a higher term and deposes a healthy leader",
   },
   {
     name: "leader-not-sticky",
@@ -69,7 +69,7 @@ export const electionMutants: readonly Mutant[] = [
     file: follower,
     find: `return state.role === "leader" || state.ticksSinceLeader < state.config.electionTimeoutTicks;`,
     replace: `return state.role === "leader";`,
-    whyItMatters: "a node that cannot hear the leader deposes it again and again",
+    whyItMatters: "a node that cannot hear the leader deposes it repeatedly",
   },
   {
     name: "without-check-quorum",
@@ -77,7 +77,7 @@ export const electionMutants: readonly Mutant[] = [
     file: leader,
     find: "if (leadership.graceTicks === 0 && !isQuorumActive(state, leadership)) {",
     replace: "if (leadership.graceTicks < 0 && !isQuorumActive(state, leadership)) {",
-    whyItMatters: "a leader that cannot hear the others keeps them from electing one that can",
+    whyItMatters: "a leader that receives no replies prevents the others from electing a new one",
   },
   {
     name: "vote-kept-across-terms",
@@ -118,7 +118,7 @@ export const electionMutants: readonly Mutant[] = [
       find: "this.votedFor = isBehind ? null : initial.hardState.votedFor;",
       replace: "this.votedFor = null;",
     }],
-    whyItMatters: "a node that crashes votes in terms that it had left behind",
+    whyItMatters: "after a crash, a node votes again in earlier terms",
   },
   {
     name: "vote-told-before-durable",
@@ -127,7 +127,7 @@ export const electionMutants: readonly Mutant[] = [
     file: follower,
     find: `state.effects.sendAfterPersist({ ...state.headerTo(request.from), type: "RequestVoteReply", voteGranted });`,
     replace: `state.effects.send({ ...state.headerTo(request.from), type: "RequestVoteReply", voteGranted });`,
-    whyItMatters: "a power cut between the two lets the node vote again",
+    whyItMatters: "a power loss between the reply and the write lets the node vote again",
     provokes: ["durable-vote"],
   },
   {
@@ -137,7 +137,7 @@ export const electionMutants: readonly Mutant[] = [
     file: candidate,
     find: "effects.sendAfterPersist({",
     replace: "effects.send({",
-    whyItMatters: "a candidate that loses power forgets its own vote and gives it to another",
+    whyItMatters: "a candidate that loses power forgets its own vote and votes for another candidate",
   },
   {
     name: "leads-before-own-vote-is-durable",
@@ -182,7 +182,7 @@ export const electionMutants: readonly Mutant[] = [
     file: "raft/core/configuration.ts",
     find: "const majority = Math.floor(count / 2) + 1;",
     replace: "const majority = Math.ceil(count / 2);",
-    whyItMatters: "two halves of an even cluster both decide",
+    whyItMatters: "both halves of an even-sized cluster form a quorum",
   },
   {
     name: "heartbeats-do-not-count",
@@ -192,7 +192,7 @@ export const electionMutants: readonly Mutant[] = [
     find: `  state.electionElapsedTicks = 0;
 }`,
     replace: "}",
-    whyItMatters: "elections without end in a cluster that has nothing wrong with it",
+    whyItMatters: "a healthy cluster holds elections forever",
   },
   {
     name: "election-timeout-not-random",
@@ -201,7 +201,7 @@ export const electionMutants: readonly Mutant[] = [
     file: state,
     find: "this.electionDeadlineTicks = minTicks + Math.floor(random() * minTicks);",
     replace: "this.electionDeadlineTicks = minTicks + Math.floor(random() * 0);",
-    whyItMatters: "votes are split again and again",
+    whyItMatters: "split votes repeat indefinitely",
     focus: "elections",
     provokes: ["random-timeouts"],
   },

@@ -1,5 +1,5 @@
 /**
- * Mistakes in the log: what is appended, truncated, committed and called durable.
+ * Bugs in the log: appending, truncating, committing and tracking durability.
  *
  * @module
  */
@@ -27,7 +27,7 @@ export const logMutants: readonly Mutant[] = [
     file: leader,
     find: "(member) => member === config.id ? log.persistedIndex : leadership.progress.get(member)?.matchIndex ?? 0,",
     replace: "(member) => member === config.id ? log.last.index : leadership.progress.get(member)?.matchIndex ?? 0,",
-    whyItMatters: "an entry is called committed that a minority has",
+    whyItMatters: "an entry is committed while only a minority stores it",
   },
   {
     name: "single-voter-does-not-wait-for-its-disk",
@@ -39,7 +39,7 @@ export const logMutants: readonly Mutant[] = [
       member === config.id
         ? (log.configuration.voters.length === 1 ? log.last.index : log.persistedIndex)
         : leadership.progress.get(member)?.matchIndex ?? 0,`,
-    whyItMatters: "a power cut takes an acknowledged write from a cluster of one",
+    whyItMatters: "a single-node cluster loses an acknowledged write on power loss",
   },
   {
     name: "append-acknowledged-before-durable",
@@ -47,7 +47,7 @@ export const logMutants: readonly Mutant[] = [
     file: follower,
     find: "if (mustPersist && !isDurable) effects.sendAfterPersist(reply);",
     replace: "if (mustPersist && !isDurable) effects.send(reply);",
-    whyItMatters: "power cuts take what a majority has acknowledged",
+    whyItMatters: "a power loss destroys entries that a majority has acknowledged",
   },
   {
     name: "heartbeat-acknowledges-what-is-not-durable",
@@ -55,7 +55,7 @@ export const logMutants: readonly Mutant[] = [
     file: follower,
     find: "matchIndex: mustPersist ? index : Math.min(index, log.persistedIndex),",
     replace: "matchIndex: index,",
-    whyItMatters: "the same, by the answer to a heartbeat that overtakes the disk",
+    whyItMatters: "a heartbeat reply that overtakes the disk write acknowledges entries that a power loss destroys",
   },
   {
     name: "truncation-without-conflict",
@@ -64,7 +64,7 @@ export const logMutants: readonly Mutant[] = [
     file: log,
     find: "if (this.contains(entry)) continue;",
     replace: "",
-    whyItMatters: "a delayed message deletes entries that a later one has brought, and that are committed",
+    whyItMatters: "a delayed message deletes committed entries that a later message delivered",
   },
   {
     name: "no-truncation-at-a-conflict",
@@ -73,7 +73,7 @@ export const logMutants: readonly Mutant[] = [
     file: log,
     find: "if (entry.index <= this.last.index) this.#truncateFrom(entry.index);",
     replace: "if (entry.index <= this.last.index) continue;",
-    whyItMatters: "entries of two histories stand in one log",
+    whyItMatters: "one log mixes entries from two histories",
     provokes: ["log-matching"],
   },
   {
@@ -82,7 +82,7 @@ export const logMutants: readonly Mutant[] = [
     file: follower,
     find: "if (!log.contains(request.prevLog)) {",
     replace: "if (request.prevLog.index > log.last.index) {",
-    whyItMatters: "entries follow ones that they never followed at the leader",
+    whyItMatters: "a follower appends entries after a prefix that differs from the leader's",
   },
   {
     name: "commit-beyond-what-was-compared",
@@ -100,27 +100,27 @@ export const logMutants: readonly Mutant[] = [
     file: log,
     find: "this.#commitIndex = Math.max(this.#commitIndex, index);",
     replace: "this.#commitIndex = index;",
-    whyItMatters: "what is committed may be truncated",
+    whyItMatters: "committed entries may be truncated",
     provokes: ["monotonic-commit", "node-step"],
   },
   {
     name: "durable-index-kept-at-truncation",
-    origin: "CockroachDB 63302: memory and disk go apart at a truncation",
+    origin: "CockroachDB 63302: memory and disk diverge at a truncation",
     knownBug: 7,
     file: log,
     find: "    this.#persistedIndex = Math.min(this.#persistedIndex, index - 1);\n",
     replace: "",
-    whyItMatters: "entries that have replaced others count as durable when only the replaced ones are",
+    whyItMatters: "replacement entries count as durable although only the replaced entries are on disk",
     provokes: ["node-state"],
   },
   {
     name: "replacing-entries-not-written",
-    origin: "CockroachDB 63302: memory and disk go apart at a truncation",
+    origin: "CockroachDB 63302: memory and disk diverge at a truncation",
     knownBug: 7,
     file: log,
     find: "    this.#nextToPersist = Math.min(this.#nextToPersist, index);\n",
     replace: "",
-    whyItMatters: "the disk keeps what was truncated, and a restart brings it back",
+    whyItMatters: "truncated entries stay on disk and reappear after a restart",
   },
   {
     name: "old-write-acknowledges-new-entries",
@@ -129,7 +129,7 @@ export const logMutants: readonly Mutant[] = [
     file: log,
     find: "if (this.termAt(last.index) === last.term) this",
     replace: "if (last.index <= this.last.index) this",
-    whyItMatters: "entries count as durable whose write has not begun",
+    whyItMatters: "entries count as durable before their write has started",
   },
   {
     name: "leader-takes-entries",
@@ -148,7 +148,7 @@ export const logMutants: readonly Mutant[] = [
       replace: `if (state.role !== "leader") follow(state, request.from);
   if (request.usesLease)`,
     }],
-    whyItMatters: "a deposed leader that comes back late deletes what the new one has promised",
+    whyItMatters: "a late message from a deposed leader deletes entries from the new leader's log",
   },
   {
     name: "leader-gives-in",
@@ -167,7 +167,7 @@ export const logMutants: readonly Mutant[] = [
 
   #truncateFrom(index: LogIndex): void {\n`,
     }],
-    whyItMatters: "a follower that lacks entries takes them from the leader, too",
+    whyItMatters: "the leader truncates its own log to match a lagging follower",
     provokes: ["leader-append-only"],
   },
 ];

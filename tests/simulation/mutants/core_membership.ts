@@ -1,5 +1,5 @@
 /**
- * Mistakes in changes of the configuration and in handing leadership over.
+ * Bugs in configuration changes and leadership transfer.
  *
  * @module
  */
@@ -18,7 +18,7 @@ export const membershipMutants: readonly Mutant[] = [
       "return appendConfiguration(state, leadership, jointConfiguration(log.configuration, membership), clusterTimeMs);",
     replace: `const joint = jointConfiguration(log.configuration, membership);
   return appendConfiguration(state, leadership, { ...joint, outgoing: [] }, clusterTimeMs);`,
-    whyItMatters: "the old voters and the new ones elect a leader each",
+    whyItMatters: "the old and the new voters each elect a leader",
   },
   {
     name: "joint-consensus-of-one-majority",
@@ -27,7 +27,7 @@ export const membershipMutants: readonly Mutant[] = [
     file: "raft/core/configuration.ts",
     find: "return outgoing.length === 0 ? reached : Math.min(reached, majorityMin(outgoing, valueOf));",
     replace: "return reached;",
-    whyItMatters: "the old voters and the new ones elect a leader each",
+    whyItMatters: "the old and the new voters each elect a leader",
   },
   {
     name: "change-during-a-change",
@@ -41,7 +41,7 @@ export const membershipMutants: readonly Mutant[] = [
       find: `  invariant(!isJoint(current), "a joint configuration must be left before the next change");\n`,
       replace: "",
     }],
-    whyItMatters: "the majority that must agree with a change is not the one that began it",
+    whyItMatters: "a change is committed by a different majority than the one that started it",
     focus: "members",
   },
   {
@@ -51,7 +51,7 @@ export const membershipMutants: readonly Mutant[] = [
     file: log,
     find: "return this.#configurations.active;",
     replace: "return this.#configurations.at(this.#commitIndex);",
-    whyItMatters: "nodes that have not heard of the commit elect a leader by rules that no longer hold",
+    whyItMatters: "nodes that missed the commit elect a leader under an outdated configuration",
   },
   {
     name: "configuration-kept-at-truncation",
@@ -60,7 +60,7 @@ export const membershipMutants: readonly Mutant[] = [
     file: log,
     find: "    this.#configurations.truncateFrom(index);\n",
     replace: "",
-    whyItMatters: "a node goes by a configuration that never was",
+    whyItMatters: "a node uses a configuration that was never committed",
     provokes: ["configuration-matches-log"],
   },
   {
@@ -70,7 +70,7 @@ export const membershipMutants: readonly Mutant[] = [
     file: "raft/core/state.ts",
     find: "if (isVoter(log.configuration, config.id)) return true;",
     replace: "if (config.id.length > 0) return true;",
-    whyItMatters: "a node that has been removed, or only learns, becomes leader",
+    whyItMatters: "a removed node or a learner becomes leader",
     provokes: ["candidate-is-voter"],
   },
   {
@@ -79,7 +79,7 @@ export const membershipMutants: readonly Mutant[] = [
     file: leader,
     find: "if (isJoint(log.configuration)) appendConfiguration(state, leadership, leaveJoint(log.configuration), 0);",
     replace: "if (isJoint(log.configuration)) return;",
-    whyItMatters: "nodes that were removed are needed for ever",
+    whyItMatters: "removed nodes are needed for a quorum forever",
   },
   {
     name: "snapshot-with-an-old-configuration",
@@ -88,7 +88,7 @@ export const membershipMutants: readonly Mutant[] = [
     file: "raft/node/apply.ts",
     find: `if (entry.kind === "configuration") this.#configuration = entry.configuration;`,
     replace: "",
-    whyItMatters: "a node that restarts counts the majority of a configuration that is long gone",
+    whyItMatters: "a restarted node computes quorums from an outdated configuration",
   },
   {
     name: "restored-configuration-ignored",
@@ -100,7 +100,7 @@ export const membershipMutants: readonly Mutant[] = [
     this.#configurations.compactTo(index);
     this.#snapshot = snapshot;`,
     replace: "    this.#snapshot = snapshot;",
-    whyItMatters: "a node that was brought up to date by a snapshot counts an old majority",
+    whyItMatters: "a node that caught up from a snapshot computes quorums from an outdated configuration",
   },
   {
     name: "new-member-gets-nothing",

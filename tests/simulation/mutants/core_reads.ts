@@ -1,5 +1,5 @@
 /**
- * Mistakes in linearizable reads.
+ * Bugs in linearizable reads.
  *
  * @module
  */
@@ -17,7 +17,7 @@ export const readMutants: readonly Mutant[] = [
     file: leader,
     find: "of leadership.reads.confirm(round)) {",
     replace: "of leadership.reads.confirm(Math.max(round, lastRound))) {",
-    whyItMatters: "a leader that was cut off serves the past",
+    whyItMatters: "a partitioned leader serves stale reads",
     focus: "coups",
   },
   {
@@ -33,7 +33,7 @@ export const readMutants: readonly Mutant[] = [
         ? lastRound
         : round,
     )) {`,
-    whyItMatters: "a leader that was paused believes that it still leads",
+    whyItMatters: "a paused leader resumes and believes that it still leads",
     focus: "coups",
   },
   {
@@ -43,7 +43,7 @@ export const readMutants: readonly Mutant[] = [
     file: leader,
     find: "if (!leadership.reads.hasWaiting || state.log.commitIndex < leadership.firstIndex) return;",
     replace: "if (!leadership.reads.hasWaiting) return;",
-    whyItMatters: "a new leader does not know yet what is committed, and serves the past",
+    whyItMatters: "a new leader does not know the commit index yet, and serves stale reads",
     focus: "coups",
   },
   {
@@ -63,7 +63,7 @@ export const readMutants: readonly Mutant[] = [
     file: "raft/core/reads.ts",
     find: "    this.startEmptyRound();",
     replace: "    if (this.#rounds.length === 0) this.startEmptyRound();",
-    whyItMatters: "replies that are on their way already confirm reads that come now",
+    whyItMatters: "replies that are already in flight confirm new reads",
     focus: "coups",
   },
   {
@@ -77,7 +77,7 @@ export const readMutants: readonly Mutant[] = [
         this.#waiting.push(...left);
       }
 `,
-    whyItMatters: "the answer to an old round serves readers that have come since",
+    whyItMatters: "the reply to an old round confirms reads that arrived later",
     focus: "coups",
   },
   {
@@ -90,7 +90,7 @@ export const readMutants: readonly Mutant[] = [
       if (index > appliedIndex) continue;`,
     replace: `    this.#confirmed = confirmed.filter((one) => one.index < appliedIndex - appliedIndex);
     for (const { index, readers } of confirmed) {`,
-    whyItMatters: "a replica that lags, or has just started, serves the past",
+    whyItMatters: "a lagging or newly started replica serves stale reads",
   },
   {
     name: "read-served-locally",
@@ -100,7 +100,7 @@ export const readMutants: readonly Mutant[] = [
       return this.#driver`,
     replace: `    if (consistency === "stale" || this.node.leader === this.node.id) {
       return this.#driver`,
-    whyItMatters: "a leader that was deposed serves the past",
+    whyItMatters: "a deposed leader serves stale reads",
     focus: "coups",
   },
   {
@@ -110,7 +110,7 @@ export const readMutants: readonly Mutant[] = [
     file: leader,
     find: "leadership.roundTimes.of(reply.readRound);",
     replace: "state.tickedAtMs;",
-    whyItMatters: "an answer that was long on its way, or waited while the leader was paused, begins a lease anew",
+    whyItMatters: "a reply that was delayed, or queued while the leader was paused, starts a new lease",
     focus: "leases",
     provokes: ["leader-lease"],
   },
@@ -120,7 +120,7 @@ export const readMutants: readonly Mutant[] = [
     file: lease,
     find: "  return nowMs < startMs +",
     replace: "  return nowMs < Math.max(startMs, leadership.roundTimes.of(Infinity)) +",
-    whyItMatters: "a leader that was cut off serves the past",
+    whyItMatters: "a partitioned leader serves stale reads",
     focus: "leases",
     provokes: ["linearizability"],
   },
@@ -130,16 +130,16 @@ export const readMutants: readonly Mutant[] = [
     file: lease,
     find: "leadership.progress.get(member)?.ackedRoundStartMs ?? -Infinity,",
     replace: "Math.max(...[...leadership.progress.values()].map((one) => one.ackedRoundStartMs)),",
-    whyItMatters: "a leader that hears from a minority believes that it hears from all",
+    whyItMatters: "replies from a minority are enough to extend the leader's lease",
     focus: "leases",
   },
   {
     name: "lease-kept-over-a-transfer",
-    origin: "thesis 6.4.1 and 3.10: TimeoutNow makes servers vote that have just heard from the leader",
+    origin: "thesis 6.4.1 and 3.10: TimeoutNow makes servers vote even if they just heard from the leader",
     file: leader,
     find: "  leadership.hasSentTimeoutNow = true;\n",
     replace: "",
-    whyItMatters: "the successor is elected and writes while the leader before it serves the past",
+    whyItMatters: "the successor is elected and accepts writes while the former leader serves stale reads",
     focus: "leases",
   },
   {
@@ -148,18 +148,17 @@ export const readMutants: readonly Mutant[] = [
     file: lease,
     find: "leadership.hasSentTimeoutNow) return null;",
     replace: "leadership.transfer?.timeoutNowSent) return null;",
-    whyItMatters:
-      "a successor that is told to campaign when the transfer was given up does so under the leader's lease",
+    whyItMatters: "a TimeoutNow that arrives after the transfer was aborted starts an election during the lease",
     focus: "leases",
   },
   {
     name: "lease-by-ticks",
-    origin: "Jepsen's SIGSTOP: a process that is stopped has no ticks, and time goes on",
+    origin: "Jepsen's SIGSTOP: a stopped process gets no ticks while time passes",
     knownBug: 16,
     file: "raft/node/node.ts",
     find: "this.#raft.leaseIndex(this.#options.clock.monotonicMs())",
     replace: "this.#raft.leaseIndex(this.#raft.state.tickedAtMs)",
-    whyItMatters: "a leader that was paused serves the past before its next tick",
+    whyItMatters: "a paused leader resumes and serves stale reads before its next tick",
     focus: "leases",
     provokes: ["linearizability"],
   },
@@ -169,7 +168,7 @@ export const readMutants: readonly Mutant[] = [
     file: follower,
     find: "state.ticksSinceLeader < state.config.electionTimeoutTicks;",
     replace: "(state.leader !== null && state.ticksSinceLeader < state.config.electionTimeoutTicks);",
-    whyItMatters: "a follower that has forgotten whom it heard from deposes a leader that counts on it",
+    whyItMatters: "a restarted follower forgets its leader and votes while that leader's lease relies on it",
     focus: "leases",
   },
   {
@@ -179,7 +178,7 @@ export const readMutants: readonly Mutant[] = [
     file: lease,
     find: "  if (log.commitIndex < leadership.firstIndex) return null;\n",
     replace: "",
-    whyItMatters: "a new leader does not know yet what is committed, and serves the past",
+    whyItMatters: "a new leader does not know the commit index yet, and serves stale reads",
     focus: "leases",
   },
   {
@@ -189,7 +188,7 @@ export const readMutants: readonly Mutant[] = [
     file: "raft/node/node.ts",
     find: " || index > this.#applyQueue.appliedIndex) return",
     replace: ") return",
-    whyItMatters: "what another node has committed and answered is not applied here yet, and the read lacks it",
+    whyItMatters: "a read misses a write that another node has acknowledged and this node has not yet applied",
     focus: "leases",
   },
   {
@@ -199,7 +198,7 @@ export const readMutants: readonly Mutant[] = [
     file: lease,
     find: "return (electionTimeoutTicks - tickSlack) * tickMs / clockDriftBound;",
     replace: "return electionTimeoutTicks * tickMs * clockDriftBound;",
-    whyItMatters: "a follower whose clock is fast elects another leader before the lease is over",
+    whyItMatters: "a follower whose clock is fast elects another leader before the lease expires",
     focus: "leases",
   },
 ];

@@ -1,5 +1,5 @@
 /**
- * Mistakes in how a leader brings its log to others: lost messages, flow, snapshots.
+ * Bugs in log replication: lost messages, flow control and snapshots.
  *
  * @module
  */
@@ -24,7 +24,7 @@ export const replicationMutants: readonly Mutant[] = [
     file: leader,
     find: "if (!reply.success) return handleRejection(state, progress, reply);",
     replace: "if (!reply.success) return reply.matchIndex < 0 ? handleRejection(state, progress, reply) : undefined;",
-    whyItMatters: "a follower whose log differs never gets the leader's",
+    whyItMatters: "a follower with a conflicting log is never repaired",
   },
   {
     name: "probe-never-ends",
@@ -32,7 +32,7 @@ export const replicationMutants: readonly Mutant[] = [
     file: leader,
     find: "if (reply.matchIndex > 0 || progress.nextIndex === 1) progress.becomeReplicate();",
     replace: "if (hasAdvanced) progress.becomeReplicate();",
-    whyItMatters: "a follower that has nothing new to say is never sent to again",
+    whyItMatters: "a follower whose reply does not advance matchIndex never gets entries again",
   },
   {
     name: "heartbeats-behind-entries",
@@ -40,7 +40,7 @@ export const replicationMutants: readonly Mutant[] = [
     file: "raft/wire/outbox.ts",
     find: "      this.#send(encodeMessageFrame(withoutLogPosition(message as AppendEntries)));\n",
     replace: "",
-    whyItMatters: "while a large value is on a slow line, followers look for another leader again and again",
+    whyItMatters: "while a large value crosses a slow link, followers keep starting elections",
     focus: "lines",
   },
   {
@@ -49,7 +49,7 @@ export const replicationMutants: readonly Mutant[] = [
     file: "raft/wire/outbox.ts",
     find: "prevLog: zeroEntryId, leaderCommit: 0 };",
     replace: "prevLog: zeroEntryId, leaderCommit: 0, usesLease: false };",
-    whyItMatters: "on a slow link a leader renews its lease with answers of followers that may vote at once",
+    whyItMatters: "on a slow link, a leader renews its lease with replies from followers that are free to vote",
     focus: "distances",
     provokes: ["lease-promise"],
   },
@@ -64,7 +64,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     name: "distant-leader-steps-down",
-    origin: "thesis 6.2 counts the time without answers, and the first ones have a way to go; Balsa's own",
+    origin: "thesis 6.2 counts the time without replies, but the first replies need a round trip; Balsa's own",
     file: "raft/core/state.ts",
     find: "graceTicks: this.config.electionTimeoutTicks + this.electionElapsedTicks,",
     replace: "graceTicks: 0,",
@@ -86,7 +86,7 @@ export const replicationMutants: readonly Mutant[] = [
     find:
       "if (++pendingSnapshot.idleTicks < Math.max(electionTimeoutTicks, 2 * lastChunkTicks, chunkTicks / 2)) return;",
     replace: "if (++pendingSnapshot.idleTicks > 0 && chunkTicks + lastChunkTicks >= 0) return;",
-    whyItMatters: "one lost message, and a follower waits for ever",
+    whyItMatters: "after one lost message, a follower waits forever",
   },
   {
     name: "unavailable-snapshot-not-replaced",
@@ -95,7 +95,7 @@ export const replicationMutants: readonly Mutant[] = [
     file: leader,
     find: "if (progress !== undefined && progress.isSending(snapshot)) startSnapshot(state, progress);",
     replace: "if (progress?.pendingSnapshot === null && progress.isSending(snapshot)) startSnapshot(state, progress);",
-    whyItMatters: "a follower waits for ever for a snapshot that two newer ones have replaced",
+    whyItMatters: "a follower waits forever for a snapshot that two newer ones have replaced",
     focus: "absences",
   },
   {
@@ -105,7 +105,7 @@ export const replicationMutants: readonly Mutant[] = [
     file: follower,
     find: "if (log.last.index >= index && log.contains(snapshot.last)) log.commitTo(index);",
     replace: "if (log.last.index >= index) log.commitTo(index);",
-    whyItMatters: "a follower with a long log of another history calls it committed",
+    whyItMatters: "a follower with a long, conflicting log treats it as committed",
     focus: "tails",
   },
   {
@@ -117,7 +117,7 @@ export const replicationMutants: readonly Mutant[] = [
     else {
       invariant(state.role !== "leader", "a leader's log lacks committed entries that a snapshot covers");`,
     replace: "{",
-    whyItMatters: "entries go that the follower has acknowledged",
+    whyItMatters: "the follower discards entries that it has acknowledged",
     focus: "stragglers",
   },
   {
@@ -145,12 +145,12 @@ export const replicationMutants: readonly Mutant[] = [
         replace: "invariant(index > 0, `snapshot at ${index}`);",
       },
     ],
-    whyItMatters: "a late snapshot takes a replica back to where it was",
+    whyItMatters: "a delayed snapshot rolls a replica back",
     focus: "stragglers",
   },
   {
     name: "snapshot-does-not-restart-the-log",
-    origin: "Redis-Raft 42, 43 and 48: indexes of snapshot and log do not fit",
+    origin: "Redis-Raft 42, 43 and 48: indexes of snapshot and log do not match",
     knownBug: 12,
     file: "raft/core/ready.ts",
     find: "    this.#restoreSnapshot = snapshot;\n    this.#logStart = snapshot;",
@@ -164,7 +164,7 @@ export const replicationMutants: readonly Mutant[] = [
     file: log,
     find: "    this.#entries.splice(0, count);\n",
     replace: "    this.#entries.splice(0, count + 1);\n",
-    whyItMatters: "the first entry behind the snapshot is lost",
+    whyItMatters: "the first entry after the snapshot is lost",
   },
   {
     name: "uncommitted-bytes-never-paid-back",
@@ -176,20 +176,20 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     name: "reminded-of-what-was-sent",
-    origin: "a follower has promised what it has acknowledged, not what it was sent; Balsa's own",
+    origin: "a follower is only bound by the entries that it has acknowledged; Balsa's own",
     file: leader,
     find: "  if (rejectedIndex <= progress.matchIndex) return sendAcknowledgedIndex(state, progress);\n",
     replace: `  if (rejectedIndex <= progress.matchIndex) return sendAcknowledgedIndex(state, progress);
   state.effects.send({ ...state.headerTo(progress.id), type: "AcknowledgedIndex", matchIndex: rejectedIndex });
 `,
-    whyItMatters: "a follower that has merely not got everything yet gives its identity up",
+    whyItMatters: "a follower that is merely lagging gives up its identity",
   },
   {
     name: "what-is-there-called-lost",
-    origin: "a refusal may be older than what was acknowledged since; Balsa's own",
+    origin: "a rejection may be older than the latest acknowledgement; Balsa's own",
     file: follower,
     find: "  if (last < matchIndex) effects.reportLost(",
     replace: "  if (last <= matchIndex) effects.reportLost(",
-    whyItMatters: "an old message makes a follower that has everything give its identity up",
+    whyItMatters: "an old message makes an up-to-date follower give up its identity",
   },
 ];

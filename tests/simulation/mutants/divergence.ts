@@ -1,5 +1,5 @@
 /**
- * Mistakes in finding out that a replica has gone its own way.
+ * Bugs in the detection of diverged replicas.
  *
  * @module
  */
@@ -15,7 +15,7 @@ export const divergenceMutants: readonly Mutant[] = [
     file: check,
     find: "if (others.length === 0) return void",
     replace: "if (others.length >= 0) return void",
-    whyItMatters: "a replica that differs serves what was never written",
+    whyItMatters: "a diverged replica serves data that was never written",
     provokes: ["divergence"],
   },
   {
@@ -24,7 +24,7 @@ export const divergenceMutants: readonly Mutant[] = [
     file: check,
     find: "if (hasMajority(digest)) return this.#agree",
     replace: "if (hasMajority(digest) || others.length > 1) return this.#agree",
-    whyItMatters: "the one replica that is wrong goes on",
+    whyItMatters: "the diverged replica keeps running",
     provokes: ["divergence"],
   },
   {
@@ -33,16 +33,16 @@ export const divergenceMutants: readonly Mutant[] = [
     file: check,
     find: "if (hasMajority(digest)) return this.#agree",
     replace: "if (others.length === 0 && hasMajority(digest)) return this.#agree",
-    whyItMatters: "one replica that is wrong stops those that are right",
+    whyItMatters: "one diverged replica stops the correct ones",
     provokes: ["divergence"],
   },
   {
     name: "diverged-node-goes-on",
-    origin: "a replica that knows that it is wrong must not serve",
+    origin: "a replica that knows it has diverged must not serve",
     file: check,
     find: "    this.#node.fail(new DivergenceError(index, verdict, this.#describe(index)));\n",
     replace: "",
-    whyItMatters: "the operator is told nothing and clients read what was never written",
+    whyItMatters: "the operator is not notified, and clients read data that was never written",
     provokes: ["divergence"],
   },
   {
@@ -51,21 +51,21 @@ export const divergenceMutants: readonly Mutant[] = [
     file: driver,
     find: "    if (machine.digest !== undefined) digest.mix(machine.digest());\n",
     replace: "",
-    whyItMatters: "a replica that has executed a command too many is not found",
+    whyItMatters: "a replica that executed an extra command goes undetected",
     provokes: ["divergence"],
   },
   {
     name: "results-left-out-of-the-digest",
-    origin: "what a session table answers is no part of the store's hash",
+    origin: "the results in the session table are not part of the store's hash",
     file: driver,
     find: "      this.#digest?.mix(machine.digestOfResult?.(result) ?? digestOf(result));\n",
     replace: "",
-    whyItMatters: "a replica that answers what no other does is not found",
+    whyItMatters: "a replica that returns different results goes undetected",
     provokes: ["divergence"],
   },
   {
     name: "digest-not-in-the-snapshot",
-    origin: "whatever is compared must survive a restart",
+    origin: "the digest must survive a restart",
     file: driver,
     find: "new ReplicaDigest(!hasDigest, replicaDigest)",
     replace: "new ReplicaDigest(!hasDigest)",
@@ -73,7 +73,7 @@ export const divergenceMutants: readonly Mutant[] = [
   },
   {
     name: "digest-kept-over-a-restore",
-    origin: "whatever is compared must belong to the state that is there",
+    origin: "the digest must describe the current state",
     file: driver,
     find: "    this.#restoreDigest(header);\n",
     replace: "",
@@ -81,11 +81,11 @@ export const divergenceMutants: readonly Mutant[] = [
   },
   {
     name: "values-not-looked-at",
-    origin: "a hash that is kept up to date does not see memory that has changed",
+    origin: "an incrementally updated hash does not detect memory corruption",
     file: "kv/machine/machine.ts",
     find: "    store.scrub(thresholds.keys, thresholds.bytes);\n",
     replace: "",
-    whyItMatters: "a flipped bit in memory is served for ever",
+    whyItMatters: "a flipped bit in memory is served forever",
     provokes: ["divergence"],
   },
 ];

@@ -1,5 +1,5 @@
 /**
- * Mistakes in replacing a leader before its heartbeats are missed, and in giving a leadership up.
+ * Bugs in fast failover, which replaces a dead leader before the election timeout, and in stepping down.
  *
  * @module
  */
@@ -8,7 +8,7 @@ import type { Mutant } from "./mutant.ts";
 const follower = "raft/core/follower.ts";
 const transport = "raft/wire/tcp_transport.ts";
 
-/** All of them show where links flap. */
+/** All of these show up when links flap. */
 export const failoverMutants: readonly Mutant[] = [
   {
     name: "early-vote-under-a-lease",
@@ -16,20 +16,20 @@ export const failoverMutants: readonly Mutant[] = [
     file: follower,
     find: "  if (request.usesLease) state.ticksSincePromise = 0;\n",
     replace: "",
-    whyItMatters: "a leader that was wrongly taken for dead serves the past by its lease",
+    whyItMatters: "a leader that was wrongly presumed dead serves stale reads under its lease",
     provokes: ["leader-lease"],
   },
   {
     name: "lease-of-rounds-that-asked-for-none",
-    origin: "a lease is what followers have promised, and they promise it only when asked; Balsa's own",
+    origin: "a lease rests on the followers' promises, which they give only on request; Balsa's own",
     file: "raft/core/leader.ts",
     find: "reply.readRound > (leadership.lease?.afterRound ?? Infinity);",
     replace: "reply.readRound > (leadership.lease === null ? 0 : -1);",
-    whyItMatters: "the first reads by lease count on followers that are free to elect another leader",
+    whyItMatters: "the first lease reads rely on followers that are free to elect another leader",
   },
   {
     name: "dead-by-a-closed-port",
-    origin: "a port can refuse for other reasons than that its process has ended; Balsa's own",
+    origin: "a refused connection does not prove that the process has exited; Balsa's own",
     file: transport,
     find: "const hello = this.#finished.get(id);",
     replace: "const hello = this.#finished.get(id) ?? this.#inbound.get(id)?.hello;",
@@ -37,11 +37,11 @@ export const failoverMutants: readonly Mutant[] = [
   },
   {
     name: "dead-again-and-again",
-    origin: "what was wrong once is wrong again; Balsa's own",
+    origin: "a process that was wrongly reported dead must not be reported again; Balsa's own",
     file: transport,
     find: "    if (this.#dead.get(id) === hello.run) return;\n",
     replace: "",
-    whyItMatters: "each time that a network hiccups there is an election",
+    whyItMatters: "every network glitch causes an election",
   },
   {
     name: "vote-on-hearsay",
@@ -49,7 +49,7 @@ export const failoverMutants: readonly Mutant[] = [
     file: follower,
     find: `return state.role === "leader" || state.ticksSinceLeader < state.config.electionTimeoutTicks;`,
     replace: `return state.role === "leader" || state.ticksSincePromise < state.config.electionTimeoutTicks;`,
-    whyItMatters: "one node that has lost the leader deposes it",
+    whyItMatters: "a single node that loses contact with the leader deposes it",
   },
   {
     name: "dead-leader-heard-in-vain",
@@ -57,15 +57,15 @@ export const failoverMutants: readonly Mutant[] = [
     file: follower,
     find: "  state.ticksSinceLeader = 0;\n",
     replace: "  if (state.ticksSinceLeader < state.config.electionTimeoutTicks) state.ticksSinceLeader = 0;\n",
-    whyItMatters: "a node that was wrong once goes on voting for any candidate",
+    whyItMatters: "a node that once presumed its leader dead keeps voting for any candidate",
   },
   {
     name: "new-leader-replaced-at-once",
-    origin: "elections that follow each other leave no time to write; Balsa's own",
+    origin: "back-to-back elections leave no time for writes; Balsa's own",
     file: "raft/core/state.ts",
     find: "    if (leader !== null) this.ticksSincePromise = 0;\n",
     replace: "",
-    whyItMatters: "a network that hiccups deposes one leader after the other",
+    whyItMatters: "a flaky network deposes one leader after another",
   },
   {
     name: "candidacy-repeated-before-durable",
@@ -74,7 +74,7 @@ export const failoverMutants: readonly Mutant[] = [
     file: "raft/core/candidate.ts",
     find: "else effects.sendAfterPersist({",
     replace: `else effects[state.electionElapsedTicks > 0 ? "send" : "sendAfterPersist"]({`,
-    whyItMatters: "a candidate whose disk is slow, and that loses power, gives its vote to another",
+    whyItMatters: "a candidate with a slow disk loses power and then votes for another candidate",
   },
   {
     name: "cut-off-reported-as-not-done",
@@ -89,6 +89,6 @@ export const failoverMutants: readonly Mutant[] = [
           : { kind: "unknown", reason },
       );
     }`,
-    whyItMatters: "a client is told that a write was not done which the next leader commits",
+    whyItMatters: "a write is reported as not done, and the next leader commits it",
   },
 ].map((mutant) => ({ ...mutant, focus: "flaps" }));

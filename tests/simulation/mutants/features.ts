@@ -1,5 +1,5 @@
 /**
- * Mistakes in single features of the store: versions, transactions, ranges, locks.
+ * Bugs in individual features of the store: versions, transactions, ranges and locks.
  *
  * @module
  */
@@ -13,24 +13,24 @@ const machine = "kv/machine/machine.ts";
 export const featureMutants: readonly Mutant[] = [
   {
     name: "version-not-compared",
-    origin: "MIT 6.5840 lab 2: a put is done only if the versions agree",
+    origin: "MIT 6.5840 lab 2: a put succeeds only if the versions match",
     file: store,
     find: "if (current === version) return this.put(key, value);",
     replace: "if (current >= version) return this.put(key, value);",
-    whyItMatters: "a put made in ignorance of another one replaces it",
+    whyItMatters: "a put overwrites a value that its client never saw",
   },
   {
     name: "sessionless-refusal-believed",
-    origin: "MIT 6.5840 lab 2: a refusal of what was sent twice is ErrMaybe",
+    origin: "MIT 6.5840 lab 2: a rejected retry is ErrMaybe",
     file: "kv/client/results.ts",
     find: 'return isRepeated ? { kind: "maybe" } : outcome;',
     replace: "return outcome;",
-    whyItMatters: "a client is told that its put was not done, which was done by the first sending",
+    whyItMatters: "a put is reported as not done although its first attempt succeeded",
     focus: "timeouts",
   },
   {
     name: "transaction-half-done",
-    origin: "all of it or nothing",
+    origin: "transactions are atomic",
     file: transaction,
     find: "for (const step of undo.reverse()) {",
     replace: "for (const step of undo.slice(1).reverse()) {",
@@ -43,7 +43,7 @@ export const featureMutants: readonly Mutant[] = [
     find: "const holds = it.comparisons.every((comparison) => isTrue(store, comparison));",
     replace: "const holds = it.comparisons.length === 0 ||\n" +
       "    it.comparisons.some((comparison) => isTrue(store, comparison));",
-    whyItMatters: "a transaction does what it should not have done",
+    whyItMatters: "a transaction runs although one of its comparisons failed",
   },
   {
     name: "absent-key-equals-empty-value",
@@ -51,15 +51,15 @@ export const featureMutants: readonly Mutant[] = [
     file: transaction,
     find: "? (entry?.version ?? 0) === comparison.version",
     replace: "? (entry?.version ?? comparison.version) === comparison.version",
-    whyItMatters: "a transaction takes a key that is gone for unchanged",
+    whyItMatters: "a transaction treats a deleted key as unchanged",
   },
   {
     name: "prefix-deleted-but-for-the-last",
-    origin: "a deletion tells how many keys it took away, and takes away as many",
+    origin: "a prefix deletion removes as many keys as it reports",
     file: store,
     find: "for (const key of keys) {\n      this.delete(key);",
     replace: "for (const key of keys.slice(0, Math.max(1, keys.length - 1))) {\n      this.delete(key);",
-    whyItMatters: "a key outlives the deletion of all keys like it",
+    whyItMatters: "a key survives the deletion of its prefix",
   },
   {
     name: "lock-released-by-anyone",
@@ -67,7 +67,7 @@ export const featureMutants: readonly Mutant[] = [
     file: locks,
     find: "if (this.held(name, nowMs)?.token !== token) return notHeld;\n    this.#locks.delete(name);",
     replace: "if (this.held(name, nowMs) === null) return notHeld;\n    this.#locks.delete(name);",
-    whyItMatters: "a late release gives the lock of another away",
+    whyItMatters: "a late release frees another client's lock",
     focus: "features",
   },
   {
@@ -76,7 +76,7 @@ export const featureMutants: readonly Mutant[] = [
     file: locks,
     find: "if (lock?.token !== token) return notHeld;",
     replace: "if (lock === null) return notHeld;",
-    whyItMatters: "two believe that they hold the lock",
+    whyItMatters: "two clients believe that they hold the lock",
     focus: "features",
   },
   {
@@ -85,24 +85,24 @@ export const featureMutants: readonly Mutant[] = [
     file: "kv/operations/locks.ts",
     find: "locks.acquire(it.name, it.leaseMs, sequence, clusterTimeMs)",
     replace: "locks.acquire(it.name, it.leaseMs, 1 + (sequence >>> 4), clusterTimeMs)",
-    whyItMatters: "a resource cannot tell the holder from the one before it",
+    whyItMatters: "a resource cannot distinguish the current holder from the previous one",
   },
   {
     name: "locks-lost-on-restore",
-    origin: "whatever decides about results belongs into the snapshot",
+    origin: "all state that affects results belongs in the snapshot",
     file: machine,
     find: "Object.assign(this.#state, restored,",
     replace: "Object.assign(this.#state, restored, { locks: new LockTable(this.#options) },",
-    whyItMatters: "a replica that starts from a snapshot gives away what is held",
+    whyItMatters: "a replica that starts from a snapshot grants locks that are already held",
   },
   {
     name: "lease-counted-from-the-answer",
-    origin: "Gray and Cheriton 1989: the holder must count from before it asked",
+    origin: "Gray and Cheriton 1989: the holder must measure its lease from when it sent the request",
     file: "kv/client/lock.ts",
     find: "return new HeldLock(this.#clerk, this.name, result.token, this.#leaseMs, sentAtMs, scope);",
     replace:
       "return new HeldLock(this.#clerk, this.name, result.token, this.#leaseMs, clock.monotonicMs() + this.#leaseMs / 2, scope);",
-    whyItMatters: "a holder goes on for a while when the lock is another's",
+    whyItMatters: "a holder keeps working after another client has acquired the lock",
     focus: "features",
     provokes: ["mutual-exclusion"],
   },

@@ -1,5 +1,5 @@
 /**
- * Mistakes in sessions, in the client that repeats its calls, and in the store's snapshots.
+ * Bugs in sessions, client retries and the store's snapshots.
  *
  * @module
  */
@@ -18,16 +18,16 @@ export const keyValueMutants: readonly Mutant[] = [
     file: store,
     find: "(this.#keepsVersions ? this.deletedVersion : 0)",
     replace: "0",
-    whyItMatters: "who has read a deleted key overwrites its successor",
+    whyItMatters: "a client that read a key before its deletion overwrites the recreated key",
     provokes: ["key-versions"],
   },
   {
     name: "deleted-version-not-in-snapshots",
-    origin: "store.ts: the number that new keys begin above is part of the state",
+    origin: "store.ts: the highest deleted version is part of the state",
     file: "kv/machine/snapshot.ts",
     find: 'counterFrom(deletedVersion, 0, "the highest deleted version")',
     replace: "0 * Number(deletedVersion)",
-    whyItMatters: "a replica that was restored gives new keys other versions than the others",
+    whyItMatters: "a restored replica assigns different versions to new keys than the other replicas",
   },
   {
     name: "retry-executed-again",
@@ -41,15 +41,15 @@ export const keyValueMutants: readonly Mutant[] = [
   },
   {
     name: "batch-under-one-serial",
-    origin: "thesis 6.3: each command has a serial number of its own",
+    origin: "thesis 6.3: each command has a unique serial number",
     file: sessions,
     find: "      serial++;\n",
     replace: "",
-    whyItMatters: "of the writes that travel together only the first is done",
+    whyItMatters: "only the first write of a batch is executed",
   },
   {
     name: "place-of-a-call-given-away",
-    origin: "protocol.ts: null travels in place of a command that was given up",
+    origin: "protocol.ts: null is sent in place of an abandoned command",
     file: client,
     find: "    const { calls: { length }, firstSerial, session } = batch;\n",
     replace: "    const { firstSerial, session } = batch;\n" +
@@ -59,15 +59,15 @@ export const keyValueMutants: readonly Mutant[] = [
       find: "      if (isAbandoned) writer.null();\n      else writer",
       replace: "      if (!isAbandoned) writer",
     }],
-    whyItMatters: "writes behind it get the serials and the results of others",
+    whyItMatters: "the writes after an abandoned one get the wrong serial numbers and results",
   },
   {
     name: "given-up-call-sent-all-the-same",
-    origin: "protocol.ts: null travels in place of a command that was given up",
+    origin: "protocol.ts: null is sent in place of an abandoned command",
     file: "raft/service/client/calls.ts",
     find: "    this.isAbandoned = !isUnknown;\n",
     replace: "",
-    whyItMatters: "a client is told that its write will never be done, and it is done with the others of its batch",
+    whyItMatters: "a write is reported as not done, and is then executed with the rest of its batch",
   },
   {
     name: "result-forgotten-too-early",
@@ -88,7 +88,7 @@ export const keyValueMutants: readonly Mutant[] = [
     file: "raft/service/client/client_session.ts",
     find: "return this.#batches[this.#first]?.firstSerial ?? this.#nextSerial;",
     replace: "return this.#batches[this.#first + 1]?.firstSerial ?? this.#nextSerial;",
-    whyItMatters: "the cluster forgets what the client still asks for",
+    whyItMatters: "the cluster discards results that the client is still waiting for",
   },
   {
     name: "snapshot-without-sessions",
@@ -101,7 +101,7 @@ export const keyValueMutants: readonly Mutant[] = [
       find: "count: this.#sessions.size,",
       replace: "count: 0,",
     }],
-    whyItMatters: "a replica that starts from a snapshot knows no client",
+    whyItMatters: "a replica that starts from a snapshot has no sessions",
     provokes: ["replica-state"],
   },
   {
@@ -110,7 +110,7 @@ export const keyValueMutants: readonly Mutant[] = [
     file: sessions,
     find: "        this.#sessions = table;\n",
     replace: "        this.#sessions = this.emptyTable();\n",
-    whyItMatters: "a replica that starts from a snapshot knows no client",
+    whyItMatters: "a replica that starts from a snapshot has no sessions",
   },
   {
     name: "results-left-out-of-the-snapshot",
@@ -133,7 +133,7 @@ export const keyValueMutants: readonly Mutant[] = [
     file: sessions,
     find: "        this.#sequence = head.sequence;\n",
     replace: "",
-    whyItMatters: "ids of sessions and tokens of locks are given again after a restart",
+    whyItMatters: "session ids and fencing tokens are reused after a restart",
   },
   {
     name: "snapshot-shares-nodes",
@@ -146,11 +146,11 @@ export const keyValueMutants: readonly Mutant[] = [
   },
   {
     name: "versions-lost-in-the-snapshot",
-    origin: "whatever decides about results belongs into the snapshot",
+    origin: "all state that affects results belongs in the snapshot",
     file: "kv/state/store.ts",
     find: "{ value: kept, version, bytes, hash }",
     replace: "{ value: kept, version: Math.min(version, 1), bytes, hash }",
-    whyItMatters: "a replica that starts from a snapshot answers with other versions",
+    whyItMatters: "a replica that starts from a snapshot returns different versions",
   },
   {
     name: "session-activity-lost-on-restore",
@@ -167,7 +167,7 @@ export const keyValueMutants: readonly Mutant[] = [
     file: client,
     find: 'if (outcome.kind === "lost") batch.mayHaveRun = true;',
     replace: 'if (outcome.kind === "lost") batch.isInFlight = false;',
-    whyItMatters: "a client is told that a write was not done that was done",
+    whyItMatters: "an executed write is reported as not done",
   },
   {
     name: "unknown-taken-for-not-done",
@@ -176,7 +176,7 @@ export const keyValueMutants: readonly Mutant[] = [
     file: client,
     find: 'if (refusal.kind === "unknown") batch.mayHaveRun = true;\n        else for',
     replace: "for",
-    whyItMatters: "a client is told that a write was not done that was done when its leader had lost its office",
+    whyItMatters: "a write is reported as not done although it was executed after its leader stepped down",
   },
   {
     name: "expired-write-begun-anew",
@@ -204,7 +204,7 @@ export const keyValueMutants: readonly Mutant[] = [
   },
   {
     name: "malformed-message-believed",
-    origin: "a frame that was damaged on its way must not become part of the log",
+    origin: "a frame that was corrupted in transit must not reach the log",
     file: "raft/wire/frame.ts",
     find: "if (reader.unsigned() !== computed) throw",
     replace: "if (reader.unsigned() !== computed && computed < 0) throw",

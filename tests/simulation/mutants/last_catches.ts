@@ -1,7 +1,7 @@
 /**
- * With which run each mutant was caught the last time. That is a hint and no more: the run is repeated before anything else is
- * tried, and mostly catches the mutant again, for seconds in place of minutes. When the sources change a seed comes to stand for
- * another run; if it finds nothing the mutant is looked for as if nothing were known of it.
+ * Records the run that last caught each mutant. This is only a hint: that run is tried first and usually catches the
+ * mutant again, in seconds instead of minutes. After a change to the sources, the same seed may produce a different
+ * run. If it passes, the usual search follows.
  *
  * `deno task mutants --remember` writes the file.
  *
@@ -9,44 +9,43 @@
  */
 import { type FocusName, focusNames } from "../focused_plans.ts";
 
-/** A run that has caught a mutant. */
+/** A run that caught a mutant. */
 export interface Catch {
-  /** Its seed. */
   readonly seed: number;
-  /** What it was focused on, if it was. */
+  /** The focus of the run, if it had one. */
   readonly focus?: FocusName;
 }
 
-/** Runs by the name of the trial, see `trialName`. */
+/** Runs, keyed by `trialName`. */
 export type Catches = ReadonlyMap<string, Catch>;
 
 const file = new URL("./last_catches.json", import.meta.url);
 
-/** What the file says. */
+/** Reads `last_catches.json`. */
 export async function readCatches(): Promise<Catches> {
   return parseCatches(await Deno.readTextFile(file));
 }
 
-/** Makes the file say that. */
+/** Overwrites `last_catches.json`. */
 export async function writeCatches(catches: Catches): Promise<void> {
   await Deno.writeTextFile(file, formatCatches(catches));
 }
 
-/** Reads the file's text; throws a RangeError that names the entry that is wrong. */
+/** Parses the file's contents. Throws a RangeError that names the invalid entry. */
 export function parseCatches(text: string): Catches {
   const entries: Record<string, { readonly seed?: unknown; readonly focus?: unknown }> = JSON.parse(text);
   return new Map(
     Object.entries(entries).map(([name, { seed, focus }]) => {
       const known = focusNames.find((one) => one === focus);
       if (typeof seed !== "number" || !Number.isSafeInteger(seed) || seed < 0 || known !== focus) {
-        throw new RangeError(`Cannot use what is remembered of ${name}: ${JSON.stringify({ seed, focus })}`);
+        throw new RangeError(`Cannot use the recorded catch of ${name}: ${JSON.stringify({ seed, focus })}`);
       }
       return [name, known === undefined ? { seed } : { seed, focus: known }];
     }),
   );
 }
 
-/** The file's text: a line each, names ascending. */
+/** Formats the file's contents: one line per trial, sorted by name. */
 export function formatCatches(catches: Catches): string {
   const lines = [...catches].sort(([one], [other]) => one < other ? -1 : 1).map(([name, { seed, focus }]) => {
     const rest = focus === undefined ? "" : `, "focus": ${JSON.stringify(focus)}`;

@@ -1,5 +1,5 @@
 /**
- * Mistakes in leases: when they end, what goes with them, and what comes back.
+ * Bugs in leases: expiry, attached keys and snapshots.
  *
  * @module
  */
@@ -8,28 +8,28 @@ import type { Mutant } from "./mutant.ts";
 const leases = "kv/state/leases.ts";
 const machine = "kv/machine/machine.ts";
 
-/** All of them show where clients of single features are. */
+/** All of these show up under the focus "features". */
 export const leaseMutants: readonly Mutant[] = [
   {
     name: "lease-ends-without-its-keys",
-    origin: "Gray and Cheriton 1989: a lease's end takes away what was given under it",
+    origin: "Gray and Cheriton 1989: when a lease expires, everything granted under it is revoked",
     file: "kv/operations/leases.ts",
     find: "    for (const key of keys) state.store.delete(key);\n    return keys.length + ",
     replace: "    return keys.length + ",
-    whyItMatters: "a member that died is listed for ever",
+    whyItMatters: "a member that died is listed forever",
   },
   {
     name: "lease-kept-alive-after-its-end",
-    origin: "whether a lease has ended is decided by cluster time, not by who comes first",
+    origin: "cluster time decides whether a lease has expired, not the order of commands",
     file: leases,
     find: "const lease = this.#alive(id, nowMs);\n    if (lease === null) return false;",
     replace: "const lease = this.#leases.get(id) ?? null;\n    if (lease === null) return false;",
-    whyItMatters: "a lease that was seen to be over comes back",
+    whyItMatters: "a lease that was observed as expired comes back",
     provokes: ["lease"],
   },
   {
     name: "leases-lost-on-restore",
-    origin: "whatever decides about results belongs into the snapshot",
+    origin: "all state that affects results belongs in the snapshot",
     file: machine,
     find: "Object.assign(this.#state, restored,",
     replace: "Object.assign(this.#state, restored, { leases: new LeaseTable(this.#options) },",
@@ -37,7 +37,7 @@ export const leaseMutants: readonly Mutant[] = [
   },
   {
     name: "leases-ended-only-once",
-    origin: "the leader must see to it that leases end, whatever became of its last attempt",
+    origin: "the leader must keep expiring leases, whatever the outcome of its last attempt",
     file: "kv/server/leader_tasks.ts",
     find: "      this.#isProposing = false;\n",
     replace: "",
@@ -46,10 +46,10 @@ export const leaseMutants: readonly Mutant[] = [
   },
   {
     name: "put-leaves-the-lease",
-    origin: "etcd: a put without a lease takes the key from the one it had",
+    origin: "etcd: a put without a lease detaches the key from its previous lease",
     file: "kv/operations/keys.ts",
     find: "apply: (state, it) => withLease(state, it.key, 0, state.store.put(it.key, it.value)),",
     replace: "apply: ({ store }, it) => store.put(it.key, it.value),",
-    whyItMatters: "a key that was made permanent goes with a lease that it no longer has",
+    whyItMatters: "a key that was made permanent is deleted with its former lease",
   },
 ].map((mutant) => ({ ...mutant, focus: "features" }));

@@ -1,6 +1,6 @@
 /**
- * What a mutant is: the sources with one mistake in them, as an exact-text patch. Planting it in a copy of the sources shows
- * whether the simulation would notice the mistake.
+ * A mutant is a deliberate bug, written as an exact-text patch. Applying it to a copy of the sources shows whether the
+ * simulation would catch that bug.
  *
  * @module
  */
@@ -9,31 +9,31 @@ import type { FocusName } from "../focused_plans.ts";
 
 /** One replacement in one file. */
 export interface Edit {
-  /** The file, from the root of the repository. */
+  /** The file's path, relative to the repository root. */
   readonly file: string;
   /** The text to be replaced; occurs exactly once in the file. */
   readonly find: string;
-  /** What takes its place. */
+  /** The replacement text. */
   readonly replace: string;
 }
 
-/** A mistake. */
+/** A deliberate bug. */
 export interface Mutant extends Edit {
-  /** Its name, in words joined by hyphens. */
+  /** A unique name in kebab case. */
   readonly name: string;
-  /** Where the mistake is known from: a section of the paper or the thesis, a bug of another system, or a rule broken. */
+  /** The source of the bug: a section of the paper or thesis, a bug in another system, or the rule that it breaks. */
   readonly origin: string;
-  /** Number in the list of bugs that Raft systems had; see `known_bugs.ts`. */
+  /** The bug's number in `known_bugs.ts`. */
   readonly knownBug?: number;
-  /** What goes wrong with it. */
+  /** The consequence of the bug. */
   readonly whyItMatters: string;
-  /** Further edits without which the mistake would not show, or would not be one. */
+  /** Additional edits that the bug needs in order to have an effect. */
   readonly also?: readonly Edit[];
-  /** A focus of runs in which it shows soon; those are tried first, then all sorts of runs. */
+  /** A focus that exposes the bug quickly. Focused runs are tried before unfocused ones. */
   readonly focus?: FocusName;
-  /** Which swarm is to find it; that of a single cluster unless given. */
+  /** The swarm that must catch the bug. Defaults to the single-cluster swarm. */
   readonly swarm?: "shards";
-  /** Checks that must find it also when all others are off: so that each check is known to find something. */
+  /** Checks that must each catch the bug with all other checks disabled, which proves that they can fail. */
   readonly provokes?: readonly string[];
 }
 
@@ -42,24 +42,24 @@ export function editsOf(mutant: Mutant): readonly Edit[] {
   return [mutant, ...mutant.also ?? []];
 }
 
-/** What a trial is called: of the mutant with all checks, or with one of them alone. */
+/** Returns the name of a trial that runs the mutant with all checks, or with just the check `only`. */
 export function trialName({ name }: Mutant, only: string | null): string {
   return only === null ? name : `${name} / ${only} alone`;
 }
 
-/** Where the edit's text stands; throws when it does not stand there exactly once. */
+/** Returns the offset of the edit's `find` text. Throws unless it occurs exactly once. */
 export function locate(source: string, { file, find }: Edit): number {
   const at = source.indexOf(find);
   if (at < 0) throw new Error(`Cannot patch ${file}: it does not contain ${JSON.stringify(find)}; adapt the mutant`);
   if (source.indexOf(find, at + 1) >= 0) {
     throw new Error(
-      `Cannot patch ${file}: it contains ${JSON.stringify(find)} more than once; say more of what surrounds it`,
+      `Cannot patch ${file}: it contains ${JSON.stringify(find)} more than once; include more context`,
     );
   }
   return at;
 }
 
-/** The source with the edit made; throws when its text does not stand there exactly once. */
+/** Returns the source with the edit applied. Throws unless its `find` text occurs exactly once. */
 export function patched(source: string, edit: Edit): string {
   const at = locate(source, edit);
   return source.slice(0, at) + edit.replace + source.slice(at + edit.find.length);

@@ -1,5 +1,5 @@
 /**
- * Mistakes in the driver of a node, in its connections, and in the replicated state machine on top of it.
+ * Bugs in a node's driver, its connections, and the replicated state machine on top of it.
  *
  * @module
  */
@@ -20,24 +20,24 @@ export const nodeMutants: readonly Mutant[] = [
     find: "    this.#writing = Promise.resolve().then(() => storage.write(batch)).then(",
     replace: `    for (const message of batch.messagesAfterPersist) this.#node.send(message);
     this.#writing = storage.write(batch).then(`,
-    whyItMatters: "votes and acknowledgements that a power cut takes back",
+    whyItMatters: "a power loss undoes votes and acknowledgements that were already sent",
   },
   {
     name: "failed-write-called-done",
-    origin: "a failed fsync says nothing about what the disk has (fsyncgate, PostgreSQL 2018)",
+    origin: "after a failed fsync, the contents of the disk are unknown (fsyncgate, PostgreSQL 2018)",
     file: writer,
     find: `        if (error instanceof DiskFullError) this.#onDiskFull(error);
         else fail(error);`,
     replace: "        if (!this.#isStopped) this.#written(batch);",
-    whyItMatters: "a node with a broken disk acknowledges what it does not have",
+    whyItMatters: "a node with a broken disk acknowledges entries that it has not stored",
   },
   {
     name: "log-without-a-bound",
     origin: "a log that grows for as long as a snapshot takes; Balsa's own",
     file: node,
     find: "quota?.bytes(log.unpersistedBytes) ?? Infinity",
-    replace: "room === null ? 0 : Infinity",
-    whyItMatters: "a disk that is slow makes the log as large as it will go, on disk and in memory",
+    replace: "Infinity",
+    whyItMatters: "with a slow disk, the log grows without bound, on disk and in memory",
     focus: "disks",
     provokes: ["log-bound"],
   },
@@ -47,15 +47,15 @@ export const nodeMutants: readonly Mutant[] = [
     file: driver,
     find: "for (const entry of entries) {",
     replace: "for (const entry of [...entries].reverse()) {",
-    whyItMatters: "replicas that cut the log into other slices come to other states",
+    whyItMatters: "replicas that batch the log differently reach different states",
     provokes: ["state-machine-safety"],
   },
   {
     name: "entries-applied-during-a-restore",
-    origin: "etcd 13766: state and applied index go apart",
+    origin: "etcd 13766: state and applied index diverge",
     knownBug: 18,
     file: "raft/node/apply.ts",
-    // Both guards at once, `hasWork` and the loop of `run`: without either of them alone nothing happens.
+    // Disables both guards, `hasWork` and the loop in `run`. Disabling only one has no effect.
     find: "this.#restoring = applier.restore(snapshot, storage.readSnapshot()).then(",
     replace: "applier.restore(snapshot, storage.readSnapshot()).then(",
     whyItMatters: "entries change a state that is about to be replaced",
@@ -68,11 +68,11 @@ export const nodeMutants: readonly Mutant[] = [
     file: driver,
     find: "await this.#options.machine.restore(machineChunks);",
     replace: "for await (const _ of machineChunks);",
-    whyItMatters: "a replica that has got a snapshot goes on from its old state",
+    whyItMatters: "a replica that received a snapshot continues from its old state",
   },
   {
     name: "snapshot-of-a-later-state",
-    origin: "etcd 17780: what is saved is not what the index says",
+    origin: "etcd 17780: the saved state does not match the saved index",
     knownBug: 18,
     file: "kv/machine/machine.ts",
     find: `      entries: store.view(),`,
@@ -87,22 +87,22 @@ export const nodeMutants: readonly Mutant[] = [
     file: driver,
     find: "if (entry.clusterTimeMs > this.#clusterTimeMs) this.#advanceTime(entry.clusterTimeMs);",
     replace: "if (entry.clusterTimeMs > 0) this.#advanceTime(entry.clusterTimeMs);",
-    // The sessions guard it, too, for shards that move.
+    // The sessions have their own guard, for shards that move.
     also: [{
       file: sessions,
       find: "if (clusterTimeMs > this.#clusterTimeMs) this.#clusterTimeMs = clusterTimeMs;",
       replace: "this.#clusterTimeMs = clusterTimeMs;",
     }],
-    whyItMatters: "what has expired is there again, and what is ordered by time is not",
+    whyItMatters: "expired items come back, and ordering by time breaks",
   },
   {
     name: "cluster-time-lost-on-restore",
-    origin: "whatever decides about results belongs into the snapshot",
+    origin: "all state that affects results belongs in the snapshot",
     file: driver,
     find: "    this.#clusterTimeMs = header.clusterTimeMs;\n",
     replace: "",
     also: [{ file: sessions, find: "        this.#clusterTimeMs = head.clusterTimeMs;\n", replace: "" }],
-    whyItMatters: "a restored replica expires sessions at another time than the others",
+    whyItMatters: "a restored replica expires sessions at a different time than the others",
   },
   {
     name: "waiter-without-term",
@@ -122,7 +122,7 @@ export const nodeMutants: readonly Mutant[] = [
       else this.#remove(proposedIn, slots, index)?.callback(this.#slotLost);`,
       replace: `      this.#remove(proposedIn, slots, index)?.callback(this.#slotLost);`,
     }],
-    whyItMatters: "a client is told that its write was done when another one took its place",
+    whyItMatters: "a write is reported as done although another entry replaced it",
   },
   {
     name: "timeout-reported-as-not-done",
@@ -135,31 +135,31 @@ export const nodeMutants: readonly Mutant[] = [
         reason === "timeout" ? { kind: "notDone", reason, leader: this.#leader } : { kind: "unknown", reason },
       );
     }`,
-    whyItMatters: "a client is told that a write was not done that is done a moment later",
+    whyItMatters: "a write is reported as not done, and is executed a moment later",
     focus: "timeouts",
   },
   {
     name: "dials-broken-by-each-other",
-    origin: "what is given up too soon, and begun anew, never ends; Balsa's own",
+    origin: "an attempt that is always restarted too early never completes; Balsa's own",
     file: "raft/wire/peer_link.ts",
     find: "      this.#staleness.next();\n",
     replace: "",
-    whyItMatters: "nodes far from each other that dial at the same time never connect",
+    whyItMatters: "distant nodes that dial each other simultaneously never connect",
     focus: "lines",
   },
   {
     name: "entry-left-out-by-followers",
-    origin: "a replica that leaves out a command differs from the others",
+    origin: "a replica that skips a command differs from the others",
     file: driver,
     find: 'if (entry.kind === "command") {',
     replace: `if (entry.kind === "command") {
         if (entry.index % 97 === 0 && this.#options.node().leader !== this.#options.node().id) continue;`,
-    whyItMatters: "a replica silently goes its own way",
+    whyItMatters: "a replica silently diverges",
     provokes: ["replica-state", "convergence"],
   },
   {
     name: "state-outlives-the-node",
-    origin: "a process that starts has nothing but its disk",
+    origin: "a restarted process has no state except its disk",
     file: "raft/core/state.ts",
     find: "this.electionDeadlineTicks = minTicks + Math.floor(random() * minTicks);",
     replace: `this.electionDeadlineTicks = minTicks + Math.floor(random() * minTicks + drawn++) % minTicks;`,
@@ -168,15 +168,15 @@ export const nodeMutants: readonly Mutant[] = [
       find: "/** The state of one node. */",
       replace: "let drawn = 0;\n\n/** The state of one node. */",
     }],
-    whyItMatters: "a failing seed does not fail again",
+    whyItMatters: "a failing seed cannot be reproduced",
     provokes: ["determinism"],
   },
   {
     name: "true-randomness",
-    origin: "a simulation is worth nothing if it cannot be repeated",
+    origin: "a simulation must be reproducible",
     file: node,
     find: "random: () => random.next() };",
     replace: "random: () => Math.random() };",
-    whyItMatters: "a failing seed does not fail again",
+    whyItMatters: "a failing seed cannot be reproduced",
   },
 ];

@@ -1,5 +1,5 @@
 /**
- * Mistakes in rarely used operations of the store, in the bounds of its replies, and in what a token may read.
+ * Bugs in rarely used operations of the store, in reply size limits, and in the read access of tokens.
  *
  * @module
  */
@@ -111,7 +111,7 @@ const mutants: readonly Mutant[] = [
   },
   {
     name: "wide-character-in-binary-key",
-    origin: "input arrives as it was meant, or is rejected; a former bug of Balsa",
+    origin: "input is either stored unchanged or rejected; a former bug of Balsa",
     file: "raft/encoding/shape.ts",
     find: "if (/[\\u0100-\\uffff]/.test(text)) {",
     replace: "if (text.length < 0) {",
@@ -123,9 +123,9 @@ const mutants: readonly Mutant[] = [
     file: "raft/encoding/snapshot_frames.ts",
     find: "    if (chunk.length === 0) return;\n",
     replace: "",
-    whyItMatters: "an export whose last chunk is empty fails as cut short",
+    whyItMatters: "an export whose last chunk is empty fails as truncated",
   },
 ];
 
-/** All of them show in the operations scenario. */
+/** All of these show up in the operations scenario. */
 export const operationMutants: readonly Mutant[] = mutants.map((mutant) => ({ ...mutant, focus: "operations" }));

@@ -1,6 +1,6 @@
 /**
- * Mistakes on the day after a disaster: in what a recovered or restored cluster knows of the former one, in the
- * numbers that it gives out, and in how a lost disk is replaced.
+ * Bugs in disaster recovery: how a recovered or restored cluster tracks its predecessor, which sequence numbers it
+ * issues, and how a lost disk is replaced.
  *
  * @module
  */
@@ -15,7 +15,7 @@ const sessions = "raft/service/server/sessions.ts";
 const mutants: readonly Mutant[] = [
   {
     name: "former-cluster-forgotten",
-    origin: "a recovered directory keeps the ids of the clusters that it comes from; Balsa's own",
+    origin: "a recovered directory keeps the ids of its predecessor clusters; Balsa's own",
     file: disk,
     find: "origin: originFrom([...meta.meta.origin?.formerIds ?? [], meta.meta.clusterId, meta.meta.successorId]),",
     replace: "origin: originFrom([]),",
@@ -28,7 +28,7 @@ const mutants: readonly Mutant[] = [
     file: backup,
     find: "origin: originFrom([info.clusterId])",
     replace: "origin: null",
-    whyItMatters: "after a restore, forgotten nodes serve what the backup has replaced",
+    whyItMatters: "after a restore, forgotten nodes still serve the data that the backup replaced",
   },
   {
     name: "former-node-goes-on",
@@ -36,44 +36,44 @@ const mutants: readonly Mutant[] = [
     file: joining,
     find: "if (next !== undefined && !this.#hasFoundSuccessor) {",
     replace: "if (next !== undefined && this.#hasFoundSuccessor) {",
-    whyItMatters: "a node that has met the cluster that continues its own goes on without it",
+    whyItMatters: "a node that has discovered its cluster's successor keeps serving the old cluster",
   },
   {
     name: "recovery-beside-a-living-cluster",
-    origin: "a recovery by mistake must wait while a majority lives; Balsa's own",
+    origin: "a mistaken recovery must wait while a majority is alive; Balsa's own",
     file: continued,
     find: "if (formerIds.includes(other)) return hasLeader;",
     replace: "if (formerIds.includes(other)) return false;",
-    whyItMatters: "what the living majority goes on to acknowledge is lost, though nothing had to be",
+    whyItMatters: "writes that the surviving majority acknowledges are lost needlessly",
   },
   {
     name: "lost-numbers-used-again",
-    origin: "thesis 6.3: a session's id stands for one client",
+    origin: "thesis 6.3: a session id identifies one client",
     file: sessions,
     find: "    this.skipTo(later);\n",
     replace: "",
-    whyItMatters: "after a recovery, a client gets the results of another one's calls",
+    whyItMatters: "after a recovery, a client gets the results of another client's calls",
   },
   {
     name: "saved-numbers-used-again",
-    origin: "thesis 6.3: a session's id stands for one client",
+    origin: "thesis 6.3: a session id identifies one client",
     file: backup,
     find:
       "  yield* withSequenceGap(machine, (sequence) => sequenceAfterLoss(sequence, header.clusterTimeMs, nowMs));\n",
     replace: "  yield* machine;\n",
-    whyItMatters: "after a restore, a client gets the results of another one's calls",
+    whyItMatters: "after a restore, a client gets the results of another client's calls",
   },
   {
     name: "way-back-not-told",
-    origin: "flags are outdated once all others have moved; Balsa's own",
+    origin: "a node's flags are outdated once all other nodes have moved; Balsa's own",
     file: joining,
     find: `      if (advice !== "") return advice;\n`,
     replace: "",
-    whyItMatters: "a node that has lost its disk waits for ever at addresses without a node",
+    whyItMatters: "a node that lost its disk waits forever on addresses where no node listens",
   },
   {
     name: "founded-without-the-silent",
-    origin: "the quorum of a founding is all of its nodes; Consul's -bootstrap-expect asks for as many as are named",
+    origin: "bootstrap needs the agreement of all nodes, like Consul's -bootstrap-expect",
     file: joining,
     find: "    if (silent.length > 0) {\n      return `${name} waits: bootstrapping a new cluster needs all",
     replace:
@@ -96,10 +96,10 @@ const mutants: readonly Mutant[] = [
         replace: `const own = await file.update(() => ({ draft })).then(() => ({ kind: "done" }));`,
       },
     ],
-    whyItMatters: "a node whose disk is lost founds an empty cluster beside the living one",
+    whyItMatters: "a node that lost its disk bootstraps an empty cluster beside the running one",
     provokes: ["clusters"],
   },
 ];
 
-/** All of them show on a bad day. */
+/** All of these show up in the disaster recovery scenario. */
 export const recoveryMutants: readonly Mutant[] = mutants.map((mutant) => ({ ...mutant, focus: "recoveries" }));

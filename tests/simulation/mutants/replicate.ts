@@ -1,5 +1,5 @@
 /**
- * Mutants of how `replicate()` runs commands once, on the leader. The scenario "replicate" finds them.
+ * Bugs in how `replicate()` runs each command once, on the leader. The scenario "replicate" catches them.
  *
  * @module
  */
@@ -10,16 +10,16 @@ const entry = "raft/service/server/changes_entry.ts";
 const sessions = "raft/service/server/speculative_sessions.ts";
 const machine = "raft/replicate/object_machine.ts";
 
-/** Each breaks another rule. */
+/** Each mutant breaks a different rule. */
 export const replicateMutants: readonly Mutant[] = [
   {
     name: "replicate-commands-run-on-the-state-itself",
-    origin: "the leader runs commands on a copy that is ahead of the log",
+    origin: "the leader runs commands on a speculative copy of the state",
     file: machine,
     find: "const state = this.state.copy();",
     replace: "const state = this.state;",
     focus: "replicate",
-    whyItMatters: "reads see what may never be committed, and changes are made twice",
+    whyItMatters: "reads see uncommitted state, and changes are applied twice",
   },
   {
     name: "replicate-results-not-kept",
@@ -28,32 +28,32 @@ export const replicateMutants: readonly Mutant[] = [
     find: "        table.keep(session, serial, result);\n        return result;",
     replace: "        return result;",
     focus: "replicate",
-    whyItMatters: "a call that is sent again counts twice",
+    whyItMatters: "a retried call takes effect twice",
   },
   {
     name: "replicate-entry-after-any-other",
-    origin: "an entry names the one before, from whose state it was computed",
+    origin: "an entry names the predecessor whose state it was computed from",
     file: sessions,
     find: "after !== this.#lastId || after === 0 || ",
     replace: "",
-    // Entries are seldom lost in the middle.
+    // Entries are rarely lost in the middle of a sequence, so inject such losses.
     also: [{
       file: runs,
       find: "    replica.submitDecoded(entry, sessions.commandCodec.encode(entry), (outcome) => {",
       replace: `    const { clock, random } = this.#options;
     const losing = {
-      submitDecoded: (_entry: unknown, _bytes: unknown, told: (outcome: Outcome<Result>) => void) =>
-        void clock.after(20, () => told({ kind: "notDone", reason: "overloaded", leader: null })),
+      submitDecoded: (_entry: unknown, _bytes: unknown, callback: (outcome: Outcome<Result>) => void) =>
+        void clock.after(20, () => callback({ kind: "notDone", reason: "overloaded", leader: null })),
     };
     const port = random.next() < 0.02 ? losing : replica;
     port.submitDecoded(entry, sessions.commandCodec.encode(entry), (outcome) => {`,
     }],
     focus: "replicate",
-    whyItMatters: "changes of a state that never was are made",
+    whyItMatters: "changes computed from a state that never existed are applied",
   },
   {
     name: "replicate-copy-before-the-log-was-applied",
-    origin: "a leader copies the state after all that its log had when it began",
+    origin: "a new leader copies the state only after it has applied the log that it inherited",
     file: runs,
     find: 'outcome.kind === "done" ? sessions.inner.running?.(sessions.hasOldState) : undefined',
     replace: 'outcome.kind === "done" ? early : undefined',
@@ -63,17 +63,17 @@ export const replicateMutants: readonly Mutant[] = [
       replace:
         'const begin = { kind: "begin", id: this.#newId() } as const;\n    const early = sessions.inner.running?.(false);',
     }, {
-      // The check of tokens waits for the same.
+      // The token check waits for the same condition.
       file: "raft/service/server/access.ts",
       find: "return appliedIndex >= log.last.index || log.termAt(appliedIndex + 1) === currentTerm;",
       replace: "return appliedIndex >= 0 || log.termAt(appliedIndex + 1) === currentTerm;",
     }],
     focus: "replicate",
-    whyItMatters: "what the former leader had acknowledged is overwritten",
+    whyItMatters: "writes that the former leader acknowledged are overwritten",
   },
   {
     name: "replicate-call-with-a-result-runs-again",
-    origin: "a call that has a result does not run, and one that is under way waits",
+    origin: "a call that has a result is not run again, and a duplicate of a call in flight waits",
     file: runs,
     find:
       "command === null || this.#isAbandoned(position, at) ||\n        hasRun(known, position.session, position.firstSerial + at);",
@@ -83,7 +83,7 @@ export const replicateMutants: readonly Mutant[] = [
       { file: sessions, find: " || !matchesSessions(table, batches)", replace: "" },
     ],
     focus: "replicate",
-    whyItMatters: "clients send unanswered calls again, also to the same leader",
+    whyItMatters: "a call runs twice when its client retries it, even with the same leader",
   },
   {
     name: "replicate-leader-decides-who-has-expired",
@@ -98,7 +98,7 @@ export const replicateMutants: readonly Mutant[] = [
       replace: "const results = isAccepted(known, position) && this.#options.random.next() > 0.02 ?",
     }],
     focus: "replicate",
-    whyItMatters: "a client is told that its session has expired, and gives its calls up",
+    whyItMatters: "a client is wrongly notified that its session has expired, and abandons its calls",
   },
   {
     name: "replicate-rest-of-a-large-batch-forgotten",
@@ -107,16 +107,16 @@ export const replicateMutants: readonly Mutant[] = [
     find: "if (at > 0 && size.bytes + size.changes.length > thresholds.maxBytes) break;",
     replace: "if (at > 0 && size.bytes + size.changes.length > thresholds.maxBytes) { results.push(null); continue; }",
     focus: "replicate",
-    whyItMatters: "a call is answered that has never run",
+    whyItMatters: "a call that never ran gets a reply",
   },
   {
     name: "replicate-replaced-object-in-another-order",
-    origin: "a replaced object is compared with the new one, the order of its keys, too",
+    origin: "comparing an object with its replacement includes the order of the keys",
     file: "raft/replicate/changes.ts",
     find: "if (isKept ? !Object.is(kept[at], key) : hasKey(old, key)) return null;",
     replace: "",
     focus: "replicate",
-    whyItMatters: "the next leader's commands see another order than the last one's",
+    whyItMatters: "commands see a different key order after a leader change",
   },
   {
     name: "replicate-no-snapshot-after-old-commands",
@@ -152,7 +152,7 @@ export const replicateMutants: readonly Mutant[] = [
     find: 'callback(isRefusal(outcome) ? { kind: "unknown", reason: "timeout" } : outcome)',
     replace: "callback(outcome)",
     focus: "replicate",
-    whyItMatters: "a call fails as notDone, and has run",
+    whyItMatters: "a call fails as notDone although it ran",
   },
   {
     name: "replicate-entry-with-a-duplicate-counts",
@@ -160,7 +160,7 @@ export const replicateMutants: readonly Mutant[] = [
     file: sessions,
     find: "if (duplicate !== null && entry.rejectsDuplicates) return null;",
     replace: "",
-    // A leader that makes such entries, only where replicas reject them.
+    // Makes the leader produce such entries, but only at cluster versions where replicas reject them.
     also: [{
       file: runs,
       find: "isFull || this.#isInFlight(position)",
@@ -176,7 +176,7 @@ export const replicateMutants: readonly Mutant[] = [
     file: "raft/service/session_table.ts",
     find: "if (this.#serial === serial) return;",
     replace: "",
-    // As an entry of release 13b5482 with a duplicate does.
+    // Imitates an entry from release 13b5482 that contains a duplicate.
     also: [{
       file: sessions,
       find: "        if (result === null) return session.find(serial) ?? null;",
@@ -213,13 +213,13 @@ export const replicateMutants: readonly Mutant[] = [
     find: "      const failure = this.#reportFailure(request, error);\n",
     replace:
       '      if ((error as Error).name === "CborError") throw error;\n      const failure = this.#reportFailure(request, error);\n',
-    // Such a reply. By itself it violates the check "connect", and stops no node.
+    // Produces such a reply. On its own, this edit violates the check "connect" but stops no node.
     also: [{
       file: "raft/replicate/feed_protocol.ts",
       find: "to.array(2 * answer.changes.length);",
       replace: "to.array(answer.changes.length > 2 ? 70_000 : 2 * answer.changes.length);",
     }, {
-      // The second defence.
+      // Removes the second line of defence.
       file: "raft/service/server/requests.ts",
       find: "    } catch (error) {\n      respond(failWith(error));",
       replace: "    } catch (error) {\n      throw error;",

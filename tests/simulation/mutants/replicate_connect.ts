@@ -1,5 +1,5 @@
 /**
- * Mutants of how `connect()` clients get the state. The scenario "replicate" finds them.
+ * Bugs in how `connect()` clients load the state. The scenario "replicate" catches them.
  *
  * @module
  */
@@ -9,7 +9,7 @@ const copy = "raft/replicate/state_copy.ts";
 const feed = "raft/replicate/feed.ts";
 const transfers = "raft/replicate/transfers.ts";
 
-/** Each breaks another invariant of those three modules. */
+/** Each mutant breaks a different invariant. */
 export const connectMutants: readonly Mutant[] = [
   {
     name: "replicate-connect-transfers-numbered-by-node",
@@ -33,7 +33,7 @@ export const connectMutants: readonly Mutant[] = [
     find: "if (clients === 0 || nowMs - usedMs > thresholds.idleMs) return",
     replace: "return",
     focus: "replicate",
-    whyItMatters: "clients that start together end each other's loads forever",
+    whyItMatters: "clients that start together abort each other's loads forever",
   },
   {
     name: "replicate-connect-plain-state-in-one-chunk",
@@ -64,7 +64,7 @@ export const connectMutants: readonly Mutant[] = [
   },
   {
     name: "replicate-connect-failure-of-a-load-shared",
-    origin: "a caller's signal and timeout end that caller only",
+    origin: "a caller's signal and timeout affect only that caller",
     file: copy,
     find:
       "      } else if (this.#isLoading) await this.#pause(caller, Infinity);\n      else await this.#drive(caller);",
@@ -75,7 +75,7 @@ export const connectMutants: readonly Mutant[] = [
       replace: "  #isLoading = false;\n  #shared = Promise.resolve();\n  /**",
     }],
     focus: "replicate",
-    whyItMatters: "one visitor's abort fails the reads of all others",
+    whyItMatters: "one caller's abort fails the reads of all others",
   },
   {
     name: "replicate-connect-follow-exceeds-timeout",
@@ -84,7 +84,7 @@ export const connectMutants: readonly Mutant[] = [
     find: "this.#answeredMs >= timeoutMs",
     replace: "this.#answeredMs >= timeoutMs + 10_000",
     focus: "replicate",
-    whyItMatters: "a page shows an old state for ten seconds longer than it has allowed",
+    whyItMatters: "a page shows stale state for ten seconds longer than its timeout allows",
   },
   {
     name: "replicate-connect-reload-when-follower-lags",
@@ -99,7 +99,7 @@ export const connectMutants: readonly Mutant[] = [
         "        if (answer !== null && this.#isAt(origin)) this.#discardId();\n        // A node may lack an id",
     }],
     focus: "replicate",
-    whyItMatters: "a client that calls, reads and follows loads the whole state again and again",
+    whyItMatters: "a client that calls, reads and follows keeps reloading the whole state",
   },
   {
     name: "replicate-connect-earlier-load-counts",
@@ -112,7 +112,7 @@ export const connectMutants: readonly Mutant[] = [
   },
   {
     name: "replicate-connect-incomplete-answer-counts",
-    origin: "a read asks again until an answer is the last",
+    origin: "a read keeps fetching until an answer is marked as the last",
     file: copy,
     find: "      this.#changeTo(id);\n    }\n    return answer.isLast;",
     replace: "      this.#changeTo(id);\n    }\n    return true;",
@@ -121,7 +121,7 @@ export const connectMutants: readonly Mutant[] = [
   },
   {
     name: "replicate-connect-overlapping-answers-applied-twice",
-    origin: "changes that another answer has brought are skipped",
+    origin: "changes that another answer already delivered are skipped",
     file: copy,
     find: "of answer.changes.slice(known))",
     replace: "of answer.changes)",

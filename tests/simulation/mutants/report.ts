@@ -1,5 +1,5 @@
 /**
- * The matrix: which check found which mutant, and how soon.
+ * Reports which check caught which mutant, and how quickly.
  *
  * @module
  */
@@ -8,17 +8,15 @@ import type { Catch } from "./last_catches.ts";
 import { type Mutant, trialName } from "./mutant.ts";
 import { focusSeeds, type Trial } from "./trial.ts";
 
-/** A mutant that was tried. */
+/** The result of trying one mutant. */
 export interface Tried {
-  /** The mutant. */
   readonly mutant: Mutant;
   /** The check that was tried alone; null for all of them together. */
   readonly only: string | null;
-  /** How it went. */
   readonly trial: Trial;
 }
 
-/** One line about a trial. */
+/** Formats a trial as one line. */
 export function lineOf({ mutant, only, trial: { verdict, tookMs } }: Tried): string {
   const name = trialName(mutant, only).padEnd(58);
   const took = `${(tookMs / 1000).toFixed(1)} s`.padStart(8);
@@ -26,10 +24,10 @@ export function lineOf({ mutant, only, trial: { verdict, tookMs } }: Tried): str
     case "caught": {
       const again = verdict.seeds === 1 ? "1 seed" : `${verdict.seeds} seeds`;
       const seeds = verdict.isAgain ? "as before" : again;
-      const inVain = mutant.focus === undefined || verdict.isAgain
+      const missedFocus = mutant.focus === undefined || verdict.isAgain
         ? ""
         : `  after ${focusSeeds} focused on ${mutant.focus} without a catch`;
-      const focus = verdict.focus === undefined ? inVain : `  focused on ${verdict.focus}`;
+      const focus = verdict.focus === undefined ? missedFocus : `  focused on ${verdict.focus}`;
       return `${name} ${verdict.check.padEnd(26)} ${seeds.padStart(10)} ${took}${focus}`;
     }
     case "passed":
@@ -45,14 +43,14 @@ function firstLines(text: string): string {
   return text.split("\n").slice(0, 6).join("\n  ");
 }
 
-/** Trials in which nothing was found, by name. */
+/** Returns the names of the trials that did not catch their mutant. */
 export function survivors(tried: readonly Tried[]): string[] {
   return tried.filter(({ trial }) => trial.verdict.kind !== "caught").map(({ mutant, only }) =>
     trialName(mutant, only)
   );
 }
 
-/** The runs that have found something, by the name of the trial. */
+/** Returns the runs that caught a mutant, keyed by trial name. */
 export function catchesOf(tried: readonly Tried[]): Map<string, Catch> {
   const catches = new Map<string, Catch>();
   for (const { mutant, only, trial: { verdict } } of tried) {
@@ -63,7 +61,7 @@ export function catchesOf(tried: readonly Tried[]): Map<string, Catch> {
   return catches;
 }
 
-/** Mutants by the check that found them. */
+/** Returns the names of the mutants that each check caught. */
 export function caughtBy(tried: readonly Tried[]): Map<string, string[]> {
   const found = new Map<string, string[]>(checkNames.map((name) => [name, []]));
   for (const { mutant, trial: { verdict } } of tried) {
@@ -74,27 +72,31 @@ export function caughtBy(tried: readonly Tried[]): Map<string, string[]> {
   return found;
 }
 
-/** Checks that have found nothing and should have. */
+/** Returns the checks that caught no mutant and are not exempt. */
 export function idleChecks(tried: readonly Tried[]): string[] {
   return [...caughtBy(tried)].filter(([check, names]) => names.length === 0 && !exemptChecks.has(check)).map((
     [check],
   ) => check);
 }
 
-/** The whole matrix, as text. */
+/** Formats the summary of all trials. */
 export function matrix(tried: readonly Tried[]): string {
-  const lines = ["Mutants by the check that found them"];
+  const lines = ["Mutants by the check that caught them"];
   for (const [check, names] of caughtBy(tried)) {
-    const remark = names.length === 0 && exemptChecks.has(check) ? "(not meant to)" : "";
+    const remark = names.length === 0 && exemptChecks.has(check) ? "(exempt)" : "";
     lines.push(`  ${check.padEnd(26)} ${String(names.length).padStart(3)}  ${names.join(", ")}${remark}`);
   }
   const all = tried.filter(({ only }) => only === null);
   const caught = all.flatMap(({ trial: { verdict } }) => verdict.kind === "caught" ? [verdict] : []);
   const counts = caught.flatMap(({ isAgain, seeds }) => isAgain ? [] : [seeds]).sort((one, other) => one - other);
   const median = counts[Math.floor((counts.length - 1) / 2)] ?? 0;
-  const others = counts.length === 0 ? "" : `; seeds the others needed: median ${median}, most ${counts.at(-1) ?? 0}`;
+  const others = counts.length === 0
+    ? ""
+    : `; seeds the others needed: median ${median}, maximum ${counts.at(-1) ?? 0}`;
   lines.push(
-    `${caught.length} of ${all.length} mutants caught, ${caught.length - counts.length} of them by the run that did ` +
+    `${caught.length} of ${all.length} mutants caught, ${
+      caught.length - counts.length
+    } of them by the run that caught them ` +
       `last time${others}`,
   );
   return lines.join("\n");

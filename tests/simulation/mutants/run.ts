@@ -1,6 +1,6 @@
 /**
- * `deno task mutants`: plants one mistake at a time in a copy of the sources and runs the swarm there until a check finds it.
- * Ends with code 1 when a mistake is not found, or when the sources as they are do not pass.
+ * `deno task mutants`: applies one mutant at a time to a copy of the sources, and runs the swarm there until a check
+ * catches it. Exits with code 1 if a mutant survives or if the unmodified sources fail.
  *
  * @module
  */
@@ -10,16 +10,16 @@ import { type Catches, readCatches, writeCatches } from "./last_catches.ts";
 import { type Mutant, trialName } from "./mutant.ts";
 import { catchesOf, idleChecks, lineOf, matrix, survivors, type Tried } from "./report.ts";
 import { tryMutant } from "./trial.ts";
-import { Workshop } from "./scratch_copy.ts";
+import { ScratchCopy } from "./scratch_copy.ts";
 import { runProgram } from "../../support/command_line.ts";
 
-/** Seeds that the sources as they are must pass before anything is planted in them. */
+/** Number of seeds that the unmodified sources must pass before any mutant is tried. */
 const controlSeeds = 25;
 
-/** The time they may take for it, in milliseconds. */
+/** Time limit for those seeds, in milliseconds. */
 const controlMs = 900_000;
 
-/** One thing to try. */
+/** A trial to run. */
 interface Task {
   readonly mutant: Mutant;
   readonly only: string | null;
@@ -35,22 +35,22 @@ function tasksOf({ filter, shards, checks }: MutantsArguments): Task[] {
   ];
 }
 
-/** The sources as they are pass in each swarm that is to find something; returns what is wrong otherwise. */
+/** Runs each required swarm on the unmodified sources. Returns an error message if one fails. */
 async function control(
   tasks: readonly Task[],
   given: MutantsArguments,
   signal: AbortSignal,
 ): Promise<string | null> {
-  await using workshop = await Workshop.open();
+  await using copy = await ScratchCopy.open();
   const seeds = Math.min(given.seeds, controlSeeds);
   const budget = { firstSeed: given.seed, seeds, timeMs: controlMs, signal };
   for (const swarm of new Set(tasks.map(({ mutant }) => mutant.swarm))) {
-    const { verdict, tookMs } = await tryMutant(workshop, null, budget, { swarm });
-    const which = swarm === undefined ? "" : ` of the swarm of ${swarm}`;
+    const { verdict, tookMs } = await tryMutant(copy, null, budget, { swarm });
+    const which = swarm === undefined ? "swarm" : `swarm of ${swarm}`;
     if (verdict.kind !== "passed") {
-      return `Cannot judge mutants: without one the swarm${which} says ${JSON.stringify(verdict)}`;
+      return `Cannot test mutants: the ${which} fails on the unmodified sources: ${JSON.stringify(verdict)}`;
     }
-    console.log(`Without a mutant: ${seeds} seeds${which} pass (${(tookMs / 1000).toFixed(1)} s)`);
+    console.log(`Without a mutant: ${seeds} seeds of the ${which} pass (${(tookMs / 1000).toFixed(1)} s)`);
   }
   return null;
 }
@@ -65,11 +65,11 @@ async function tryAll(
   const budget = { firstSeed: given.seed, seeds: given.seeds, timeMs: given.seconds * 1000, signal };
   let next = 0;
   const work = async (): Promise<void> => {
-    await using workshop = await Workshop.open();
+    await using copy = await ScratchCopy.open();
     for (let task = tasks[next++]; task !== undefined; task = tasks[next++]) {
       const { mutant, only } = task;
       const lastCatch = lastCatches.get(trialName(mutant, only));
-      const done = { ...task, trial: await tryMutant(workshop, mutant, budget, { only, lastCatch }) };
+      const done = { ...task, trial: await tryMutant(copy, mutant, budget, { only, lastCatch }) };
       if (signal.aborted) return;
       tried.push(done);
       console.log(lineOf(done));
@@ -89,10 +89,10 @@ async function main(): Promise<number> {
     return 0;
   }
   if (tasks.length === 0) {
-    console.error(`Cannot try anything: no mutant's name contains ${given.filter.join(" or ")}; see --list`);
+    console.error(`Cannot select mutants: no mutant's name contains ${given.filter.join(" or ")}; see --list`);
     return 2;
   }
-  // Interrupted, the copies go all the same.
+  // Handle signals so that the scratch copies are removed after an interrupt.
   const interrupted = new AbortController();
   for (const name of ["SIGINT", "SIGTERM"] as const) Deno.addSignalListener(name, () => interrupted.abort());
   const problem = await control(tasks, given, interrupted.signal);
@@ -105,7 +105,7 @@ async function main(): Promise<number> {
   console.log(matrix(tried));
   if (given.remember) await writeCatches(new Map([...lastCatches, ...catchesOf(tried)]));
   const idle = given.filter.length === 0 && !given.shards ? idleChecks(tried) : [];
-  if (idle.length > 0) console.log(`Checks that have found nothing: ${idle.join(", ")}`);
+  if (idle.length > 0) console.log(`Checks that caught no mutant: ${idle.join(", ")}`);
   const left = survivors(tried);
   if (left.length > 0) console.log(`NOT CAUGHT: ${left.join(", ")}`);
   return left.length > 0 || idle.length > 0 || interrupted.signal.aborted ? 1 : 0;

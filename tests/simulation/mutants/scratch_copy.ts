@@ -1,17 +1,17 @@
 /**
- * Copies of the sources in which mistakes may be planted. The checkout itself is only ever read.
+ * Scratch copies of the sources, to which mutants are applied. The checkout itself is never modified.
  *
  * @module
  */
 import { type Edit, editsOf, type Mutant, patched } from "./mutant.ts";
 
-/** The repository. */
+/** The repository root. */
 const root = new URL("../../../", import.meta.url);
 
-/** What a simulation is made of. */
+/** The folders that a simulation needs. */
 const folders = ["raft", "kv", "tests/simulation", "tests/support"];
 
-/** Files of the repository, from its root, that a simulation is made of. */
+/** Returns the files that a simulation needs, relative to the repository root. */
 async function sourceFiles(): Promise<string[]> {
   const files: string[] = [];
   const visit = async (folder: string): Promise<void> => {
@@ -26,20 +26,19 @@ async function sourceFiles(): Promise<string[]> {
   return files;
 }
 
-/** Text of a file of the repository, as it is today. */
+/** Reads a file from the checkout. */
 export function readSource(file: string): Promise<string> {
   return Deno.readTextFile(new URL(file, root));
 }
 
-/** Files that mutants change, with their text. */
+/** Returns the contents of the files that the mutants change, keyed by path. */
 export async function sourcesOf(mutants: readonly Mutant[]): Promise<Map<string, string>> {
   const files = new Set(mutants.flatMap((mutant) => editsOf(mutant).map(({ file }) => file)));
   return new Map(await Promise.all([...files].map(async (file) => [file, await readSource(file)] as const)));
 }
 
-/** One copy of the sources in a temporary directory, which goes when it is disposed of. */
-export class Workshop implements AsyncDisposable {
-  /** Where the copy is. */
+/** A copy of the sources in a temporary directory, which is removed on disposal. */
+export class ScratchCopy implements AsyncDisposable {
   readonly directory: string;
   readonly #sources: ReadonlyMap<string, string>;
 
@@ -49,7 +48,7 @@ export class Workshop implements AsyncDisposable {
   }
 
   /** Copies the sources. */
-  static async open(): Promise<Workshop> {
+  static async open(): Promise<ScratchCopy> {
     const directory = await Deno.makeTempDir({ prefix: "balsa-mutants-" });
     const sources = new Map<string, string>();
     for (const file of await sourceFiles()) {
@@ -59,11 +58,11 @@ export class Workshop implements AsyncDisposable {
       await Deno.mkdir(path.slice(0, path.lastIndexOf("/")), { recursive: true });
       await Deno.writeTextFile(path, text);
     }
-    return new Workshop(directory, sources);
+    return new ScratchCopy(directory, sources);
   }
 
-  /** Makes the edits, all of them on the sources as they are; throws before the first one is made when one does not fit. */
-  async plant(edits: readonly Edit[]): Promise<void> {
+  /** Applies the edits to the unmodified sources. If any edit does not apply, throws without writing a file. */
+  async apply(edits: readonly Edit[]): Promise<void> {
     const texts = new Map<string, string>();
     for (const edit of edits) {
       const text = texts.get(edit.file) ?? this.#sources.get(edit.file);
@@ -75,7 +74,7 @@ export class Workshop implements AsyncDisposable {
     for (const [file, text] of texts) await Deno.writeTextFile(`${this.directory}/${file}`, text);
   }
 
-  /** Takes the edits back. */
+  /** Reverts the edits. */
   async restore(edits: readonly Edit[]): Promise<void> {
     for (const { file } of edits) {
       const text = this.#sources.get(file);

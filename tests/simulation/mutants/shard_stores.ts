@@ -1,5 +1,5 @@
 /**
- * Mistakes in backups of a sharded store, and where two sharded stores meet.
+ * Bugs in backups of a sharded store, and in keeping two sharded stores apart.
  *
  * @module
  */
@@ -26,7 +26,7 @@ export const storeMutants: readonly Omit<Mutant, "swarm">[] = [
     file: watch,
     find: "${leader.term} ${question} ${connects}`",
     replace: "${leader.term} ${question}`",
-    whyItMatters: "an old group that was cut off during the restore serves on",
+    whyItMatters: "an old group that was cut off during the restore keeps serving",
   },
   {
     name: "client-ignores-group-cluster-id",
@@ -34,7 +34,7 @@ export const storeMutants: readonly Omit<Mutant, "swarm">[] = [
     file: router,
     find: "const clusterId = this.#configuration?.known[group]?.clusterId;",
     replace: 'const clusterId = "";',
-    whyItMatters: "a client writes to a rebuilt store without knowing that it is another one",
+    whyItMatters: "a client writes to a rebuilt store without knowing that the store was replaced",
   },
   {
     name: "mover-ignores-group-cluster-id",
@@ -42,7 +42,7 @@ export const storeMutants: readonly Omit<Mutant, "swarm">[] = [
     file: "kv/shards/server/mover.ts",
     find: "clusterName: clusterNameOf(group), clusterId };",
     replace: "clusterName: clusterNameOf(group) };",
-    whyItMatters: "an old group fetches shards of a rebuilt store, and has their only copies dropped",
+    whyItMatters: "an old group fetches shards of a rebuilt store, and causes their only copies to be dropped",
   },
   {
     name: "restored-store-names-no-former-one",
@@ -94,10 +94,10 @@ export const storeMutants: readonly Omit<Mutant, "swarm">[] = [
   },
   {
     name: "backup-of-group-reads-stale",
-    origin: "a backup has all writes that were acknowledged before it began",
+    origin: "a backup contains every write that was acknowledged before it started",
     file: "kv/shards/server/service.ts",
     find: "replica.readWith({ shard: 0, queries: [] }, consistency, ",
     replace: 'replica.readWith({ shard: 0, queries: [] }, "stale", ',
-    whyItMatters: "a backup from a follower that lags lacks acknowledged writes",
+    whyItMatters: "a backup from a lagging follower lacks acknowledged writes",
   },
 ];

@@ -1,5 +1,5 @@
 /**
- * Mistakes in the sharded store: in the moves of shards between groups, and in how clients follow them.
+ * Bugs in the sharded store: how shards move between groups, and how clients follow them.
  *
  * @module
  */
@@ -57,7 +57,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     file: group,
     find: "      incoming.later.push(change);\n",
     replace: "",
-    whyItMatters: "a shard that was to be passed on stays where it has come",
+    whyItMatters: "a shard that should be passed on stays with the group that received it",
   },
   {
     name: "next-configuration-waits-for-all-shards",
@@ -65,11 +65,11 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     file: watch,
     find: "      while (leader.leads) {\n",
     replace: "      while (leader.leads && machine.state.gaining.size === 0) {\n",
-    whyItMatters: "a dead group keeps the others' shards from going where later configurations want them",
+    whyItMatters: "a dead group blocks the moves of other groups' shards in later configurations",
   },
   {
     name: "dead-group-has-all-slots",
-    origin: "with one group dead and two leaving, no key of the living ones could be read",
+    origin: "with one group dead and two leaving, no key of the live groups could be read",
     file: mover,
     find: "if (!this.#attempts.begin(group, name)) return;",
     replace: "if (!this.#attempts.begin(noGroup, name)) return;",
@@ -78,7 +78,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
       find: "this.#attempts.end(group, name, end);",
       replace: "this.#attempts.end(noGroup, name, end);",
     }],
-    whyItMatters: "shards of living groups wait for a dead one",
+    whyItMatters: "shards of live groups wait for a dead one",
   },
   {
     name: "later-changes-not-in-the-snapshot",
@@ -100,7 +100,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
       replace: "    let number = configuration === null ? 0 : configuration.number + 1;\n" +
         "    if (number > 0 && await controller.at(number + 1, { timeoutMs: 4 * askTimeoutMs }) !== null) number++;\n",
     }],
-    whyItMatters: "a group does not lose a shard at the number at which another one asks for it",
+    whyItMatters: "a group does not freeze a shard at the configuration for which another group requests it",
   },
   {
     name: "dropped-before-it-is-whole",
@@ -110,7 +110,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     replace: '      case "more": {\n' +
       "        obligations.set(copyKey(chunk), { shard, ...incoming.source });\n" +
       "        return accepted;\n      }\n",
-    whyItMatters: "the former owner drops the only copy while it is on its way",
+    whyItMatters: "the former owner drops the only copy while it is in transit",
   },
   {
     name: "drop-of-another-copy",
@@ -119,7 +119,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     find: "    this.#state.lost.delete(copyKey(name));\n",
     replace:
       "    for (const [key, one] of this.#state.lost) if (one.shard === name.shard) this.#state.lost.delete(key);\n",
-    whyItMatters: "the confirmation of an old move takes the copy that a new one needs",
+    whyItMatters: "the confirmation of an old move drops the copy that a new move needs",
   },
   {
     name: "sequence-begun-anew",
@@ -127,7 +127,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     file: sessions,
     find: "        this.#sequence = head.sequence;\n",
     replace: "",
-    whyItMatters: "a session opened after the move has the id of one that was opened before",
+    whyItMatters: "a session opened after the move reuses the id of an earlier session",
   },
   {
     name: "sessions-left-behind",
@@ -135,15 +135,15 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     file: sessions,
     find: "        this.#sessions = table;\n",
     replace: "        this.#sessions = this.emptyTable();\n",
-    whyItMatters: "a call that is repeated after its shard has moved is not known there",
+    whyItMatters: "a call that is retried after its shard has moved is not deduplicated",
   },
   {
     name: "late-command-executed-again",
-    origin: "thesis 6.3: what the client has the result of is never executed again",
+    origin: "thesis 6.3: a command whose result the client has acknowledged is never executed again",
     file: sessions,
     find: "if (command === null || serial < session.lowestSerial) results.push(null);",
     replace: "if (command === null) results.push(null);",
-    whyItMatters: "a request that was held up on its way is executed when its result is forgotten",
+    whyItMatters: "a delayed request is executed again after its result was discarded",
     provokes: ["exactly-once"],
   },
   {
@@ -153,7 +153,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     find: "      if (isWanted() && !await leader.submit(",
     replace: '      if (typeof answer !== "string") incoming.take(answer);\n' +
       "      if (isWanted() && !await leader.submit(",
-    whyItMatters: "the leader takes a piece twice, and has another shard than its followers",
+    whyItMatters: "the leader applies a chunk twice, so its shard differs from its followers'",
   },
   {
     name: "last-piece-taken-for-all",
@@ -161,7 +161,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     file: reader,
     find: "    this.#fill(1);\n    this.#latest =",
     replace: "    this.#latest =",
-    whyItMatters: "a shard ends where a slice of it does",
+    whyItMatters: "a shard is truncated at the end of a slice",
   },
   {
     name: "coming-pieces-not-in-the-snapshot",
@@ -169,7 +169,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     file: snapshot,
     find: "      content: copy.chunks,\n",
     replace: "      content: [],\n",
-    whyItMatters: "a replica that restores a snapshot lacks the pieces that came before",
+    whyItMatters: "a replica that restores a snapshot lacks the chunks received so far",
   },
   {
     name: "lost-shards-not-in-the-snapshot",
@@ -185,7 +185,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     file: snapshot,
     find: "    ...[...obligations.values()].sort(byName).map(",
     replace: "    ...[...obligations.values()].filter(({ shard }) => shard < 0).sort(byName).map(",
-    whyItMatters: "former owners are never told that they can drop what they keep",
+    whyItMatters: "former owners are never notified that they can drop their copies",
   },
   {
     name: "fetch-from-who-is-behind",
@@ -197,7 +197,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
       "    const early = this.#state.serving.get(name.shard);\n" +
       "    const copy = lost.get(copyKey(name)) ??\n" +
       "      (this.number < name.frozenAt && early !== undefined ? { ...name, to: 0, hosted: early } : undefined);\n",
-    whyItMatters: "a replica that has not applied the configuration gives out a shard that still changes",
+    whyItMatters: "a replica that has not applied the configuration hands out a shard that is still changing",
   },
   {
     name: "oldest-copy-given",
@@ -207,7 +207,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     replace: "    const oldest = [...lost.values()].find(({ shard }) => shard === name.shard);\n" +
       "    if (copy !== undefined && oldest !== undefined) return { ...oldest, ...name };\n" +
       "    if (copy !== undefined) {\n      const { to } = copy;\n",
-    whyItMatters: "a shard that was lost twice goes back to what it was the first time",
+    whyItMatters: "a shard that moved away twice reverts to its state at the first move",
   },
   {
     name: "drop-confirmed-unasked",
@@ -215,7 +215,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     file: mover,
     find: "isDone(reply) ? true as const : null",
     replace: "isDone(reply) ? true as const : true as const",
-    whyItMatters: "a copy stays for ever when the first server that was asked does not lead",
+    whyItMatters: "a copy is kept forever if the first server contacted is not the leader",
   },
   {
     name: "elsewhere-taken-for-done",
@@ -225,11 +225,11 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     replace: '      if (hosted === undefined && command.command.kind === "batch") {\n' +
       '        return { kind: "results", results: command.command.commands.map(() => 1) };\n      }\n' +
       '      if (hosted === undefined) return { kind: "elsewhere", number: this.number };\n',
-    whyItMatters: "a write that came behind the configuration is acknowledged and lost",
+    whyItMatters: "a write that follows the configuration change is acknowledged and lost",
   },
   {
     name: "key-of-another-shard-taken",
-    origin: "a client of another make may be wrong about where a key belongs",
+    origin: "a third-party client may map a key to the wrong shard",
     file: service,
     find: '    if (problem !== null) return respond(refusalToCbor({ kind: "badRequest", message: problem }));\n',
     replace: "",
@@ -241,7 +241,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     file: group,
     find: "      hosted.store.waiting.close();\n",
     replace: "",
-    whyItMatters: "a watch hears nothing of what happens at the new owner",
+    whyItMatters: "a watch misses all changes at the new owner",
   },
   {
     name: "read-without-a-quorum",
@@ -249,7 +249,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     file: service,
     find: "replica.readWith({ shard, queries }, consistency, (outcome) => {",
     replace: 'replica.readWith({ shard, queries }, "stale", (outcome) => {',
-    whyItMatters: "a server that lags, or a group that has lost the shard, answers with what it has",
+    whyItMatters: "a lagging server, or a group that no longer owns the shard, serves stale reads",
   },
   {
     name: "configuration-never-looked-up-again",
@@ -257,11 +257,11 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     file: router,
     find: '    if (reply.kind === "elsewhere") {\n',
     replace: '    if (reply.kind === "elsewhere" && reply.number < 0) {\n',
-    whyItMatters: "a client does not understand that its shard is elsewhere",
+    whyItMatters: "a client never learns that its shard has moved",
   },
   {
     name: "change-without-a-comparison",
-    origin: "controllers may work at the same time",
+    origin: "several clients may change the configuration concurrently",
     file: keptByController,
     find: "    compare: [before],\n",
     replace: "    compare: number === 0 ? [before] : [],\n",
@@ -273,7 +273,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     file: configurations,
     find: "  const abandoned = Object.keys(groups).length === 0 ? from.shards : null;\n",
     replace: "  const abandoned = from.shards.length === 0 ? from.shards : null;\n",
-    whyItMatters: "when the last group has left the next one begins with nothing",
+    whyItMatters: "after the last group has left, the next group starts with empty shards",
   },
   {
     name: "join-without-asking",
@@ -285,11 +285,11 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
   },
   {
     name: "number-used-again",
-    origin: "a number that was used before, with an empty directory, stranded 128 shards",
+    origin: "reusing a group number with an empty directory stranded 128 shards",
     file: configurations,
     find: 'before.clusterId !== "" && clusterId !== "" &&',
     replace: 'before.clusterId === "" && clusterId !== "" &&',
-    whyItMatters: "a group without memory is asked for what another one has had",
+    whyItMatters: "an empty group is asked for the shards that its predecessor held",
   },
   {
     name: "controller-takes-any-key",
@@ -297,7 +297,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     file: rulesOfController,
     find: "one === null || isOwnWrite(one)) ? null : advice;",
     replace: "one === null || isOwnWrite(one)) ? null : null;",
-    whyItMatters: "a configuration that no group can read",
+    whyItMatters: "a client can write a configuration that no group can read",
   },
   {
     name: "given-up-group-serves-on",
@@ -305,7 +305,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     file: group,
     find: "    return this.#state.openTerm === term;\n",
     replace: "    return this.#state.openTerm <= term;\n",
-    whyItMatters: "a group that is back answers with outdated data, and takes writes that no other group sees",
+    whyItMatters: "a returning group serves stale data, and accepts writes that no other group sees",
   },
   {
     name: "copy-for-a-group-that-was-given-up",
@@ -313,15 +313,15 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     file: group,
     find: "isGivenUp(configuration, to) && since < lastGivenUpAt(configuration)",
     replace: "isGivenUp(configuration, to) && since < 0",
-    whyItMatters: "a group that is back takes the only copy, and has it dropped",
+    whyItMatters: "a returning group fetches the only copy and causes it to be dropped",
   },
   {
     name: "copy-before-the-lost-one-not-looked-for",
-    origin: "a shard that a lost group had not fetched yet is still where it was",
+    origin: "a shard that a lost group had not yet fetched is still with its former owner",
     file: formerOwners,
     find: "copy = (await gainOf(shard, copy, at)).source;",
     replace: "copy = (await gainOf(shard, copy, at)).source === null ? null : null;",
-    whyItMatters: "a shard begins without data that another group still has",
+    whyItMatters: "a shard starts without data that another group still has",
   },
   {
     name: "ids-given-again-after-a-loss",
@@ -329,7 +329,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     file: copies,
     find: "    this.resumeAt(numbersPerMs * Math.max(this.clusterTimeMs, clusterTimeMs));\n",
     replace: "    this.resumeAt(0 * clusterTimeMs);\n",
-    whyItMatters: "a client that had a session in the lost data has another one's now",
+    whyItMatters: "a client whose session was in the lost data now shares another client's session",
   },
   {
     name: "copies-for-a-lost-group-kept-for-ever",
@@ -337,7 +337,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     file: mover,
     find: "      if (!isGivenUp(configuration, copy.to)) continue;\n",
     replace: "      if (copy.shard >= 0) continue;\n",
-    whyItMatters: "no message says that such a copy is no longer needed",
+    whyItMatters: "the copy is kept forever, because no confirmation will ever arrive",
   },
   {
     name: "copies-for-a-lost-group-dropped-too-soon",
@@ -345,15 +345,15 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     file: mover,
     find: 'one.shard === shard && one.state === "serving")',
     replace: "one.shard === shard)",
-    whyItMatters: "the owner still waits for the copy that is dropped",
+    whyItMatters: "a copy is dropped while the new owner is still waiting for it",
   },
   {
     name: "loss-not-told",
-    origin: "no acknowledged write is lost without a command that says so",
+    origin: "no acknowledged write is lost without a command that reports the loss",
     file: losses,
     find: "  return number >= newest.number && shards.some(",
     replace: "  return number >= 0 * newest.number || shards.some(",
-    whyItMatters: "an operator accepts a loss without knowing what it is",
+    whyItMatters: "an operator accepts a loss without knowing its extent",
   },
   {
     name: "restored-controller-takes-changes-at-once",
@@ -361,7 +361,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     file: rulesOfController,
     find: "    if (!this.isAsking) return null;\n    const silent",
     replace: "    if (!this.isAsking || this.latest !== null) return null;\n    const silent",
-    whyItMatters: "there are two configurations of one number, and two groups take the same copy of a shard",
+    whyItMatters: "two configurations have the same number, and two groups fetch the same copy of a shard",
   },
   {
     name: "lost-configurations-not-written-again",
@@ -369,7 +369,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     file: rulesOfController,
     find: "const missing = this.#missing(latest, answers);",
     replace: "const missing = this.#missing(latest, answers).slice(0, 0);",
-    whyItMatters: "a group that was away never learns what has become of its shards",
+    whyItMatters: "a group that was offline never learns where its shards went",
   },
   {
     name: "next-owner-after-a-gap-not-noted",
@@ -377,7 +377,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     file: group,
     find: "      if (copy !== undefined) lost.set(key, { ...copy, to });\n",
     replace: "",
-    whyItMatters: "the copy for a group that was given up stays for ever, and that group can still take it",
+    whyItMatters: "the copy for a given-up group is kept forever, and that group can still fetch it",
   },
   {
     name: "copy-for-whoever-asks",
@@ -385,7 +385,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     file: group,
     find: 'isGivenUp(configuration, to) ? copy : "another";',
     replace: "isGivenUp(configuration, to) ? copy : copy;",
-    whyItMatters: "a group with a configuration that the controller has lost takes a shard that is another one's",
+    whyItMatters: "a group with a configuration that the controller has lost fetches another group's shard",
   },
   {
     name: "forgotten-group-serves-on",
@@ -393,7 +393,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     file: watch,
     find: "    await this.#close(problem);\n",
     replace: "",
-    whyItMatters: "a group that was given up is back, and does not find out that other groups have its shards",
+    whyItMatters: "a given-up group returns and does not discover that other groups own its shards",
   },
 ];
 

@@ -1,5 +1,5 @@
 /**
- * Mistakes in stable storage: what a crash takes, and what is found after it.
+ * Bugs in stable storage: durability across crashes, and recovery.
  *
  * @module
  */
@@ -17,7 +17,7 @@ export const storageMutants: readonly Mutant[] = [
     file: wal,
     find: "    await this.#file.sync();\n",
     replace: "",
-    whyItMatters: "a power cut takes what was acknowledged",
+    whyItMatters: "a power loss destroys acknowledged entries",
   },
   {
     name: "member-id-not-synced",
@@ -25,24 +25,24 @@ export const storageMutants: readonly Mutant[] = [
     file: "raft/storage/meta.ts",
     find: "    await file.sync();\n",
     replace: "",
-    whyItMatters: "a power cut leaves a node that does not know who it is",
+    whyItMatters: "a node loses its identity on power loss",
   },
   {
     name: "new-segment-not-synced",
-    origin: "fsync(2): the contents of a file and its name are made durable apart",
+    origin: "fsync(2): a file's contents and its directory entry are synced separately",
     file: wal,
     find: "    await file.sync();\n    file.close();",
     replace: "    file.close();",
-    whyItMatters: "a power cut leaves a segment without contents",
+    whyItMatters: "a power loss leaves an empty segment",
     focus: "segments",
   },
   {
     name: "new-segment-without-a-durable-name",
-    origin: "fsync(2): the contents of a file and its name are made durable apart",
+    origin: "fsync(2): a file's contents and its directory entry are synced separately",
     file: wal,
     find: "  await fileSystem.rename(temporary, name);\n  await fileSystem.syncDirectory();",
     replace: "  await fileSystem.rename(temporary, name);",
-    whyItMatters: "a power cut takes the segment with all that was acknowledged in it",
+    whyItMatters: "a power loss destroys the segment and the acknowledged entries in it",
     focus: "segments",
   },
   {
@@ -71,20 +71,21 @@ export const storageMutants: readonly Mutant[] = [
     file: "raft/storage/wal_recovery.ts",
     find: "this.#entries.length = Math.max(0, slot);",
     replace: "if (slot < 0) this.#entries.length = 0;",
-    whyItMatters: "a restart brings back what was truncated",
+    whyItMatters: "truncated entries reappear after a restart",
     provokes: ["node-start"],
   },
   {
     name: "torn-tail-refused",
-    origin: "a write that a crash cut short was never acknowledged",
+    origin: "a write that a crash interrupted was never acknowledged",
     knownBug: 12,
     file: recovery,
     find: "if (number !== newest) throw corruptError",
     replace: "if (number <= newest) throw corruptError",
-    // The repair of damaged logs takes it from there: it finds that nothing else is missing and writes the log anew. So the
-    // node does start, and what remains of the mistake is that each power cut is told and kept as damage. A check of the data
-    // alone never sees that.
-    whyItMatters: "each power cut leaves a copy of the log as damaged, and one without repair would keep the node down",
+    // Log repair then finds that nothing else is missing and rewrites the log, so the node still starts. The only
+    // remaining symptom is that every power loss is reported and preserved as damage, which checking the data alone
+    // never reveals.
+    whyItMatters:
+      "every power loss leaves a copy of the log marked as damaged; without repair the node would not start",
     focus: "segments",
     provokes: ["damage"],
   },
@@ -94,7 +95,7 @@ export const storageMutants: readonly Mutant[] = [
     file: "raft/storage/record.ts",
     find: "if (crc32(bytes.subarray(offset + 4, end)) !== checksum) {",
     replace: "if (checksum === 0) {",
-    whyItMatters: "a half-written batch is taken for a whole one",
+    whyItMatters: "a half-written batch is accepted as complete",
   },
   {
     name: "replayed-tail-not-made-durable",
@@ -102,7 +103,7 @@ export const storageMutants: readonly Mutant[] = [
     file: recovery,
     find: "if (log.torn !== null || log.unproven !== null) await file.sync();",
     replace: "if (log.torn !== null) await file.sync();",
-    whyItMatters: "what a restarted process counts as durable goes with the next power cut",
+    whyItMatters: "the next power loss destroys entries that a restarted process counted as durable",
   },
   {
     name: "snapshot-not-synced",
@@ -111,7 +112,7 @@ export const storageMutants: readonly Mutant[] = [
     file: "raft/storage/snapshot_file.ts",
     find: "      await this.#file.sync();\n",
     replace: "",
-    whyItMatters: "a power cut leaves a snapshot without contents, and the log before it is gone",
+    whyItMatters: "a power loss leaves an empty snapshot after the log before it was deleted",
   },
   {
     name: "unfinished-snapshot-adopted",
@@ -130,7 +131,7 @@ export const storageMutants: readonly Mutant[] = [
     file: snapshots,
     find: "if (offset !== nextOffset || crc32(data)",
     replace: "if (offset > nextOffset || crc32(data)",
-    whyItMatters: "a repeated chunk stands in the snapshot twice",
+    whyItMatters: "a duplicated chunk is written to the snapshot twice",
     focus: "chunks",
   },
   {
@@ -140,15 +141,15 @@ export const storageMutants: readonly Mutant[] = [
     file: directory,
     find: "return { snapshot, suffix: [], replaced: true };",
     replace: "return { snapshot, suffix: [], replaced: false };",
-    whyItMatters: "a crash between snapshot and log leaves two that do not fit",
+    whyItMatters: "a crash between writing the snapshot and resetting the log leaves them inconsistent",
   },
   {
     name: "refused-batch-not-cut-off",
-    origin: "a part of a write that found no room is still there; Balsa's own",
+    origin: "a write that fails on a full disk may leave partial data; Balsa's own",
     file: wal,
     find: "    await this.#file.truncate(this.#offset);\n",
     replace: "",
-    whyItMatters: "the log ends torn in a segment that is not the newest, which is damage",
+    whyItMatters: "a segment other than the newest has a torn tail, which counts as damage",
     focus: "room",
     provokes: ["damage"],
   },
@@ -158,17 +159,17 @@ export const storageMutants: readonly Mutant[] = [
     file: wal,
     find: "    if (this.#hasUnsyncedTruncation) await this.#file.sync();\n",
     replace: "",
-    whyItMatters: "a power cut brings back what was cut off, in a segment that is not the newest any more",
+    whyItMatters: "a power loss undoes the truncation of a segment that is no longer the newest",
     focus: "room",
   },
   {
     name: "full-disk-called-written",
-    origin: "an error is an error; Balsa's own",
+    origin: "a failed write must be reported; Balsa's own",
     file: "raft/storage/file_storage.ts",
     find: '    } catch (error) {\n      throw this.#fail("write the log", error);',
     replace:
       '    } catch (error) {\n      if (error instanceof DiskFullError) return;\n      throw this.#fail("write the log", error);',
-    whyItMatters: "a node acknowledges what it has no room for",
+    whyItMatters: "a node acknowledges entries that did not fit on its disk",
     focus: "room",
   },
 ];

@@ -1,26 +1,26 @@
 /**
- * Runs the swarm on a copy of the sources, until it finds something or its budget is used up.
+ * Runs the swarm on a copy of the sources until it finds a violation or exhausts its budget.
  *
  * @module
  */
 import type { FocusName } from "../focused_plans.ts";
 import type { Catch } from "./last_catches.ts";
 import { editsOf, type Mutant } from "./mutant.ts";
-import type { Workshop } from "./scratch_copy.ts";
+import type { ScratchCopy } from "./scratch_copy.ts";
 import type { SwarmSettings } from "../swarm_runner.ts";
 
-/** Seeds of the first swarm on a mutant, and of the largest. */
+/** Number of seeds in the first swarm for a mutant, and in the largest. */
 const firstSwarmSeeds = 10;
-const mostSwarmSeeds = 40;
+const maxSwarmSeeds = 40;
 
-/** Seeds of the focus that a mutant names, before runs of all sorts. */
+/** Number of focused seeds to run before the unfocused ones, if the mutant names a focus. */
 export const focusSeeds = 30;
 
-/** What a swarm is told besides its budget. */
+/** Swarm options other than the budget. */
 interface SwarmOptions {
-  /** Just that check counts; null for all. */
+  /** The only check to enable; null for all checks. */
   readonly only: string | null;
-  /** Whether it is the swarm of the sharded store. */
+  /** Whether to run the swarm of the sharded store. */
   readonly shards: boolean;
 }
 
@@ -28,19 +28,19 @@ interface SwarmOptions {
 export interface Budget {
   /** The first seed. */
   readonly firstSeed: number;
-  /** How many seeds; > 0. */
+  /** Number of seeds; > 0. */
   readonly seeds: number;
-  /** How long, in milliseconds of real time. */
+  /** Wall-clock time limit, in milliseconds. */
   readonly timeMs: number;
-  /** What all runs are focused on. */
+  /** The focus of all runs. */
   readonly focus?: FocusName;
-  /** When it is aborted, time is up. */
+  /** Aborting has the same effect as reaching the time limit. */
   readonly signal?: AbortSignal;
 }
 
-/** How it went. */
+/** The outcome of a trial. */
 export type Verdict =
-  /** A check has found the mistake, with the last of so many seeds; `focus` says what these were focused on. */
+  /** A check failed on the last of `seeds` seeds. `focus` is the focus of those runs. */
   | {
     readonly kind: "caught";
     readonly check: string;
@@ -48,72 +48,71 @@ export type Verdict =
     readonly seed: number;
     readonly seeds: number;
     readonly focus?: FocusName;
-    /** Whether it was the run that was tried because it had found the mistake before. */
+    /** Whether this was the recorded run that caught the mutant last time. */
     readonly isAgain: boolean;
   }
-  /** All seeds have passed. */
+  /** All seeds passed. */
   | { readonly kind: "passed" }
-  /** The time was over when so many seeds had passed. */
+  /** The time limit was reached after `seeds` seeds had passed. */
   | { readonly kind: "outOfTime"; readonly seeds: number }
-  /** The swarm itself did not run: what it said. */
+  /** The swarm itself failed to run. `message` is its output. */
   | { readonly kind: "broken"; readonly message: string };
 
 /** One trial. */
 export interface Trial {
-  /** How it went. */
   readonly verdict: Verdict;
-  /** How long it took, in milliseconds of real time. */
+  /** Wall-clock duration, in milliseconds. */
   readonly tookMs: number;
 }
 
-/** What else a trial may be told. */
+/** Options of {@link tryMutant}. */
 export interface TrialOptions {
-  /** Just that check counts; null, unless given, for all. */
+  /** The only check to enable. Defaults to null, which enables all checks. */
   readonly only?: string | null;
-  /** The run to begin with. */
+  /** The run to try first. */
   readonly lastCatch?: Catch | undefined;
-  /** Whose swarm; the mutant's own unless given. */
+  /** The swarm to run. Defaults to the mutant's. */
   readonly swarm?: Mutant["swarm"];
 }
 
-/** Tries a mutant, or with null the sources as they are. */
+/** Runs the swarm on a mutant, or on the unmodified sources if `mutant` is null. */
 export async function tryMutant(
-  workshop: Workshop,
+  copy: ScratchCopy,
   mutant: Mutant | null,
   budget: Budget,
   { only = null, lastCatch, swarm = mutant?.swarm }: TrialOptions = {},
 ): Promise<Trial> {
   const edits = mutant === null ? [] : editsOf(mutant);
   const startedMs = performance.now();
-  await workshop.plant(edits);
+  await copy.apply(edits);
   try {
     const options = { only, shards: swarm === "shards" };
-    const again = lastCatch === undefined ? null : await runAgain(workshop, lastCatch, budget, options);
+    const again = lastCatch === undefined ? null : await runAgain(copy, lastCatch, budget, options);
     const left = { ...budget, timeMs: budget.timeMs - (performance.now() - startedMs) };
-    const verdict = again ?? await runAll(workshop, mutant?.focus ?? null, left, options);
+    const verdict = again ?? await runAll(copy, mutant?.focus ?? null, left, options);
     return { verdict, tookMs: performance.now() - startedMs };
   } finally {
-    await workshop.restore(edits);
+    await copy.restore(edits);
   }
 }
 
-/** The run that found something before; null when it does not find anything now. */
+/** Repeats the run that last caught the mutant. Returns null if it no longer does. */
 async function runAgain(
-  workshop: Workshop,
+  copy: ScratchCopy,
   { seed, focus }: Catch,
   budget: Budget,
   options: SwarmOptions,
 ): Promise<Verdict | null> {
   const focused = focus === undefined ? {} : { focus };
-  // By now it may be one that hardly ever ends: most of the time is for the others.
+  // The seed may now produce a very long run, so reserve most of the time for the other seeds.
   const timeMs = budget.timeMs / 4;
-  const verdict = await runSwarm(workshop, { ...budget, timeMs, firstSeed: seed, seeds: 1, ...focused }, options);
+  const verdict = await runSwarm(copy, { ...budget, timeMs, firstSeed: seed, seeds: 1, ...focused }, options);
   return verdict.kind === "caught" ? { ...verdict, ...focused, isAgain: true } : null;
 }
 
-/** The runs of a focus, if there is one, then runs of all sorts. */
+/** Runs focused seeds if there is a focus, then unfocused ones. */
 async function runAll(
-  workshop: Workshop,
+  copy: ScratchCopy,
   focus: FocusName | null,
   budget: Budget,
   options: SwarmOptions,
@@ -121,22 +120,22 @@ async function runAll(
   const deadlineMs = performance.now() + budget.timeMs;
   if (focus !== null) {
     const seeds = Math.min(focusSeeds, budget.seeds);
-    const verdict = await runSwarms(workshop, { ...budget, seeds, focus }, options, deadlineMs);
+    const verdict = await runSwarms(copy, { ...budget, seeds, focus }, options, deadlineMs);
     if (verdict.kind === "caught") return { ...verdict, focus };
     if (verdict.kind !== "passed") return verdict;
   }
-  return await runSwarms(workshop, budget, options, deadlineMs);
+  return await runSwarms(copy, budget, options, deadlineMs);
 }
 
-/** Swarms of growing size, one after the other, so that it is known how far they got when time is up. */
+/** Runs swarms of increasing size in sequence, so that progress is known when the time limit is reached. */
 async function runSwarms(
-  workshop: Workshop,
+  copy: ScratchCopy,
   budget: Budget,
   options: SwarmOptions,
   deadlineMs: number,
 ): Promise<Verdict> {
   let seeds = 0;
-  for (let size = firstSwarmSeeds; seeds < budget.seeds; size = Math.min(2 * size, mostSwarmSeeds)) {
+  for (let size = firstSwarmSeeds; seeds < budget.seeds; size = Math.min(2 * size, maxSwarmSeeds)) {
     const timeMs = budget.signal?.aborted === true ? 0 : deadlineMs - performance.now();
     const part = {
       ...budget,
@@ -144,7 +143,7 @@ async function runSwarms(
       seeds: Math.min(size, budget.seeds - seeds),
       timeMs,
     };
-    const verdict = timeMs > 0 ? await runSwarm(workshop, part, options) : { kind: "outOfTime", seeds: 0 } as const;
+    const verdict = timeMs > 0 ? await runSwarm(copy, part, options) : { kind: "outOfTime", seeds: 0 } as const;
     if (verdict.kind === "caught" || verdict.kind === "outOfTime") return { ...verdict, seeds: seeds + verdict.seeds };
     if (verdict.kind === "broken") return verdict;
     seeds += part.seeds;
@@ -152,7 +151,7 @@ async function runSwarms(
   return { kind: "passed" };
 }
 
-async function runSwarm(workshop: Workshop, budget: Budget, { only, shards }: SwarmOptions): Promise<Verdict> {
+async function runSwarm(copy: ScratchCopy, budget: Budget, { only, shards }: SwarmOptions): Promise<Verdict> {
   const settings: SwarmSettings = {
     seed: budget.firstSeed,
     seeds: budget.seeds,
@@ -167,9 +166,9 @@ async function runSwarm(workshop: Workshop, budget: Budget, { only, shards }: Sw
   const runner = "tests/simulation/swarm_runner.ts";
   const child = new Deno.Command(Deno.execPath(), {
     args: ["run", "-A", "--no-config", "--no-lock", "--quiet", runner, JSON.stringify(settings)],
-    cwd: workshop.directory,
-    // Compiled copies are kept with the copy, and go with it.
-    env: { DENO_DIR: `${workshop.directory}/.deno` },
+    cwd: copy.directory,
+    // Keep Deno's cache inside the scratch copy, so that both are removed together.
+    env: { DENO_DIR: `${copy.directory}/.deno` },
     stdout: "piped",
     stderr: "piped",
   }).spawn();
@@ -191,7 +190,7 @@ async function runSwarm(workshop: Workshop, budget: Budget, { only, shards }: Sw
   }
 }
 
-/** What a swarm has printed says. */
+/** Derives the verdict from a swarm's exit code and output. */
 export function verdictOf(code: number, stdout: string, stderr: string, budget: Pick<Budget, "firstSeed">): Verdict {
   const broken = (): Verdict => ({ kind: "broken", message: (stderr || stdout || `exit code ${code}`).trim() });
   const line = stdout.split("\n").find((text) => text.startsWith("{"));

@@ -1,5 +1,5 @@
 /**
- * Mistakes in watches: what is told, from where on, and what is claimed to be known.
+ * Bugs in watches: which changes are reported, from which position, and how gaps in the history are detected.
  *
  * @module
  */
@@ -10,7 +10,7 @@ const history = "kv/state/watches.ts";
 export const watchMutants: readonly Mutant[] = [
   {
     name: "watch-skips-an-entry",
-    origin: "a watch goes on behind the last entry that it was told of, and nowhere else",
+    origin: "a watch resumes exactly after the last entry that it reported",
     file: history,
     find: "index: Math.max(from.index, this.#index + 1), offset: 0, isAll: true };",
     replace: "index: Math.max(from.index, this.#index + 2), offset: 0, isAll: true };",
@@ -20,19 +20,19 @@ export const watchMutants: readonly Mutant[] = [
   },
   {
     name: "history-survives-a-restore",
-    origin: "a node that has restored a snapshot knows nothing of what came before it",
+    origin: "a node that has restored a snapshot has no history from before it",
     file: history,
     find: "    this.#index = this.#floor = index;\n",
     replace: "    this.#index = index;\n",
-    whyItMatters: "a watch is told that nothing has happened while the node was away",
+    whyItMatters: "a watch silently misses the changes made while the node was offline",
   },
   {
     name: "watch-asks-from-the-last-entry",
-    origin: "each change is told once",
+    origin: "each change is reported once",
     file: "kv/client/watch.ts",
     find: "    this.#position = { index: nextIndex, offset };\n",
     replace: "    this.#position = { index: Math.max(1, nextIndex - 1), offset };\n",
-    whyItMatters: "a change is told twice",
+    whyItMatters: "a change is reported twice",
     focus: "features",
   },
 ];

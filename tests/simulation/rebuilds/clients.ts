@@ -22,7 +22,7 @@ export class Program {
   lease: HeldLease | null = null;
   /** The last value of the followed key. */
   followed = "";
-  /** How the watch without snapshots has ended; null while it runs. */
+  /** The error that ended the plain watch; null while the watch is running. */
   watchError: unknown = null;
   readonly #simulation: Simulation;
 

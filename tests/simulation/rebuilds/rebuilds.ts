@@ -1,7 +1,8 @@
 /**
- * A cluster is replaced at its addresses, again and again, while its clients keep running: it is rebuilt from nothing, one backup
- * is restored each time, or one copy of a directory is recovered each time. No identifier of one cluster may work in another:
- * no acknowledged write is lost, no lock or lease has two holders, and no watch goes on as if nothing had happened.
+ * A cluster is repeatedly replaced at the same addresses while its clients keep running. Each time it is rebuilt from
+ * scratch, restored from the same backup, or recovered from the same copy of a directory. No identifier from one
+ * cluster may work in another: no acknowledged write is lost, no lock or lease has two holders, and no watch continues
+ * unaware of the change.
  *
  * @module
  */
@@ -68,7 +69,7 @@ class Rebuilds implements Scenario {
     if (this.names.length > 1) await this.#checkForeignNode();
   }
 
-  /** Returns what fills the first node's empty directory, the same each time. */
+  /** Returns a function that fills the first node's empty directory, with the same contents each time. */
   async #prepareReplacement(): Promise<() => Promise<unknown>> {
     const machines = this.#machines;
     if (this.#kind === "restored") {
@@ -94,7 +95,7 @@ class Rebuilds implements Scenario {
     this.#checkIssued(newcomer);
     this.#programs.push(newcomer);
     const acknowledged: string[] = [];
-    // Positions of a long-lived cluster lie ahead of those of a short-lived one.
+    // Write less in each generation, so that old watch positions lie beyond the end of the new cluster's log.
     for (let round = 0; round < 8 - 2 * generation; round++) {
       for (const program of this.#programs) {
         const key = `${generation}/${round}/${program.name}`;
@@ -152,7 +153,8 @@ class Rebuilds implements Scenario {
     const { network } = this.simulation;
     const links = this.#programs.flatMap(({ name }) => this.names.map((node) => [node, name] as const));
     for (const [node, name] of links) network.block(node, name);
-    // A legacy client may find its own session in the backup. Its call then runs once in each history, which is right, too.
+    // A legacy client may find its own session in the backup. Its call then runs once in each history, which is also
+    // correct.
     const programs = this.#programs.filter(({ isLegacy }) => !isLegacy || this.#kind === "rebuilt");
     this.#inFlight = programs.map((program) => {
       const key = `in flight/${generation}/${program.name}`;
@@ -190,7 +192,7 @@ class Rebuilds implements Scenario {
   }
 }
 
-/** Runs the replacements of a seed; never rejects for what the system under test does. */
+/** Runs the rebuild scenario for a seed. Failures of the system under test are reported, not thrown. */
 export async function runRebuilds(seed: number, options: RunOptions = {}): Promise<SeedReport> {
   const scenario = new Rebuilds(seed, options);
   using _tiny = shrinkThresholds(scenario.simulation.random.stream("thresholds"), seed % 3 === 0 ? 0.5 : 0);

@@ -1,6 +1,6 @@
 /**
- * Clients on a bad day: Clerks that know the addresses of all nodes, and go on while the operator works. Each notes which cluster
- * serves it.
+ * Clients of the disaster recovery scenario: Clerks that have the addresses of all nodes and keep running while the
+ * operator works. Each records which cluster serves it.
  *
  * @module
  */
@@ -17,10 +17,10 @@ import { Violation } from "../violation.ts";
 import { discardedResultError } from "../workload.ts";
 import type { Clusters } from "./clusters.ts";
 
-/** Time for a call, in milliseconds. */
+/** Timeout of a call, in milliseconds. */
 const timeoutMs = 4_000;
 
-/** Ends every token, so that none is a part of another. */
+/** Terminates every token, so that no token is a substring of another. */
 const terminator = ";";
 
 const keys = ["a", "b", "c"];
@@ -29,22 +29,21 @@ const keys = ["a", "b", "c"];
 interface Write {
   readonly token: string;
   readonly key: string;
-  fate: "open" | "done" | "unknown" | "notDone";
-  /** The cluster that has acknowledged it. */
+  outcome: "open" | "done" | "unknown" | "notDone";
+  /** The cluster that acknowledged the write. */
   clusterId: string;
-  /** Its place in the order in which writes ended; Infinity while it is open. */
+  /** The write's position in completion order; Infinity while it is in flight. */
   endedAt: number;
 }
 
-/** What the clients work with. */
+/** Dependencies of {@link Clients}. */
 export interface ClientsOptions {
-  /** The world. */
   readonly simulation: Simulation;
-  /** Judges who serves them. */
+  /** Checks that the right cluster serves each client. */
   readonly clusters: Clusters;
-  /** The addresses that programs know. */
+  /** Returns the addresses that clients are configured with. */
   readonly addresses: () => readonly string[];
-  /** The cluster that a node is in now, by member id; "" if that is not known. */
+  /** Returns a node's current cluster id, given its member id; "" if unknown. */
   readonly clusterOf: (nodeId: string) => string;
 }
 
@@ -55,28 +54,27 @@ export class Clients {
   readonly #random: SeededRandom;
   readonly #writes: Write[] = [];
   #ended = 0;
-  #begun = 0;
+  #started = 0;
   #isStopped = false;
   readonly #running: Promise<void>[] = [];
 
-  /** None runs. */
   constructor(options: ClientsOptions) {
     this.#options = options;
     this.#random = options.simulation.random.stream("clients");
   }
 
-  /** How many writes have ended; names this moment for {@link Clusters.add}. */
+  /** The number of completed writes. Identifies the current moment for {@link Clusters.add}. */
   get ended(): number {
     return this.#ended;
   }
 
-  /** No further call begins; resolves when all have ended. */
+  /** Stops making calls. Resolves when the calls in flight have completed. */
   async stop(): Promise<void> {
     this.#isStopped = true;
     await Promise.all(this.#running);
   }
 
-  /** Starts a client that makes so many calls, with a pause of `thinkMs` on average between two. Each has a session of its own. */
+  /** Starts a client with its own session that makes `calls` calls, pausing `thinkMs` on average between them. */
   start(calls: number, thinkMs: number): void {
     const running = this.#run(calls, thinkMs);
     running.catch((error) => this.#options.simulation.scheduler.fail(error));
@@ -84,7 +82,7 @@ export class Clients {
   }
 
   async #run(calls: number, thinkMs: number): Promise<void> {
-    const name = `client ${++this.#begun}`;
+    const name = `client ${++this.#started}`;
     const random = this.#random.stream(name);
     const platform = this.#options.simulation.process(name).start();
     const served = { clusterId: "" };
@@ -101,7 +99,7 @@ export class Clients {
     }
   }
 
-  /** Reads everything. Throws a {@link Violation} if the cluster lacks what it must have, or has something twice. */
+  /** Reads all keys. Throws a {@link Violation} if a required write is missing or a write was applied twice. */
   async check(clusterId: string): Promise<void> {
     const platform = this.#options.simulation.process("auditor").start();
     await using clerk = this.#clerk("auditor", platform, { clusterId: "" });
@@ -113,15 +111,15 @@ export class Clients {
   }
 
   async #append(clerk: Clerk, key: string, served: { readonly clusterId: string }): Promise<void> {
-    const write: Write = { token: `<${this.#writes.length}`, key, fate: "open", clusterId: "", endedAt: Infinity };
+    const write: Write = { token: `<${this.#writes.length}`, key, outcome: "open", clusterId: "", endedAt: Infinity };
     this.#writes.push(write);
     try {
       await clerk.append(key, write.token + terminator);
-      write.fate = "done";
+      write.outcome = "done";
       write.clusterId = served.clusterId;
     } catch (error) {
       if (!(error instanceof ClerkError)) throw error;
-      write.fate = error.code === "unknown" ? "unknown" : "notDone";
+      write.outcome = error.code === "unknown" ? "unknown" : "notDone";
       if (discardedResultError.test(error.message)) {
         throw new Violation("exactly-once", `${write.token} to ${key}: ${error.message}`);
       }
@@ -139,9 +137,9 @@ export class Clients {
       const has = tokens.includes(write.token);
       if (write.key !== key) {
         if (has) return `${key} holds ${write.token}, which was written to ${write.key}`;
-      } else if (has && write.fate === "notDone") {
-        return `${key} holds ${write.token}, of which the client was told that it was not done`;
-      } else if (!has && write.fate === "done") {
+      } else if (has && write.outcome === "notDone") {
+        return `${key} holds ${write.token}, which was reported as not done`;
+      } else if (!has && write.outcome === "done") {
         if (!this.#options.clusters.mustHave(clusterId, write.clusterId, write.endedAt)) continue;
         return `${key} lacks ${write.token}, which cluster ${write.clusterId} has acknowledged, and ${clusterId} must have`;
       }
@@ -152,7 +150,7 @@ export class Clients {
   #clerk(name: string, { network, clock, random }: Platform, served: { clusterId: string }): Clerk {
     const { simulation, clusters, clusterOf, addresses } = this.#options;
     const onDone = ({ nodeId, clusterId }: RpcClient["server"]): void => {
-      // A node that was connected to before it was in a cluster.
+      // The id is empty if the connection was opened before the node joined a cluster.
       const id = clusterId || clusterOf(nodeId);
       try {
         clusters.served(name, id, served.clusterId);
@@ -169,18 +167,18 @@ export class Clients {
   }
 }
 
-/** The same connection; tells of each answer that only a cluster can give. */
+/** Patches a connection to call `onDone` for each successful reply, except replies to status requests. */
 function watched(client: RpcClient, onDone: () => void): RpcClient {
   const call = client.call.bind(client) as (
     body: Parameters<RpcClient["call"]>[0],
     callback: (outcome: RpcOutcome) => void,
     readBody?: BodyReader<unknown>,
   ) => () => void;
-  const noting: typeof call = (body, callback, ...rest) =>
+  const recording: typeof call = (body, callback, ...rest) =>
     call(body, (outcome) => {
       const isDone = outcome.kind === "reply" && (outcome.body as { readonly kind?: string } | null)?.kind === "done";
       if (isDone && body !== statusRequest) onDone();
       callback(outcome);
     }, ...rest);
-  return Object.assign(client, { call: noting });
+  return Object.assign(client, { call: recording });
 }

@@ -1,23 +1,24 @@
 /**
- * The clusters of a bad day: which one continues which, who serves, and what each must have. Clients must never be served by a
- * cluster and then by a former one, and no cluster may begin that no operator knows of.
+ * Tracks the clusters of the disaster recovery scenario: their lineage, which ones serve clients, and which writes each
+ * must contain. A client must never be served by a cluster and then by its predecessor, and no cluster may appear that
+ * the operator did not create.
  *
  * @module
  */
 import type { Simulation } from "../../../raft/testing/mod.ts";
 import { Violation } from "../violation.ts";
 
-/** A former cluster serves at most so much longer than the one that continues it has been led, in milliseconds. */
-const longestBothMs = 3_000;
+/** How long a former cluster may keep serving after its successor has elected a leader, in milliseconds. */
+const maxOverlapMs = 3_000;
 
-/** A cluster that was founded, recovered or restored. */
+/** A cluster that was bootstrapped, recovered or restored. */
 interface Cluster {
   readonly id: string;
-  /** The cluster that it continues; null for the first one. */
+  /** The predecessor; null for the first cluster. */
   readonly former: Cluster | null;
-  /** Writes of former clusters that ended up to this one must be in it; see {@link Writes.ended}. */
+  /** Must contain the writes of its predecessors up to this position in completion order; see `Clients.ended`. */
   readonly keeps: number;
-  /** Since when it has had a leader without a break, in milliseconds; Infinity while it has none. */
+  /** The time since which it has continuously had a leader, in milliseconds; Infinity while it has none. */
   ledSinceMs: number;
   /** Whether it has served a client. */
   hasServed: boolean;
@@ -26,15 +27,14 @@ interface Cluster {
 export class Clusters {
   readonly #simulation: Simulation;
   readonly #known = new Map<string, Cluster>();
-  /** Whether nodes of different clusters cannot reach each other: then each can only go on. */
+  /** Whether the clusters are partitioned from each other, in which case both may keep serving. */
   #areApart = false;
 
-  /** None is known. */
   constructor(simulation: Simulation) {
     this.#simulation = simulation;
   }
 
-  /** An operator has made a cluster, or has been told of the first one. */
+  /** Registers the initial cluster, or one that the operator has created. */
   add(id: string, formerId: string | null, keeps = 0): void {
     const former = formerId === null ? null : this.#get(formerId);
     this.#known.set(id, { id, former, keeps, ledSinceMs: Infinity, hasServed: false });
@@ -45,13 +45,13 @@ export class Clusters {
     return this.#known.has(id);
   }
 
-  /** From now on nodes of different clusters can reach each other, or cannot. */
+  /** Records whether the clusters are now partitioned from each other. */
   set areApart(areApart: boolean) {
     this.#areApart = areApart;
     for (const cluster of this.#known.values()) cluster.ledSinceMs = Infinity;
   }
 
-  /** Notes which clusters have a leader now. Throws a {@link Violation} if there is one that no operator has made. */
+  /** Records which clusters have a leader. Throws a {@link Violation} if the operator did not create one of them. */
   led(ids: ReadonlySet<string>): void {
     for (const id of ids) this.#get(id);
     for (const cluster of this.#known.values()) {
@@ -61,8 +61,9 @@ export class Clusters {
   }
 
   /**
-   * A client was served by a cluster; before that it was served by `formerId`, "" for none. Throws a {@link Violation} if it was led
-   * back or astray, or if a cluster that continues this one has been there for long.
+   * Records that cluster `id` served a client that was last served by `formerId` ("" for none). Throws a
+   * {@link Violation} if `id` is neither `formerId` nor a successor of it, or if a successor of `id` has had a leader
+   * for too long.
    */
   served(client: string, id: string, formerId: string): void {
     const cluster = this.#get(id);
@@ -74,17 +75,17 @@ export class Clusters {
     if (this.#areApart) return;
     for (const later of this.#known.values()) {
       if (later === cluster || !later.hasServed || !isPartOf(later, id)) continue;
-      if (nowMs - later.ledSinceMs < longestBothMs) continue;
+      if (nowMs - later.ledSinceMs < maxOverlapMs) continue;
       throw new Violation(
         "clusters",
-        `${client} was served by cluster ${id}, while ${later.id}, which continues it, lives`,
+        `${client} was served by cluster ${id}, while its successor ${later.id} is running`,
       );
     }
   }
 
   /**
-   * Whether a write must be in a cluster: it was acknowledged by `id`, as the `endedAt`th one, and no operator was told that it
-   * may be lost.
+   * Returns whether cluster `last` must contain the write that cluster `id` acknowledged at position `endedAt`. It
+   * must, unless the operator was warned that the write may be lost.
    */
   mustHave(last: string, id: string, endedAt: number): boolean {
     for (let cluster: Cluster | null = this.#get(last); cluster !== null; cluster = cluster.former) {
@@ -97,11 +98,11 @@ export class Clusters {
   #get(id: string): Cluster {
     const cluster = this.#known.get(id);
     if (cluster !== undefined) return cluster;
-    throw new Violation("clusters", `there is a cluster ${id || "without an id"}, and no operator has made one`);
+    throw new Violation("clusters", `no operator has created the cluster ${id || "without an id"}`);
   }
 }
 
-/** Whether a cluster is the one with an id, or continues it. */
+/** Returns whether `cluster` has the given id or descends from the cluster that does. */
 function isPartOf(cluster: Cluster, id: string): boolean {
   for (let one: Cluster | null = cluster; one !== null; one = one.former) if (one.id === id) return true;
   return false;

@@ -1,5 +1,5 @@
 /**
- * The machines of a bad day, and the commands that an operator runs on them: those of the product, on simulated disks.
+ * The machines of the disaster recovery scenario, and the operator's commands: production code on simulated disks.
  *
  * @module
  */
@@ -16,13 +16,13 @@ import type { Simulation } from "../../../raft/testing/mod.ts";
 import type { NodeFlags } from "../outsiders.ts";
 import { Violation } from "../violation.ts";
 
-/** The data directory of every node, on the disk of its own machine. */
+/** The path of the data directory on each node's disk. */
 export const dataDir = "data";
 
 export class Machines {
   /** Names of all nodes. */
   readonly names: readonly string[];
-  /** `--peers` as it was written on the first day, and still stands in every unit file. */
+  /** The original `--peers` value, which every unit file still contains. */
   readonly peers: Readonly<Record<string, string>>;
   /** The version that nodes support from their next start on. */
   version: number = currentVersion;
@@ -32,7 +32,6 @@ export class Machines {
   readonly #addresses = new Map<string, string>();
   #moves = 0;
 
-  /** None runs. */
   constructor(
     simulation: Simulation,
     count: number,
@@ -50,27 +49,27 @@ export class Machines {
     return electionTimeoutMs(this.#options.timing);
   }
 
-  /** `--peers` as it would be right now. */
+  /** The `--peers` value with the current addresses. */
   get presentPeers(): Readonly<Record<string, string>> {
     return Object.fromEntries(this.#addresses);
   }
 
-  /** Where all nodes listen now. */
+  /** The current addresses of all nodes. */
   get addresses(): string[] {
     return [...this.#addresses.values()];
   }
 
-  /** Where a node listens. */
+  /** Returns a node's current address. */
   addressOf(name: string): string {
     return this.#addresses.get(name) ?? "";
   }
 
-  /** The server of a node that runs; undefined for others. */
+  /** Returns a node's server, or undefined if it is not running. */
   server(name: string): KvServer | undefined {
     return this.#simulation.process(name).isAlive ? this.#servers.get(name) : undefined;
   }
 
-  /** All servers that run. */
+  /** All running servers. */
   get servers(): KvServer[] {
     return this.names.flatMap((name) => this.server(name) ?? []);
   }
@@ -83,7 +82,7 @@ export class Machines {
     });
   }
 
-  /** Starts a node that does not run; with the flags of the first day, unless others are given. */
+  /** Starts a node unless it is running. Uses the original flags by default. */
   start(name: string, flags: NodeFlags = { peers: { ...this.peers, [name]: this.addressOf(name) } }): void {
     const process = this.#simulation.process(name);
     if (process.isAlive) return;
@@ -100,22 +99,22 @@ export class Machines {
     }, failed);
   }
 
-  /** Ends a node. */
+  /** Kills a node. */
   stop(name: string): void {
     this.#simulation.process(name).kill();
   }
 
-  /** From its next start on a node, which is stopped, listens where none has. */
+  /** Assigns a stopped node an unused address for its next start. */
   move(name: string): void {
     this.#addresses.set(name, `127.0.0.1:${7101 + this.#moves++}`);
   }
 
-  /** A node, which is stopped, gets an empty directory. */
+  /** Empties the data directory of a stopped node. */
   empty(name: string): void {
     this.#simulation.process(name).disk.restore(dataDir, new Map(), true);
   }
 
-  /** Runs a command on the machine of a node, which is stopped. */
+  /** Runs a command on the machine of a stopped node. */
   async command<Result>(name: string, run: (platform: Platform) => Promise<Result>): Promise<Result> {
     const process = this.#simulation.process(name);
     const platform = process.start();
@@ -126,7 +125,7 @@ export class Machines {
     }
   }
 
-  /** `balsa member add`, or `move`; returns why it was not done, "" if it was. */
+  /** Runs `balsa member add` or `balsa member move`. Returns the error message, or "" on success. */
   async change(action: "add" | "move", name: string, address: string): Promise<string> {
     const process = this.#simulation.process("operator");
     const { network, clock } = process.start();
@@ -159,7 +158,7 @@ export class Machines {
     }
   }
 
-  /** What all nodes are doing. */
+  /** Describes the state of all nodes, for error messages. */
   describe(): string {
     return this.names.map((name) => {
       const server = this.server(name);

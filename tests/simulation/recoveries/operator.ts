@@ -1,7 +1,8 @@
 /**
- * An operator on a bad day: most machines are silent, a backup must do, disks are lost after all nodes have moved. It uses the
- * commands that the pages name, reads what nodes say, and does that; but it forgets machines that come back with old directories,
- * takes one recovery for another, and never changes a unit file.
+ * A simulated operator who handles disasters: most machines go down, a backup must be restored, or a disk is lost after
+ * all other nodes have moved. The operator uses the documented commands and follows the advice that nodes print. But
+ * the operator also forgets machines that come back with old directories, recovers the same cluster twice, and never
+ * updates a unit file.
  *
  * @module
  */
@@ -15,44 +16,38 @@ import type { Clients } from "./clients.ts";
 import type { Clusters } from "./clusters.ts";
 import { dataDir, type Machines } from "./machines.ts";
 
-/** All nodes must be voters of one cluster, with equal states, after so long, in milliseconds. */
+/** Time limit for all nodes to become voters of one cluster and catch up, in milliseconds. */
 const settleMs = 120_000;
 
-/** Pause between two looks at the nodes, in milliseconds. */
+/** Interval between checks of the nodes, in milliseconds. */
 const pollMs = 100;
 
-/** What an operator works with. */
+/** Dependencies of the operator. */
 export interface OperatorContext {
-  /** The world. */
   readonly simulation: Simulation;
-  /** The nodes. */
   readonly machines: Machines;
-  /** What is known of clusters. */
   readonly clusters: Clusters;
-  /** Those who use them. */
   readonly clients: Clients;
-  /** Counts of what was done. */
   readonly counters: Counters;
 }
 
-export class BadDayOperator {
+export class RecoveryOperator {
   readonly #context: OperatorContext;
   readonly #random: SeededRandom;
-  /** Whether it looks up where the others are, or has nothing but what nodes say. */
+  /** Whether the operator looks up the current addresses, or relies only on the nodes' advice. */
   #looksUpAddresses = true;
-  /** The present addresses with which a node was started, by name: once is enough. */
+  /** The corrected addresses that each node was last started with, so that it is restarted only once. */
   readonly #corrected = new Map<string, string>();
-  /** What had ended when all nodes were last seen to have everything; nothing after a disk was emptied. */
-  #everywhere = 0;
+  /** The number of completed writes when all nodes were last seen caught up; 0 after a disk was emptied. */
+  #fullyReplicated = 0;
 
-  /** Does nothing yet. */
   constructor(context: OperatorContext) {
     this.#context = context;
     this.#random = context.simulation.random.stream("operator");
   }
 
-  /** Something terrible happens, and the operator does what it can. */
-  async meetDisaster(): Promise<void> {
+  /** Injects a random disaster and responds to it. */
+  async handleDisaster(): Promise<void> {
     const { machines: { names } } = this.#context;
     const disasters = [() => this.#recover(), () => this.#recover(), () => this.#restore()];
     if (names.length > 2) disasters.push(() => this.#loseDiskAfterMoves(), () => this.#recoverByMistake());
@@ -60,7 +55,7 @@ export class BadDayOperator {
     await this.#random.pick(disasters)();
   }
 
-  /** Does what the nodes say until all are voters of one cluster with equal states; returns its id. */
+  /** Follows the nodes' advice until all are caught-up voters of one cluster. Returns that cluster's id. */
   async settle(): Promise<string> {
     const { simulation, machines, clients } = this.#context;
     const deadlineMs = simulation.nowMs + settleMs;
@@ -69,9 +64,9 @@ export class BadDayOperator {
       const { ended } = clients;
       const clusterId = this.#settled();
       if (clusterId !== null) {
-        // What is applied may not be on all disks yet.
+        // Applied entries may not be on every disk yet.
         await simulation.sleep(500);
-        this.#everywhere = ended;
+        this.#fullyReplicated = ended;
         return clusterId;
       }
       if (simulation.nowMs > deadlineMs) {
@@ -80,12 +75,12 @@ export class BadDayOperator {
           `the operator cannot bring all nodes together: ${machines.describe()}; ${answers}`,
         );
       }
-      for (const name of machines.names) answers = await this.#obey(name) || answers;
+      for (const name of machines.names) answers = await this.#followAdvice(name) || answers;
       await simulation.sleep(pollMs);
     }
   }
 
-  /** The cluster of which all nodes are voters, with all that it has decided; null if there is none. */
+  /** Returns the id of the cluster in which all nodes are caught-up voters, or null if there is none. */
   #settled(): string | null {
     const { machines: { names, servers } } = this.#context;
     const leader = servers.find((server) => server.status().role === "leader");
@@ -99,8 +94,8 @@ export class BadDayOperator {
     return isPart ? clusterId : null;
   }
 
-  /** Starts a node that does not run; reads what one waits for, and does it. Returns what that came to. */
-  async #obey(name: string): Promise<string> {
+  /** Starts a node if it is down, or follows the advice in its status. Returns the outcome of any member command. */
+  async #followAdvice(name: string): Promise<string> {
     const { machines, simulation } = this.#context;
     if (!simulation.process(name).isAlive) {
       machines.start(name);
@@ -136,12 +131,12 @@ export class BadDayOperator {
     machines.stop(name);
     machines.empty(name);
     this.#corrected.delete(name);
-    this.#everywhere = 0;
+    this.#fullyReplicated = 0;
   }
 
   /**
-   * Ends nodes, one after the other, while clients go on. At times the leader is cut off before: it goes on with entries that no other node
-   * gets, while the others elect another, and begin anew.
+   * Kills nodes one by one while the clients keep running. Sometimes the leader is partitioned first, so that it
+   * appends entries that no other node receives while the others elect a new leader.
    */
   async #stop(names: readonly string[]): Promise<void> {
     const { simulation, machines, clients } = this.#context;
@@ -165,17 +160,17 @@ export class BadDayOperator {
     }
   }
 
-  /** Some machines are silent. The operator recovers the cluster from one of those at hand; later the others come back. */
+  /** Some machines go down. The operator recovers the cluster from an available one; the others return later. */
   async #recover(): Promise<void> {
     const { machines, counters } = this.#context;
     const { names } = machines;
-    // In a quarter of all cases a majority may live, and the operator does not know.
+    // In a quarter of the cases a majority may still be alive without the operator knowing.
     const silent = this.#random.chance(0.75) ? names : names.filter(() => this.#random.chance(0.6));
     await this.#stop(silent);
-    const atHand = silent.filter(() => this.#random.chance(0.6));
-    if (atHand.length === 0) return;
+    const available = silent.filter(() => this.#random.chance(0.6));
+    if (available.length === 0) return;
     const reports = new Map<DirectoryReport, string>();
-    for (const name of atHand) {
+    for (const name of available) {
       reports.set(await machines.command(name, (platform) => inspectDataDirectory(dataDir, platform)), name);
     }
     const choice = chooseDirectory([...reports.keys()]);
@@ -183,18 +178,18 @@ export class BadDayOperator {
     const chosen = reports.get(choice.newest) ?? "";
     const formerId = choice.newest.meta?.clusterId ?? "";
     const hasMajority = this.#hasMajority(choice.newest, [...reports.keys()]);
-    const keeps = hasMajority ? this.#context.clients.ended : this.#everywhere;
+    const keeps = hasMajority ? this.#context.clients.ended : this.#fullyReplicated;
     await this.#recoverFrom(chosen, formerId, keeps);
     counters.add("cluster recovered from a directory");
-    const other = atHand.find((name) => name !== chosen);
+    const other = available.find((name) => name !== chosen);
     if (other !== undefined && this.#random.chance(0.15)) {
       counters.add("cluster recovered twice");
-      await this.#recoverFrom(other, formerId, this.#everywhere);
+      await this.#recoverFrom(other, formerId, this.#fullyReplicated);
     }
     await this.#comeBack(names.filter((name) => name !== chosen), chosen);
   }
 
-  /** One follower is silent, and the operator recovers the cluster from it. All others live and can be reached: nothing may be lost. */
+  /** The operator recovers the cluster from a stopped follower while all others are reachable. No write may be lost. */
   async #recoverByMistake(): Promise<void> {
     const { simulation, machines, counters } = this.#context;
     const name = this.#random.pick(machines.names.filter((one) => machines.server(one)?.status().role !== "leader"));
@@ -215,7 +210,7 @@ export class BadDayOperator {
     clusters.add(meta?.clusterId ?? "", formerId, keeps);
   }
 
-  /** Whether the operator has the directories of a majority: then the newest has all that was ever acknowledged. */
+  /** Whether the operator has a majority's directories, in which case the newest has every acknowledged write. */
   #hasMajority({ state }: DirectoryReport, reports: readonly DirectoryReport[]): boolean {
     const { voters = [], outgoing = [] } = state?.configuration ?? {};
     const ids = reports.flatMap(({ meta }) => meta?.memberId ?? []);
@@ -224,7 +219,7 @@ export class BadDayOperator {
     );
   }
 
-  /** The chosen node starts, and the others come back: with old directories that were forgotten, or as the page says. */
+  /** Starts the chosen node and the others, some with forgotten old directories and some emptied as documented. */
   async #comeBack(others: readonly string[], chosen: string): Promise<void> {
     const { simulation, machines, counters } = this.#context;
     const forgotten = new Set<string>();
@@ -261,7 +256,7 @@ export class BadDayOperator {
     });
   }
 
-  /** A backup is put back, at the same addresses, while the former cluster's directories are still there. */
+  /** Restores a backup at the same addresses while the former cluster's directories still exist. */
   async #restore(): Promise<void> {
     const { simulation, machines, clusters, clients, counters } = this.#context;
     const keeps = clients.ended;
@@ -279,7 +274,7 @@ export class BadDayOperator {
     await this.#comeBack(others, first);
   }
 
-  /** All nodes but one have moved, and it still has its old `--peers`. Then its disk is lost. */
+  /** Moves all nodes but one, which keeps its old `--peers` and then loses its disk. */
   async #loseDiskAfterMoves(): Promise<void> {
     const { simulation, machines, counters } = this.#context;
     const unlucky = this.#random.pick(machines.names);
@@ -287,7 +282,7 @@ export class BadDayOperator {
       if (name === unlucky) continue;
       machines.stop(name);
       machines.move(name);
-      // It has the present addresses, as its operator has just written them down.
+      // The operator gives a moved node the current addresses.
       machines.start(name, { peers: machines.presentPeers });
       await this.settle();
     }

@@ -1,9 +1,10 @@
 /**
- * A bad day: disasters one after the other, each with an operator who does its best, and not all of it right. In the end all nodes
- * are in one cluster, which has everything that was acknowledged, except what an operator was told to be lost; no client was served
- * by two clusters in turn; and none was founded without need.
+ * The disaster recovery scenario: a series of disasters, handled by an operator who makes some mistakes. At the end,
+ * all nodes must be in one cluster that contains every acknowledged write, except those that the operator was warned
+ * about. No client may alternate between two clusters, and no cluster may be bootstrapped needlessly.
  *
- * There is no nemesis. Now and then the nodes of two clusters cannot reach each other, and then both serve; but no client goes back.
+ * There is no nemesis. Sometimes two clusters are partitioned from each other and both serve clients, but no client may
+ * return to the older one.
  *
  * @module
  */
@@ -14,18 +15,18 @@ import type { RunOptions, SeedReport } from "../seed_report.ts";
 import { Clients } from "./clients.ts";
 import { Clusters } from "./clusters.ts";
 import { Machines } from "./machines.ts";
-import { BadDayOperator } from "./operator.ts";
+import { RecoveryOperator } from "./operator.ts";
 
-/** Pause between two looks at who leads, in milliseconds. */
+/** Interval between checks for leaders, in milliseconds. */
 const pollMs = 50;
 
-class BadDay implements Scenario {
+class Recoveries implements Scenario {
   readonly simulation: Simulation;
   readonly counters = new Counters();
   readonly clusters: Clusters;
   readonly machines: Machines;
   readonly clients: Clients;
-  readonly operator: BadDayOperator;
+  readonly operator: RecoveryOperator;
   readonly #random: SeededRandom;
 
   constructor(seed: number, { record = false }: RunOptions) {
@@ -40,11 +41,13 @@ class BadDay implements Scenario {
     });
     const { clusters, machines } = this;
     this.clients = new Clients({
-      ...{ simulation, clusters, addresses: () => machines.addresses },
+      simulation,
+      clusters,
+      addresses: () => machines.addresses,
       clusterOf: (nodeId) =>
         machines.servers.find(({ service }) => service.node.id === nodeId)?.status().clusterId ?? "",
     });
-    this.operator = new BadDayOperator({ simulation, machines, clusters, clients: this.clients, counters });
+    this.operator = new RecoveryOperator({ simulation, machines, clusters, clients: this.clients, counters });
   }
 
   get names(): readonly string[] {
@@ -62,19 +65,19 @@ class BadDay implements Scenario {
     this.#watch();
     let clusterId = "";
     for (let disasters = 1 + this.#random.integer(3); disasters > 0; disasters--) {
-      // Some work all day, some now and then, and new ones come all the time.
+      // Long-running clients with various request rates, plus a steady stream of new ones.
       for (const thinkMs of [50, 200, 2_000, 10_000]) clients.start(Infinity, thinkMs);
       const newcomers = this.#random.between(50, 500);
       let isOver = false;
-      const come = (): void => {
+      const addClient = (): void => {
         if (isOver) return;
-        // Some come back after a while, with a session that the cluster may have lost.
+        // Some clients call again after a pause, with a session that the cluster may have lost.
         clients.start(this.#random.pick([1, 2, 6]), this.#random.pick([100, 1_000, 4_000]));
-        simulation.scheduler.after(newcomers, come);
+        simulation.scheduler.after(newcomers, addClient);
       };
-      come();
+      addClient();
       await simulation.sleep(this.#random.between(500, 4_000));
-      await operator.meetDisaster();
+      await operator.handleDisaster();
       clusterId = await operator.settle();
       isOver = true;
     }
@@ -83,7 +86,7 @@ class BadDay implements Scenario {
     await clients.check(clusterId);
   }
 
-  /** Looks who leads, all day. */
+  /** Polls for leaders until the run ends. */
   #watch(): void {
     const { simulation, machines, clusters } = this;
     const statuses = machines.servers.map((server) => server.status());
@@ -99,7 +102,7 @@ class BadDay implements Scenario {
   }
 }
 
-/** Runs the bad day of a seed; never rejects for what the system under test does. */
+/** Runs the disaster recovery scenario for a seed. Failures of the system under test are reported, not thrown. */
 export function runRecoveries(seed: number, options: RunOptions = {}): Promise<SeedReport> {
-  return runScenario(seed, options, new BadDay(seed, options));
+  return runScenario(seed, options, new Recoveries(seed, options));
 }

@@ -1,6 +1,7 @@
 /**
- * The store goes on without a group that is cut off, and that still asks for its shards. No shard may have two owners; the rules are
- * those of `kv/shards/machine/machine.ts`. All other faults are over, and clients go on.
+ * The store moves on without a partitioned group that still requests its shards. No shard may have two owners; the
+ * numbered rules are in `kv/shards/machine/machine.ts`. All other faults have been healed, and the clients keep
+ * running.
  *
  * @module
  */
@@ -14,12 +15,12 @@ interface ForgetfulContext extends ShardHealingContext {
   readonly operators: ShardOperators;
 }
 
-/** Time for a group to dial the others again and to fetch a shard, in milliseconds. */
+/** Time for a group to reconnect to the others and fetch a shard, in milliseconds. */
 const fetchMs = 10_000;
 
 /**
- * A group is given up before it has fetched anything. It does not hear of that, and reaches the former owners before those that take
- * its place do. It must get nothing (rule 5), also if the shards had no owner just before (rule 7).
+ * Gives up a group before it has fetched any shard. The group does not learn of this, and reaches the former owners
+ * before its replacements do. It must receive nothing (rule 5), even if the shards had no owner just before (rule 7).
  */
 export async function giveUpNewOwner(context: ForgetfulContext, controller: ShardController): Promise<void> {
   const { simulation, world, operators } = context;
@@ -39,11 +40,11 @@ export async function giveUpNewOwner(context: ForgetfulContext, controller: Shar
   const hasGap = random.chance(0.5);
   if (hasGap) await leave(others);
   await join([group]);
-  await take(context, controller, group);
+  await awaitNewest(context, controller, group);
   const readmit = world.cutOff(own, [...world.controllerNames, ...world.clientNames]);
   if (hasGap) await join(others);
   await operators.giveUp(controller, group, new Set());
-  for (const other of others) await take(context, controller, other);
+  for (const other of others) await awaitNewest(context, controller, other);
 
   reconnect();
   await simulation.sleep(fetchMs);
@@ -57,8 +58,9 @@ export async function giveUpNewOwner(context: ForgetfulContext, controller: Shar
 }
 
 /**
- * One group alone hears of the last configurations, is cut off, and the controller forgets them: it is restored from an older backup,
- * and changed. The group has joined with what was forgotten, or is given up. It must find out when it is back (rules 7 to 9).
+ * Only one group learns the latest configurations, and is then partitioned. The controller is restored from an older
+ * backup, which loses those configurations, and is changed again. The group either joined in a lost configuration or is
+ * given up. It must discover this when it reconnects (rules 7 to 9).
  */
 export async function forgetGroup(context: ForgetfulContext, controller: ShardController): Promise<void> {
   const { simulation, world, operators } = context;
@@ -73,12 +75,12 @@ export async function forgetGroup(context: ForgetfulContext, controller: ShardCo
 
   const backup = await world.backup();
   const own = world.namesOf(group);
-  // Groups that were given up may run, too.
+  // Groups that were given up may still be running.
   const reunite = world.cutOff(world.groupNames.filter((name) => !own.includes(name)), world.controllerNames);
   const taken = Math.max(0, shards.findIndex((owner) => owner !== group));
   const change = isMember ? controller.move(taken, group) : controller.join(world.groups(group));
   await inOneStep(simulation, "a change that is forgotten", change);
-  const before = await take(context, controller, group);
+  const before = await awaitNewest(context, controller, group);
   const had = operators.shardsAt(group);
   const reconnect = world.cutOff(own, world.controllerNames);
   const readmit = world.cutOff(own, world.clientNames);
@@ -96,11 +98,11 @@ export async function forgetGroup(context: ForgetfulContext, controller: ShardCo
       const status = world.server(name)?.groupStatus();
       return status?.isServing && status.shards.some(({ state }) => state === "serving");
     });
-  if (!isMember && serves()) throw new Violation("convergence", `group ${group} serves shards of others`);
+  if (!isMember && serves()) throw new Violation("convergence", `group ${group} serves other groups' shards`);
   reconnect();
   const endMs = simulation.nowMs + maxStepMs;
   while (serves()) {
-    if (simulation.nowMs > endMs) throw new Violation("convergence", `group ${group} serves what it has no more`);
+    if (simulation.nowMs > endMs) throw new Violation("convergence", `group ${group} serves shards it has lost`);
     await simulation.sleep(50);
   }
   readmit();
@@ -109,19 +111,19 @@ export async function forgetGroup(context: ForgetfulContext, controller: ShardCo
 }
 
 /** Waits until the group has the newest configuration. */
-async function take(
+async function awaitNewest(
   { simulation, world }: ShardHealingContext,
   controller: ShardController,
   group: GroupId,
 ): Promise<ShardConfiguration> {
   const newest = await controller.query();
   if (newest === null) throw new Violation("liveness", "there is no configuration");
-  const isThere = (): boolean =>
+  const hasArrived = (): boolean =>
     world.namesOf(group).every((name) => (world.server(name)?.groupStatus().number ?? 0) >= newest.number);
   const endMs = simulation.nowMs + maxStepMs;
-  while (!isThere()) {
+  while (!hasArrived()) {
     if (simulation.nowMs > endMs) {
-      throw new Violation("liveness", `group ${group} does not take configuration ${newest.number}`);
+      throw new Violation("liveness", `group ${group} does not awaitNewest configuration ${newest.number}`);
     }
     await simulation.sleep(50);
   }

@@ -1,6 +1,6 @@
 /**
- * A client that speaks the protocol by itself, as one in another language does: requests come late, for the wrong shard, and
- * wait at a shard that leaves. The Clerks of the swarm do none of this.
+ * A client that implements the wire protocol directly, as a client in another language would. It sends late requests,
+ * sends requests to the wrong shard, and waits on a shard that moves away. The swarm's Clerks do none of this.
  *
  * @module
  */
@@ -10,16 +10,16 @@ import type { CborValue } from "../../../raft/encoding/cbor.ts";
 import { inOneStep, maxStepMs, type ShardHealingContext } from "./shard_healing.ts";
 import { Violation } from "../violation.ts";
 
-/** What requests begin with: for a shard (`shards/commands.ts`), to execute and to wait (`raft/service/protocol.ts`). */
+/** Request codes: `forShard` is from `kv/shards/commands.ts`, the others are from `raft/service/protocol.ts`. */
 const [forShard, execute, wait] = [16, 1, 4];
 
-/** The shard that is asked. */
+/** The shard that all requests go to. */
 const shard = 0;
 
-/** Has the group that serves the shard do something; null when no answer has come. */
+/** Sends a request to the group that serves the shard. Resolves to null if there is no reply. */
 type Ask = (request: CborValue) => Promise<CborValue | null>;
 
-/** Asks the group that serves a shard, and then moves that. Rejects with a {@link Violation} when the group does not keep to the protocol. */
+/** Sends requests for a shard and then moves it. Rejects with a {@link Violation} if its group breaks the protocol. */
 export async function checkOwnProtocol(
   { simulation, world }: ShardHealingContext,
   { shards, groups }: ShardConfiguration,
@@ -40,19 +40,19 @@ export async function checkOwnProtocol(
   if (wrong !== undefined && resultsOf(await ask([execute, [3, [[2, wrong, "lost"]]]])) !== null) {
     throw new Violation(
       "acknowledged-writes",
-      `${leader.id} takes a write to ${wrong}, which no client looks for there`,
+      `${leader.id} accepts a write to ${wrong}, which belongs to another shard`,
     );
   }
 
   const other = groupsOf({ groups }).find((group) => group !== owner);
   if (other === undefined) return;
-  const told = ask([wait, 4 * maxStepMs, [7, true, "", 0, 0, 1_000]]);
+  const waiting = ask([wait, 4 * maxStepMs, [7, true, "", 0, 0, 1_000]]);
   await simulation.sleep(100);
   await inOneStep(simulation, "the last move", world.controller().move(shard, other));
-  await inOneStep(simulation, "an answer to who waits at a shard that has left", told);
+  await inOneStep(simulation, "the reply to a request that waits on a moved shard", waiting);
 }
 
-/** A command comes once more when its client has said that it has the result. */
+/** Resends a command after the client has acknowledged its result. */
 async function checkLateCommand(ask: Ask, key: string): Promise<void> {
   const opened = await ask([execute, [1]]);
   const session = Array.isArray(opened) && opened[0] === 0 ? opened[1] ?? 0 : 0;

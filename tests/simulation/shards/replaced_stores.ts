@@ -1,6 +1,7 @@
 /**
- * Two sharded stores meet: one is restored or rebuilt while parts of the other still run. Each scene checks invariants of
- * `kv/shards/store_identity.ts` in a small store of its own, and rejects with a {@link Violation}.
+ * Scenes in which one sharded store is restored or rebuilt while parts of another still run. Each scene checks
+ * invariants of `kv/shards/store_identity.ts` in its own small store, and rejects with a {@link Violation} if one is
+ * broken.
  *
  * @module
  */
@@ -12,7 +13,7 @@ import { inOneStep, maxStepMs } from "./shard_healing.ts";
 import { ShardedWorld } from "./sharded_world.ts";
 import { Violation } from "../violation.ts";
 
-/** Small stores in one simulation, each on machines of its own. */
+/** Several small stores in one simulation, each on separate machines. */
 export class Stage {
   readonly simulation: Simulation;
   readonly #worlds: ShardedWorld[] = [];
@@ -31,7 +32,7 @@ export class Stage {
     return world;
   }
 
-  /** Waits for something that must not take long. */
+  /** Awaits `step`, and rejects with a {@link Violation} if it takes too long. */
   step<Result>(what: string, step: Promise<Result>): Promise<Result> {
     return inOneStep(this.simulation, what, step, maxStepMs);
   }
@@ -52,7 +53,7 @@ export class Stage {
     }
   }
 
-  /** Returns the next sequence number of a shard, as a new client gets it for a lock. Sessions and leases have the same numbers. */
+  /** Returns a shard's next sequence number, as a fencing token. Session and lease ids use the same sequence. */
   async nextNumber(world: ShardedWorld): Promise<number> {
     await using clerk = world.clerk();
     const result = await this.step("a lock", clerk.acquireLock("lock", 60_000));
@@ -76,7 +77,7 @@ function outcomeOf(call: Promise<unknown>): Promise<string> {
   return call.then(() => "done", (error) => error instanceof ClerkError ? error.code : Promise.reject(error));
 }
 
-/** A backup is restored with a new controller at the old address, while the old group runs on: invariant 1. */
+/** A backup is restored with a new controller at the old address, while the old group keeps running: invariant 1. */
 export async function restoreBesideOldGroup(stage: Stage, missesRestore: boolean): Promise<void> {
   const world = stage.start(1);
   await stage.bootstrap(world);
@@ -92,13 +93,13 @@ export async function restoreBesideOldGroup(stage: Stage, missesRestore: boolean
     "the old group stops serving",
     () => world.server(world.leaderOf(1) ?? "")?.groupStatus().isServing === false,
   );
-  await stage.until("the old group says why", () => world.events.some(({ event }) => event === "groupClosed"));
+  await stage.until("the old group reports why", () => world.events.some(({ event }) => event === "groupClosed"));
   await stage.step("a write of a running client", running.append("key", ", appended"));
   const value = await stage.step("a read", world.clerk().get("key"));
   expect(value === "saved, appended", `the restored store has "${value}"`);
 }
 
-/** A backup is restored twice, on other machines, while the old store runs on: invariants 3 and 4. */
+/** A backup is restored twice, on other machines, while the old store keeps running: invariants 3 and 4. */
 export async function restoreBesideOldStore(stage: Stage): Promise<void> {
   const [old, first, second] = [stage.start(1), stage.start(1), stage.start(1)];
   await stage.bootstrap(old);
@@ -124,7 +125,7 @@ export async function restoreBesideOldStore(stage: Stage): Promise<void> {
   expect(newest?.store === stores[2]?.store, "an operator's client of all controllers uses a replaced store");
 }
 
-/** A running client follows to a restored store when the old one stops, and does not go back when that returns: invariant 3. */
+/** A running client switches to a restored store when the old one stops, and never switches back: invariant 3. */
 export async function returnOfOldStore(stage: Stage): Promise<void> {
   const [old, restored] = [stage.start(1), stage.start(1)];
   await stage.bootstrap(old);
@@ -144,7 +145,7 @@ export async function returnOfOldStore(stage: Stage): Promise<void> {
   expect(await stage.step("a read", running.get("store")) === "restored", "a client has gone back to the old store");
 }
 
-/** A store is rebuilt from nothing at the same addresses, under running clients: invariants 2, 4 and 5. */
+/** A store is rebuilt from scratch at the same addresses, under running clients: invariants 2, 4 and 5. */
 export async function rebuildUnderClients(stage: Stage): Promise<void> {
   const world = stage.start(1);
   await stage.bootstrap(world);
@@ -169,7 +170,7 @@ export async function rebuildUnderClients(stage: Stage): Promise<void> {
   expect(number > issued, `a rebuilt store issues the number ${number}, and the old one ${issued}`);
   expect(await stage.step("a write in flight", inFlight.outcome) === "unknown", "a write in flight is not unknown");
   await stage.until("a lease of the old store is reported lost", () => lease.signal.aborted);
-  expect(await stage.step("a watch", watched) instanceof CompactedError, "a watch goes on in another store");
+  expect(await stage.step("a watch", watched) instanceof CompactedError, "a watch continues in another store");
   expect((await stage.step("a follower", followed)).value?.version === 0, "follow keeps a value of the old store");
   await follower.return?.();
   const isRenewed = lock.kind === "acquired" && await stage.step("a renewal", running.renewLock("held", lock.token));
@@ -213,7 +214,7 @@ export async function rebuildUnderOldGroup(stage: Stage): Promise<void> {
   );
 }
 
-/** Plays all scenes, one after the other. */
+/** Runs all scenes in sequence. */
 export async function replaceStores(simulation: Simulation): Promise<void> {
   const stage = new Stage(simulation);
   const missesRestore = simulation.random.stream("replaced stores").chance(0.5);

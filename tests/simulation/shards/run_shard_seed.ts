@@ -1,7 +1,8 @@
 /**
- * One run of the sharded swarm from one seed: groups that come and go under faults, then peace, and everything that must hold
- * then: calls were linearizable, no write is lost or done twice, every shard is served by one group, nothing is left behind,
- * and replicas are equal. No server may stop except by an injected fault. Small stores of their own are then restored and rebuilt.
+ * One seeded run of the sharded swarm. Groups join and leave under faults; then the faults are healed and the run
+ * checks that calls were linearizable, no write was lost or applied twice, every shard is served by one group, no
+ * copies are left behind, and replicas are equal. No server may stop except by an injected fault. Finally, separate
+ * small stores are restored and rebuilt.
  *
  * @module
  */
@@ -20,11 +21,11 @@ import { drawShardPlan, type ShardPlan } from "./shard_plan.ts";
 import { ShardSurveys } from "./shard_surveys.ts";
 import { ShardedWorld } from "./sharded_world.ts";
 
-/** Faults go on for so long on average unless told otherwise, in milliseconds of virtual time. */
+/** Default mean duration of the fault phase, in milliseconds of virtual time. */
 const defaultShardChaosMs = 40_000;
 
-/** Ends a run that does not end by itself, in milliseconds of virtual time: all that is waited for has a limit of its own. */
-const endlessMs = 3_600_000;
+/** Last-resort limit for a run, in milliseconds of virtual time. Every wait also has its own timeout. */
+const runLimitMs = 3_600_000;
 
 class ShardRun {
   readonly simulation: Simulation;
@@ -58,22 +59,23 @@ class ShardRun {
     world.startAll();
     await world.controller().join(world.groups(plan.groups[0] ?? 1));
     let isOver = false;
-    let isPeace = false;
+    let isHealed = false;
     const running = Array.from(
       { length: plan.clients },
       (_, at) => clients.run(`client ${at}`, at < plan.readers, () => isOver),
     );
-    // Two operators, who know nothing of each other.
+    // Two uncoordinated operators.
     const operating = Promise.all([
-      ...[operators.operate(() => isPeace), operators.operate(() => isPeace)],
-      ...plan.losesController ? [operators.loseController(() => isPeace)] : [],
+      operators.operate(() => isHealed),
+      operators.operate(() => isHealed),
+      ...plan.losesController ? [operators.loseController(() => isHealed)] : [],
     ]);
     const endSurveys = new AbortController();
     const surveying = surveys.run(endSurveys.signal);
     for (const one of [...running, operating, surveying]) one.catch((error) => simulation.scheduler.fail(error));
     nemesis.start();
     await simulation.sleep(plan.chaosMs);
-    isPeace = true;
+    isHealed = true;
     endSurveys.abort();
     nemesis.heal();
     await inOneStep(simulation, "the operators' last change", operating, 2 * plan.changeMs + longestChangeMs);
@@ -84,7 +86,7 @@ class ShardRun {
     if (plan.givesUpNewOwner) await giveUpNewOwner(this, world.controller());
     const configuration = await finalConfiguration(this, controller);
     const { number, shards } = configuration;
-    // Groups that have left follow, too, and drop what others have.
+    // Groups that have left also follow the configurations, and drop the copies that others have fetched.
     await comeToRest(this, number);
     await controller.settled(number, { timeoutMs: maxStepMs });
     await simulation.sleep(1_000);
@@ -110,7 +112,7 @@ class ShardRun {
     for (const server of this.world.servers) {
       for (const { shard, state } of server.groupStatus().shards) {
         if (state === "serving" && shards[shard] === server.group) continue;
-        // A group that was given up keeps what it had, and serves nothing.
+        // A group that was given up keeps its data but serves nothing.
         if (state !== "serving" && !this.world.groupsInUse.includes(server.group)) continue;
         throw new Violation(
           "convergence",
@@ -138,7 +140,7 @@ class ShardRun {
   }
 }
 
-/** Runs a seed; never rejects for what the system under test does. */
+/** Runs a seed. Failures of the system under test are reported, not thrown. */
 export async function runShardSeed(seed: number, options: RunOptions = {}): Promise<SeedReport> {
   const startedMs = performance.now();
   const run = new ShardRun(seed, options);
@@ -148,14 +150,14 @@ export async function runShardSeed(seed: number, options: RunOptions = {}): Prom
     using _thresholds = shrinkThresholds(simulation.random.stream("thresholds"), plan.tinyThresholds);
     using _world = simulation;
     try {
-      await simulation.run(() => run.live(), { timeoutMs: plan.chaosMs + endlessMs });
+      await simulation.run(() => run.live(), { timeoutMs: plan.chaosMs + runLimitMs });
     } catch (error) {
       violation = error instanceof Violation ? error : violationOf(error);
     }
   }
-  const isMeant = ({ check }: Violation): boolean => options.only?.has(check) !== false;
-  if (violation === null || !isMeant(violation)) violation = run.checkHistory();
-  if (violation !== null && !isMeant(violation)) violation = null;
+  const isEnabled = ({ check }: Violation): boolean => options.only?.has(check) !== false;
+  if (violation === null || !isEnabled(violation)) violation = run.checkHistory();
+  if (violation !== null && !isEnabled(violation)) violation = null;
   if (violation !== null) {
     simulation.trace.line(simulation.nowMs, `VIOLATION of ${violation.check}: ${violation.message}`);
   }

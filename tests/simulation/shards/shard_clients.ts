@@ -1,5 +1,6 @@
 /**
- * Clients of the sharded swarm. What they see is recorded for the linearizability checker, what they write for the ledger.
+ * Clients of the sharded swarm. Their calls are recorded for the linearizability checker, and their writes in the
+ * ledger.
  *
  * @module
  */
@@ -19,7 +20,7 @@ import type { ShardedWorld } from "./sharded_world.ts";
 import { Violation } from "../violation.ts";
 import { discardedResultError } from "../workload.ts";
 
-/** Keys are others after so many bytes were written, so that no value, no history and no list of what was read becomes too long. */
+/** Clients switch to new keys after writing this many bytes, which keeps values and histories short. */
 const epochBytes = 24_000;
 
 /** Every other key is only appended to, so that the ledger can account for every write to it. */
@@ -28,18 +29,18 @@ function isPutTo(key: string): boolean {
 }
 
 export class ShardClients {
-  /** What they saw. */
+  /** The history of all calls. */
   readonly recorder: HistoryRecorder;
-  /** What they wrote. */
+  /** The record of all writes. */
   readonly ledger = new Ledger();
   /** Calls that were answered. */
   answered = 0;
   #writtenBytes = 0;
-  /** Counts what was given up: keys are others after each time. */
+  /** The number of groups given up so far. Clients switch to new keys after each one. */
   #losses = 0;
-  /** The latest loss that concerned a shard. */
+  /** For each shard, the number of the latest loss that affected it. */
   readonly #lostShards = new Map<number, number>();
-  /** Shards of a group that is being given up: groups may know that it is done before the operator does. */
+  /** Shards of a group that is being given up. Groups may learn of the change before the operator does. */
   readonly #endangered = new Set<number>();
   readonly #simulation: Simulation;
   readonly #world: ShardedWorld;
@@ -53,8 +54,8 @@ export class ShardClients {
   }
 
   /**
-   * Goes on until told to stop. Who only reads is never told by a group that a shard is elsewhere, as long as that group
-   * answers.
+   * Makes calls until `isOver` returns true. A read-only client is useful because it only learns that a shard has moved
+   * if the former owner rejects its reads.
    */
   async run(name: string, onlyReads: boolean, isOver: () => boolean): Promise<void> {
     const random = this.#simulation.random.stream(name);
@@ -64,7 +65,7 @@ export class ShardClients {
     while (!isOver()) {
       await this.#simulation.sleep(random.between(0, 2 * this.#plan.thinkMs));
       try {
-        // Several at a time, so that some are under way when their shard moves.
+        // Make concurrent calls, so that some are in flight when their shard moves.
         await Promise.all(Array.from({ length: 1 + random.integer(3) }, call));
       } catch (error) {
         if (!(error instanceof ClerkError)) throw error;
@@ -72,7 +73,7 @@ export class ShardClients {
     }
   }
 
-  /** Has one that may know only what was make calls for some time. What is answered must be right. */
+  /** Makes calls for `durationMs` with a client whose configuration may be stale. Every reply must still be correct. */
   async ask(clerk: ShardClerk, durationMs: number): Promise<void> {
     const random = this.#simulation.random.stream(`one that was told nothing ${this.#losses}`);
     const endMs = this.#simulation.nowMs + durationMs;
@@ -86,26 +87,26 @@ export class ShardClients {
     await clerk.close();
   }
 
-  /** A group is about to be given up, and what it has of these shards with it. */
+  /** Records that a group is about to be given up, along with its data for these shards. */
   endanger(shards: Iterable<number>): void {
     for (const shard of shards) this.#endangered.add(shard);
   }
 
   /**
-   * A group was given up, with the loss of what was written to these shards so far. Later writes use other keys,
-   * of which nothing may be missing.
+   * Records that a group was given up and that earlier writes to these shards may be lost. Later writes use new keys,
+   * and none of them may be lost.
    */
   forfeit(shards: Iterable<number>): void {
     this.#losses++;
     for (const shard of shards) this.#lostShards.set(shard, this.#losses);
   }
 
-  /** What clients saw of keys of which nothing was given up. */
+  /** Returns the history of the keys that no loss has affected. */
   history(): History {
     return historyOf(this.recorder.events().filter(({ key }) => !this.isForfeited(String(key))));
   }
 
-  /** Reads every key that was written, each within so much time, and says what is wrong with one; null when nothing is. */
+  /** Reads every written key, each within `timeoutMs`. Returns the first problem, or null if there is none. */
   async findProblem(timeoutMs: number): Promise<string | null> {
     const clerk = this.#world.clerk(timeoutMs);
     for (const key of this.ledger.keys) {
@@ -127,7 +128,7 @@ export class ShardClients {
     return `${this.#losses}e${Math.floor(this.#writtenBytes / epochBytes)}-${random.integer(this.#plan.keys)}`;
   }
 
-  /** A key that is only appended to, and of which nothing was given up. */
+  /** An append-only key that no loss has affected. */
   get appendedKey(): string {
     return `${this.#losses}e${Math.floor(this.#writtenBytes / epochBytes)}-0`;
   }
@@ -164,7 +165,7 @@ export class ShardClients {
       this.#note(`${kind} ${key} ${token}: done`);
     } catch (error) {
       const isUnknown = error instanceof ClerkError && error.code === "unknown";
-      // No client here is idle for an hour: an unknown session has not moved with its shard.
+      // No client here is idle for an hour, so an unknown session means that it did not move with its shard.
       const shard = shardOf(key, this.#plan.shardCount);
       const isKept = !this.#lostShards.has(shard) && !this.#endangered.has(shard);
       const isForgotten = isKept && /its session has expired/.test(String(error));

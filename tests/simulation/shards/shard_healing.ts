@@ -1,11 +1,12 @@
 /**
- * The end of a run of the sharded swarm: faults are taken back, and the store must come to rest.
+ * The end of a run of the sharded swarm: faults are healed, and the store must settle.
  *
- * How long that takes in all depends on how much was left to do: operators may have made any number of configurations that
- * groups have to go through one by one, moving shards for each. What must be bounded is the time in which nothing is done:
- * within {@link maxStepTimeouts} election timeouts some server must come closer to the newest configuration than it has ever
- * been. There are finitely many such steps (numbers are bounded by the newest one, bytes by the size of a shard), so the end
- * follows; a move that begins again and again is no step. Everything else that a server waits for is a single step.
+ * The total time depends on the backlog: operators may have created any number of configurations, and groups must
+ * process them one by one, moving shards for each. So the check bounds the time without progress instead. Within
+ * {@link maxStepTimeouts} election timeouts, some server must get closer to the newest configuration than it has ever
+ * been. There are finitely many such steps (configuration numbers are bounded by the newest one, and bytes by the size
+ * of a shard), so the store eventually settles. A move that keeps restarting is not progress. Any other wait counts as
+ * a single step.
  *
  * @module
  */
@@ -20,29 +21,28 @@ import type { ShardedWorld } from "./sharded_world.ts";
 import { Violation } from "../violation.ts";
 
 /**
- * A step may have to wait for a leader, as everything after a heal, and then as long again for connections that went silent:
- * those to three servers of another group, each with one `askTimeoutMs` for the connection and one for the answer.
+ * A step may have to wait for a leader, like everything after healing, and then equally long for dead connections to
+ * time out: one to each of another group's three servers, with one `askTimeoutMs` to connect and one for the reply.
  */
 const maxStepTimeouts = 2 * maxRecoveryTimeouts;
 
-/** A step may take so long, in milliseconds. */
+/** Time limit for one step, in milliseconds. */
 export const maxStepMs = maxStepTimeouts * electionTimeoutMs(defaultTiming);
 
-/** Some dozens of shards may take so long to move. */
+/** Time limit for moving a few dozen shards, in milliseconds. */
 const manyStepsMs = 4 * maxStepMs;
 
-/** How often is looked for a step, in milliseconds. */
+/** Interval between checks for progress, in milliseconds. */
 const pollMs = 25;
 
-/** What healing works with. */
+/** Dependencies of the healing phase. */
 export interface ShardHealingContext {
-  /** The world. */
   readonly simulation: Simulation;
   /** The servers. */
   readonly world: ShardedWorld;
 }
 
-/** What is waited for, for one step and whatever those who do it do before. Rejects with a {@link Violation} if it is late. */
+/** Awaits `step` for at most `beforeMs` plus {@link maxStepMs}. Rejects with a {@link Violation} on timeout. */
 export async function inOneStep<Result>(
   simulation: Simulation,
   what: string,
@@ -53,13 +53,13 @@ export async function inOneStep<Result>(
   throw new Violation("liveness", `${what}: not within ${maxStepTimeouts} election timeouts (${maxStepMs} ms)`);
 }
 
-/** The newest configuration; if it has no groups, all of them join. */
+/** Returns the newest configuration. If it has no groups, joins all groups first. */
 export async function finalConfiguration(
   { simulation, world }: ShardHealingContext,
   controller: ShardController,
 ): Promise<ShardConfiguration> {
   const query = (): Promise<ShardConfiguration | null> =>
-    inOneStep(simulation, "a look at the newest configuration", controller.query());
+    inOneStep(simulation, "a query for the newest configuration", controller.query());
   const found = await query();
   if (found !== null && groupsOf(found).length > 0) return found;
   const joining = controller.join(world.groups(...world.groupsInUse));
@@ -67,7 +67,7 @@ export async function finalConfiguration(
   return await query() ?? found ?? Promise.reject(new Violation("liveness", "there is no configuration"));
 }
 
-/** All groups are there, one dies, and another one leaves with it and comes back: only what the dead one has may wait for it. */
+/** Kills one group, removes it with a second one, and rejoins the second. Only the dead group's shards may wait. */
 export async function outliveDeadGroup(
   { simulation, world }: ShardHealingContext,
   controller: ShardController,
@@ -87,7 +87,7 @@ export async function outliveDeadGroup(
   world.turnOn(dead);
 }
 
-/** Waits until all servers are at rest at a configuration; rejects with a {@link Violation} when no step is made. */
+/** Waits until all servers have settled at a configuration. Rejects with a {@link Violation} if progress stalls. */
 export async function comeToRest({ simulation, world }: ShardHealingContext, number: number): Promise<void> {
   const names = world.groupsInUse.flatMap((group) => world.namesOf(group));
   const farthest = new Map<string, readonly number[]>();
@@ -96,7 +96,7 @@ export async function comeToRest({ simulation, world }: ShardHealingContext, num
     for (const name of names) {
       const status = world.server(name)?.groupStatus();
       if (status === undefined) continue;
-      const [found, best] = [distanceMade(status), farthest.get(name)];
+      const [found, best] = [progressOf(status), farthest.get(name)];
       if (best !== undefined && !isFarther(found, best)) continue;
       farthest.set(name, found);
       steppedAtMs = simulation.nowMs;
@@ -106,7 +106,7 @@ export async function comeToRest({ simulation, world }: ShardHealingContext, num
       const states = waiting.map((name) => JSON.stringify(world.server(name)?.groupStatus() ?? `${name} does not run`));
       throw new Violation(
         "liveness",
-        `no step to configuration ${number} within ${maxStepTimeouts} election timeouts (${maxStepMs} ms): ` +
+        `no progress towards configuration ${number} within ${maxStepTimeouts} election timeouts (${maxStepMs} ms): ` +
           states.join("; "),
       );
     }
@@ -114,12 +114,12 @@ export async function comeToRest({ simulation, world }: ShardHealingContext, num
   }
 }
 
-/** How far a server has come, the most important number first; each of them grows while those before it stay. */
-function distanceMade({ number, shards, obligations }: GroupStatus): readonly number[] {
+/** Returns a server's progress as a tuple that increases in lexicographic order. */
+function progressOf({ number, shards, obligations }: GroupStatus): readonly number[] {
   const gaining = shards.filter(({ state }) => state === "gaining");
   const lost = shards.filter(({ state }) => state === "lost");
-  const sum = (figure: "frozenAt" | "bytes"): number => gaining.reduce((total, shard) => total + shard[figure], 0);
-  // A shard that goes on as soon as it is here may come back, by a later configuration.
+  const sum = (field: "frozenAt" | "bytes"): number => gaining.reduce((total, shard) => total + shard[field], 0);
+  // A shard that is passed on as soon as it arrives may return in a later configuration.
   return [number, -gaining.length, sum("frozenAt"), sum("bytes"), -obligations, -lost.length];
 }
 

@@ -1,5 +1,5 @@
 /**
- * Does the damage in the sharded swarm: servers of groups and of the controller are killed, paused and cut off.
+ * Injects the faults of the sharded swarm: kills, pauses and partitions servers of the groups and the controller.
  *
  * @module
  */
@@ -8,19 +8,23 @@ import type { Counted } from "../summary.ts";
 import type { ShardPlan } from "./shard_plan.ts";
 import type { ShardedWorld } from "./sharded_world.ts";
 
-/** What a run of the sharded swarm counts. */
+/** The counters of a sharded run. */
 export const shardCounted: Counted = {
   faults: [
-    ...[
-      "changes of the configuration",
-      "wrong addresses",
-      "used numbers",
-      "lost groups",
-      "restored controllers",
-      "lost disks",
-    ],
-    ...["kills", "partitions", "pauses", "blackouts", "rifts"],
-    ...["exports", "sizes", "backups"],
+    "changes of the configuration",
+    "wrong addresses",
+    "used numbers",
+    "lost groups",
+    "restored controllers",
+    "lost disks",
+    "kills",
+    "partitions",
+    "pauses",
+    "blackouts",
+    "rifts",
+    "exports",
+    "sizes",
+    "backups",
   ],
   rare: [],
 };
@@ -43,7 +47,7 @@ export class ShardNemesis {
     this.#random = simulation.random.stream("nemesis");
   }
 
-  /** Begins. */
+  /** Starts injecting faults. */
   start(): void {
     const { kills, partitions, pauses, blackouts, rifts, weather } = this.#plan;
     this.#isActive = true;
@@ -55,10 +59,10 @@ export class ShardNemesis {
       for (const name of this.#drawSide()) this.#kill(name);
     });
     this.#repeat(rifts, () => this.#rift());
-    if (weather.length > 0) this.#changeWeather();
+    if (weather.length > 0) this.#changeNetworkFaults();
   }
 
-  /** Takes everything back. */
+  /** Heals all faults. */
   heal(): void {
     const { network } = this.#simulation;
     this.#isActive = false;
@@ -75,13 +79,13 @@ export class ShardNemesis {
     return [...this.#world.controllerNames, ...this.#world.groupNames];
   }
 
-  /** Any server, or half the time one that leads its group. */
+  /** Picks a group's leader half of the time, and any server otherwise. */
   #victim(): string {
     const leaders = this.#world.groupsInUse.flatMap((group) => this.#world.leaderOf(group) ?? []);
     return leaders.length > 0 && this.#random.chance(0.5) ? this.#random.pick(leaders) : this.#random.pick(this.#names);
   }
 
-  /** Some servers: a group, or any of them. */
+  /** Picks either a whole group or a random subset of the servers. */
   #drawSide(): string[] {
     if (this.#random.chance(0.3)) return [...this.#world.namesOf(this.#random.pick(this.#world.groupsInUse))];
     return this.#names.filter(() => this.#random.chance(0.4));
@@ -120,7 +124,7 @@ export class ShardNemesis {
     });
   }
 
-  /** Servers on two sides that do not reach each other; clients reach all. */
+  /** Splits the servers into two partitions. Clients can reach both. */
   #partition(): void {
     const side = this.#drawSide();
     this.counts.partitions++;
@@ -128,15 +132,15 @@ export class ShardNemesis {
     this.#later(8_000, () => this.#simulation.network.partition([]));
   }
 
-  /** Leaders of different groups do not reach each other. */
+  /** Cuts the links between the leaders of different groups. */
   #rift(): void {
     this.counts.rifts++;
     this.#later(20_000, this.#world.separateLeaders());
   }
 
-  #changeWeather(): void {
+  #changeNetworkFaults(): void {
     const { weather } = this.#plan;
     this.#simulation.network.setFaults(this.#random.chance(0.4) ? null : this.#random.pick(weather));
-    this.#later(10_000, () => this.#changeWeather());
+    this.#later(10_000, () => this.#changeNetworkFaults());
   }
 }

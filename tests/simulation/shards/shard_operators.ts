@@ -1,9 +1,9 @@
 /**
- * Changes the configuration of the sharded store while it is under fire; in some runs clumsily: joins wrong addresses, uses the
- * number of a group again whose directories are empty, and loses whole groups, which are given up and come back later. In some runs
- * the controller is lost, and restored from an older backup.
+ * Operators who reconfigure the sharded store during faults. In some runs they make mistakes: they join wrong
+ * addresses, reuse the number of a group whose directories are empty, and lose whole groups, which are given up and
+ * come back later. In some runs the controller is lost and restored from an older backup.
  *
- * What must hold: a mistake is refused, or costs no more than was said before.
+ * Invariant: a mistake is either rejected or loses no more data than was announced beforehand.
  *
  * @module
  */
@@ -18,21 +18,21 @@ import type { ShardPlan } from "./shard_plan.ts";
 import type { ShardedWorld } from "./sharded_world.ts";
 import { Violation } from "../violation.ts";
 
-/** An operator waits so long for the answer to a change, in milliseconds, and for shards that must have moved. */
+/** Timeouts for a configuration change and for the resulting shard moves, in milliseconds. */
 const changeTimeoutMs = 5_000;
 const settleTimeoutMs = 20_000;
 
-/** The longest that an operator may be busy with, apart from what waits for the system to do a step. */
+/** Maximum duration of one operator action, excluding waits for the system to make a step. */
 export const longestChangeMs = settleTimeoutMs + 4 * changeTimeoutMs;
 
-/** A group that is back does not hear of anything for so long, in milliseconds. */
+/** How long a returning group stays isolated from the controller, in milliseconds. */
 const comebackMs = 2_000;
 
-/** Another number than any group has. */
-const strangeGroup = 1_000;
+/** A group number that is not in use. */
+const unusedGroup = 1_000;
 
 export class ShardOperators {
-  /** What was done. */
+  /** Counts of the operators' actions. */
   readonly counts = {
     "changes of the configuration": 0,
     "wrong addresses": 0,
@@ -46,7 +46,7 @@ export class ShardOperators {
   readonly #plan: ShardPlan;
   readonly #clients: ShardClients;
   readonly #random: SeededRandom;
-  /** A group that is being lost, or replaced: one at a time, and it does not join meanwhile. */
+  /** The group that is being lost or replaced. There is at most one, and it may not join in the meantime. */
   #doomed: GroupId | null = null;
 
   constructor(simulation: Simulation, world: ShardedWorld, plan: ShardPlan, clients: ShardClients) {
@@ -57,7 +57,7 @@ export class ShardOperators {
     this.#random = simulation.random.stream("operators");
   }
 
-  /** Changes the configuration, until it is told to stop; with one client after the other, each for some time. */
+  /** Changes the configuration until `isOver` returns true, occasionally switching to a new client. */
   async operate(isOver: () => boolean): Promise<void> {
     let controller = this.#world.controller();
     while (!isOver()) {
@@ -65,7 +65,7 @@ export class ShardOperators {
       if (this.#random.chance(0.1)) controller = this.#world.controller();
       try {
         const isMistake = this.#random.chance(this.#plan.clumsiness);
-        const change = isMistake ? await this.#blunder(controller) : await this.#change(controller);
+        const change = isMistake ? await this.#makeMistake(controller) : await this.#change(controller);
         if (change?.kind !== "changed") continue;
         this.counts["changes of the configuration"]++;
         const { number, shards } = change.configuration;
@@ -76,7 +76,7 @@ export class ShardOperators {
     }
   }
 
-  /** Restores the controller from older backups, until it is told to stop. */
+  /** Restores the controller from older backups until `isOver` returns true. */
   async loseController(isOver: () => boolean): Promise<void> {
     const random = this.#simulation.random.stream("restores");
     const controller = this.#world.controller();
@@ -86,17 +86,18 @@ export class ShardOperators {
       this.#doomed = noGroup;
       try {
         const backup = await this.#world.backup();
-        // The others change the store meanwhile.
+        // The other operators change the configuration in the meantime.
         await this.#simulation.sleep(random.between(0, 6 * this.#plan.changeMs));
         const latest = await controller.query(undefined, { timeoutMs: changeTimeoutMs });
-        // What no group has heard of is lost with the controller.
+        // A configuration that no group has seen would be lost with the controller.
         if (latest === null || !await this.#isKnown(noGroup, latest.number)) continue;
         const before = await this.#question();
         if (before === null) continue;
         this.#note("the controller is restored");
         await this.#world.restoreController(backup);
         this.counts["restored controllers"]++;
-        // Until it has heard all groups, its newest configuration may be an old one. The backup may have an earlier question.
+        // Until all groups have replied, the controller's newest configuration may be stale. The backup may contain an
+        // earlier question.
         for (
           let question: string | null = before;
           question === before || question === null || askingIn(question) !== null;
@@ -112,7 +113,7 @@ export class ShardOperators {
     }
   }
 
-  /** The controller's question; null if it does not answer. */
+  /** Returns the value of the controller's `questionKey`, or null if the controller does not reply. */
   async #question(): Promise<string | null> {
     const clerk = this.#world.controllerClerk();
     try {
@@ -161,13 +162,13 @@ export class ShardOperators {
     return null;
   }
 
-  async #blunder(controller: ShardController): Promise<ShardChange | null> {
+  async #makeMistake(controller: ShardController): Promise<ShardChange | null> {
     const configuration = await controller.query(undefined, { timeoutMs: changeTimeoutMs });
     if (configuration === null) return null;
     if (this.#random.chance(0.3)) return await this.#joinWrongAddress(controller);
     if (this.#random.chance(0.1)) return await this.#writeToController();
     if (this.#random.chance(0.3)) return this.#loseDisk();
-    // Another group must be there to take the shards.
+    // Another group must be available to take over the shards.
     const here = groupsOf(configuration);
     if (this.#doomed !== null || here.length < 2) return null;
     const group = this.#random.pick(here);
@@ -181,18 +182,18 @@ export class ShardOperators {
     return null;
   }
 
-  /** None of the addresses belongs to the group; a majority does not answer, or another group does. */
+  /** Joins a group with wrong addresses: either a majority does not reply, or another group does. */
   async #joinWrongAddress(controller: ShardController): Promise<ShardChange> {
     const { controllers, groupsInUse } = this.#world;
     const others = [...controllers, ...Object.values(this.#world.groups(...groupsInUse)).flat(), "127.0.0.1:9"];
     const servers = Array.from({ length: 1 + this.#random.integer(3) }, () => this.#random.pick(others));
     this.counts["wrong addresses"]++;
-    const change = await controller.join({ [strangeGroup]: servers }, { timeoutMs: 1_000 });
+    const change = await controller.join({ [unusedGroup]: servers }, { timeoutMs: 1_000 });
     if (change.kind === "silentGroup" || change.kind === "foreignGroup") return change;
     throw new Violation("operators", `a join of ${servers.join(", ")}, which are not the group's, was ${change.kind}`);
   }
 
-  /** One server of a group gets an empty disk, and the group takes it in again: members change while shards move. */
+  /** Empties one server's disk so that its group readmits it. This changes membership while shards move. */
   #loseDisk(): null {
     const whole = this.#world.groupsInUse.filter((group) => group !== this.#doomed && this.#world.isWhole(group));
     if (whole.length === 0) return null;
@@ -203,7 +204,7 @@ export class ShardOperators {
     return null;
   }
 
-  /** Takes the controller for a store of keys. */
+  /** Uses the controller as if it were an ordinary key/value store. */
   async #writeToController(): Promise<null> {
     const clerk = this.#world.controllerClerk();
     const calls = [
@@ -222,10 +223,10 @@ export class ShardOperators {
     return null;
   }
 
-  /** The group leaves as it should, its directories are deleted, and it is to join again under the same number. */
+  /** Removes the group cleanly, deletes its directories, and tries to rejoin it under the same number. */
   async #useNumberAgain(controller: ShardController, group: GroupId): Promise<void> {
     const change = await controller.leave([group], { timeoutMs: changeTimeoutMs });
-    // The others may have left meanwhile: then the data stays with this one.
+    // If the other groups have left in the meantime, the data stays with this group.
     if (change.kind !== "changed" || groupsOf(change.configuration).length === 0) return;
     await controller.settled(change.configuration.number, { timeoutMs: settleTimeoutMs });
     const losses = await controller.lossOf(group, { timeoutMs: changeTimeoutMs });
@@ -240,40 +241,41 @@ export class ShardOperators {
         throw new Violation("operators", `group ${group} has joined again, with empty directories`);
       }
     } catch (error) {
-      // The controller does not answer. The group must be replaced all the same.
+      // The controller did not reply. The group must still be replaced.
       if (!(error instanceof ClerkError)) throw error;
     }
-    // The number is of no use any more. Should others lose what they got from the group, they need not look there.
-    // The others may have left meanwhile, and one must be there to take over.
+    // The number is now unusable. Give the group up, so that groups that lose a shard received from it do not look for
+    // a copy there. The others may have left in the meantime, and one must be present to take over.
     while (!await this.giveUp(controller, group, new Set())) await this.#tryChange(controller);
     this.#world.turnOff(group);
     this.#world.replace(group);
   }
 
-  /** All machines of the group are off and given up; but they come back. */
+  /** Turns off all machines of the group, gives the group up, and then turns them on again. */
   async #lose(controller: ShardController, group: GroupId): Promise<void> {
     const world = this.#world;
     const witness = await world.witness();
     const others = world.groupsInUse.filter((other) => other !== group);
-    // Its last shards have arrived without an acknowledgement, or have not arrived and are not fetched by another group before it is back.
-    const [isUntold, isUnfetched] = this.#random.pick([[false, false], [true, false], [false, true]]);
+    // Its last shards either arrived without being acknowledged, or did not arrive and are not fetched by another group
+    // before it returns.
+    const [isUnacknowledged, isUnfetched] = this.#random.pick([[false, false], [true, false], [false, true]]);
     const unite = isUnfetched ? world.separate(others) : () => {};
-    const mend = isUntold
+    const heal = isUnacknowledged
       ? world.separateLeaders()
       : isUnfetched
       ? world.separate([group], others.flatMap((other) => world.namesOf(other)))
       : () => {};
-    await this.#moveAtLast(controller, group);
+    await this.#moveBeforeLoss(controller, group);
     const had = this.shardsAt(group);
     world.turnOff(group);
-    mend();
+    heal();
     const isGivenUp = await this.giveUp(controller, group, had);
     if (isGivenUp) {
       this.counts["lost groups"]++;
       world.replace(group);
       await this.#simulation.sleep(this.#random.between(0, 1_000));
     }
-    // It cannot hear that it was given up, and neither can a client that has known it.
+    // Neither the group nor the witness client can learn that the group was given up.
     const reconnect = world.separate([group], world.controllerNames);
     world.turnOn(group);
     if (isGivenUp) await this.#clients.ask(witness, comebackMs);
@@ -282,8 +284,8 @@ export class ShardOperators {
     unite();
   }
 
-  /** Has a shard on its way to a group that is about to be lost, or from there; or all shards, which have no owner for a while. */
-  async #moveAtLast(controller: ShardController, group: GroupId): Promise<void> {
+  /** Starts moving a shard to or from a group that is about to be lost, or briefly leaves all shards unowned. */
+  async #moveBeforeLoss(controller: ShardController, group: GroupId): Promise<void> {
     const shard = this.#random.integer(this.#plan.shardCount);
     const { groups = {} } = await controller.query(undefined, { timeoutMs: changeTimeoutMs }) ?? {};
     try {
@@ -304,7 +306,7 @@ export class ShardOperators {
     }
   }
 
-  /** Gives a group up, whatever that costs: at most what it had. Returns false if it cannot be done. */
+  /** Gives up a group, which may lose at most the shards in `had`. Returns false if the controller refuses. */
   async giveUp(controller: ShardController, group: GroupId, had: ReadonlySet<number>): Promise<boolean> {
     const lost = new Set<number>();
     for (;;) {
@@ -316,20 +318,20 @@ export class ShardOperators {
         const change = await controller.giveUp(group, options);
         this.#note(`giveUp ${group}: ${change.kind}, lost ${[...lost].join(" ")}`);
         if (change.kind !== "changed" && change.kind !== "unchanged") return false;
-        // A group that has not heard of it may still hand over a shard when the lost group is back.
+        // A group that has not seen the change may still hand over a shard when the lost group returns.
         if (!await this.#isKnown(group, change.configuration.number)) {
           for (const { shard } of losses) lost.add(shard);
         }
         this.#clients.forfeit(lost);
         return true;
       } catch (error) {
-        // Whether it was done is not known.
+        // The outcome is unknown, so retry.
         if (!(error instanceof ClerkError)) throw error;
       }
     }
   }
 
-  /** Waits until all other groups know a configuration; returns false if one of them has not heard of it in time. */
+  /** Waits until all other groups have seen a configuration. Returns false on timeout. */
   async #isKnown(except: GroupId, number: number): Promise<boolean> {
     const world = this.#world;
     const others = world.groupsInUse.filter((group) => group !== except);
@@ -343,7 +345,7 @@ export class ShardOperators {
     return false;
   }
 
-  /** Shards that a group has, or has had and may still have to give; all when not all of its servers can say. */
+  /** Returns the shards that a group serves or keeps a copy of; all shards if any of its servers is down. */
   shardsAt(group: GroupId): Set<number> {
     const servers = this.#world.namesOf(group).map((name) => this.#world.server(name));
     if (servers.includes(undefined)) return new Set(Array.from({ length: this.#plan.shardCount }, (_, at) => at));

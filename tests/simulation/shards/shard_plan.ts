@@ -1,5 +1,5 @@
 /**
- * What is to happen in one run of the sharded swarm, drawn from its seed.
+ * The parameters of one run of the sharded swarm, drawn from its seed.
  *
  * @module
  */
@@ -14,33 +14,32 @@ import {
 export interface ShardPlan {
   /** Groups by number. */
   readonly groups: readonly GroupId[];
-  /** Servers of each group and of the controller. */
+  /** Number of servers in each group and in the controller. */
   readonly servers: number;
-  /** Shards. */
   readonly shardCount: number;
-  /** Bytes of log beyond which a snapshot is taken. */
+  /** Log size that triggers a snapshot, in bytes. */
   readonly maxRaftState: number;
-  /** Bytes of the pieces in which a shard moves. */
+  /** Size of the chunks in which a shard moves, in bytes. */
   readonly pieceBytes: number;
-  /** How long faults go on, in milliseconds of virtual time. */
+  /** Duration of the fault phase, in milliseconds of virtual time. */
   readonly chaosMs: number;
-  /** Clients, those among them who only read, and keys that are used at a time: fewer than ten. */
+  /** Numbers of clients, of read-only clients among them, and of keys in use at a time (fewer than ten). */
   readonly clients: number;
   readonly readers: number;
   readonly keys: number;
-  /** Pause of a client between two calls, on average, in milliseconds. */
+  /** Mean pause between a client's calls, in milliseconds. */
   readonly thinkMs: number;
-  /** Time of a client's call. */
+  /** Timeout of a client's call, in milliseconds. */
   readonly timeoutMs: number;
-  /** Bytes of padding in what is appended. */
+  /** Bytes of padding in each written value. */
   readonly paddingBytes: number;
-  /** Pause between two changes of the configuration, on average, in milliseconds. */
+  /** Mean pause between configuration changes, in milliseconds. */
   readonly changeMs: number;
-  /** Whether a group dies once more when all is at peace. */
+  /** Whether one more group dies after the faults are healed. */
   readonly outlivesDeadGroup: boolean;
-  /** Whether the controller then forgets what only one group knows. */
+  /** Whether the controller then loses configurations that only one group has seen. */
   readonly forgetsGroup: boolean;
-  /** Whether in the end a group is given up that has not fetched its shards yet. */
+  /** Whether the run ends by giving up a group that has not yet fetched its shards. */
   readonly givesUpNewOwner: boolean;
   /** Share of the operators' actions that are mistakes. */
   readonly clumsiness: number;
@@ -50,15 +49,15 @@ export interface ShardPlan {
   readonly pauses: number;
   readonly blackouts: number;
   readonly rifts: number;
-  /** Whether the controller's machines burn now and then, and are replaced with an older backup. */
+  /** Whether the controller is occasionally destroyed and restored from an older backup. */
   readonly losesController: boolean;
   /** Probability that an internal threshold is tiny. */
   readonly tinyThresholds: number;
-  /** Faults of the network, one of which is on at a time; none in some runs. */
+  /** Network fault profiles, of which at most one is active at a time. Empty in some runs. */
   readonly weather: readonly FrameFaults[];
 }
 
-/** What is appended, and sizes of the pieces that go with it: a shard comes in hundreds of them at the most, or in one. */
+/** Padding sizes and matching chunk sizes, chosen so that a shard moves in one to a few hundred chunks. */
 const sizes: readonly { readonly paddingBytes: number; readonly pieceBytes: readonly number[] }[] = [
   { paddingBytes: 0, pieceBytes: [64, 200, 1_000, 100_000] },
   { paddingBytes: 0, pieceBytes: [64, 200, 1_000, 100_000] },
@@ -68,14 +67,14 @@ const sizes: readonly { readonly paddingBytes: number; readonly pieceBytes: read
 
 /** Draws a plan. */
 export function drawShardPlan(random: SeededRandom, chaosMs: number): ShardPlan {
-  const rate = (most: number): number => random.chance(0.6) ? most * random.next() : 0;
+  const rate = (max: number): number => random.chance(0.6) ? max * random.next() : 0;
   const weather: FrameFaults[] = [courseUnreliable, courseLongReordering, {
     request: { drop: 0.05, duplicate: 0.2, delay: { probability: 0.2, minMs: 0, spreadMs: 50 } },
     reply: { drop: 0.05, duplicate: 0.2, delay: { probability: 0.2, minMs: 0, spreadMs: 50 } },
   }].filter(() => random.chance(0.3));
   const clients = 2 + random.integer(4);
   const { paddingBytes, pieceBytes } = random.pick(sizes);
-  // More shards than a group asks for at a time, and a third group to take them.
+  // Needs more shards than a group fetches concurrently, and a third group to take them over.
   const outlivesDeadGroup = random.chance(0.25);
   const plan = {
     groups: outlivesDeadGroup || random.chance(0.5) ? [1, 2, 3] : [1, 2],
@@ -103,7 +102,7 @@ export function drawShardPlan(random: SeededRandom, chaosMs: number): ShardPlan 
   // While the controller is lost, operators can do little else.
   const losesController = random.chance(plan.clumsiness === 0 ? 0.5 : 0.1);
   const forgetsGroup = random.chance(0.3);
-  // With two groups, the former owner takes its copies back at once.
+  // With two groups, the former owner takes its copies back immediately.
   const givesUpNewOwner = plan.groups.length > 2 && random.chance(0.4);
   return { ...plan, losesController, forgetsGroup, givesUpNewOwner, tinyThresholds: random.pick([0, 0, 0.5, 1]) };
 }

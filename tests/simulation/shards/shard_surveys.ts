@@ -17,7 +17,7 @@ import { inOneStep, maxStepMs } from "./shard_healing.ts";
 import type { ShardedWorld } from "./sharded_world.ts";
 import { Violation } from "../violation.ts";
 
-/** A missing write, which counts unless a group is given up with it. */
+/** A missing write. It is a violation unless the write was lost with a group that was given up. */
 interface Finding {
   /** The key; null if it is not known. */
   readonly key: string | null;
@@ -32,7 +32,7 @@ export class ShardSurveys {
   readonly #clients: ShardClients;
   readonly #random: SeededRandom;
   readonly #findings: Finding[] = [];
-  /** The most keys that a finished read has seen; clients delete none. */
+  /** The largest number of keys that a finished read has seen; clients delete none. */
   #seenKeys = 0;
 
   constructor(simulation: Simulation, world: ShardedWorld, clients: ShardClients) {
@@ -42,7 +42,7 @@ export class ShardSurveys {
     this.#random = simulation.random.stream("surveys");
   }
 
-  /** Reads now and then, until `signal` is aborted. */
+  /** Reads at random intervals until `signal` is aborted. */
   async run(signal: AbortSignal): Promise<void> {
     const random = this.#random;
     await using clerk = this.#world.clerk(4_000);
@@ -58,7 +58,7 @@ export class ShardSurveys {
     }
   }
 
-  /** A backup prefers followers, so each follower of a group misses a write in turn. Call it when all faults are over. */
+  /** Takes a backup while each follower in turn misses a write, since backups prefer followers. Call after healing. */
   async backUpLaggingFollowers(owners: readonly number[]): Promise<void> {
     const [simulation, world] = [this.#simulation, this.#world];
     const key = this.#clients.appendedKey;

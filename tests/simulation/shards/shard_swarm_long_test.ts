@@ -8,12 +8,12 @@ import { shardCounted } from "./shard_nemesis.ts";
 import { drawShardPlan } from "./shard_plan.ts";
 import { ShardedWorld } from "./sharded_world.ts";
 
-/** Faults go on for so long in each of the runs here, in milliseconds of virtual time. */
+/** Duration of the fault phase in these runs, in milliseconds of virtual time. */
 const chaosMs = 12_000;
 
 Deno.test("a small swarm of sharded stores finds no violation, while shards move and servers die", async () => {
   const counts = new Map<string, number>();
-  // The last one has several mistakes of operators.
+  // The last seed includes several operator mistakes.
   for (const seed of [1, 2, 3, 4, 5, 6, 7, 8, 14]) {
     const report = await runShardSeed(seed, { chaosMs });
     assertEquals(report.violation, null, `replay: deno task sim --shards --seed ${seed} --trace --chaos ${chaosMs}`);
@@ -21,7 +21,7 @@ Deno.test("a small swarm of sharded stores finds no violation, while shards move
     for (const [name, count] of Object.entries(report.counts)) counts.set(name, (counts.get(name) ?? 0) + count);
   }
   assertEquals([...counts.keys()], shardCounted.faults);
-  for (const [name, count] of counts) assert(count > 0 || name === "blackouts", `not once: ${name}`);
+  for (const [name, count] of counts) assert(count > 0 || name === "blackouts", `never happened: ${name}`);
 });
 
 Deno.test("a sharded store: the same seed gives the same run, with and without a readable trace", async () => {
@@ -31,7 +31,7 @@ Deno.test("a sharded store: the same seed gives the same run, with and without a
   assert(second.trace.length > 0);
 });
 
-Deno.test("a sharded store may have much to do, but must go on doing it", async () => {
+Deno.test("a sharded store may take long to settle, but must keep making progress", async () => {
   using simulation = new Simulation({ seed: 1 });
   const plan = { ...drawShardPlan(simulation.random.stream("plan"), 0), groups: [1, 2], servers: 1, shardCount: 1 };
   const world = new ShardedWorld(simulation, { ...plan, pieceBytes: 64, maxRaftState: 100_000 });

@@ -22,21 +22,21 @@ import { openSnapshot } from "../../../raft/node/state_machine.ts";
 import { fetchView } from "../../../raft/service/views.ts";
 import type { KillOptions, Simulation } from "../../../raft/testing/mod.ts";
 
-/** What the world has. */
+/** Options of {@link ShardedWorld}. */
 export interface ShardedWorldOptions {
-  /** Groups by number; none has joined. */
+  /** The group numbers. No group has joined initially. */
   readonly groups: readonly GroupId[];
-  /** Servers of each group, and of the controller; 3 unless given. */
+  /** Number of servers in each group and in the controller. Defaults to 3. */
   readonly servers?: number;
-  /** Shards; 12 unless given. */
+  /** Number of shards. Defaults to 12. */
   readonly shardCount?: number;
-  /** Bytes of log beyond which a snapshot is taken. */
+  /** Log size that triggers a snapshot, in bytes. */
   readonly maxRaftState?: number;
-  /** Bytes of the pieces in which a shard moves. */
+  /** Size of the chunks in which a shard moves, in bytes. */
   readonly pieceBytes?: number;
-  /** Distinguishes the machines and ports of several worlds in one simulation; 0 unless given. */
+  /** Distinguishes the machines and ports of several worlds in one simulation. Defaults to 0. */
   readonly site?: number;
-  /** Returns the version that a server of a group understands, each time that it starts; the current one unless given. */
+  /** Returns the version that a group's servers support; called at each start. Defaults to the current version. */
   readonly versionOf?: (group: GroupId) => number;
   /** See `ShardServerOptions.upgradeAfterMs`. */
   readonly upgradeAfterMs?: number;
@@ -47,7 +47,7 @@ export interface ShardedWorldOptions {
 export class ShardedWorld {
   /** Names of the controller's servers. */
   readonly controllerNames: readonly string[];
-  /** Where the controller's servers are. */
+  /** Addresses of the controller's servers. */
   readonly controllers: readonly string[];
   /** The errors that servers have reported. */
   readonly events: NodeEvent[] = [];
@@ -55,17 +55,17 @@ export class ShardedWorld {
   readonly #options: ShardedWorldOptions;
   readonly #servers = new Map<string, ShardServer>();
   readonly #controllerServers = new Map<string, KvServer>();
-  /** All groups that there ever were. */
+  /** All groups, including retired ones. */
   readonly #groups: GroupId[];
   /** Groups whose machines are off, whatever the operators believe. */
   readonly #off = new Set<GroupId>();
-  /** Whether the controller's machines are being replaced: they are not started or killed otherwise meanwhile. */
+  /** Whether the controller is being restored. Other requests to start or kill its servers are ignored meanwhile. */
   #isRestoring = false;
-  /** Groups that never count again. */
+  /** Groups that have been replaced permanently. */
   readonly #retired = new Set<GroupId>();
   #clients = 0;
 
-  /** Nothing runs yet. */
+  /** Does not start any server. */
   constructor(simulation: Simulation, options: ShardedWorldOptions) {
     this.#simulation = simulation;
     this.#options = options;
@@ -89,7 +89,7 @@ export class ShardedWorld {
     return this.#groups.filter((group) => !this.#retired.has(group));
   }
 
-  /** A group as it joins. */
+  /** Returns the groups' addresses in the form that `join` takes. */
   groups(...ids: readonly GroupId[]): Groups {
     return Object.fromEntries(ids.map((group) => [group, Object.values(this.#peersOf(group))]));
   }
@@ -129,7 +129,11 @@ export class ShardedWorld {
     const { pieceBytes, versionOf, upgradeAfterMs } = this.#options;
     ShardServer.start({
       ...common,
-      ...{ listen: peers[name] ?? "", peers, group, controllers: this.controllers, askTimeoutMs: 500 },
+      listen: peers[name] ?? "",
+      peers,
+      group,
+      controllers: this.controllers,
+      askTimeoutMs: 500,
       ...(pieceBytes === undefined ? {} : { pieceBytes }),
       ...versionOf && { platform: { ...platform, version: versionOf(group) } },
       upgradeAfterMs,
@@ -155,7 +159,7 @@ export class ShardedWorld {
     for (const name of [...this.controllerNames, ...this.groupNames]) this.kill(name);
   }
 
-  /** All directories of the controller are lost; its servers are started on empty ones. */
+  /** Restarts all of the controller's servers with empty directories. */
   wipeController(): void {
     for (const name of this.controllerNames) this.empty(name);
   }
@@ -181,19 +185,19 @@ export class ShardedWorld {
     await restoreShardsBackup(backup, this.controllers, { platform, listen, groups: this.groups(...groups) });
   }
 
-  /** All directories of a group are lost; its servers are started on empty ones. */
+  /** Restarts all of a group's servers with empty directories. */
   wipe(group: GroupId): void {
     for (const name of this.namesOf(group)) this.empty(name);
   }
 
-  /** The directory of a server is lost; it is started on an empty one. */
+  /** Restarts a server with an empty directory. */
   empty(name: string): void {
     this.kill(name);
     this.#simulation.process(name).disk.restore("data", new Map());
     this.start(name);
   }
 
-  /** Whether a group can do without any one of its disks: all servers are voters, and have what was committed. */
+  /** Whether a group can survive the loss of any one disk: all its servers are caught-up voters. */
   isWhole(group: GroupId): boolean {
     const leader = this.#servers.get(this.leaderOf(group) ?? "");
     if (leader === undefined || this.#size < 3) return false;
@@ -210,16 +214,16 @@ export class ShardedWorld {
     const { network, clock } = this.#simulation.process(`${this.#prefix}client ${++this.#clients}`).start();
     const options = { network, clock, clusterName: controllerClusterName };
     const { node: { clusterId }, chunks } = await fetchView(this.controllers, options);
-    const pieces = await Array.fromAsync(chunks);
+    const parts = await Array.fromAsync(chunks);
     const read = async function* (): AsyncGenerator<Uint8Array> {
-      yield* pieces;
+      yield* parts;
     };
     const { header: { applied: last, clusterTimeMs } } = await openSnapshot(read());
     const info = { clusterName: controllerClusterName, clusterId, last, clusterTimeMs, bytes: 0 };
     return { info, chunks: read };
   }
 
-  /** The controller's machines burn; new ones begin with a backup. */
+  /** Destroys the controller's machines and starts new ones from a backup. */
   async restoreController(backup: Backup): Promise<void> {
     const [first = ""] = this.controllerNames;
     for (const name of this.controllerNames) {
@@ -235,19 +239,19 @@ export class ShardedWorld {
     for (const name of this.controllerNames) this.start(name);
   }
 
-  /** All machines of a group are off until {@link turnOn}. */
+  /** Turns off all machines of a group until {@link turnOn} is called. */
   turnOff(group: GroupId): void {
     this.#off.add(group);
     for (const name of this.namesOf(group)) this.kill(name);
   }
 
-  /** They are on again, with what they had. */
+  /** Turns a group's machines on again, with their data intact. */
   turnOn(group: GroupId): void {
     this.#off.delete(group);
     for (const name of this.namesOf(group)) this.start(name);
   }
 
-  /** A group never counts again; another one, on machines of its own, takes its place. */
+  /** Retires a group permanently, and starts a replacement group on new machines. */
   replace(group: GroupId): void {
     this.#retired.add(group);
     const successor = Math.max(...this.#groups) + 1;
@@ -260,7 +264,7 @@ export class ShardedWorld {
     return this.#servers.get(name);
   }
 
-  /** Servers of groups that run. */
+  /** The running servers of all groups. */
   get servers(): readonly ShardServer[] {
     return [...this.#servers.values()];
   }
@@ -275,7 +279,12 @@ export class ShardedWorld {
     const { network, clock, random } = this.#simulation.process(`${this.#prefix}client ${++this.#clients}`).start();
     const { shardCount = 12 } = this.#options;
     return new ShardController(controllers, {
-      ...{ network, clock, random, shardCount, attemptTimeoutMs: 500, timeoutMs: Infinity },
+      network,
+      clock,
+      random,
+      shardCount,
+      attemptTimeoutMs: 500,
+      timeoutMs: Infinity,
     });
   }
 
@@ -285,13 +294,13 @@ export class ShardedWorld {
     return new ShardClerk(controllers, { network, clock, random, timeoutMs, attemptTimeoutMs: 500 });
   }
 
-  /** A client of the controller that takes it for an ordinary cluster. */
+  /** A client that treats the controller as an ordinary cluster. */
   controllerClerk(): Clerk {
     const { network, clock, random } = this.#simulation.process(`${this.#prefix}client ${++this.#clients}`).start();
     return new Clerk(this.controllers, { network, clock, random, timeoutMs: 2_000, attemptTimeoutMs: 500 });
   }
 
-  /** A client that knows who has the shards now, and will not hear of any change. */
+  /** Returns a client that has the current configuration and is then cut off from the controller. */
   async witness(): Promise<ShardClerk> {
     const clerk = this.clerk(500);
     const name = `${this.#prefix}client ${this.#clients}`;
@@ -308,12 +317,12 @@ export class ShardedWorld {
     return Array.from({ length: this.#clients }, (_, at) => `${this.#prefix}client ${at + 1}`);
   }
 
-  /** Cuts machines off from others; returns what takes that back. */
+  /** Cuts machines off from others. Returns a function that restores the links. */
   cutOff(names: readonly string[], others: readonly string[]): () => void {
     return this.#block(names.flatMap((name) => others.map((other) => [name, other] as const)));
   }
 
-  /** Cuts the servers of groups off from those of the others, and from `more`; returns what takes that back. */
+  /** Cuts the groups off from each other and from `more`. Returns a function that restores the links. */
   separate(groups: readonly GroupId[], more: readonly string[] = []): () => void {
     return this.#block(groups.flatMap((group) => {
       const others = groups.filter((other) => other !== group).flatMap((other) => this.namesOf(other));
@@ -322,9 +331,9 @@ export class ShardedWorld {
   }
 
   /**
-   * Cuts the leaders of different groups off from each other; returns what takes that back. Shards move all the same, as any
-   * server gives them out, but only a leader can be told that its copy is not needed any more: former owners keep copies, even
-   * several of one shard.
+   * Cuts the leaders of different groups off from each other. Returns a function that restores the links. Shards still
+   * move, because any server can hand them out. But only a leader can be notified that a copy is no longer needed, so
+   * former owners accumulate copies, even several of one shard.
    */
   separateLeaders(): () => void {
     const leaders = this.groupsInUse.flatMap((group) => this.leaderOf(group) ?? []);
@@ -345,14 +354,14 @@ export class ShardedWorld {
     };
   }
 
-  /** Whether a server is at configuration `number`, or beyond, and nothing is under way there. */
+  /** Whether a server has reached configuration `number` and has no move in progress. */
   isAtRest(name: string, number: number): boolean {
     const status = this.#servers.get(name)?.groupStatus();
     return status !== undefined && status.number >= number && status.obligations === 0 &&
       status.shards.every(({ state, peer }) => state === "serving" || (state === "lost" && peer === 0));
   }
 
-  /** Waits until all servers of these groups are at configuration `number`, and nothing is under way there. */
+  /** Waits until all servers of these groups have reached configuration `number` and have no move in progress. */
   async settled(number: number, groups: readonly GroupId[], timeoutMs = 60_000): Promise<void> {
     const endMs = this.#simulation.nowMs + timeoutMs;
     for (const name of groups.flatMap((group) => this.namesOf(group))) {
