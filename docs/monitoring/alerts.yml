@@ -8,9 +8,9 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} does not answer"
-          description: A cluster goes on while a majority of its members run. Start the node again; it catches up by itself.
+          description: The cluster stays available while a majority is up. Restart the node; it catches up automatically.
 
-      # Nodes that push their metrics, by OpenTelemetry, have no "up": they fall silent.
+      # Nodes that push their metrics, by OpenTelemetry, have no "up": their metrics just stop.
       - alert: BalsaNodeSilent
         expr: >-
           last_over_time(balsa_node_info{job=~"balsa.*"}[1h]) unless on (job, instance) balsa_node_info
@@ -19,7 +19,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.node }} sends no metrics"
-          description: A cluster goes on while a majority of its members run. Start the node again; it catches up by itself.
+          description: The cluster stays available while a majority is up. Restart the node; it catches up automatically.
 
       - alert: BalsaNoLeader
         expr: max by (job) (balsa_has_leader) == 0 or max by (job) (up{job=~"balsa.*"}) == 0
@@ -43,14 +43,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} is not ready"
-          description: "/readyz says why."
+          description: "/readyz reports the reason."
 
       - alert: BalsaLeaderChangesOften
         expr: increase(balsa_leader_changes_total[15m]) > 5
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} finds a leader again and again"
-          description: Members do not hear each other in time. Look at the network between them, and at processors that are busy.
+          summary: "{{ $labels.instance }} sees frequent leader changes"
+          description: Heartbeats arrive too late. Check the network between the members, and their CPU load.
 
       - alert: BalsaMemberLags
         expr: balsa_member_lag_entries > 10000
@@ -65,23 +65,23 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "One write in a hundred takes {{ $value }} s on {{ $labels.instance }}"
-          description: Every command waits for the disks of a majority. Give the data directory a disk of its own.
+          summary: "The p99 log write latency is {{ $value }} s on {{ $labels.instance }}"
+          description: Every command waits for the disks of a majority. Give the data directory a dedicated disk.
 
       - alert: BalsaSlowCommands
         expr: histogram_quantile(0.99, sum by (job, le) (rate(balsa_command_duration_seconds_bucket[5m]))) > 1
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "One command in a hundred takes {{ $value }} s in {{ $labels.job }}"
-          description: Disks, network or processors of a majority are too slow for what is asked of them.
+          summary: "The p99 command latency is {{ $value }} s in {{ $labels.job }}"
+          description: Disks, network or processors of a majority are too slow for the load.
 
       - alert: BalsaDiskFull
         expr: balsa_disk_full == 1
         labels: { severity: critical }
         annotations:
           summary: "The disk of {{ $labels.instance }} is full"
-          description: The node takes no writes until there is room, and then goes on by itself.
+          description: The node rejects writes until space is freed, and then resumes automatically.
 
       - alert: BalsaDiskNearlyFull
         expr: balsa_disk_free_bytes / balsa_disk_size_bytes < 0.1
@@ -89,7 +89,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The disk of {{ $labels.instance }} is nearly full"
-          description: A snapshot needs room for the whole state before an older one is deleted.
+          description: A snapshot needs free space for the whole state before an older one is deleted.
 
       - alert: BalsaStoreNearlyFull
         expr: balsa_store_size_bytes / balsa_store_quota_bytes > 0.9
@@ -105,7 +105,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} has less memory than the store may need"
-          description: Its process would end before the store is full. Give all members the same heap.
+          description: The node would run out of memory before the store is full. Give all members the same heap.
 
       - alert: BalsaHeapNearlyFull
         expr: process_heap_bytes / balsa_heap_limit_bytes > 0.85
@@ -113,14 +113,14 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The heap of {{ $labels.instance }} is nearly full"
-          description: The process ends when it is full. Start it with a larger one, --v8-flags=--max-old-space-size=MEBIBYTES.
+          description: The process crashes when the heap is full. Restart it with a larger heap, --v8-flags=--max-old-space-size=MEBIBYTES.
 
       - alert: BalsaConnectionsFull
         expr: increase(balsa_connections_displaced_total[5m]) > 0
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} has as many clients as it may"
-          description: Idle ones are disconnected to make room. Some program may open connections and forget them.
+          summary: "{{ $labels.instance }} has reached its connection limit"
+          description: Idle clients are disconnected to admit new ones. A program may be leaking connections.
 
       - alert: BalsaCertificateExpires
         expr: balsa_certificate_expiry_timestamp_seconds - time() < 14 * 86400
@@ -135,7 +135,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} has no new backup"
-          description: Its log says why none could be saved. It tries again by itself, and keeps the old ones.
+          description: The node's log shows why the backup failed. The node retries automatically and keeps the old backups.
 
       - alert: BalsaClockWrong
         expr: abs(balsa_clock_offset_seconds) > 1
@@ -143,4 +143,4 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The clock of {{ $labels.instance }} is {{ $value }} s off"
-          description: The other members' time counts for leases and locks. Synchronize the clock.
+          description: Leases and locks follow the other members' time. Synchronize the clock.
