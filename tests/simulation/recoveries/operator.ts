@@ -182,11 +182,13 @@ export class RecoveryOperator {
     await this.#recoverFrom(chosen, formerId, keeps);
     counters.add("cluster recovered from a directory");
     const other = available.find((name) => name !== chosen);
-    if (other !== undefined && this.#random.chance(0.15)) {
+    const recoversTwice = other !== undefined && this.#random.chance(0.15);
+    if (recoversTwice) {
       counters.add("cluster recovered twice");
       await this.#recoverFrom(other, formerId, this.#fullyReplicated);
     }
-    await this.#comeBack(names.filter((name) => name !== chosen), chosen);
+    // Two recovered nodes that cannot reach each other both become active, and stay separate clusters (docs/members.md).
+    await this.#comeBack(names.filter((name) => name !== chosen), chosen, !recoversTwice);
   }
 
   /** The operator recovers the cluster from a stopped follower while all others are reachable. No write may be lost. */
@@ -220,7 +222,7 @@ export class RecoveryOperator {
   }
 
   /** Starts the chosen node and the others, some with forgotten old directories and some emptied as documented. */
-  async #comeBack(others: readonly string[], chosen: string): Promise<void> {
+  async #comeBack(others: readonly string[], chosen: string, mayPartition = true): Promise<void> {
     const { simulation, machines, counters } = this.#context;
     const forgotten = new Set<string>();
     for (const name of others) {
@@ -229,7 +231,7 @@ export class RecoveryOperator {
       else this.#empty(name);
     }
     // A switch may have failed, too: clients reach the old nodes before those of the new cluster do.
-    if (this.#random.chance(0.3)) this.#keepApart(chosen, others);
+    if (this.#random.chance(0.3) && mayPartition) this.#keepApart(chosen, others);
     const order = this.#random.chance(0.7) ? [chosen, ...others] : this.#random.shuffle([chosen, ...others]);
     for (const name of order) {
       if (forgotten.has(name)) counters.add("former node started beside the new cluster");
