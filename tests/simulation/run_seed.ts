@@ -144,7 +144,7 @@ export async function runSeed(seed: number, options: RunOptions = {}): Promise<S
     return await (isScenario(focus) ? scenarios[focus](seed, others) : runUnderFaults(seed, { ...others, focus }));
   }
   let report = await runUnderFaults(seed, others);
-  for (const name of scenarioNames) {
+  for (const name of options.skipScenarios ? [] : scenarioNames) {
     if (report.violation === null) report = combined(report, await scenarios[name](seed, others));
   }
   return report;

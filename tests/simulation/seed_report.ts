@@ -8,6 +8,8 @@ import type { FocusName } from "./focused_plans.ts";
 
 /** How a seed is run. */
 export interface RunOptions {
+  /** Whether an unfocused seed runs only its cluster under faults. */
+  readonly skipScenarios?: boolean;
   /** Whether the trace is kept as text. */
   readonly record?: boolean;
   /** How long faults go on, averaged over seeds, in milliseconds of virtual time. */

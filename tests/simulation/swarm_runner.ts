@@ -32,6 +32,8 @@ export interface SwarmSettings {
   readonly chaosMs: number | null;
   /** The focus of all runs; null lets each seed draw one. */
   readonly focus: FocusName | null;
+  /** Whether an unfocused seed runs only its cluster under faults, without the scenarios that follow it. */
+  readonly skipScenarios?: boolean;
   /** Whether to simulate the sharded store. */
   readonly shards: boolean;
 }
@@ -46,9 +48,10 @@ const twiceAt = 5;
 const progressMs = 10_000;
 
 /** Returns the options for each seed of a swarm. */
-export function runOptions({ only, chaosMs, focus }: SwarmSettings): RunOptions {
+export function runOptions({ only, chaosMs, focus, skipScenarios = false }: SwarmSettings): RunOptions {
   return {
     record: false,
+    skipScenarios,
     ...(only === null ? {} : { only: new Set(only) }),
     ...(chaosMs === null ? {} : { chaosMs }),
     ...(focus === null ? {} : { focus }),

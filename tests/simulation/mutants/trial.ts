@@ -22,6 +22,8 @@ interface SwarmOptions {
   readonly only: string | null;
   /** Whether to run the swarm of the sharded store. */
   readonly shards: boolean;
+  /** The scenarios double the cost of a seed. A mutant that only a scenario finds names it as its focus. */
+  readonly skipScenarios: boolean;
 }
 
 /** How much a swarm may spend on one mutant. */
@@ -86,7 +88,7 @@ export async function tryMutant(
   const startedMs = performance.now();
   await copy.apply(edits);
   try {
-    const options = { only, shards: swarm === "shards" };
+    const options = { only, shards: swarm === "shards", skipScenarios: mutant !== null };
     const again = lastCatch === undefined ? null : await runAgain(copy, lastCatch, budget, options);
     const left = { ...budget, timeMs: budget.timeMs - (performance.now() - startedMs) };
     const verdict = again ?? await runAll(copy, mutant?.focus ?? null, left, options);
@@ -151,7 +153,11 @@ async function runSwarms(
   return { kind: "passed" };
 }
 
-async function runSwarm(copy: ScratchCopy, budget: Budget, { only, shards }: SwarmOptions): Promise<Verdict> {
+async function runSwarm(
+  copy: ScratchCopy,
+  budget: Budget,
+  { only, shards, skipScenarios }: SwarmOptions,
+): Promise<Verdict> {
   const settings: SwarmSettings = {
     seed: budget.firstSeed,
     seeds: budget.seeds,
@@ -162,6 +168,7 @@ async function runSwarm(copy: ScratchCopy, budget: Budget, { only, shards }: Swa
     chaosMs: null,
     focus: budget.focus ?? null,
     shards,
+    skipScenarios,
   };
   const runner = "tests/simulation/swarm_runner.ts";
   const child = new Deno.Command(Deno.execPath(), {
