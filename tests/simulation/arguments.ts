@@ -15,22 +15,22 @@ export interface SimulationArguments extends SwarmSettings {
   readonly replayFile: string | null;
 }
 
-/** How to call it. */
+/** The help text. */
 export const usage = `deno task sim [--seeds N] [--seed S] [--trace] [--workers W] [--json] [--stop-on-first]
              [--only CHECK,…] [--chaos MILLISECONDS] [--focus NAME] [--shards]
              [--film FILE]
 
-  --seeds N         run N seeds, 100 unless --seed is given
-  --seed S          begin with seed S (1 unless given); alone, run just that one
-  --trace           print what happens, line by line
-  --film FILE       with --seed S: write a page that shows the last seconds of that run, to be opened in a browser
-  --workers W       processes to use, 2 unless given; 0 for this one only
+  --seeds N         run N seeds (default 100, or 1 with --seed)
+  --seed S          start at seed S (default 1); without --seeds, run only that seed
+  --trace           print a trace of all events
+  --film FILE       with --seed S: write an HTML page that replays the last seconds of the run
+  --workers W       number of worker processes (default 2); 0 runs the seeds in this process
   --json            print a line {"seed","check","message"} for each failing seed, and nothing else
-  --stop-on-first   end with the first failing seed
+  --stop-on-first   stop at the first failing seed
   --only CHECK,…    count only violations of these checks
-  --shards          groups of a sharded store, and shards that move between them, in place of a single cluster
-  --chaos MS        faults go on for so much virtual time in a run, on average
-  --focus NAME      only runs in which one family of faults comes often: ${focusNames.join(", ")}
+  --shards          simulate a sharded store with shard migrations instead of a single cluster
+  --chaos MS        average duration of the fault phase, in virtual milliseconds
+  --focus NAME      concentrate every run on one family of faults: ${focusNames.join(", ")}
 `;
 
 /** Parses the command line; throws a `UsageError` if it is invalid. */
@@ -42,7 +42,7 @@ export function parseArguments(args: readonly string[]): SimulationArguments {
   const focusName = line.string("focus");
   const focus = focusNames.find((name) => name === focusName) ?? null;
   if (focusName !== undefined && focus === null) {
-    throw new UsageError(`Cannot use --focus ${focusName}: there are ${focusNames.join(", ")}`);
+    throw new UsageError(`Cannot use --focus ${focusName}: choose one of ${focusNames.join(", ")}`);
   }
   const seed = line.integer("seed", 0);
   const seeds = line.integer("seeds", 1);

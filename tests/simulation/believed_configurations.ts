@@ -1,5 +1,5 @@
 /**
- * What the nodes of a cluster still believe about its members.
+ * The configurations that the nodes of a cluster may still consider current.
  *
  * @module
  */
@@ -7,7 +7,7 @@ import type { Configuration } from "../../raft/core/types.ts";
 import type { SimulatedCluster } from "./cluster.ts";
 import type { Monitor } from "./monitor.ts";
 
-/** Every configuration that a node with its directory may still go by: its latest, and those that it may fall back to. */
+/** Every configuration that a node with an intact directory may still use: its latest, and any it may fall back to. */
 export function believedConfigurations(
   { cluster, monitor }: { readonly cluster: SimulatedCluster; readonly monitor: Monitor },
 ): Configuration[] {

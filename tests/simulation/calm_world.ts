@@ -1,5 +1,5 @@
 /**
- * A simulated cluster of one, watched as those of the swarm are, for tests of the swarm's own parts.
+ * A single-node simulated cluster with the swarm's monitor attached, for testing the swarm's own components.
  *
  * @module
  */
@@ -13,7 +13,7 @@ import { drawPlan, type SwarmPlan } from "./swarm_plan.ts";
 import { releases } from "./upgrades.ts";
 import type { Violation } from "./violation.ts";
 
-/** Nothing goes wrong in it but what a test does. */
+/** Injects no faults except those that the test causes. */
 export class CalmWorld implements Disposable {
   readonly simulation = new Simulation({ seed: 1 });
   readonly counters = new Counters();
@@ -27,21 +27,23 @@ export class CalmWorld implements Disposable {
     const plan = { ...drawPlan(new SeededRandom(1), 0), nodes: 1, maxRaftState: -1, walLimits };
     const onViolation = (violation: Violation): number => this.violations.push(violation);
     this.monitor = new Monitor(simulation, counters, onViolation, {
-      ...{ hasLeases: false, maxRaftState: -1, allowsDowngrades: false },
+      hasLeases: false,
+      maxRaftState: -1,
+      allowsDowngrades: false,
       versionOf: () => releases.newer,
     });
     this.cluster = new SimulatedCluster(simulation, plan, counters, this.monitor, onViolation);
     this.#observation = observe(this.monitor);
   }
 
-  /** Starts the node anew and lets it elect itself. */
+  /** Restarts the node and lets it elect itself. */
   async restart(): Promise<void> {
     this.cluster.kill("n1", { kind: "process" });
     this.cluster.start("n1");
     await this.simulation.sleep(10_000);
   }
 
-  /** Segments of its log on the disk. */
+  /** Number of log segments on disk. */
   get segments(): number {
     return segmentNumbers(this.cluster.process("n1").disk.list("data")).length;
   }

@@ -1,9 +1,10 @@
 /**
- * An operator who makes mistakes while the cluster is under fire: loses disks, puts backups back, starts nodes twice, with wrong
- * addresses or elsewhere, changes members at the wrong moment. It reads messages, and does what they say.
+ * An operator who makes mistakes while the cluster is under fault injection: loses disks, restores old backups, starts
+ * nodes twice, with wrong addresses or on another host, and changes membership at the wrong moment. It reads the nodes'
+ * messages and follows their instructions.
  *
- * What must hold: no acknowledged write is lost, no node is harmed for good by what it was told, and there is one cluster. It
- * never destroys so much that no majority of the members has its directory.
+ * Invariants: no acknowledged write is lost, no misconfiguration harms a node permanently, and there is only one
+ * cluster. The operator always leaves a majority of the members with their data directories.
  *
  * @module
  */
@@ -17,107 +18,103 @@ import { believedConfigurations } from "./believed_configurations.ts";
 import type { SimulatedCluster } from "./cluster.ts";
 import type { Counters } from "./counters.ts";
 import type { Monitor } from "./monitor.ts";
-import { OperatorsConsole } from "./operator_console.ts";
+import { OperatorConsole } from "./operator_console.ts";
 import { type NodeFlags, Outsiders } from "./outsiders.ts";
 import type { Recovery } from "./recovery.ts";
 import type { SwarmPlan } from "./swarm_plan.ts";
 import type { Violation } from "./violation.ts";
 
-/** The nodes are started, and the mistakes made meanwhile, within so many milliseconds. */
-const foundingMs = 3_000;
+/** Duration of the bootstrap phase, in which the nodes start and the early mistakes are made, in milliseconds. */
+const bootstrapMs = 3_000;
 
-/** Share of the mistakes in whose middle a process is killed. */
+/** Fraction of the mistakes during which a process is also killed. */
 const killShare = 0.3;
 
-/** Disk operations begin and end so often, at the most, while the file `meta` is written once. */
+/** Maximum number of disk events (starts and completions of operations) in one write of the `meta` file. */
 const eventsOfStep = 10;
 
 const emptyDirectory: DirectoryImage = new Map();
 
-/** What the operator works with. */
+/** The operator's dependencies. */
 export interface OperatorContext {
-  /** The world. */
   readonly simulation: Simulation;
-  /** What is to happen in it. */
   readonly plan: SwarmPlan;
-  /** The nodes. */
   readonly cluster: SimulatedCluster;
-  /** What is known of them. */
   readonly monitor: Monitor;
-  /** Counts of what was done. */
   readonly counters: Counters;
-  /** Told of what must not be. */
   readonly onViolation: (violation: Violation) => void;
 }
 
 export class ClumsyOperator {
   readonly #context: OperatorContext;
   readonly #random: SeededRandom;
-  readonly #console: OperatorsConsole;
+  readonly #console: OperatorConsole;
   readonly #outsiders: Outsiders;
-  /** Nodes in whose place an older copy of their directory lies. */
+  /** Nodes whose directory was replaced with an older copy. */
   readonly #copied = new Set<string>();
-  /** Nodes whose disks were lost before the cluster was founded. */
+  /** Nodes whose disks were lost before the cluster was bootstrapped. */
   readonly #lostEarly = new Set<string>();
 
-  /** Does nothing yet. */
   constructor(context: OperatorContext) {
     const { simulation, plan, cluster, onViolation } = context;
     this.#context = context;
     this.#random = simulation.random.stream("operator");
-    this.#console = new OperatorsConsole(context);
+    this.#console = new OperatorConsole(context);
     this.#outsiders = new Outsiders(simulation, plan, onViolation);
-    cluster.onRefused = (name, error) => this.#isTold(name, error);
+    cluster.onRefused = (name, error) => this.#handleRefusal(name, error);
   }
 
-  /** Starts all nodes for the first time; in some runs not as it should be done. */
-  async found(recovery: Recovery): Promise<void> {
+  /** Starts all nodes for the first time. In some runs, mistakes disturb the bootstrap. */
+  async bootstrap(recovery: Recovery): Promise<void> {
     const { simulation, plan, cluster, counters } = this.#context;
-    const { atFounding } = plan.faults.mistakes;
-    if (atFounding === 0) return cluster.startAll();
-    counters.add("founding disturbed");
-    for (const name of cluster.ids) recovery.later(0, foundingMs / 2, () => cluster.start(name));
-    const mistakes = [this.#loseDisk, this.#startTwice, this.#mistakeAddress, this.#moveNode, this.#killNode];
+    const { atBootstrap } = plan.faults.mistakes;
+    if (atBootstrap === 0) return cluster.startAll();
+    counters.add("bootstrap disturbed");
+    for (const name of cluster.ids) recovery.later(0, bootstrapMs / 2, () => cluster.start(name));
+    const mistakes = [this.#loseDisk, this.#startTwice, this.#useWrongAddress, this.#moveNode, this.#killNode];
     for (const name of cluster.ids) if (this.#random.chance(0.5)) this.#killAtMeta(name, recovery);
-    for (let times = 0; times < atFounding; times++) {
+    for (let times = 0; times < atBootstrap; times++) {
       const mistake = this.#random.pick(mistakes);
-      recovery.later(0, foundingMs, () => mistake.call(this, recovery));
+      recovery.later(0, bootstrapMs, () => mistake.call(this, recovery));
     }
-    await simulation.sleep(foundingMs);
+    await simulation.sleep(bootstrapMs);
   }
 
-  /** What goes wrong while the cluster runs, with rates a minute. */
+  /** The mistakes made while the cluster runs, with their rates per minute. */
   actions(recovery: Recovery): { readonly ratePerMinute: number; readonly run: () => void }[] {
     const { mistakes } = this.#context.plan.faults;
     const { lostDisks, oldCopies, doubles, wrongAddresses, strays, commands, moves } = mistakes;
     return [
       { ratePerMinute: lostDisks, run: () => this.#loseDisk(recovery) },
-      { ratePerMinute: oldCopies, run: () => this.#putCopyBack(recovery) },
+      { ratePerMinute: oldCopies, run: () => this.#restoreOldCopy(recovery) },
       { ratePerMinute: doubles, run: () => this.#startTwice() },
-      { ratePerMinute: wrongAddresses, run: () => this.#mistakeAddress(recovery) },
+      { ratePerMinute: wrongAddresses, run: () => this.#useWrongAddress(recovery) },
       { ratePerMinute: strays, run: () => this.#forgetNewNode() },
       { ratePerMinute: commands, run: () => this.#command(recovery) },
       { ratePerMinute: moves, run: () => this.#moveNode(recovery) },
-      // It looks after its nodes about as often as it does something to them.
-      { ratePerMinute: lostDisks + commands + moves, run: () => void this.obey([this.#random.pick(this.#names)]) },
+      // The operator checks on the nodes about as often as it disturbs them.
+      {
+        ratePerMinute: lostDisks + commands + moves,
+        run: () => void this.followAdvice([this.#random.pick(this.#names)]),
+      },
     ];
   }
 
-  /** Notices its mistakes: all nodes have the right flags when they are started next, and only they run. */
-  makeGood(): void {
+  /** Corrects the mistakes: every node gets the right flags on its next start, and stray processes are stopped. */
+  correctMistakes(): void {
     const { cluster } = this.#context;
-    for (const name of cluster.misguided) this.#correct(name);
+    for (const name of cluster.withWrongFlags) this.#correct(name);
     this.#outsiders.stopAll();
     this.#outsiders.checkNeighbour();
   }
 
-  /** Reads what nodes wait for, and runs the commands that they name; resolves to the answers. */
-  async obey(names: readonly string[] = this.#names): Promise<string[]> {
+  /** Reads the nodes' `waiting` status and runs the commands it suggests. Resolves to the replies. */
+  async followAdvice(names: readonly string[] = this.#names): Promise<string[]> {
     const answers: string[] = [];
     const { cluster } = this.#context;
     for (const name of names) {
       const waiting = cluster.server(name)?.service.node.status().waiting ?? "";
-      // All others have moved since it was started: it gets flags with their present addresses.
+      // All its peers have moved since this node started, so restart it with their current addresses.
       if (cluster.leader() !== undefined && waiting.includes("no answer from")) {
         cluster.kill(name, { kind: "process" });
         cluster.start(name);
@@ -125,7 +122,7 @@ export class ClumsyOperator {
       }
       const [, action, who, address] = /run: balsa member (add|move) (\S+) (\S+)/.exec(waiting) ?? [];
       if ((action !== "add" && action !== "move") || who === undefined || address === undefined) {
-        // Without this the node would wait for ever, and only "convergence" would tell.
+        // Otherwise the node would wait forever, and the only symptom would be a "convergence" violation.
         if (/balsa member (?:add|move)/.test(waiting)) throw new Error(`The operator cannot read: ${waiting}`);
         continue;
       }
@@ -146,8 +143,8 @@ export class ClumsyOperator {
     return `${change.action} ${change.name} ${change.address}: ${answer}`;
   }
 
-  /** Whether the cluster can go on when this node's directory is lost, too. */
-  #isDispensable(name: string): boolean {
+  /** Whether the cluster keeps a quorum if this node's directory is lost as well. */
+  #canLoseDirectory(name: string): boolean {
     const { cluster } = this.#context;
     const configurations: readonly Configuration[] = believedConfigurations(this.#context);
     if (configurations.length === 0) {
@@ -159,9 +156,9 @@ export class ClumsyOperator {
     );
   }
 
-  /** Empties the directory of a node that is dead, if the others can do without. */
+  /** Empties the directory of a dead node, if the cluster can tolerate the loss. */
   #empty(name: string): boolean {
-    if (!this.#isDispensable(name)) return false;
+    if (!this.#canLoseDirectory(name)) return false;
     this.#lostEarly.add(name);
     this.#copied.delete(name);
     this.#context.cluster.replaceDirectory(name, emptyDirectory);
@@ -172,11 +169,11 @@ export class ClumsyOperator {
   #loseDisk(recovery: Recovery): void {
     const { cluster } = this.#context;
     const name = this.#random.pick(this.#names);
-    if (!this.#isDispensable(name)) return;
+    if (!this.#canLoseDirectory(name)) return;
     cluster.kill(name, { kind: "process" });
     this.#empty(name);
-    // Some operators have a new machine join the cluster, others start it as they always do.
-    if (this.#random.chance(0.3)) cluster.misguide(name, { join: this.#othersOf(name) });
+    // Some operators start the replacement machine with --join, others with the usual flags.
+    if (this.#random.chance(0.3)) cluster.overrideFlags(name, { join: this.#othersOf(name) });
     recovery.later(10, 4_000, () => cluster.start(name));
     this.#killSoon(recovery);
   }
@@ -186,13 +183,13 @@ export class ClumsyOperator {
     return cluster.ids.filter((id) => id !== name).map((id) => cluster.addressOf(id));
   }
 
-  /** Puts a backup back, in the belief that this is how a node is restored. */
-  #putCopyBack(recovery: Recovery): void {
+  /** Restores an old copy of the directory, in the mistaken belief that this is how to repair a node. */
+  #restoreOldCopy(recovery: Recovery): void {
     const { cluster } = this.#context;
     const name = this.#random.pick(this.#names);
     const copy = cluster.backUp(name);
     recovery.later(500, 20_000, () => {
-      if (!this.#isDispensable(name)) return;
+      if (!this.#canLoseDirectory(name)) return;
       cluster.kill(name, { kind: "process" });
       this.#lostEarly.add(name);
       this.#copied.add(name);
@@ -201,12 +198,12 @@ export class ClumsyOperator {
     });
   }
 
-  /** A node has refused to start: if that is because of a copy, the message says what to do. */
-  #isTold(name: string, error: unknown): boolean {
+  /** Handles a node that refused to start. If an old copy is the cause, follows the advice in the error message. */
+  #handleRefusal(name: string, error: unknown): boolean {
     const { cluster, counters } = this.#context;
     if (!this.#copied.has(name) || !(error instanceof StorageError) || error.code !== "copied") return false;
     if (!error.message.includes(`Start ${name} with an empty directory`)) return false;
-    counters.add("older copy put back");
+    counters.add("old directory copy restored");
     this.#copied.delete(name);
     cluster.kill(name, { kind: "process" });
     cluster.replaceDirectory(name, emptyDirectory);
@@ -214,13 +211,13 @@ export class ClumsyOperator {
     return true;
   }
 
-  /** A second process with a node's name, with nothing in its directory or with a copy of the node's. */
+  /** Starts a second process under a node's name, with an empty directory or a copy of the node's. */
   #startTwice(): void {
     const { cluster, counters } = this.#context;
     const name = this.#random.pick(this.#names);
     counters.add("second process under one name");
     const peers = Object.fromEntries(cluster.ids.map((id) => [id, cluster.addressOf(id)]));
-    // Alone in its --peers it would rightly found a cluster of its own.
+    // As the only entry in its --peers, it would legitimately bootstrap a separate cluster.
     const isJoining = cluster.ids.length === 1 || this.#random.chance(0.3);
     const flagsAt = (address: string): NodeFlags =>
       isJoining ? { join: cluster.addresses.slice() } : { peers: { ...peers, [name]: address } };
@@ -228,8 +225,8 @@ export class ClumsyOperator {
     this.#outsiders.start(name, flagsAt, hasCopy ? cluster.backUp(name) : null);
   }
 
-  /** One address in `--peers` is wrong: that of another node, of another cluster's, of the node itself, or of none. */
-  #mistakeAddress(recovery: Recovery): void {
+  /** Makes one address in `--peers` wrong: it points to another node, another cluster, the node itself, or nothing. */
+  #useWrongAddress(recovery: Recovery): void {
     const { cluster, counters } = this.#context;
     const [name, mistaken] = [this.#random.pick(this.#names), this.#random.pick(this.#names)];
     const peers = Object.fromEntries(cluster.ids.map((id) => [id, cluster.addressOf(id)]));
@@ -241,7 +238,7 @@ export class ClumsyOperator {
     ])();
     if (wrong === peers[mistaken]) return;
     counters.add("wrong address in --peers");
-    cluster.misguide(name, { peers: { ...peers, [mistaken]: wrong } });
+    cluster.overrideFlags(name, { peers: { ...peers, [mistaken]: wrong } });
     cluster.kill(name, { kind: "process" });
     recovery.later(10, 500, () => cluster.start(name));
     recovery.later(1_000, 10_000, () => {
@@ -252,7 +249,7 @@ export class ClumsyOperator {
 
   #correct(name: string): void {
     const { cluster } = this.#context;
-    cluster.misguide(name, null);
+    cluster.overrideFlags(name, null);
     cluster.kill(name, { kind: "process" });
   }
 
@@ -262,7 +259,7 @@ export class ClumsyOperator {
     this.#outsiders.start(`x${this.#random.integer(9)}`, () => ({ join: [this.#random.pick(cluster.addresses)] }));
   }
 
-  /** Changes the members by a command, which may make sense or not. */
+  /** Runs a membership command, which may or may not make sense. */
   #command(recovery: Recovery): void {
     const { cluster } = this.#context;
     const name = this.#random.pick(this.#names);
@@ -274,8 +271,8 @@ export class ClumsyOperator {
   }
 
   /**
-   * A node gets another address, with its directory or without. The others have outdated flags then, which is harmless once the
-   * cluster has had the former address.
+   * Moves a node to another address, with or without its directory. The other nodes' flags are then outdated, which is
+   * harmless once the former address is in the cluster's configuration.
    */
   #moveNode(recovery: Recovery): void {
     const { cluster, counters } = this.#context;
@@ -303,11 +300,11 @@ export class ClumsyOperator {
     recovery.later(10, 2_000, () => cluster.start(name));
   }
 
-  /** Kills a node while it writes down a step of the founding, or right after that. */
+  /** Kills a node while it persists a bootstrap step, or right afterwards. */
   #killAtMeta(name: string, recovery: Recovery): void {
     const { cluster } = this.#context;
     const { disk } = cluster.process(name);
-    // The directory is made; then a promise, a draft and the cluster's id are written.
+    // The directory is created; then a promise, a draft and the cluster's id are written.
     let steps = this.#random.integer(4);
     let events = this.#random.integer(eventsOfStep);
     const crash = (): void => {

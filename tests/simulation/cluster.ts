@@ -1,6 +1,6 @@
 /**
- * A cluster of production servers in simulated processes: started, killed, paused, restarted; a server that stops without a
- * reason is a violation.
+ * A cluster of production servers in simulated processes that can be started, killed, paused and restarted. A server
+ * that stops unexpectedly is a violation.
  *
  * @module
  */
@@ -27,13 +27,15 @@ import { Violation } from "./violation.ts";
 /** The data directory of every node, on the disk of its own machine. */
 const dataDir = "data";
 
-/** How long all nodes must have understood the newer release before the leader makes use of it unasked, in milliseconds. */
+/**
+ * How long all nodes must support the newer release before the leader upgrades the cluster version, in milliseconds.
+ */
 const upgradeAfterMs = 3_000;
 
-/** Pause before a node that its disk has stopped is started again, in milliseconds. */
+/** Delay before restarting a node that a disk failure has stopped, in milliseconds. */
 const restartAfterFailureMs = 500;
 
-/** How a process may end. */
+/** How a process is killed. */
 export type Crash =
   | { readonly kind: "process" }
   | { readonly kind: "power"; readonly disk: CrashPolicy };
@@ -41,29 +43,29 @@ export type Crash =
 export class SimulatedCluster {
   /** Names of all nodes. */
   readonly ids: readonly NodeId[];
-  /** Where clients reach them, in the same order; changes when a node moves. */
+  /** The nodes' addresses, in the same order. An entry changes when its node moves. */
   readonly addresses: string[];
-  /** Told of a node that has refused to start; returns whether it was right to. */
+  /** Called when a node refuses to start. Returns whether the refusal was justified. */
   onRefused: ((name: string, error: unknown) => boolean) | null = null;
   readonly #simulation: Simulation;
   readonly #plan: SwarmPlan;
   readonly #counters: Counters;
   readonly #monitor: Monitor;
   readonly #onViolation: (violation: Violation) => void;
-  /** What nodes are told of each other in place of {@link flags}, by name. */
+  /** Flags that override {@link flags}, by node name. */
   readonly #wrongFlags = new Map<string, NodeFlags>();
-  /** What nodes understand from their next start on, if that is not what the older release does, by name. */
+  /** The version that each node supports from its next start, if it differs from the initial one, by node name. */
   readonly #installed = new Map<string, number>();
-  /** What each life of a node understands, by name and number. */
+  /** The version that each life (process incarnation) of a node supports, by name and life number. */
   readonly #versions = new Map<string, number>();
   /** Members whose directories are gone. */
   readonly #lost = new Set<NodeId>();
   readonly #servers = new Map<NodeId, KvServer>();
   readonly #restarts: SeededRandom;
-  /** Nodes that will have a reason to stop, and the reason once they have. */
+  /** Nodes that are expected to stop, each with its error once it has stopped. */
   readonly #expectedStops = new Map<NodeId, Error | null>();
 
-  /** A cluster of which no node runs. */
+  /** Starts no nodes. */
   constructor(
     simulation: Simulation,
     plan: SwarmPlan,
@@ -87,7 +89,7 @@ export class SimulatedCluster {
     return this.#simulation.process(id);
   }
 
-  /** The running server of a node; undefined when it is dead, stopped or only starting. */
+  /** The running server of a node; undefined when it is dead, stopped or still starting. */
   server(id: NodeId): KvServer | undefined {
     const server = this.#servers.get(id);
     return this.process(id).isAlive && server?.service.node.state === "running" ? server : undefined;
@@ -103,50 +105,53 @@ export class SimulatedCluster {
     return this.addresses[this.ids.indexOf(name)] ?? "";
   }
 
-  /** The member that a node is; null as long as its directory has not entered the cluster. */
+  /** The node's member id, or null while its directory has not joined the cluster. */
   memberOf(name: string): NodeId | null {
     const view = this.#monitor.viewOf(name);
     if (view === undefined || view.state.log.last.index === 0 || this.#lost.has(view.id)) return null;
-    // A node that begins with a new directory, as its log cannot be repaired, is seen only once it has opened that.
+    // If a node starts over with a new directory because its log is beyond repair, the monitor sees the new identity
+    // only after the node has opened that directory.
     const { disk } = this.process(name);
     if (!disk.list(dataDir).includes(metaName)) return null;
     return new TextDecoder().decode(disk.bytes(dataDir, metaName)).includes(view.id) ? view.id : null;
   }
 
-  /** The flags with which a node is to be started: where everything is. */
+  /** The correct start flags, with the current address of every node. */
   get flags(): NodeFlags {
     return { peers: Object.fromEntries(this.ids.map((id, position) => [id, this.addresses[position] ?? ""])) };
   }
 
-  /** From its next start on a node has other flags; null for the right ones. */
-  misguide(name: string, flags: NodeFlags | null): void {
+  /** Overrides a node's flags from its next start. Null restores the correct flags. */
+  overrideFlags(name: string, flags: NodeFlags | null): void {
     if (flags === null) this.#wrongFlags.delete(name);
     else this.#wrongFlags.set(name, flags);
   }
 
   /** Nodes that have, or will have, wrong flags. */
-  get misguided(): string[] {
+  get withWrongFlags(): string[] {
     return [...this.#wrongFlags.keys()];
   }
 
-  /** From its next start on a node, which is dead, listens elsewhere. */
+  /** Changes the address on which a dead node listens from its next start. */
   move(name: string, address: string): void {
     this.addresses[this.ids.indexOf(name)] = address;
   }
 
-  /** From its next start on a node runs another release. */
+  /** Makes a node run another release from its next start. */
   install(name: string, version: number): void {
     this.#installed.set(name, version);
   }
 
-  /** What a life of a node understands, by its label, `n1#k3#2`; by its name the latest. */
+  /**
+   * The version supported by one life of a node, given its label (`n1#k3#2`), or by the latest life, given its name.
+   */
   versionOf(label: string): number {
     const name = nameOf(label);
     const life = label === name ? this.process(name).lives : label.split("#").at(-1);
     return this.#versions.get(`${name}#${life}`) ?? this.#firstVersion;
   }
 
-  /** What all nodes understand at first. */
+  /** The version that all nodes support initially. */
   get #firstVersion(): number {
     return this.#plan.faults.upgrades > 0 ? releases.older : releases.newer;
   }
@@ -157,12 +162,12 @@ export class SimulatedCluster {
     this.process(name).disk.restore(dataDir, image, true);
   }
 
-  /** A copy of a node's data directory, as a backup makes it while the node runs on. */
+  /** Copies a node's data directory while the node keeps running, as a file-level backup would. */
   backUp(name: string): DirectoryImage {
     return this.process(name).disk.image(dataDir);
   }
 
-  /** The node that leads the latest term among those awake, if there is one. */
+  /** The leader with the highest term among the nodes that are awake, if any. */
   leader(): NodeId | undefined {
     let leader: NodeId | undefined;
     let term = -1;
@@ -203,7 +208,12 @@ export class SimulatedCluster {
       this.#onViolation(new Violation(check, `${id}#${life}: ${text}`, { cause: error }));
     };
     KvServer.start({
-      ...{ id, listen: this.addressOf(id), dataDir, timing, maxRaftState, platform },
+      id,
+      listen: this.addressOf(id),
+      dataDir,
+      timing,
+      maxRaftState,
+      platform,
       ...(this.#wrongFlags.get(id) ?? this.flags),
       timeoutMs: this.#plan.serverTimeoutMs,
       upgradeAfterMs,
@@ -214,18 +224,18 @@ export class SimulatedCluster {
       (server) => {
         if (!isThisLife()) return;
         this.#servers.set(id, server);
-        this.#lookForDamage(id, life);
+        this.#checkForDamage(id, life);
       },
       (error) => failed("node-start", error),
     );
   }
 
-  /** From now on the node may stop by itself: the one thing that is no violation then. */
+  /** From now on it is not a violation if this node stops. */
   expectStop(id: NodeId): void {
     this.#expectedStops.set(id, null);
   }
 
-  /** Why a node has stopped that was expected to; null as long as it has not. */
+  /** The error with which an expected stop occurred, or null if the node has not stopped. */
   stopReason(id: NodeId): Error | null {
     return this.#expectedStops.get(id) ?? null;
   }
@@ -249,8 +259,9 @@ export class SimulatedCluster {
   }
 
   /**
-   * Starts a node anew, or the machine it is on. A failed fsync leaves pages that look clean and are not (Rebello et al.,
-   * "Can applications recover from fsync failures?", 2020): a new process sees them, a reboot shows what the disk really has.
+   * Restarts a node's process or reboots its machine. A failed fsync leaves pages that look clean but are not (Rebello
+   * et al., "Can applications recover from fsync failures?", 2020): a new process still sees them, whereas a reboot
+   * reveals what is really on disk.
    */
   restart(id: NodeId): void {
     this.kill(id, this.#restarts.chance(0.5) ? { kind: "process" } : { kind: "power", disk: "none" });
@@ -258,12 +269,14 @@ export class SimulatedCluster {
   }
 
   /**
-   * No disk of a run damages what was synced: whatever a crash leaves must be known for what it is. A node that takes it for
-   * damage finds copies of it elsewhere, so that nothing else tells, until a day on which there are none. A node that has given
-   * its identity up keeps all its files, meta among them, and may have had another reason: it was replaced, or it cannot know
-   * whether a write that a power cut has torn had been acknowledged (`sync_marker.ts`).
+   * The simulated disks never corrupt synced data, so a node must recognize whatever a crash leaves as a torn write. A
+   * node that mistakes it for corruption repairs itself from its peers, which hides the bug until no intact copy is
+   * left.
+   *
+   * A node that has given up its identity sets aside all its files, including meta, and may have a valid reason: it was
+   * replaced, or it cannot know whether a write torn by a power cut had been acknowledged (`sync_marker.ts`).
    */
-  #lookForDamage(id: NodeId, life: number): void {
+  #checkForDamage(id: NodeId, life: number): void {
     const names = this.process(id).disk.list(dataDir);
     if (segmentNumbers(names).length > 1) this.#counters.add("start from several segments");
     const found = names.filter(isSetAside);
@@ -272,7 +285,7 @@ export class SimulatedCluster {
     this.#onViolation(new Violation("damage", message));
   }
 
-  /** The node has stopped, as it must when its disk fails. An operator starts it again. */
+  /** The node stopped, as it must when its disk fails. Restarts it as an operator would. */
   #stoppedByDisk(id: NodeId, life: number): void {
     this.#counters.add("node stopped by a failing disk");
     const process = this.process(id);

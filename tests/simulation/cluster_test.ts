@@ -1,12 +1,12 @@
 /**
- * What a simulated cluster notices by itself about the servers in it.
+ * Tests of the checks that a simulated cluster makes on its servers.
  *
  * @module
  */
 import { assertEquals, assertMatch } from "@std/assert";
 import { CalmWorld } from "./calm_world.ts";
 
-Deno.test("a node that has found damage on a disk without any is a violation, for all that it has repaired it", async () => {
+Deno.test("reporting corruption on an intact disk is a violation, even if the node repairs it", async () => {
   using world = new CalmWorld({});
   await world.simulation.run(async () => {
     await world.restart();
@@ -14,7 +14,7 @@ Deno.test("a node that has found damage on a disk without any is a violation, fo
     assertEquals(world.violations, []);
     const { disk } = world.cluster.process("n1");
     world.cluster.kill("n1", { kind: "process" });
-    // As a repair leaves it.
+    // The file that a repair leaves behind.
     disk.restore("data", new Map([...disk.image("data"), ["damaged-2-wal-000000000001.log", new Uint8Array(9)]]));
     await world.restart();
     const [found] = world.violations;
@@ -23,7 +23,7 @@ Deno.test("a node that has found damage on a disk without any is a violation, fo
   });
 });
 
-Deno.test("segments end where the plan says, and a start from several is counted", async () => {
+Deno.test("segments roll over at the planned size, and a start from several segments is counted", async () => {
   for (const [walLimits, several] of [[{}, 0], [{ segmentBytes: 200, minimumSegmentBytes: 100 }, 3]] as const) {
     using world = new CalmWorld(walLimits);
     await world.simulation.run(async () => {

@@ -1,5 +1,5 @@
 /**
- * The log that the whole cluster has agreed on, as far as any node has ever said that it is committed.
+ * The cluster-wide committed log: every entry that any node has ever considered committed.
  *
  * @module
  */
@@ -7,9 +7,9 @@ import type { EntryId, LogIndex, Term } from "../../raft/core/types.ts";
 
 /** A committed slot. */
 export interface CommittedSlot {
-  /** Term of the entry in it. */
+  /** Term of the entry. */
   readonly term: Term;
-  /** currentTerm of the node that was first to call it committed. */
+  /** currentTerm of the first node to commit the entry. */
   readonly committedInTerm: Term;
 }
 
@@ -23,12 +23,12 @@ export class CommittedLog {
     return this.#lastIndex;
   }
 
-  /** What is in a slot; undefined if no node has committed it. */
+  /** The slot at an index, or undefined if no node has committed it. */
   at(index: LogIndex): CommittedSlot | undefined {
     return this.#slots.get(index);
   }
 
-  /** Notes that a node whose term is `inTerm` calls this entry committed; only the first one counts. */
+  /** Records that a node in term `inTerm` committed this entry. Only the first report counts. */
   add(entry: EntryId, inTerm: Term): void {
     if (this.#slots.has(entry.index)) return;
     this.#slots.set(entry.index, { term: entry.term, committedInTerm: inTerm });

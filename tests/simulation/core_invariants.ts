@@ -8,25 +8,21 @@ import type { Progress } from "../../raft/core/progress.ts";
 import type { RaftState } from "../../raft/core/state.ts";
 import type { EntryId, LogIndex, NodeId, Role, Term } from "../../raft/core/types.ts";
 
-/** An earlier state of a node, as far as {@link checkDelta} compares it with a later one. */
+/** The parts of a node's earlier state that {@link checkDelta} compares with a later state. */
 export interface StateCapture {
-  /** currentTerm then. */
   readonly currentTerm: Term;
-  /** votedFor then. */
   readonly votedFor: NodeId | null;
-  /** Role then. */
   readonly role: Role;
-  /** Last entry of the log then. */
+  /** The last log entry. */
   readonly last: EntryId;
-  /** commitIndex then, with the term of that entry. */
+  /** commitIndex, with the term of that entry. */
   readonly committed: EntryId;
-  /** lastApplied then. */
   readonly lastApplied: LogIndex;
-  /** First index of the log then. */
+  /** The first index of the log. */
   readonly firstIndex: LogIndex;
 }
 
-/** Captures the present state for {@link checkDelta}. */
+/** Captures the current state for {@link checkDelta}. */
 export function capture(state: RaftState): StateCapture {
   const { log } = state;
   return {
@@ -40,7 +36,7 @@ export function capture(state: RaftState): StateCapture {
   };
 }
 
-/** Returns the invariants that a state breaks; empty for a sound one. */
+/** Returns the invariants that a state violates, if any. */
 export function checkBasic(state: RaftState): string[] {
   const problems: string[] = [];
   const expect = (holds: boolean, problem: string): void => {
@@ -83,7 +79,7 @@ function checkProgress(
   expect(progress.ackedReadRound <= (state.leadership?.reads.lastRound ?? 0), `${name} acked a round not started`);
 }
 
-/** Returns the invariants that a process broke on its way from `before` to `state`; empty for a sound one. */
+/** Returns the invariants violated by the transition from `before` to `state`, if any. */
 export function checkDelta(before: StateCapture, state: RaftState): string[] {
   const problems: string[] = [];
   const expect = (holds: boolean, problem: string): void => {

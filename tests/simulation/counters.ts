@@ -1,41 +1,41 @@
 /**
- * What happened in a run, counted: each fault that was injected, and each rare event without which a run proves little. The
- * lists below are the contract: a counter that stays at zero fails a swarm.
+ * Counters for the events of a run: each injected fault, and each rare event without which a run proves little. The
+ * lists below are the contract: a counter that stays at zero fails the swarm.
  *
  * @module
  */
 
-/** Faults, and how each is called in reports. */
+/** Faults, as named in reports. */
 export const faultNames = [
   "frames lost",
   "frames delayed",
-  "frames repeated",
-  "frames damaged",
+  "frames duplicated",
+  "frames corrupted",
   "connections cut within a frame",
   "frames blocked by a partition",
   "connections reset",
   "node cut off",
-  "node cut off from its peers alone",
+  "node cut off from its peers only",
   "partition into groups",
   "link cut one way",
   "links cut partially",
-  "links cut in peace",
+  "links cut in a healthy cluster",
   "links flapping",
-  "links flapping in peace",
-  "node kept away for long",
-  "leader cut off in a change of members",
-  "change of members by a minority",
-  "leader deposed behind its back",
-  "successor told late",
-  "election spoilt",
-  "all who hear the leader restarted",
-  "leader that no follower hears",
-  "snapshot of another history",
+  "links flapping in a healthy cluster",
+  "node down for a long time",
+  "leader cut off during a membership change",
+  "membership change in a minority partition",
+  "leader deposed without noticing",
+  "TimeoutNow delayed",
+  "candidate muted",
+  "all connected followers restarted",
+  "leader muted",
+  "snapshot overlapping a stale tail",
   "process killed",
   "power lost",
   "whole cluster without power",
   "crash at an I/O",
-  "crash, and power lost on the way back",
+  "crash, then power lost during the restart",
   "crash at a new segment",
   "crash at a step of the core",
   "process paused",
@@ -47,9 +47,9 @@ export const faultNames = [
   "fsync failed",
   "write failed",
   "disk full",
-  "disk without room",
+  "disk out of space for a while",
   "disk lost",
-  "older copy put back",
+  "old directory copy restored",
   "second process under one name",
   "wrong address in --peers",
   "new node forgotten",
@@ -57,9 +57,9 @@ export const faultNames = [
   "member removed",
   "member moved",
   "node started at another address",
-  "founding disturbed",
+  "bootstrap disturbed",
   "node upgraded",
-  "node gone back to an older release",
+  "node downgraded",
   "program edited",
   "cluster recovered from a directory",
   "cluster recovered twice",
@@ -70,7 +70,7 @@ export const faultNames = [
   "two clusters that cannot reach each other",
 ] as const;
 
-/** Rare events, and how each is called in reports. */
+/** Rare events, as named in reports. */
 export const rareNames = [
   "leader elected",
   "leader crashed",
@@ -87,12 +87,12 @@ export const rareNames = [
   "unsynced write lost by a power cut",
   "vote lost by a crash",
   "log truncated by a conflict",
-  "follower reminded of what it has",
+  "follower notified of its acknowledged index",
   "configuration entry truncated",
   "entry of an earlier term committed",
   "reads refused on stepping down",
   "read answered by lease",
-  "read not answered by a lease that is over",
+  "lease read fell back after lease expiry",
   "repeated write answered from the session table",
   "writes executed by one command",
   "session expired",
@@ -103,13 +103,13 @@ export const rareNames = [
   "transaction refused for one of its writes",
   "lock lost by its holder",
   "lease lost by its holder",
-  "lease found to be over",
-  "key gone with its lease",
+  "lease found expired",
+  "key deleted with its lease",
   "call refused for its token",
   "backup compared with the model",
-  "watch taken up again",
-  "watch told a snapshot",
-  "watch from a forgotten index",
+  "watch resumed",
+  "watch received a snapshot",
+  "watch from a compacted index",
   "write refused for its fencing token",
   "leadership transferred",
   "joint configuration committed",
@@ -122,9 +122,9 @@ export const rareNames = [
   "write after healing with a minority down",
   "run between distant nodes",
   "state loaded in several chunks",
-  "call of a command not done",
-  "replica found to differ",
-  "empty directory taken in",
+  "command call failed as notDone",
+  "replica divergence detected",
+  "node rejoined with an empty directory",
   "newest operation used",
   "newest operation refused",
 ] as const;
@@ -136,7 +136,7 @@ export type RareName = typeof rareNames[number];
 /** Any counter's name. */
 export type CounterName = FaultName | RareName;
 
-/** Counts by name; every name is there from the beginning. */
+/** Counts by name. Every counter starts at zero. */
 export class Counters {
   readonly #counts: Map<CounterName, number> = new Map(
     [...faultNames, ...rareNames].map((name) => [name, 0]),
@@ -147,12 +147,12 @@ export class Counters {
     this.#counts.set(name, this.of(name) + times);
   }
 
-  /** How often it was counted. */
+  /** The current value of a counter. */
   of(name: CounterName): number {
     return this.#counts.get(name) ?? 0;
   }
 
-  /** Adds the counts of another run; unknown names are refused. */
+  /** Adds the counts of another run; unknown names are ignored. */
   addAll(counts: Readonly<Record<string, number>>): void {
     for (const name of this.#counts.keys()) this.add(name, counts[name] ?? 0);
   }

@@ -1,5 +1,5 @@
 /**
- * What goes wrong with disks: crashes in the middle of an operation, errors, slowness.
+ * Disk faults: crashes in the middle of an operation, I/O errors and slowness.
  *
  * @module
  */
@@ -7,7 +7,7 @@ import type { NodeId } from "../../raft/core/types.ts";
 import { maxStallMs, type NemesisContext } from "./nemesis_context.ts";
 import type { Recovery } from "./recovery.ts";
 
-/** Cuts a machine's power, or kills its process alone. */
+/** Cuts a machine's power, or kills only its process. */
 function crash({ cluster }: NemesisContext, recovery: Recovery, id: NodeId, isPower: boolean): void {
   if (isPower) return recovery.cutPower(id);
   cluster.kill(id, { kind: "process" });
@@ -30,8 +30,8 @@ export function crashAtIo(context: NemesisContext, recovery: Recovery, id: NodeI
 }
 
 /**
- * Kills a node at one of its first disk operations behind the beginning of a segment: what is in it may have been acknowledged
- * by then, and the segment before it is one that is only read from now on.
+ * Kills a node at one of its first disk operations after it starts a new segment. By then the segment's contents may
+ * have been acknowledged, and the previous segment is read-only.
  */
 export function crashAtSegment(context: NemesisContext, recovery: Recovery, id: NodeId): void {
   const { cluster, counters, random } = context;
@@ -48,7 +48,7 @@ export function crashAtSegment(context: NemesisContext, recovery: Recovery, id: 
       counters.add("crash at a new segment");
       return crash(context, recovery, id, isPower);
     }
-    // It is written under another name, and then renamed.
+    // A new segment is written under a temporary name and then renamed.
     const isNext = name.startsWith("wal-") && name.endsWith(".tmp");
     if (isNext && operation === "write") isWritten = true;
     else if (isNext && operation === "metadata" && isWritten) isNamed = true;
@@ -56,8 +56,8 @@ export function crashAtSegment(context: NemesisContext, recovery: Recovery, id: 
 }
 
 /**
- * Kills a process between a write and the fsync that makes it durable. The next process finds what the page cache has kept, and
- * must not build on it before it has made it durable itself: soon afterwards the power goes, and with it what was not.
+ * Kills a process between a write and its fsync. The next process finds the data in the page cache, and must sync it
+ * before relying on it, because a power cut follows shortly and discards everything unsynced.
  */
 export function crashTwice(
   { cluster, monitor, counters, random }: NemesisContext,
@@ -68,13 +68,13 @@ export function crashTwice(
   let toPass = random.integer(10);
   const cutPower = (): void => {
     if (!cluster.process(id).isAlive) return;
-    counters.add("crash, and power lost on the way back");
+    counters.add("crash, then power lost during the restart");
     recovery.cutPower(id, "none");
   };
   const startAndCut = (): void => {
     cluster.start(id);
     if (random.chance(0.5)) return recovery.later(1, 300, cutPower);
-    // As soon as it takes part again.
+    // Cut the power as soon as the node receives a message again.
     monitor.stepListener = (node, event) => {
       if (node.name !== id || event.type !== "message") return;
       monitor.stepListener = null;
@@ -104,17 +104,17 @@ export function slowDisk({ plan, cluster, counters, random }: NemesisContext, re
   });
 }
 
-/** Leaves no room on a disk for a while, but for a little. The node goes on by itself when there is room again. */
+/** Leaves almost no free space on a disk for a while. The node resumes automatically once space is available. */
 function fillDisk({ plan, cluster, counters, random }: NemesisContext, recovery: Recovery, id: NodeId): void {
   const { disk } = cluster.process(id);
   disk.profile = { ...disk.profile, capacityBytes: disk.usedBytes + random.integer(2_000) };
-  counters.add("disk without room");
+  counters.add("disk out of space for a while");
   recovery.later(200, 10_000, () => {
     disk.profile = { ...disk.profile, capacityBytes: plan.disk.capacityBytes };
   });
 }
 
-/** Makes one of a node's next disk operations fail; counted when it does. */
+/** Makes one of a node's next disk operations fail. The fault is counted when it occurs. */
 export function failDisk(context: NemesisContext, recovery: Recovery, id: NodeId): void {
   const { plan, cluster, random } = context;
   const { disk } = cluster.process(id);
@@ -129,7 +129,7 @@ export function failDisk(context: NemesisContext, recovery: Recovery, id: NodeId
     case "full":
       return disk.inject({ operation: "write", effect: "short", code: "ENOSPC", skip, times: 1 + random.integer(3) });
     case "fullAndCrash":
-      // A batch that is written again goes where a part of it was, unless a snapshot has ended the segment meanwhile.
+      // A retried batch overwrites its partial first attempt, unless a snapshot has closed the segment in between.
       disk.inject({ operation: "write", effect: "short", code: "ENOSPC", skip, name: /^wal-\d+\.log$/ });
       return crashAtSegment(context, recovery, id);
   }

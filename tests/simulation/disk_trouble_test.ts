@@ -1,5 +1,5 @@
 /**
- * Disks that are full or slow, under production servers: what goes on, what is refused, and how it ends.
+ * Production servers on full or slow disks: what keeps working, what is rejected, and how they recover.
  *
  * @module
  */
@@ -38,7 +38,7 @@ class World extends KvCluster implements Disposable {
     return this.leader() ?? "";
   }
 
-  /** From now on nothing more fits. */
+  /** Leaves no free space on the node's disk. */
   fill(id: string): void {
     const disk = this.disk(id);
     disk.profile = { ...disk.profile, capacityBytes: disk.usedBytes };
@@ -64,28 +64,28 @@ async function codeOf(call: Promise<unknown>): Promise<string> {
   }
 }
 
-Deno.test("alone on a full disk: reads go on, writes are refused as such, and all is well when there is room", async () => {
+Deno.test("a single node on a full disk serves reads, rejects writes with diskFull, and recovers once space is freed", async () => {
   using world = new World(1);
   await world.simulation.run(async () => {
     await world.startAll();
     const clerk = world.clerk();
     await clerk.put("k", "before");
     world.fill("n1");
-    // What was on its way when the disk was found full is neither done nor undone.
+    // The write that was in flight when the disk filled up has an unknown outcome.
     assertEquals(await codeOf(clerk.put("k", "first")), "unknown");
     assertEquals(world.server("n1").status().isDiskFull, true);
     assertEquals(await codeOf(clerk.put("k", "second")), "diskFull");
     assertEquals(await clerk.get("k"), "before");
     assertEquals(world.server("n1").status().role, "leader");
     world.free("n1");
-    await world.until("room", () => !world.server("n1").status().isDiskFull);
+    await world.until("free space", () => !world.server("n1").status().isDiskFull);
     await clerk.append("k", "-after");
     assertMatch(await clerk.get("k"), /^(first|before)-after$/);
     assertEquals(world.stopped, []);
   });
 });
 
-Deno.test("a leader on a full disk hands over to a follower that has room, and comes back", async () => {
+Deno.test("a leader on a full disk hands over to a follower that has free space, and catches up later", async () => {
   using world = new World(3);
   await world.simulation.run(async () => {
     await world.startAll();
@@ -104,13 +104,13 @@ Deno.test("a leader on a full disk hands over to a follower that has room, and c
     assertEquals(world.server(full).status().isDiskFull, true);
     world.free(full);
     const target = Math.max(...[...world.servers.values()].map((server) => server.status().commitIndex));
-    await world.until("it to catch up", () => world.server(full).status().lastApplied >= target);
+    await world.until("the former leader to catch up", () => world.server(full).status().lastApplied >= target);
     assertEquals([await clerk.get("k"), world.stopped], ["49", []]);
   });
 });
 
-for (const [full, nodesWithRoom] of [["all disks", 0], ["all disks but one", 1]] as const) {
-  Deno.test(`${full} full: the leader stays, reads go on, and the cluster goes on when there is room`, async () => {
+for (const [full, nodesWithSpace] of [["all disks", 0], ["all disks but one", 1]] as const) {
+  Deno.test(`${full} full: the leader stays, reads continue, and writes resume once space is freed`, async () => {
     using world = new World(3);
     await world.simulation.run(async () => {
       await world.startAll();
@@ -118,7 +118,7 @@ for (const [full, nodesWithRoom] of [["all disks", 0], ["all disks but one", 1]]
       await clerk.put("k", "before");
       const leader = await world.establishedLeader();
       const followers = [...world.servers.keys()].filter((id) => id !== leader);
-      for (const id of [leader, ...followers.slice(nodesWithRoom)]) world.fill(id);
+      for (const id of [leader, ...followers.slice(nodesWithSpace)]) world.fill(id);
       assertEquals(await codeOf(clerk.put("k", "first")), "unknown");
       assertEquals(await codeOf(clerk.put("k", "second")), "diskFull");
       assertEquals(await clerk.get("k"), "before");
@@ -131,7 +131,7 @@ for (const [full, nodesWithRoom] of [["all disks", 0], ["all disks but one", 1]]
   });
 }
 
-Deno.test("what a full disk has cut short is no damage: the node restarts, killed or without power", async () => {
+Deno.test("a write cut short by a full disk is not corruption: the node restarts after a kill or a power cut", async () => {
   for (
     const kill of [{ kind: "process" }, { kind: "power", disk: "all" }, { kind: "power", disk: "random" }] as const
   ) {
@@ -146,7 +146,7 @@ Deno.test("what a full disk has cut short is no damage: the node restarts, kille
       disk.inject({ operation: "write", effect: "short", code: "ENOSPC", name: /^wal-/, times: 3 });
       assertEquals(await codeOf(clerk.put("other", "x".repeat(1000))), "unknown");
       world.free("n1");
-      // A shorter batch goes where the longer one was.
+      // A shorter batch overwrites the partial longer one.
       await clerk.append("k", "end");
       world.simulation.process("n1").kill(kill);
       await world.startAll();
@@ -156,7 +156,7 @@ Deno.test("what a full disk has cut short is no damage: the node restarts, kille
   }
 });
 
-Deno.test("an fsync that fails for want of room is not repeated: the node stops", async () => {
+Deno.test("an fsync that fails with ENOSPC is not retried: the node stops", async () => {
   using world = new World(1);
   await world.simulation.run(async () => {
     await world.startAll();
@@ -184,22 +184,22 @@ Deno.test("heartbeats do not wait behind a follower's fsync of ten election time
     stallOnce(world.disk(victim));
     const startedMs = world.simulation.nowMs;
     await clerk.put("k", "during");
-    // A majority has it, so no call waits for the slow disk.
+    // A majority has the entry, so no call waits for the slow disk.
     assert(world.simulation.nowMs - startedMs < timeoutMs);
     await world.simulation.sleep(5 * timeoutMs);
-    assert(world.server(victim).status().syncMaxMs >= 4 * timeoutMs, "an fsync under way shows");
+    assert(world.server(victim).status().syncMaxMs >= 4 * timeoutMs, "an fsync in progress is reported");
     assertEquals(await clerk.get("k"), "during");
     await world.simulation.sleep(6 * timeoutMs);
     const after = world.server(leader).status();
     assertEquals([after.role, after.term], ["leader", before.term]);
     await world.until(
-      "the slow one to catch up",
+      "the slow node to catch up",
       () => world.server(victim).status().lastApplied === after.lastApplied,
     );
   });
 });
 
-Deno.test("a leader's fsync of ten election timeouts: heartbeats go on, leadership is handed over, writes within four", async () => {
+Deno.test("a leader whose fsync takes ten election timeouts keeps sending heartbeats and hands over; writes resume within four", async () => {
   using world = new World(3);
   await world.simulation.run(async () => {
     await world.startAll();
@@ -213,7 +213,7 @@ Deno.test("a leader's fsync of ten election timeouts: heartbeats go on, leadersh
     await world.simulation.sleep(0.9 * timeoutMs);
     assertEquals([world.server(leader).status().role, world.server(leader).status().term], ["leader", term]);
     await world.until("another leader", () => world.server(leader).status().role !== "leader", 3 * timeoutMs);
-    // The first write waits at the old leader, for as long as the server lets it; others are served.
+    // The first write waits at the old leader until the server times it out. Other writes are served.
     await world.clerk().put("other", "meanwhile");
     assert(world.simulation.nowMs - startedMs < 4 * timeoutMs, `${world.simulation.nowMs - startedMs} ms`);
     await written;
@@ -222,20 +222,20 @@ Deno.test("a leader's fsync of ten election timeouts: heartbeats go on, leadersh
     await world.simulation.sleep(12 * timeoutMs);
     assertEquals([world.server(successor).status().role, await clerk.get("k")], ["leader", "during"]);
     await world.until(
-      "the slow one to catch up",
+      "the slow node to catch up",
       () => world.server(leader).status().lastApplied === world.server(successor).status().lastApplied,
     );
     assertEquals(world.stopped, []);
   });
 });
 
-/** The next fsync takes ten election timeouts, those behind it no longer than before. */
+/** Makes the next fsync take ten election timeouts. Later ones take the usual time. */
 function stallOnce(disk: SimulatedDisk): void {
   disk.profile = { ...disk.profile, sync: { minMs: 10 * timeoutMs, maxMs: 10 * timeoutMs } };
   disk.observer = ({ operation, phase }) => {
     if (operation !== "sync" || phase !== "before") return;
     disk.observer = null;
-    // The time of this one is drawn behind us.
+    // The duration of this fsync is drawn after the observer returns.
     queueMicrotask(() => disk.profile = defaultDiskProfile);
   };
 }

@@ -1,6 +1,6 @@
 /**
- * The end of some runs: one replica is made to differ from the others, and must be found out and stop within a thousand
- * entries, while the others go on.
+ * The final phase of some runs: one replica is made to diverge. It must detect the divergence and stop within a
+ * thousand entries, while the other replicas keep running.
  *
  * @module
  */
@@ -13,31 +13,37 @@ import { describe, type HealingContext, probe } from "./healing_context.ts";
 import type { KvCommand, KvReplica, KvResult } from "./observation.ts";
 import { Violation } from "./violation.ts";
 
-/** Share of the runs that end with it, of those that can. */
+/** Fraction of the eligible runs that end with this phase. */
 const divergenceShare = 0.3;
 
-/** A replica that differs must stop before it has applied so many more entries. */
+/** A diverged replica must stop before it has applied this many more entries. */
 const maxEntries = 1000;
 
-/** Entries between two looks at the values in memory, and how many keys and bytes a look takes in: `KvMachine.digest`. */
-const look = { entries: 256, keys: 64, bytes: 64 * 1024 };
+/** The in-memory scan of `KvMachine.digest`: entries between two scans, and the keys and bytes that one scan covers. */
+const scan = { entries: 256, keys: 64, bytes: 64 * 1024 };
 
-/** A replica that is cured by a snapshot of the others is spoiled anew so many times. */
-const maxCures = 5;
+/** Maximum number of attempts to corrupt a replica that keeps being repaired by a snapshot from its peers. */
+const maxAttempts = 5;
 
-/** A replica may take so long to apply a further entry, or to come back, in milliseconds. On a slow line a thousand take many minutes. */
+/**
+ * Time limit for a replica to apply its next entry or to catch up, in milliseconds. On a slow link, a thousand entries
+ * take many minutes.
+ */
 const limitMs = 120_000;
 
-/** Writes that are under way at a time. */
+/** Number of concurrent writers. */
 const writers = 16;
 
 /**
- * How the replica comes to differ: it executes what is not in the log; the same, and it saves that in a snapshot and starts
- * from it; it gives one answer of its own; one value in its memory changes.
+ * How the replica diverges:
+ * - `command`: it applies a command that is not in the log.
+ * - `snapshot`: the same, and it then takes a snapshot and restarts from it.
+ * - `answer`: it returns one wrong result.
+ * - `memory`: one value changes in its memory.
  */
 type DivergenceKind = "command" | "snapshot" | "answer" | "memory";
 
-/** In some runs, spoils a replica and waits until it was found out. */
+/** In some runs, corrupts a replica and waits until the divergence is detected. */
 export async function checkDivergence(context: HealingContext): Promise<void> {
   const { simulation, plan, cluster, counters } = context;
   const random = simulation.random.stream("divergence");
@@ -47,27 +53,31 @@ export async function checkDivergence(context: HealingContext): Promise<void> {
   if (plan.maxRaftState > 0 && plan.maxRaftState <= 4_000) kinds.push("snapshot");
   const kind = random.pick(kinds);
   let error: Error | null = null;
-  for (let attempt = 0; attempt < maxCures && error === null; attempt++) {
-    error = await driveUntilStopped(context, victim, await spoil(context, victim, kind), kind);
+  for (let attempt = 0; attempt < maxAttempts && error === null; attempt++) {
+    error = await driveUntilStopped(context, victim, await corrupt(context, victim, kind), kind);
   }
   if (error === null) return;
   const isOwnVerdict = kind === "memory" || ("verdict" in error && error.verdict === "minority");
   if (!isOwnVerdict) {
-    throw new Violation("divergence", `${victim}, spoiled by ${kind}, has stopped for another reason: ${error}`);
+    throw new Violation("divergence", `${victim}, corrupted by ${kind}, has stopped for another reason: ${error}`);
   }
   for (const id of cluster.ids) {
     if (id === victim || cluster.server(id) !== undefined) continue;
-    throw new Violation("divergence", `${id} has stopped, but ${victim} was spoiled by ${kind}: ${describe(context)}`);
+    throw new Violation(
+      "divergence",
+      `${id} has stopped, but ${victim} was corrupted by ${kind}: ${describe(context)}`,
+    );
   }
   await simulation.sleep(2 * electionTimeoutMs(plan.timing));
-  await probe(context, new Set([victim]), `${victim} was found out`);
-  counters.add("replica found to differ");
+  await probe(context, new Set([victim]), `${victim} was found to have diverged`);
+  counters.add("replica divergence detected");
 }
 
-/** Spoils the replica; resolves to the last index that it had applied until then. */
-async function spoil(context: HealingContext, victim: NodeId, kind: DivergenceKind): Promise<LogIndex> {
+/** Corrupts the replica. Resolves to the last index that it had applied before. */
+async function corrupt(context: HealingContext, victim: NodeId, kind: DivergenceKind): Promise<LogIndex> {
   const { cluster, monitor } = context;
-  // A replica that has just come back by a snapshot has executed nothing: until then its machine is not known.
+  // The monitor learns a replica's state machine only when it applies a command, which a replica that was just restored
+  // from a snapshot has not done yet.
   const applied = (): LogIndex => cluster.server(victim)?.status().lastApplied ?? 0;
   const before = applied();
   await drive(context, "before", victim, () => applied() > before + 2);
@@ -79,7 +89,7 @@ async function spoil(context: HealingContext, victim: NodeId, kind: DivergenceKi
   switch (kind) {
     case "command":
       monitor.disregard(machine);
-      executeAlone(machine, { index: lastApplied, term, clusterTimeMs: server.service.clusterTimeMs });
+      applyStrayCommand(machine, { index: lastApplied, term, clusterTimeMs: server.service.clusterTimeMs });
       return lastApplied;
     case "answer":
       monitor.disregard(machine);
@@ -90,7 +100,7 @@ async function spoil(context: HealingContext, victim: NodeId, kind: DivergenceKi
       return lastApplied;
     case "snapshot": {
       monitor.disregard(machine);
-      executeAlone(machine, { index: lastApplied, term, clusterTimeMs: server.service.clusterTimeMs });
+      applyStrayCommand(machine, { index: lastApplied, term, clusterTimeMs: server.service.clusterTimeMs });
       const { snapshotIndex } = server.status();
       const isStopped = (): boolean => cluster.stopReason(victim) !== null;
       await drive(
@@ -103,14 +113,14 @@ async function spoil(context: HealingContext, victim: NodeId, kind: DivergenceKi
       monitor.disregardNext(victim);
       cluster.kill(victim, { kind: "process" });
       cluster.start(victim);
-      await comeBack(context, victim);
-      return isHealed(context, victim) ? await spoil(context, victim, "command") : lastApplied;
+      await waitForCatchUp(context, victim);
+      return isHealed(context, victim) ? await corrupt(context, victim, "command") : lastApplied;
     }
   }
 }
 
 /** Waits, without writes, until the replica has caught up with the leader, or has stopped. */
-async function comeBack({ simulation, cluster }: HealingContext, victim: NodeId): Promise<void> {
+async function waitForCatchUp({ simulation, cluster }: HealingContext, victim: NodeId): Promise<void> {
   const deadlineMs = simulation.nowMs + limitMs;
   const isBack = (): boolean => {
     const leader = cluster.leader();
@@ -123,7 +133,7 @@ async function comeBack({ simulation, cluster }: HealingContext, victim: NodeId)
   }
 }
 
-/** Whether a replica that was started again has the state of another one: then a snapshot has replaced its own. */
+/** Whether a restarted replica has the same state as a peer, which means that a snapshot has replaced its state. */
 function isHealed({ cluster }: HealingContext, victim: NodeId): boolean {
   const own = cluster.server(victim)?.status();
   return own !== undefined && cluster.ids.some((id) => {
@@ -132,12 +142,12 @@ function isHealed({ cluster }: HealingContext, victim: NodeId): boolean {
   });
 }
 
-/** A command that no other replica executes. */
-function executeAlone(machine: KvReplica, context: ApplyContext): void {
+/** Applies a command that no other replica applies. */
+function applyStrayCommand(machine: KvReplica, context: ApplyContext): void {
   machine.apply({ kind: "plain", commands: [{ kind: "put", key: "stray", value: "in no log" }] }, context);
 }
 
-/** One write, or those of one entry, are done and said to have been refused. */
+/** Applies the writes of the next entry, but reports them as rejected. */
 function answerWrongOnce(machine: KvReplica): void {
   const { apply } = machine;
   const refused = { kind: "failed", reason: "wrongType" } as const;
@@ -149,7 +159,7 @@ function answerWrongOnce(machine: KvReplica): void {
   };
 }
 
-/** A character of a value changes in memory: the entry that a read returns is the one that is stored. */
+/** Flips a bit of a value in memory. This works because a read returns the stored entry, not a copy. */
 function changeValue(machine: KvReplica): void {
   const entry = machine.inner.state.store.entry("probe");
   const value = entry?.value;
@@ -160,33 +170,33 @@ function changeValue(machine: KvReplica): void {
 }
 
 /**
- * Writes until the replica has stopped; it must do so in time, and say why. Resolves to null if it need not: it lagged behind,
- * and a snapshot of the others has taken the place of its state.
+ * Writes until the replica stops, which it must do in time and with a reason. Resolves to null if it no longer has to
+ * stop, because it lagged behind and a snapshot from its peers replaced its state.
  */
 async function driveUntilStopped(
   context: HealingContext,
   victim: NodeId,
-  spoiledAt: LogIndex,
+  corruptedAt: LogIndex,
   kind: DivergenceKind,
 ): Promise<Error | null> {
   const { cluster, monitor } = context;
   const machine = monitor.machineOf(victim);
   const restores = (): number => machine === undefined ? 0 : monitor.restoresOf(machine);
   const restoresBefore = restores();
-  const isCured = (): boolean =>
+  const isRepaired = (): boolean =>
     restores() > restoresBefore || (monitor.machineOf(victim) !== machine && isHealed(context, victim));
   const { keys, storeBytes } = machine?.inner.figures() ?? { keys: 0, storeBytes: 0 };
-  // The writers' own keys come on top, and the round that is under way begins behind the key.
-  const looks = Math.ceil((keys + writers) / look.keys + storeBytes / look.bytes) + 1;
-  const limit = kind === "memory" ? Math.max(maxEntries, look.entries * (looks + 1)) : maxEntries;
+  // Add the writers' keys, and one scan because the current pass may already be past the corrupted key.
+  const scans = Math.ceil((keys + writers) / scan.keys + storeBytes / scan.bytes) + 1;
+  const limit = kind === "memory" ? Math.max(maxEntries, scan.entries * (scans + 1)) : maxEntries;
   const appliedIndex = (): LogIndex => cluster.server(victim)?.service.node.appliedIndex ?? 0;
-  const isLate = (): boolean => appliedIndex() > spoiledAt + limit;
-  await drive(context, "diverging", victim, () => cluster.stopReason(victim) !== null || isCured() || isLate());
+  const isLate = (): boolean => appliedIndex() > corruptedAt + limit;
+  await drive(context, "diverging", victim, () => cluster.stopReason(victim) !== null || isRepaired() || isLate());
   const reason = cluster.stopReason(victim);
-  if (reason !== null || isCured()) return reason;
+  if (reason !== null || isRepaired()) return reason;
   throw new Violation(
     "divergence",
-    `${victim}, spoiled by ${kind} at index ${spoiledAt}, serves at index ${appliedIndex()}: ${describe(context)}`,
+    `${victim}, corrupted by ${kind} at index ${corruptedAt}, serves at index ${appliedIndex()}: ${describe(context)}`,
   );
 }
 
@@ -207,7 +217,7 @@ async function drive(
     return simulation.nowMs - latest.atMs > limitMs;
   };
   const write = async (place: number): Promise<void> => {
-    // One client would send all that waits at once, and make one entry of it: few on a slow line.
+    // A single client would batch all pending writes into one entry, which yields too few entries on a slow link.
     await using clerk = new Clerk(cluster.addresses, { network, clock, random, timeoutMs: 5_000 });
     for (let round = 0; !isReached() && !isStuck(); round++) {
       await clerk.put(`${name}-${place}`, `${round}`).catch((error) => {

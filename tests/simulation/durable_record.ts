@@ -1,6 +1,6 @@
 /**
- * What the disk of a node holds for certain, as told by the writes that have ended: kept beside the core's own account, which
- * may be wrong.
+ * Tracks what is durable on a node's disk, based on completed writes. It is independent of the core's own bookkeeping,
+ * which may be wrong.
  *
  * @module
  */
@@ -14,7 +14,7 @@ export class DurableRecord {
   #last: LogIndex;
   readonly #terms = new Map<LogIndex, Term>();
 
-  /** What was found at the start of the life: a snapshot up to `start`, and entries. */
+  /** Starts from the state found on disk at startup: a snapshot up to `start`, and entries. */
   constructor(start: LogIndex, entries: readonly EntryId[]) {
     this.#start = this.#last = start;
     this.#append(entries);

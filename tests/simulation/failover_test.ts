@@ -1,5 +1,5 @@
 /**
- * How soon production servers have another leader, in virtual time: no other process takes theirs.
+ * Failover times of production servers, measured in virtual time so that machine load cannot affect them.
  *
  * @module
  */
@@ -31,7 +31,7 @@ function clerkOf(cluster: KvCluster, first: string): Clerk {
   ]);
 }
 
-Deno.test("when the leader's process is killed, writes go on within a quarter of an election timeout", async () => {
+Deno.test("when the leader's process is killed, writes resume within a quarter of an election timeout", async () => {
   for (let seed = 1; seed <= 20; seed++) {
     await withCluster(seed, async (cluster, leader) => {
       const { simulation } = cluster;
@@ -47,7 +47,7 @@ Deno.test("when the leader's process is killed, writes go on within a quarter of
   }
 });
 
-Deno.test("when the leader falls silent without a word, writes go on as soon as there is another one", async () => {
+Deno.test("when the leader goes silent, writes resume as soon as a new leader is elected", async () => {
   for (let seed = 1; seed <= 20; seed++) {
     await withCluster(seed, async (cluster, leader) => {
       const { simulation } = cluster;
@@ -61,13 +61,13 @@ Deno.test("when the leader falls silent without a word, writes go on as soon as 
       const electedMs = simulation.nowMs;
       await isWritten;
       const tookMs = simulation.nowMs - electedMs;
-      // Followers hold a question for 400 ms. After that the Clerk asks every 100 ms.
+      // Followers hold a request for 400 ms. After that the Clerk retries every 100 ms.
       assert(tookMs < 110, `seed ${seed}: ${tookMs} ms`);
     });
   }
 });
 
-Deno.test("a write that comes to a follower during an election is answered when there is a leader", async () => {
+Deno.test("a write that reaches a follower during an election is answered once a leader is elected", async () => {
   for (let seed = 1; seed <= 10; seed++) {
     await withCluster(seed, async (cluster, leader) => {
       const { simulation } = cluster;
@@ -81,7 +81,7 @@ Deno.test("a write that comes to a follower during an election is answered when 
         client.call(executeRequest("plain", 0, new Uint8Array()), resolve);
       });
       const [kind, name] = outcome.kind === "reply" && Array.isArray(outcome.body) ? outcome.body : [];
-      assert(cluster.leader() !== leader, `seed ${seed}: it has not waited`);
+      assert(cluster.leader() !== leader, `seed ${seed}: the follower did not wait for the election`);
       assertEquals(kind === 0 ? follower : name, cluster.leader(), `seed ${seed}`);
     });
   }
@@ -106,7 +106,7 @@ async function electionsIn13Flaps(mode: BlockMode, areAllCut: boolean): Promise<
   });
 }
 
-Deno.test("links that flap cause no election, but one if nothing at all tells that the leader lives", async () => {
+Deno.test("flapping links cause no election, except one when all of the leader's connections close as if it had exited", async () => {
   for (const mode of ["drop", "reset", "finish"] as const) {
     assertEquals(await electionsIn13Flaps(mode, false), 0, `one by one, ${mode}`);
     assertEquals(await electionsIn13Flaps(mode, true), mode === "finish" ? 1 : 0, `all together, ${mode}`);

@@ -1,5 +1,5 @@
 /**
- * Links that are gone for a moment in a cluster that rests otherwise: how many elections that may cause.
+ * Brief link outages in an otherwise idle cluster, and the number of elections that they may cause.
  *
  * @module
  */
@@ -10,70 +10,81 @@ import { type HealingContext, probe } from "./healing_context.ts";
 import { around, type Link } from "./partitions.ts";
 import { Violation } from "./violation.ts";
 
-/** What the links do in a cluster that rests otherwise. */
+/** A pattern of link flaps. */
 interface Pattern {
   readonly name: string;
   readonly mode: BlockMode;
-  /** Links that are cut in the n-th flap around the leader that there is then. */
+  /** The links to cut in the n-th flap, given the leader at that time. */
   readonly cut: (leader: NodeId, others: readonly NodeId[], flap: number) => readonly Link[];
-  /** From the end of one flap to the beginning of the next, in election timeouts. */
+  /** Pause between two flaps, in election timeouts. */
   readonly pauseTimeouts: number;
   readonly flaps: (nodes: number) => number;
-  /** How many leaders may be elected because of it. */
+  /** Maximum number of elections that the pattern may cause. */
   readonly elections: (nodes: number) => number;
 }
 
 const patterns: readonly Pattern[] = [
   {
-    name: "all links of the leader were reset for a moment, again and again",
+    name: "all links of the leader were reset briefly and repeatedly",
     mode: "reset",
     cut: around,
-    ...{ pauseTimeouts: 3, flaps: () => 4, elections: () => 0 },
+    pauseTimeouts: 3,
+    flaps: () => 4,
+    elections: () => 0,
   },
   {
-    name: "one link of the leader after the other ended for a moment",
+    name: "the links of the leader were closed briefly, one after the other",
     mode: "finish",
     cut: (leader, others, flap) => around(leader, others.slice(flap, flap + 1)),
-    ...{ pauseTimeouts: 2, flaps: (nodes) => nodes - 1, elections: () => 0 },
+    pauseTimeouts: 2,
+    flaps: (nodes) => nodes - 1,
+    elections: () => 0,
   },
   {
-    name: "connections to the leader ended for a moment, and not its own",
+    name: "only the inbound connections of the leader were closed briefly",
     mode: "finish",
     cut: (leader, others) => others.map((other) => [other, leader]),
-    ...{ pauseTimeouts: 2, flaps: () => 2, elections: () => 0 },
+    pauseTimeouts: 2,
+    flaps: () => 2,
+    elections: () => 0,
   },
   {
-    // As a process does that ends: who leads is replaced, and who has been wrong about a process is not wrong again.
-    name: "all links of the leader ended for a moment, again and again",
+    // This looks like a process exit, so the leader is replaced. A node that has wrongly declared a process dead does
+    // not repeat that mistake.
+    name: "all links of the leader were closed briefly and repeatedly",
     mode: "finish",
     cut: around,
-    ...{ pauseTimeouts: 3, flaps: (nodes) => 2 * nodes, elections: (nodes) => Math.floor((nodes - 1) / 2) },
+    pauseTimeouts: 3,
+    flaps: (nodes) => 2 * nodes,
+    elections: (nodes) => Math.floor((nodes - 1) / 2),
   },
   {
-    name: "all links of the leader ended for a moment, and then those of its successor",
+    name: "all links of the leader were closed briefly, and then those of its successor",
     mode: "finish",
     cut: around,
-    ...{ pauseTimeouts: 1 / 4, flaps: () => 2, elections: () => 1 },
+    pauseTimeouts: 1 / 4,
+    flaps: () => 2,
+    elections: () => 1,
   },
 ];
 
-/** Share of the runs in which links flap in peace, if they have not before. */
+/** Fraction of the runs without flaps in the fault phase that still run this check. */
 const flapShare = 0.2;
 
 /**
- * A connection that has ended is there again after 50 ms and ten times the latency, since both sides connect, one after the
- * other. With shorter election timeouts a leader may rightly give up before.
+ * A closed connection is re-established after 50 ms plus ten times the latency, since both sides connect in turn. With
+ * a shorter election timeout, a leader may legitimately step down before then.
  */
-const leastTimeoutMs = 250;
+const minTimeoutMs = 250;
 const latencies = 20;
 
-/** Links that flap cause no more elections than they must. */
+/** Checks that flapping links cause no unnecessary elections. */
 export async function checkFlaps(context: HealingContext): Promise<void> {
   const { simulation, plan, cluster } = context;
   const random = simulation.random.stream("flaps in peace");
   const isWanted = plan.faults.flaps > 0 || random.chance(flapShare);
   const timeoutMs = electionTimeoutMs(plan.timing);
-  if (!isWanted || cluster.ids.length < 3 || timeoutMs < leastTimeoutMs + latencies * (plan.latency?.maxMs ?? 0)) {
+  if (!isWanted || cluster.ids.length < 3 || timeoutMs < minTimeoutMs + latencies * (plan.latency?.maxMs ?? 0)) {
     return;
   }
   for (const pattern of random.shuffle(patterns).slice(0, 2)) await checkPattern(context, pattern);
@@ -86,7 +97,7 @@ async function checkPattern(
   const { simulation, plan, cluster, nemesis, counters } = context;
   const timeoutMs = electionTimeoutMs(plan.timing);
   const nodes = cluster.ids.length;
-  // Processes that have never been taken for dead.
+  // Start with fresh processes, which have never been declared dead.
   for (const id of cluster.ids) cluster.restart(id);
   await probe(context, new Set(), "a restart of all nodes");
   await simulation.sleep(3 * timeoutMs);
@@ -96,7 +107,7 @@ async function checkPattern(
     if (leader === undefined) throw new Violation("liveness", `no node leads after ${name}`);
     const links = cut(leader, cluster.ids.filter((id) => id !== leader), flap);
     for (const [from, to] of links) simulation.network.block(from, to, mode);
-    counters.add("links flapping in peace");
+    counters.add("links flapping in a healthy cluster");
     await simulation.sleep(timeoutMs / 4);
     for (const [from, to] of links) simulation.network.unblock(from, to);
     await simulation.sleep(pauseTimeouts * timeoutMs);
@@ -106,7 +117,7 @@ async function checkPattern(
   if (found > elections(nodes)) {
     throw new Violation(
       "liveness",
-      `${found} leaders were elected when ${name}: ${elections(nodes)} at most are right`,
+      `${found} leaders were elected when ${name}: expected at most ${elections(nodes)}`,
     );
   }
   await probe(context, new Set(), name);

@@ -1,7 +1,8 @@
 /**
- * Runs in which one family of faults comes at a high rate and everything else is left alone. Some mistakes show only when two or
- * three things meet within one election timeout: a mix of all faults hardly ever brings them together, and what else goes wrong
- * in it undoes half of them before the third is there. Each focus below says what is to meet.
+ * Focused runs inject one family of faults at a high rate and nothing else. Some bugs show only when two or three
+ * events coincide within one election timeout. A mix of all faults rarely produces such a coincidence, and its other
+ * faults often undo the first events before the last one occurs. Each focus below describes the coincidence that it
+ * aims for.
  *
  * @module
  */
@@ -23,13 +24,29 @@ import {
   type SwarmPlan,
 } from "./swarm_plan.ts";
 
-/** What a run under faults can be focused on. */
+/** The focuses of the main fault-injection run. */
 const plannedNames = [
-  ...["coups", "elections", "absences", "stragglers", "disks", "room", "chunks", "members", "leases"] as const,
-  ...["features", "segments", "tails", "operator", "founding", "flaps", "upgrades", "lines", "timeouts"] as const,
+  "coups",
+  "elections",
+  "absences",
+  "stragglers",
+  "disks",
+  "room",
+  "chunks",
+  "members",
+  "leases",
+  "features",
+  "segments",
+  "tails",
+  "operator",
+  "founding",
+  "flaps",
+  "upgrades",
+  "lines",
+  "timeouts",
 ] as const;
 
-/** The scenarios that each seed runs after its cluster under faults; see `scenario.ts`. */
+/** The scenarios that each seed runs after its main fault-injection run; see `scenario.ts`. */
 export const scenarioNames = [
   "distances",
   "operations",
@@ -41,28 +58,33 @@ export const scenarioNames = [
 /** The name of a scenario. */
 export type ScenarioName = typeof scenarioNames[number];
 
-/** What a run can be focused on. The name of a scenario runs that scenario alone. */
+/** All values of `--focus`. The name of a scenario runs only that scenario. */
 export const focusNames = [...plannedNames, ...scenarioNames] as const;
 
 /** The name of a focus. */
 export type FocusName = typeof focusNames[number];
 
-/** One that a run under faults can have. */
+/** A focus of the main fault-injection run. */
 export type PlannedFocus = typeof plannedNames[number];
 
-/** Those that came later have a draw of their own, so that the seeds of the others go on standing for the runs they stood for. */
+/** Focuses added later are drawn from a separate stream, so that the remaining seeds still produce the same runs. */
 const laterNames: readonly PlannedFocus[] = ["segments", "tails", "operator", "founding", "flaps", "upgrades", "lines"];
 
-/** What a run is focused on unless it is told: runs of all sorts have features and timeouts, too. */
+/** The focuses drawn when none is given. Ordinary runs already cover features and timeouts. */
 const drawnNames = plannedNames.filter((name) =>
   name !== "features" && name !== "timeouts" && !laterNames.includes(name)
 );
 
-/** Share of the runs that are focused. Faults go on for so much of the mean time in them; the others make up for it. */
+/**
+ * The fraction of runs that are focused, and their fault phase relative to the mean. Other runs are longer to
+ * compensate.
+ */
 const focused = { share: 0.2, time: 1 / 6 };
 const otherTime = (1 - focused.share * focused.time) / (1 - focused.share);
 
-/** Draws a run, which is a focused one if `focus` says so; `meanChaosMs` is how long faults go on, averaged over all seeds. */
+/**
+ * Draws a plan, focused on `focus` if given. `meanChaosMs` is the duration of the fault phase, averaged over all seeds.
+ */
 export function drawRun(random: SeededRandom, meanChaosMs: number, focus: PlannedFocus | null = null): SwarmPlan {
   const isFocused = focus !== null || random.chance(focused.share);
   if (!isFocused) return drawPlan(random, meanChaosMs * otherTime);
@@ -81,7 +103,7 @@ function focusedPlan(random: SeededRandom, chaosMs: number, focus: PlannedFocus)
     chaosMs,
     nodes: random.pick([3, 3, 3, 4, 5]),
     maxRaftState: random.pick([-1, 4_000, 16_000]),
-    workload: { ...drawWorkload(random, "hot"), hasDoubt: true },
+    workload: { ...drawWorkload(random, "hot"), probesSuspectLeaders: true },
     faults: noFaults,
   };
   return { ...plan, ...focuses[focus](random, plan) };
@@ -89,15 +111,41 @@ function focusedPlan(random: SeededRandom, chaosMs: number, focus: PlannedFocus)
 
 const noFaults: FaultPlan = {
   mistakes: noMistakes,
-  ...{ weather: [], partitions: 0, partitionKinds: [], resets: 0, kills: 0, powerCuts: 0, blackouts: 0 },
-  ...{ crashesAtIo: 0, crashesAtStep: 0, pauses: 0, clockRates: 0, wallJumps: 0, clientKills: 0, slowDisks: 0 },
-  ...{ diskErrors: 0, transfers: 0, memberships: 0, absences: 0, coups: 0, spoiltElections: 0, strandedChanges: 0 },
-  ...{ diskErrorKinds, forgetfulRestarts: 0, mutedLeaders: 0, crashesAtSegment: 0, staleTails: 0, flaps: 0 },
-  ...{ upgrades: 0, downgrades: 0 },
+  frameFaults: [],
+  partitions: 0,
+  partitionKinds: [],
+  resets: 0,
+  kills: 0,
+  powerCuts: 0,
+  blackouts: 0,
+  crashesAtIo: 0,
+  crashesAtStep: 0,
+  pauses: 0,
+  clockRates: 0,
+  wallJumps: 0,
+  clientKills: 0,
+  slowDisks: 0,
+  diskErrors: 0,
+  transfers: 0,
+  memberships: 0,
+  absences: 0,
+  coups: 0,
+  failedElections: 0,
+  strandedChanges: 0,
+  diskErrorKinds,
+  forgetfulRestarts: 0,
+  mutedLeaders: 0,
+  crashesAtSegment: 0,
+  staleTails: 0,
+  flaps: 0,
+  upgrades: 0,
+  downgrades: 0,
 };
 
-/** In half of all runs: an election timeout is ten times what a message takes, the least that will do (paper, section 5.6). */
-function drawLongWires(random: SeededRandom, timing: Timing): MsRange | null {
+/**
+ * In half of all runs, sets the latency to a tenth of the election timeout, the tolerable limit (paper, section 5.6).
+ */
+function drawHighLatency(random: SeededRandom, timing: Timing): MsRange | null {
   if (random.chance(0.5)) return null;
   const minMs = electionTimeoutMs(timing) / 10;
   return { minMs, maxMs: 1.02 * minMs };
@@ -106,46 +154,50 @@ function drawLongWires(random: SeededRandom, timing: Timing): MsRange | null {
 type Focus = (random: SeededRandom, plan: SwarmPlan) => Partial<SwarmPlan>;
 
 const focuses: Readonly<Record<PlannedFocus, Focus>> = {
-  // A leader that was deposed does not know, and what confirmed its reads before is still on its way to it.
+  // A deposed leader is unaware of it, and earlier read confirmations are still in flight to it.
   coups: () => ({ faults: { ...noFaults, coups: 20 } }),
 
-  // A node with the longest log and the lowest term meets one with a short log and a high term, and there is no third.
-  // Wires may be longer than a tick: then all who do not hear a leader campaign before they hear of each other, if nothing but
-  // chance keeps their clocks apart.
+  // A node with the longest log and the lowest term faces one with a short log and a high term, and no third node is
+  // available. Latency may exceed a tick. Then all nodes that have lost the leader campaign before hearing from each
+  // other, unless randomized timeouts separate them.
   elections: (random, { timing }) => ({
-    truces: 4,
-    latency: drawLongWires(random.stream("wires"), timing),
-    faults: { ...noFaults, spoiltElections: 40 },
+    interimHeals: 4,
+    latency: drawHighLatency(random.stream("wires"), timing),
+    faults: { ...noFaults, failedElections: 40 },
   }),
 
-  // While a follower is away the leader replaces the snapshot that it was about to send; while it restores one, entries come.
+  // While a follower is away, the leader replaces the snapshot it was about to send. Entries arrive during the restore.
   absences: (random, { disk }) => ({
-    truces: 2,
+    interimHeals: 2,
     disk: { ...disk, read: { minMs: 0, maxMs: random.pick([0, 20]) } },
     maxRaftState: 1_000,
     faults: { ...noFaults, absences: 20, kills: random.pick([0, 5]) },
   }),
 
-  // Snapshots and entries overtake each other on disks that stall, in front of leaders that do not know what followers have.
+  // Snapshots and entries overtake each other on stalling disks, while leaders do not know their followers' progress.
   disks: (random) => ({
     maxRaftState: random.pick([1_000, 2_000]),
     faults: {
       ...noFaults,
-      weather: [courseUnreliable, mergeFaults(courseUnreliable, { reply: { duplicate: 0.2 } })],
-      ...{ slowDisks: 20, partitions: 4, partitionKinds: ["isolateLeader"], transfers: 8, absences: 6 },
+      frameFaults: [courseUnreliable, mergeFaults(courseUnreliable, { reply: { duplicate: 0.2 } })],
+      slowDisks: 20,
+      partitions: 4,
+      partitionKinds: ["isolateLeader"],
+      transfers: 8,
+      absences: 6,
     },
   }),
 
-  // A leader gives up waiting for an entry, its client gives up before it has asked again with success, and then the entry is committed.
-  // Or a client without a session sends it again, and is refused because of its own first attempt.
+  // A leader times out waiting for an entry, the client times out before a retry succeeds, and then the entry commits.
+  // Or a sessionless client retries, and is rejected because of its own first attempt.
   timeouts: (random, { workload }) => ({
     serverTimeoutMs: random.pick([100, 200]),
     workload: { ...workload, timeoutMs: random.pick([300, 500, 1_000]) },
-    features: { share: 1, names: ["versions"], most: 1 },
+    features: { share: 1, names: ["versions"], maxCount: 1 },
     faults: { ...noFaults, slowDisks: 120 },
   }),
 
-  // A part of a batch is written when the disk is full, the batch is tried again, and nodes die before, between and after.
+  // A batch is partially written to a full disk and then retried. Nodes crash before, between and after the attempts.
   room: (random) => ({
     maxRaftState: random.pick([1_000, 2_000]),
     walLimits: drawWalLimits(random.stream("segments")),
@@ -158,7 +210,8 @@ const focuses: Readonly<Record<PlannedFocus, Focus>> = {
     },
   }),
 
-  // Followers have what the leader believes they lack: answers are late, and every few entries make a snapshot.
+  // Followers already have what the leader thinks they lack: replies are late, and snapshots are taken every few
+  // entries.
   stragglers: (random, { workload }) => {
     const delay = { probability: 0.8, minMs: 0, spreadMs: random.between(50, 300), shape: "low" } as const;
     return {
@@ -167,49 +220,63 @@ const focuses: Readonly<Record<PlannedFocus, Focus>> = {
       workload: { ...workload, thinkMs: 2 * workload.thinkMs, paddingBytes: 200 },
       faults: {
         ...noFaults,
-        weather: [{ request: { delay }, reply: { delay } }, courseLongReordering],
-        ...{ partitions: 8, partitionKinds: ["isolate", "isolateLeader", "groups"], kills: 8, slowDisks: 4 },
+        frameFaults: [{ request: { delay }, reply: { delay } }, courseLongReordering],
+        partitions: 8,
+        partitionKinds: ["isolate", "isolateLeader", "groups"],
+        kills: 8,
+        slowDisks: 4,
       },
     };
   },
 
-  // A snapshot of several chunks is on its way; chunks are lost, repeated and late, and receivers crash in between.
+  // A snapshot of several chunks is in flight. Chunks are lost, duplicated and delayed, and receivers crash in between.
   chunks: (random, { workload }) => ({
     maxRaftState: 1_000,
     paddingBytes: random.between(1.1e6, 2.3e6),
     workload: { ...workload, ...drawWorkload(random, "plain") },
     faults: {
       ...noFaults,
-      weather: [
+      frameFaults: [
         mergeFaults(courseUnreliable, { request: { duplicate: 0.3 } }),
         { request: { duplicate: 0.5, delay: { probability: 0.2, minMs: 0, spreadMs: 300 } } },
       ],
-      ...{ absences: 20, kills: 10, powerCuts: 4 },
+      absences: 20,
+      kills: 10,
+      powerCuts: 4,
     },
   }),
 
-  // Changes of members that cannot be agreed on, asked for again and again.
+  // Repeated requests for membership changes that cannot commit.
   members: () => ({ faults: { ...noFaults, strandedChanges: 25, memberships: 15 } }),
 
-  // Leaders that read by lease are paused or cut off in one direction, while their followers restart or are told to campaign.
-  // Now and then hardly anything is written: only then can a node be elected that has not heard the leader for a while.
+  // Leaders that serve lease reads are paused or cut off in one direction, while their followers restart or are asked
+  // to campaign. Some runs write very little, since only then can a node that has not heard from the leader for a while
+  // win.
   leases: (random, { workload }) => ({
     nodes: random.pick([3, 3, 4, 5, 5]),
     workload: { ...workload, reads: random.pick([0.5, 0.98]) },
     leaseReads: random.pick([0.7, 1]),
     timing: {
-      ...{ tickMs: 25, heartbeatTicks: random.pick([1, 2]), electionTimeoutTicks: 12 + random.integer(12) },
+      tickMs: 25,
+      heartbeatTicks: random.pick([1, 2]),
+      electionTimeoutTicks: 12 + random.integer(12),
       clockDriftBound: random.pick([1, 1.1, 1.5]),
     },
     faults: {
       ...noFaults,
-      ...{ pauses: 10, forgetfulRestarts: 20, mutedLeaders: 10, kills: 5 },
-      ...{ partitions: 6, partitionKinds: ["isolateLeader", "groups"] },
-      ...{ coups: random.pick([0, 15]), clockRates: random.pick([0, 20]), slowDisks: random.pick([0, 10]) },
+      pauses: 10,
+      forgetfulRestarts: 20,
+      mutedLeaders: 10,
+      kills: 5,
+      partitions: 6,
+      partitionKinds: ["isolateLeader", "groups"],
+      coups: random.pick([0, 15]),
+      clockRates: random.pick([0, 20]),
+      slowDisks: random.pick([0, 10]),
     },
   }),
 
-  // The power goes right behind the first batch of a segment, on all nodes at once, or on the only one.
+  // Power fails right after the first batch of a segment, on all nodes simultaneously or on a single-node cluster.
   segments: (random) => ({
     nodes: random.pick([1, 1, 2, 3]),
     maxRaftState: random.pick([-1, 1_000, 4_000]),
@@ -217,7 +284,8 @@ const focuses: Readonly<Record<PlannedFocus, Focus>> = {
     faults: { ...noFaults, powerCuts: 20, blackouts: 10, crashesAtIo: 10, crashesAtSegment: 20 },
   }),
 
-  // A leader has many entries that no other node has, and the next leader writes others in their place: a snapshot ends in the middle of them.
+  // A leader has many unreplicated entries, the next leader overwrites them, and a snapshot ends in the middle of that
+  // range.
   tails: (random, { workload }) => ({
     nodes: random.pick([3, 3, 5]),
     maxRaftState: random.pick([1_000, 2_000]),
@@ -240,39 +308,52 @@ const focuses: Readonly<Record<PlannedFocus, Focus>> = {
     faults: {
       ...noFaults,
       mistakes: {
-        ...{ lostDisks: 8, oldCopies: 5, doubles: 4, wrongAddresses: 6, strays: 3, commands: 15, moves: 6 },
-        atFounding: random.integer(6),
+        lostDisks: 8,
+        oldCopies: 5,
+        doubles: 4,
+        wrongAddresses: 6,
+        strays: 3,
+        commands: 15,
+        moves: 6,
+        atBootstrap: random.integer(6),
       },
-      ...{ kills: random.pick([0, 10]), partitions: random.pick([0, 5]), partitionKinds: ["isolate", "isolateLeader"] },
+      kills: random.pick([0, 10]),
+      partitions: random.pick([0, 5]),
+      partitionKinds: ["isolate", "isolateLeader"],
     },
   }),
 
-  // Nodes die at every step of a founding, lose their disks in it, and are started twice: little else happens.
+  // Nodes crash at every step of the bootstrap, lose their disks during it, and are started twice. Little else happens.
   founding: (random) => ({
     chaosMs: 2_000,
     nodes: random.pick([2, 3, 3, 4, 5]),
-    faults: { ...noFaults, mistakes: { ...noMistakes, atFounding: 3 + random.integer(8) }, kills: 10 },
+    faults: { ...noFaults, mistakes: { ...noMistakes, atBootstrap: 3 + random.integer(8) }, kills: 10 },
   }),
 
-  // A leader is taken for dead, by processes that have never been wrong: they are young. It has a lease, has none, or has just
-  // begun to want one.
+  // Freshly started processes, which have no false alarm behind them, declare the leader dead. The leader has a lease,
+  // has none, or has just started to acquire one.
   flaps: (random) => ({
     nodes: random.pick([3, 3, 4, 5, 5]),
     leaseReads: random.pick([0, 0.002, 0.002, 1]),
     faults: { ...noFaults, flaps: 15, kills: 30, slowDisks: random.pick([0, 10]) },
   }),
 
-  // Leaders, some of them cut off or new, judge what the others understand, while nodes are started anew with a newer release.
+  // Leaders, some of them new or cut off, determine which version their peers support during a rolling upgrade.
   upgrades: (random) => ({
     maxRaftState: random.pick([-1, 1_000, 16_000]),
     faults: {
       ...noFaults,
-      ...{ upgrades: random.between(5, 25), downgrades: random.pick([0, 0, 10]), transfers: 5 },
-      ...{ kills: 5, partitions: 5, partitionKinds: ["isolate", "isolateLeader"], absences: random.pick([0, 5]) },
+      upgrades: random.between(5, 25),
+      downgrades: random.pick([0, 0, 10]),
+      transfers: 5,
+      kills: 5,
+      partitions: 5,
+      partitionKinds: ["isolate", "isolateLeader"],
+      absences: random.pick([0, 5]),
     },
   }),
 
-  // Values and snapshots need seconds on their way to a follower, and heartbeats must not wait for them.
+  // Values and snapshots take seconds to reach a follower, and heartbeats must not queue behind them.
   lines: (random, { workload }) => ({
     nodes: 3,
     timing: defaultTiming,
@@ -284,14 +365,20 @@ const focuses: Readonly<Record<PlannedFocus, Focus>> = {
     faults: { ...noFaults, absences: random.pick([0, 5]), kills: 5, transfers: 5 },
   }),
 
-  // Locks and leases end early for the cluster, not for their holders; leaders with other clocks follow each other.
+  // Locks and leases expire in the cluster before their holders notice. Successive leaders have different clocks.
   features: (random, { chaosMs }) => ({
     chaosMs: 2 * chaosMs,
-    features: { share: 1, names: ["locks", "leases", "watches"], most: 3 },
+    features: { share: 1, names: ["locks", "leases", "watches"], maxCount: 3 },
     faults: {
       ...noFaults,
-      ...{ clockRates: random.pick([0, 20]), wallJumps: random.pick([0, 20, 40]), pauses: 10, kills: 5 },
-      ...{ partitions: 8, partitionKinds: ["isolateLeader"], clientKills: 5, transfers: 10 },
+      clockRates: random.pick([0, 20]),
+      wallJumps: random.pick([0, 20, 40]),
+      pauses: 10,
+      kills: 5,
+      partitions: 8,
+      partitionKinds: ["isolateLeader"],
+      clientKills: 5,
+      transfers: 10,
     },
   }),
 };

@@ -1,7 +1,10 @@
 /**
- * The end of a run: faults are taken back, and the cluster must come round. Within ten election timeouts a quorum serves
- * writes again, though a minority may still be down; leaders stay, also while some links stay cut; later all replicas are
- * equal, and hold what was acknowledged; and a replica that is then made to differ is found out.
+ * The final phase of a run: all faults are healed, and the cluster must recover.
+ *
+ * - Within ten election timeouts a quorum serves writes again, even if a minority is still down.
+ * - Leadership is stable, even while some links stay cut.
+ * - All replicas converge and hold every acknowledged write.
+ * - A replica that is then made to diverge is detected.
  *
  * @module
  */
@@ -14,52 +17,53 @@ import { checkFlaps } from "./flaps.ts";
 import { describe, type HealingContext, probe, settlesWithin } from "./healing_context.ts";
 import { maxStallMs } from "./nemesis_context.ts";
 import { drawMinority } from "./operator.ts";
-import { checkLastingDamage, checkStability } from "./stability.ts";
+import { checkLastingCuts, checkStability } from "./stability.ts";
 import { Violation } from "./violation.ts";
 
-/** Replicas must be equal after so much more time, in milliseconds. */
+/** Time limit for the replicas to converge, in milliseconds. */
 const convergenceMs = 30_000;
 
 /** How long the final reads may take, in milliseconds. */
 const finalReadsMs = 60_000;
 
-/** How it went. */
+/** The result of the healing phase. */
 export interface Healing {
   /** Time from the heal to the first write, in election timeouts. */
   readonly recoveryTimeouts: number;
 }
 
-/** Heals and checks; rejects with a {@link Violation} when something does not hold. */
+/** Heals and checks; rejects with a {@link Violation} if a check fails. */
 export async function healAndCheck(context: HealingContext): Promise<Healing> {
   const { simulation, workload, nemesis } = context;
-  const recoveryTimeouts = await comeRound(context);
+  const recoveryTimeouts = await healAndProbe(context);
   await checkStability(context);
   await simulation.sleep(1_000);
   workload.stop();
   context.features.stop();
   nemesis.heal(new Set());
-  await bringAllIn(context);
-  await checkLastingDamage(context);
+  await rejoinAllNodes(context);
+  await checkLastingCuts(context);
   await checkFlaps(context);
   await converge(context);
   await checkWrites(context);
-  // Before a replica is spoiled: until it is found, it would mislead watches. Then it stops, and nothing newer can be used.
+  // Audit before corrupting a replica: it would mislead watches until detected, and once it stops, the cluster version
+  // can no longer be raised.
   await context.features.audit();
   await context.newestCalls?.audit();
   await checkDivergence(context);
   return { recoveryTimeouts };
 }
 
-/** Heals for a moment: a quorum must serve writes again. Then all nodes are back, and the faults may go on. */
-export async function truce(context: HealingContext): Promise<void> {
-  await comeRound(context);
+/** Heals temporarily and checks that a quorum serves writes. Then restarts all nodes, so that faults can resume. */
+export async function healTemporarily(context: HealingContext): Promise<void> {
+  await healAndProbe(context);
   context.nemesis.heal(new Set());
 }
 
 /** Heals, though a minority may stay down, and returns how many election timeouts the first write took. */
-async function comeRound(context: HealingContext): Promise<number> {
+async function healAndProbe(context: HealingContext): Promise<number> {
   const { simulation, plan, cluster, nemesis, counters } = context;
-  // What a disk has begun slowly it ends slowly; then it is a good disk.
+  // Let slow disk operations that are already in flight finish.
   for (const id of cluster.ids) cluster.process(id).disk.profile = plan.disk;
   await simulation.sleep(maxStallMs);
   const down = drawDown(context);
@@ -69,19 +73,19 @@ async function comeRound(context: HealingContext): Promise<number> {
   return recoveryTimeouts;
 }
 
-/** In half of all cases no node stays down. */
+/** Draws the nodes that stay down. Half of the time there are none. */
 function drawDown(context: HealingContext): Set<NodeId> {
   const { simulation, cluster } = context;
   const random = simulation.random.stream(`heal at ${simulation.nowMs}`);
   if (random.chance(0.5)) return new Set();
   const configurations = believedConfigurations(context);
-  // A cluster that is not founded yet needs all of its nodes.
+  // A cluster that is not bootstrapped yet needs all of its nodes.
   if (configurations.length === 0) return new Set();
   return drawMinority(cluster.ids, configurations, (name) => cluster.memberOf(name), (ids) => random.shuffle(ids));
 }
 
-/** The operator does what nodes that were left out say, until all nodes are voters. */
-async function bringAllIn(context: HealingContext): Promise<void> {
+/** Has the operator follow the instructions of nodes outside the configuration, until all nodes are voters. */
+async function rejoinAllNodes(context: HealingContext): Promise<void> {
   const { simulation, cluster, monitor, operator } = context;
   const configuration = (): Configuration | undefined => {
     const leader = cluster.leader();
@@ -95,7 +99,7 @@ async function bringAllIn(context: HealingContext): Promise<void> {
   };
   const deadlineMs = simulation.nowMs + convergenceMs;
   while (!isDone()) {
-    const answers = await operator.obey();
+    const answers = await operator.followAdvice();
     if (simulation.nowMs >= deadlineMs) {
       const why = `${describe(context)}; ${answers.join("; ")}`;
       throw new Violation("convergence", `waited ${convergenceMs} ms for all nodes to become voters: ${why}`);
@@ -123,7 +127,7 @@ async function checkWrites(context: HealingContext): Promise<void> {
   const clerk = new Clerk(cluster.addresses, { network, clock, random, timeoutMs: Infinity });
   const problems: string[] = [];
   const read = async (key: string): Promise<void> => {
-    // Calls that were under way when the workload was stopped may still end.
+    // Calls that were in flight when the workload stopped may still complete.
     const { ended } = workload.ledger;
     const problem = workload.ledger.problemOf(key, await workload.get(clerk, key), ended);
     if (problem !== null) problems.push(problem);

@@ -1,5 +1,5 @@
 /**
- * What all checks of a healed cluster have in common.
+ * The context and helpers shared by all checks of a healed cluster.
  *
  * @module
  */
@@ -20,38 +20,30 @@ import { Violation } from "./violation.ts";
 import type { Workload } from "./workload.ts";
 
 /**
- * A cluster that was never founded needs all its nodes at once for that. A question that the faults swallowed holds it up for
- * 3 seconds more, and the pause before the next attempt for another half.
+ * Extra time for a cluster that has not bootstrapped yet, which needs all its nodes at the same time. A lost request
+ * delays the bootstrap by 3 seconds, and the pause before the retry by another half second.
  */
-const maxFoundingMs = 3_500;
+const maxBootstrapMs = 3_500;
 
-/** What healing works with. */
+/** The dependencies of the healing phase. */
 export interface HealingContext {
-  /** The world. */
   readonly simulation: Simulation;
-  /** The run's plan. */
   readonly plan: SwarmPlan;
-  /** The nodes. */
   readonly cluster: SimulatedCluster;
-  /** What is known of them. */
   readonly monitor: Monitor;
-  /** The clients. */
   readonly workload: Workload;
-  /** Clients of single features. */
+  /** Clients that exercise individual features. */
   readonly features: Features;
   /** Calls the newest operations, if nodes are upgraded in this run. */
   readonly newestCalls: Pick<NewestCalls, "audit"> | null;
-  /** Takes the faults back. */
   readonly nemesis: Nemesis;
-  /** Does what nodes ask for. */
   readonly operator: ClumsyOperator;
-  /** Counts of rare events. */
   readonly counters: Counters;
 }
 
 /**
- * A new client writes, and must be served within {@link maxRecoveryTimeouts}; resolves to how many election timeouts it took.
- * It is not told of the nodes that are down.
+ * Writes with a new client, which must be served within {@link maxRecoveryTimeouts}. Resolves to the time taken, in
+ * election timeouts. The client is not given the addresses of the nodes that are down.
  */
 export async function probe(
   context: HealingContext,
@@ -65,13 +57,14 @@ export async function probe(
   process.kill();
   const { network, clock, random } = process.start();
   const addresses = cluster.addresses.filter((_, position) => !down.has(cluster.ids[position] ?? ""));
-  const { answerMs, backlogMs } = lineOf(plan);
-  const attemptTimeoutMs = timeoutMs + 3 * answerMs;
+  const { roundTripMs, backlogMs } = linkDelaysOf(plan);
+  const attemptTimeoutMs = timeoutMs + 3 * roundTripMs;
   const clerk = new Clerk(addresses, { network, clock, random, attemptTimeoutMs, timeoutMs: Infinity });
   const written = workload.write(clerk, "append", "probe", 0);
-  const isFounded = cluster.ids.some((id) => (context.monitor.viewOf(id)?.state.log.last.index ?? 0) > 0);
-  // An election takes three answers if no other node stands; then there may be other writes before this one.
-  const limitMs = maxRecoveryTimeouts * timeoutMs + 20 * answerMs + backlogMs + (isFounded ? 0 : maxFoundingMs);
+  const isBootstrapped = cluster.ids.some((id) => (context.monitor.viewOf(id)?.state.log.last.index ?? 0) > 0);
+  // An uncontested election takes three round trips, and other writes may be queued before this one.
+  const limitMs = maxRecoveryTimeouts * timeoutMs + 20 * roundTripMs + backlogMs +
+    (isBootstrapped ? 0 : maxBootstrapMs);
   const isInTime = await settlesWithin(simulation, written, limitMs);
   if (!isInTime) {
     throw new Violation(
@@ -83,13 +76,17 @@ export async function probe(
   return (simulation.nowMs - startedMs) / timeoutMs;
 }
 
-/** What a slow line adds: how long an answer takes, and how long all that may be on its way. Nothing in runs without one. */
-function lineOf({ latency, bytesPerSecond, paddingBytes }: SwarmPlan): { answerMs: number; backlogMs: number } {
-  if (bytesPerSecond === Infinity) return { answerMs: 0, backlogMs: 0 };
-  return { answerMs: 2 * (latency?.maxMs ?? 0), backlogMs: 2 * 1_000 * paddingBytes / bytesPerSecond };
+/**
+ * The delays of a slow link: the round-trip time, and the time to drain the largest backlog. Zero without a slow link.
+ */
+function linkDelaysOf(
+  { latency, bytesPerSecond, paddingBytes }: SwarmPlan,
+): { roundTripMs: number; backlogMs: number } {
+  if (bytesPerSecond === Infinity) return { roundTripMs: 0, backlogMs: 0 };
+  return { roundTripMs: 2 * (latency?.maxMs ?? 0), backlogMs: 2 * 1_000 * paddingBytes / bytesPerSecond };
 }
 
-/** Whether a promise is fulfilled in time; rejects when it does. */
+/** Whether a promise is fulfilled in time. Rejects if the promise rejects. */
 export async function settlesWithin(
   simulation: Simulation,
   promise: Promise<unknown>,
@@ -99,7 +96,7 @@ export async function settlesWithin(
   return await Promise.race([promise, simulation.sleep(limitMs).then(() => late)]) !== late;
 }
 
-/** What all nodes are doing. */
+/** Describes the state of all nodes. */
 export function describe({ cluster, monitor }: HealingContext): string {
   return cluster.ids.map((id) => {
     const state = monitor.viewOf(id)?.state;

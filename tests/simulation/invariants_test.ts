@@ -1,6 +1,6 @@
 /**
- * Each invariant lets pass what is right, and names what is wrong. Whether it sees that in a running cluster is shown by the
- * mutants.
+ * Each invariant accepts correct states and reports incorrect ones. The mutants show that it also does so in a running
+ * cluster.
  *
  * @module
  */
@@ -22,13 +22,13 @@ import { releases } from "./upgrades.ts";
 interface Scene {
   readonly cluster: TestCluster;
   readonly committed: CommittedLog;
-  /** To be filled with those who hold a lease. */
+  /** The test adds the nodes that hold a lease. */
   readonly leaseHolders: NodeView[];
   view(id: string, promises?: NodePromises): NodeView;
   check(name: string): Invariant;
 }
 
-/** Three cores of which a leads term 1, with one command committed at index 2, and fresh invariants. */
+/** Three cores and fresh invariants. Node a leads term 1, and one command is committed at index 2. */
 function scene(): Scene {
   const cluster = new TestCluster(["a", "b", "c"]);
   cluster.elect("a");
@@ -40,9 +40,14 @@ function scene(): Scene {
     new NodeView(id, `${id}#1`, cluster.node(id).raft.state, promises);
   const leaseHolders: NodeView[] = [];
   const invariants = allInvariants({
-    ...{ committed, viewOf: (id) => view(id), onRepeat: () => {}, maxRaftState: 1 },
-    ...{ holdsLease: (node) => leaseHolders.includes(node), leaseHolders: () => leaseHolders },
-    ...{ versionOf: (label) => label.startsWith("a") ? releases.older : releases.newer, allowsDowngrades: false },
+    committed,
+    viewOf: (id) => view(id),
+    onRepeat: () => {},
+    maxRaftState: 1,
+    holdsLease: (node) => leaseHolders.includes(node),
+    leaseHolders: () => leaseHolders,
+    versionOf: (label) => label.startsWith("a") ? releases.older : releases.newer,
+    allowsDowngrades: false,
   });
   const check = (name: string): Invariant => {
     const found = invariants.find((one) => one.name === name);
@@ -58,7 +63,10 @@ function entry(index: number, term: number, text: string): Entry {
 
 function execution(index: number, changes: Partial<Execution> = {}): Execution {
   const command: KvCommand = {
-    ...{ kind: "batch", session: 1, firstSerial: index, lowestSerial: 1 },
+    kind: "batch",
+    session: 1,
+    firstSerial: index,
+    lowestSerial: 1,
     commands: [{ kind: "put", key: "k", value: String(index) }],
   };
   const result: KvResult = { kind: "results", results: [index] };
@@ -80,7 +88,7 @@ Deno.test("a healthy cluster passes every invariant", () => {
   }
 });
 
-Deno.test("log-bound: a leader takes a command though its log is full", () => {
+Deno.test("log-bound: a leader accepts a command although its log is full", () => {
   const { cluster, view, check } = scene();
   const leader = view("a");
   const before = capture(leader.state);
@@ -96,10 +104,10 @@ Deno.test("log-bound: a leader takes a command though its log is full", () => {
   follower.storage = leader.storage;
   assertMatch(
     invariant.stepped?.(leader, before) ?? "",
-    /a#1: a command was taken in at index 3 though the log had \d+/,
+    /a#1: a command was accepted at index 3 although the log had \d+/,
   );
-  assertEquals(invariant.stepped?.(leader, capture(leader.state)), null, "nothing was taken in");
-  assertEquals(invariant.stepped?.(follower, before), null, "it took what its leader had taken in");
+  assertEquals(invariant.stepped?.(leader, capture(leader.state)), null, "nothing was appended");
+  assertEquals(invariant.stepped?.(follower, before), null, "a follower accepts what its leader appended");
 });
 
 Deno.test("election-safety: two leaders of a term", () => {
@@ -118,7 +126,7 @@ Deno.test("leader-append-only: a leader deletes an entry", () => {
   assertEquals(logChanged?.(view("b"), [{ index: 2, term: 1 }], []), null);
 });
 
-Deno.test("log-matching: the same index and term, another command or another past", () => {
+Deno.test("log-matching: the same index and term with a different command or history", () => {
   const { view, check } = scene();
   const { logChanged } = check("log-matching");
   const node = view("a");
@@ -127,7 +135,7 @@ Deno.test("log-matching: the same index and term, another command or another pas
   assertEquals(logChanged?.(node, [], [entry(3, 1, "other")]), "a#1 has another entry at 3 of term 1");
 });
 
-Deno.test("leader-completeness: a leader lacks what was committed before its term", () => {
+Deno.test("leader-completeness: a leader lacks an entry committed before its term", () => {
   const { committed, view, check } = scene();
   const node = view("a");
   const before = { ...capture(node.state), role: "candidate" as const };
@@ -152,7 +160,7 @@ Deno.test("lease-promise: a follower that receives a round of the lease without 
   assertEquals(received(6), null);
 });
 
-Deno.test("leader-lease: an election during a leader's lease, and an answer by lease that lacks something committed", () => {
+Deno.test("leader-lease: an election during a leader's lease, and a lease read that misses a committed entry", () => {
   const { committed, leaseHolders, view, check } = scene();
   const [node, holder] = [view("a"), view("b")];
   const before = { ...capture(node.state), role: "candidate" as const };
@@ -162,7 +170,7 @@ Deno.test("leader-lease: an election during a leader's lease, and an answer by l
   const problem = "a#1 is elected in term 2 while b#1 holds the lease of term 1";
   assertEquals(check("leader-lease").stepped?.(node, before), problem);
   holder.state.currentTerm = 2;
-  assertEquals(check("leader-lease").stepped?.(node, before), null, "that is its own");
+  assertEquals(check("leader-lease").stepped?.(node, before), null, "the lease is of the same term");
   committed.add({ index: 2, term: 1 }, 1);
   assertEquals(check("leader-lease").readByLease?.(node), null);
   committed.add({ index: 3, term: 1 }, 1);
@@ -173,7 +181,7 @@ Deno.test("leader-lease: an election during a leader's lease, and an answer by l
   assertMatch(check("leader-lease").readByLease?.(node) ?? "", /a#1 answers a read by lease at index 2, while 3 is/);
 });
 
-Deno.test("commit-agreement: another entry was committed there", () => {
+Deno.test("commit-agreement: a different entry was committed at the same index", () => {
   const { committed, view, check } = scene();
   const node = view("a");
   const before = { ...capture(node.state), committed: { index: 1, term: 1 } };
@@ -181,7 +189,7 @@ Deno.test("commit-agreement: another entry was committed there", () => {
   assertMatch(check("commit-agreement").stepped?.(node, before) ?? "", /entry 2 of term 1 .* term 7 before/);
 });
 
-Deno.test("commit-rule: an earlier term by counting, or without a quorum", () => {
+Deno.test("commit-rule: committing an earlier term's entry by counting replicas, or without a quorum", () => {
   const { cluster, view, check } = scene();
   const node = view("a");
   const before = { ...capture(node.state), committed: { index: 1, term: 1 } };
@@ -194,7 +202,7 @@ Deno.test("commit-rule: an earlier term by counting, or without a quorum", () =>
   assertMatch(check("commit-rule").stepped?.(node, before) ?? "", /which only a has durably/);
 });
 
-Deno.test("commit-rule and durable-log: what the disk holds counts, not what the core believes", () => {
+Deno.test("commit-rule and durable-log: the disk's contents count, not the core's bookkeeping", () => {
   const { view, check } = scene();
   const node = view("a");
   const before = { ...capture(node.state), committed: { index: 1, term: 1 } };
@@ -207,7 +215,7 @@ Deno.test("commit-rule and durable-log: what the disk holds counts, not what the
   assertEquals(node.holdsDurably({ index: 2, term: 1 }), true);
 });
 
-Deno.test("configuration-matches-log: a configuration from nowhere, and a snapshot with an old one", () => {
+Deno.test("configuration-matches-log: a configuration that is not in the log, and a snapshot with an outdated one", () => {
   const { cluster, committed, view, check } = scene();
   const { started, logChanged, stepped } = check("configuration-matches-log");
   const node = view("a");
@@ -222,7 +230,7 @@ Deno.test("configuration-matches-log: a configuration from nowhere, and a snapsh
   Object.defineProperty(node.state.log, "configuration", { value: joint });
   assertMatch(
     logChanged?.(node, [{ index: 3, term: 1 }], []) ?? "",
-    /a#1 goes by members a,b\|a,b,c\|: the latest .* a,b,c/,
+    /a#1 uses members a,b\|a,b,c\|: the latest .* a,b,c/,
   );
   committed.add({ index: 3, term: 1 }, 1);
   const snapshot = { ...node.state.log.snapshot, last: { index: 3, term: 1 } };
@@ -230,17 +238,17 @@ Deno.test("configuration-matches-log: a configuration from nowhere, and a snapsh
   assertMatch(stepped?.(node, before) ?? "", /a#1 has a snapshot at 3 with members a,b,c/);
 });
 
-Deno.test("candidate-is-voter: a node campaigns that is no member", () => {
+Deno.test("candidate-is-voter: a non-member campaigns", () => {
   const { view, check } = scene();
   const node = view("b");
   const follower = capture(node.state);
   node.state.role = "candidate";
   assertEquals(check("candidate-is-voter").stepped?.(node, follower), null);
-  const stranger = new NodeView("z", "z#1", node.state, node.promises);
-  assertMatch(check("candidate-is-voter").stepped?.(stranger, follower) ?? "", /z#1 is candidate of term 1/);
+  const nonMember = new NodeView("z", "z#1", node.state, node.promises);
+  assertMatch(check("candidate-is-voter").stepped?.(nonMember, follower) ?? "", /z#1 is candidate of term 1/);
 });
 
-Deno.test("monotonic-commit: commitIndex and lastApplied fall", () => {
+Deno.test("monotonic-commit: commitIndex and lastApplied decrease", () => {
   const { view, check } = scene();
   const node = view("a");
   const before = capture(node.state);
@@ -250,7 +258,7 @@ Deno.test("monotonic-commit: commitIndex and lastApplied fall", () => {
   assertMatch(stepped?.(node, { ...before, committed: { index: 2, term: 5 } }) ?? "", /committed entry 2 is gone/);
 });
 
-Deno.test("durable-vote: two votes in a term, and a vote that a restart forgot", () => {
+Deno.test("durable-vote: two votes in a term, and a vote lost in a restart", () => {
   const { view, check } = scene();
   const promises = new NodePromises();
   const node = view("b", promises);
@@ -266,7 +274,7 @@ Deno.test("durable-vote: two votes in a term, and a vote that a restart forgot",
   assertMatch(started?.(node) ?? "", /starts in term 0: it has voted in term 1/);
 });
 
-Deno.test("durable-log: an entry is acknowledged that the log does not have, unless in an earlier term", () => {
+Deno.test("durable-log: acknowledging an entry that is not in the log, except in a reply of an earlier term", () => {
   const { view, check } = scene();
   const node = view("b");
   const { currentTerm } = node.state;
@@ -314,7 +322,7 @@ Deno.test("replica-state: another state or result at an index", () => {
   assertMatch(executed?.(execution(1, { result: { kind: "expired" } })) ?? "", /is at y .*expired.* after/);
 });
 
-Deno.test("exactly-once: a write changes the state a second time, or is answered otherwise", () => {
+Deno.test("exactly-once: a write changes the state a second time, or returns a different result", () => {
   const { executed } = scene().check("exactly-once");
   const first = execution(1);
   const again = (changes: Partial<Execution>): string | null | undefined =>
@@ -325,13 +333,16 @@ Deno.test("exactly-once: a write changes the state a second time, or is answered
   assertMatch(again({ result: { kind: "results", results: [9] } }) ?? "", /with 9: it was 1 at first/);
 });
 
-Deno.test("exactly-once: so does a write among others, and not each of them need be new", () => {
+Deno.test("exactly-once: the same holds within a batch that mixes new and repeated writes", () => {
   const { executed } = scene().check("exactly-once");
   const operation = { kind: "append", key: "k", value: "v" } as const;
   const batch = (index: number, firstSerial: number, versions: readonly number[], hashAfter: string) =>
     executed?.(execution(index, {
       command: {
-        ...{ kind: "batch", session: 1, firstSerial, lowestSerial: 1 },
+        kind: "batch",
+        session: 1,
+        firstSerial,
+        lowestSerial: 1,
         commands: versions.map(() => operation),
       },
       result: { kind: "results", results: versions },
@@ -345,7 +356,7 @@ Deno.test("exactly-once: so does a write among others, and not each of them need
   assertMatch(batch(5, 3, [9, 4], "x") ?? "", /answers write 1.3 with 9: it was 3 at first/);
 });
 
-Deno.test("key-versions: a key gets a version that it has had, once the rule holds", () => {
+Deno.test("key-versions: a key version is reused after monotonic versions were enabled", () => {
   const { executed } = scene().check("key-versions");
   const run = (index: number, operation: Operation, result: number, firstSerial = 0): string | null | undefined =>
     executed?.(execution(index, {
@@ -365,7 +376,7 @@ Deno.test("key-versions: a key gets a version that it has had, once the rule hol
   assertMatch(run(7, put, 3) ?? "", /gives k version 3 at 7; it has had 3/);
 });
 
-Deno.test("versions: a node executes what it does not know, and gets a version that it does not understand", () => {
+Deno.test("versions: a node executes an unknown operation, or receives an unsupported cluster version", () => {
   const { view, check } = scene();
   const { executed, logChanged } = check("versions");
   const command: KvCommand = { kind: "plain", commands: [{ kind: "setQuota", bytes: 1 }] };
@@ -380,7 +391,7 @@ Deno.test("versions: a node executes what it does not know, and gets a version t
   assertMatch(logChanged?.(view("a"), [], added) ?? "", /a#1 gets a version at 9/);
 });
 
-Deno.test("node-state and node-step: what a node may not be, and how it may not change", () => {
+Deno.test("node-state and node-step: invalid states and invalid transitions", () => {
   const { view, check } = scene();
   const node = view("b");
   const before = capture(node.state);

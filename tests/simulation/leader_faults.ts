@@ -1,5 +1,5 @@
 /**
- * Leaders that are deposed or succeeded in unusual ways.
+ * Faults that depose or replace the leader in unusual ways.
  *
  * @module
  */
@@ -11,11 +11,14 @@ import type { NemesisContext } from "./nemesis_context.ts";
 import type { Recovery } from "./recovery.ts";
 
 /**
- * The leader hands over, and in the moment in which it has said so whatever it is told begins to be late: it goes on leading,
- * as it believes, for an election timeout or two beside its successor, and hears what its followers said before. At times it
- * is the successor who is told late, when the leader has given up and goes on leading indeed; it hears of that as late.
+ * The leader transfers leadership, and its inbound messages are delayed from the moment it sends TimeoutNow. For an
+ * election timeout or two it believes that it still leads, alongside its successor, and receives its followers' earlier
+ * replies.
+ *
+ * Sometimes the TimeoutNow is delayed instead, until the leader has aborted the transfer and really does still lead.
+ * The successor's messages then reach the leader equally late.
  */
-export function deposeUnawares(context: NemesisContext, recovery: Recovery): void {
+export function deposeUnnoticed(context: NemesisContext, recovery: Recovery): void {
   const { simulation, plan, cluster, monitor, readers, counters, random } = context;
   const leader = cluster.leader();
   if (leader === undefined) return;
@@ -24,17 +27,17 @@ export function deposeUnawares(context: NemesisContext, recovery: Recovery): voi
   if (successors.length === 0) return;
   const timeoutMs = electionTimeoutMs(plan.timing);
   const successor = random.pick(successors);
-  const isToldLate = random.chance(0.3);
-  const minMs = timeoutMs * (isToldLate ? random.between(1.1, 1.6) : random.between(0.3, 1.5));
-  const late = { minMs, maxMs: isToldLate ? minMs : minMs + timeoutMs * random.next() };
-  const links: readonly (readonly [from: NodeId, to: NodeId])[] = isToldLate
+  const isTimeoutNowLate = random.chance(0.3);
+  const minMs = timeoutMs * (isTimeoutNowLate ? random.between(1.1, 1.6) : random.between(0.3, 1.5));
+  const late = { minMs, maxMs: isTimeoutNowLate ? minMs : minMs + timeoutMs * random.next() };
+  const links: readonly (readonly [from: NodeId, to: NodeId])[] = isTimeoutNowLate
     ? [[leader, successor], [successor, leader]]
     : others.map((other) => [other, leader]);
   const listener: StepListener = ({ name, state }) => {
     if (name !== leader || state.leadership?.transfer?.timeoutNowSent !== true) return;
     monitor.stepListener = null;
     for (const [from, to] of links) simulation.network.setLinkLatency(from, to, late);
-    counters.add(isToldLate ? "successor told late" : "leader deposed behind its back");
+    counters.add(isTimeoutNowLate ? "TimeoutNow delayed" : "leader deposed without noticing");
     readers.doubt(leader);
     recovery.later(2 * timeoutMs, 4 * timeoutMs, () => {
       for (const [from, to] of links) simulation.network.setLinkLatency(from, to, null);
@@ -46,11 +49,11 @@ export function deposeUnawares(context: NemesisContext, recovery: Recovery): voi
 }
 
 /**
- * The leader is cut off with its latest commands. The next candidate falls silent in that moment, and speaks again a
- * little later, to no avail: terms grow, and no log does. A candidate two terms ahead of the leader stays silent until the fault ends:
- * from then on even the leader's PreVote is out of date, and only a refusal tells it so.
+ * The leader is cut off with its latest commands. Each new candidate is muted as it starts to campaign and unmuted too
+ * late to win, so terms grow while logs do not. A candidate two terms ahead of the leader stays muted until the fault
+ * ends. From then on even the leader's PreVote has a stale term, which it can learn only from a rejection.
  */
-export function spoilElections(context: NemesisContext, recovery: Recovery): void {
+export function disruptElections(context: NemesisContext, recovery: Recovery): void {
   const { simulation: { network }, plan, cluster, monitor, counters } = context;
   const leader = cluster.leader();
   if (leader === undefined) return;
@@ -64,11 +67,11 @@ export function spoilElections(context: NemesisContext, recovery: Recovery): voi
       else network.unblock(id, other);
     }
   };
-  // A candidate repeats its request, so only a silence that outlasts its candidacy is sure to spoil it.
+  // A candidate repeats its request, so only a silence that outlasts its candidacy is sure to make it fail.
   const shortestMs = context.random.pick([timeoutMs / 4, 2 * timeoutMs]);
   const listener: StepListener = ({ name, state, before }) => {
     if (name === leader || state.role !== "candidate" || before.role === "candidate") return;
-    counters.add("election spoilt");
+    counters.add("candidate muted");
     setSilent(name, true);
     if (state.currentTerm >= term + 2) return;
     recovery.later(shortestMs, 2 * timeoutMs, () => setSilent(name, false));
@@ -83,8 +86,9 @@ export function spoilElections(context: NemesisContext, recovery: Recovery): voi
 }
 
 /**
- * The leader's messages are lost, while what its followers sent before is late on its way to it: it goes on hearing from all
- * of them, and on committing what they have, when they have elected another one. That one has disks around it that stall.
+ * The leader's outbound messages are lost, while its followers' earlier replies are delayed. It therefore keeps hearing
+ * from all of them, and keeps committing, after they have elected a new leader. The disks of the other nodes then
+ * stall.
  */
 export function muteLeader(context: NemesisContext, recovery: Recovery): void {
   const { simulation: { network }, plan, cluster, monitor, readers, counters, random } = context;
@@ -105,7 +109,7 @@ export function muteLeader(context: NemesisContext, recovery: Recovery): void {
   };
   for (const other of others) network.setLinkLatency(other, leader, { minMs, maxMs: 1.1 * minMs });
   recovery.later(minMs / 4, minMs, () => {
-    counters.add("leader that no follower hears");
+    counters.add("leader muted");
     monitor.stepListener = listener;
     for (const other of others) network.block(leader, other);
     readers.doubt(leader);
@@ -120,8 +124,8 @@ export function muteLeader(context: NemesisContext, recovery: Recovery): void {
 }
 
 /**
- * The leader is cut off from the others while clients go on writing to it. It comes back in the moment in which another node
- * leads whose snapshot ends in the middle of what it has got since: an entry of that index it has, but of another history.
+ * The leader is cut off from its peers while clients keep writing to it. It is reconnected as soon as the snapshot of a
+ * new leader ends inside its uncommitted tail, so that it has an entry at that index, but from a different history.
  */
 export function leaveStaleTail(context: NemesisContext, recovery: Recovery): void {
   const { plan, cluster, monitor, counters } = context;
@@ -136,7 +140,7 @@ export function leaveStaleTail(context: NemesisContext, recovery: Recovery): voi
     if (name === leader || state.role !== "leader" || stale === undefined) return;
     if (index <= stale.commitIndex || index > stale.last.index) return;
     monitor.stepListener = null;
-    counters.add("snapshot of another history");
+    counters.add("snapshot overlapping a stale tail");
     setLeaderCut(false);
   };
   monitor.stepListener = listener;
@@ -148,11 +152,11 @@ export function leaveStaleTail(context: NemesisContext, recovery: Recovery): voi
 }
 
 /**
- * Some nodes do not hear the leader for a while, the others do: as many as it needs, or just one. When one of the former is
- * about to campaign the latter are all restarted at once, and do not hear it any more either. A node that voted right after a
- * start would depose a leader that counts on having been heard.
+ * For a while only some followers hear the leader: just enough for a quorum, or just one. When one of the other nodes
+ * is about to campaign, these followers are all restarted and cut off from the leader too. A node that granted a vote
+ * right after starting would depose a leader whose lease relies on that node's acknowledgement.
  */
-export function restartHearers(context: NemesisContext, recovery: Recovery): void {
+export function restartConnectedFollowers(context: NemesisContext, recovery: Recovery): void {
   const { simulation: { network }, plan, cluster, monitor, readers, counters, random } = context;
   const leader = cluster.leader();
   if (leader === undefined) return;
@@ -170,7 +174,7 @@ export function restartHearers(context: NemesisContext, recovery: Recovery): voi
     const leftTicks = state.electionDeadlineTicks - state.electionElapsedTicks;
     if (!deaf.includes(name) || state.leadership !== null || leftTicks > 3) return;
     monitor.stepListener = null;
-    counters.add("all who hear the leader restarted");
+    counters.add("all connected followers restarted");
     readers.doubt(leader);
     setCut(hearers, true);
     for (const id of hearers) {
@@ -187,7 +191,7 @@ export function restartHearers(context: NemesisContext, recovery: Recovery): voi
   });
 }
 
-/** Cuts a node off from others in both directions, or ends that. */
+/** Cuts a node off from others in both directions, or reconnects it. */
 function setCutOff(
   { simulation: { network } }: NemesisContext,
   node: NodeId,

@@ -1,29 +1,29 @@
 /**
- * An account of every write that clients made, kept apart from the system under test and from the linearizability checker, to
- * be compared with what is stored in the end.
+ * A record of every client write, independent of the system under test and of the linearizability checker. It is
+ * compared with the stored values at the end of a run.
  *
  * @module
  */
 
-/** What a client knows of a write. */
-export type WriteFate = "open" | "done" | "unknown" | "notDone";
+/** The outcome of a write, as its client knows it. */
+export type WriteOutcome = "open" | "done" | "unknown" | "notDone";
 
 interface Written {
   readonly token: string;
   readonly key: string;
   readonly kind: "put" | "append";
-  fate: WriteFate;
-  /** Its place in the order in which writes ended; Infinity while it is open. */
+  outcome: WriteOutcome;
+  /** Position in the order of completion. Infinity while the write is in flight. */
   endedAt: number;
 }
 
-/** Ends every token, so that none is a part of another. */
+/** Terminates every token, so that no token is a prefix of another. */
 const terminator = ";";
 
-/** All writes of a run; each has a token of its own in its value. */
+/** All writes of a run. Each carries a unique token in its value. */
 export class Ledger {
   readonly #writes = new Map<string, Written>();
-  /** Keys that were ever put: what was appended before a put may be gone. */
+  /** Keys that were ever the target of a put, which may have overwritten earlier appends. */
   readonly #putKeys = new Set<string>();
   /** Every key that was written to. */
   readonly #keys = new Set<string>();
@@ -35,20 +35,20 @@ export class Ledger {
     return [...this.#keys];
   }
 
-  /** Writes that have ended; names this moment for {@link problemOf}. */
+  /** Number of completed writes. Identifies the current moment for {@link problemOf}. */
   get ended(): number {
     return this.#ended;
   }
 
-  /** Writes begun. */
+  /** Number of writes started. */
   get size(): number {
     return this.#writes.size;
   }
 
-  /** A write begins; returns its token. */
+  /** Records the start of a write and returns its token. */
   begin(key: string, kind: "put" | "append"): string {
     const token = `<${this.#nextToken++}`;
-    this.#writes.set(token, { token, key, kind, fate: "open", endedAt: Infinity });
+    this.#writes.set(token, { token, key, kind, outcome: "open", endedAt: Infinity });
     this.#keys.add(key);
     if (kind === "put") this.#putKeys.add(key);
     return token;
@@ -59,17 +59,17 @@ export class Ledger {
     return `${token}${".".repeat(paddingBytes)}${terminator}`;
   }
 
-  /** A write ends. */
-  end(token: string, fate: WriteFate): void {
+  /** Records the outcome of a write. */
+  end(token: string, outcome: WriteOutcome): void {
     const write = this.#writes.get(token);
     if (write === undefined) return;
-    write.fate = fate;
+    write.outcome = outcome;
     write.endedAt = ++this.#ended;
   }
 
   /**
-   * What is wrong with the final value of a key; null when nothing is. The reader passes what {@link ended} was when the read
-   * began: a write that was acknowledged later need not be in the value.
+   * Describes what is wrong with the final value of a key, or returns null. The caller passes the value of
+   * {@link ended} at the start of the read, because a write acknowledged later need not be visible.
    */
   problemOf(key: string, value: string, ended: number): string | null {
     const counts = new Map<string, number>();
@@ -81,13 +81,13 @@ export class Ledger {
       const write = this.#writes.get(token);
       if (write === undefined || write.key !== key) return `${key} holds ${token}, which was never written there`;
       if (count > 1) return `${key} holds ${write.kind} ${token} ${count} times`;
-      if (write.fate === "notDone") {
-        return `${key} holds ${write.kind} ${token}, of which the client was told that it was not done`;
+      if (write.outcome === "notDone") {
+        return `${key} holds ${write.kind} ${token}, which was reported to the client as not applied`;
       }
     }
     if (this.#putKeys.has(key)) return null;
-    for (const { token, fate, endedAt, key: at } of this.#writes.values()) {
-      if (at === key && fate === "done" && endedAt <= ended && !counts.has(token)) {
+    for (const { token, outcome, endedAt, key: at } of this.#writes.values()) {
+      if (at === key && outcome === "done" && endedAt <= ended && !counts.has(token)) {
         return `${key} lacks append ${token}, which was acknowledged`;
       }
     }

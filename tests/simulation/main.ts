@@ -1,6 +1,6 @@
 /**
- * `deno task sim`: the swarm simulation. Each seed is a cluster of production nodes on simulated machines, with faults of its
- * own; a seed that fails prints the one command that replays it.
+ * `deno task sim`: the swarm simulation. Each seed runs a cluster of production nodes on simulated machines with its
+ * own mix of faults. A failing seed prints the command that replays it.
  *
  * @module
  */

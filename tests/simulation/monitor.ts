@@ -1,5 +1,5 @@
 /**
- * Holds every invariant against everything that happens, and counts the rare events on the way.
+ * Checks every invariant against every observed event, and counts the rare events.
  *
  * @module
  */
@@ -34,32 +34,30 @@ interface MachineView {
   previousIndex: number | null;
   /** Hash of the state after the last command; null after a start or a restored snapshot. */
   hash: string | null;
-  /** How often its state was replaced by that of a snapshot. */
+  /** Number of times the state was restored from a snapshot. */
   restores: number;
 }
 
 /** Settings of a {@link Monitor}. */
 export interface MonitorOptions {
-  /** Whether clocks keep to the bound that leases count on. */
+  /** Whether clock drift stays within the bound that leases rely on. */
   readonly hasLeases: boolean;
   /** See `MachineOptions`. */
   readonly maxRaftState: number;
-  /** What a life of a node understands, by its label. */
+  /** The version that one life of a node supports, given its label. */
   readonly versionOf: (label: string) => number;
-  /** Whether nodes go back to an older release. */
+  /** Whether nodes may be downgraded to an older release. */
   readonly allowsDowngrades: boolean;
 }
 
-/** Called after each step of a living node, for faults that wait for a moment. */
+/** Called after each step of a live node. Used by faults that wait for a specific moment. */
 export type StepListener = (node: NodeView, event: CoreEvent) => void;
 
 /** An operation that a store has just executed. */
 export interface Operated {
-  /** The store. */
   readonly store: KvMachine;
-  /** The operation. */
   readonly operation: Operation;
-  /** Where it stands among all operations. */
+  /** The operation's position in the log. */
   readonly context: CommandContext;
   /** The command's result. */
   readonly outcome: Outcome;
@@ -69,11 +67,10 @@ export interface Operated {
 export type OperationListener = (operated: Operated) => void;
 
 export class Monitor implements Observer {
-  /** What the cluster has agreed on. */
   readonly committed = new CommittedLog();
-  /** Told of each step. */
+  /** Called after each step. */
   stepListener: StepListener | null = null;
-  /** Told of each operation that a store has executed. */
+  /** Called after each operation that a store has executed. */
   readonly operationListeners: OperationListener[] = [];
   readonly #simulation: Simulation;
   readonly #rare: RareEvents;
@@ -92,14 +89,14 @@ export class Monitor implements Observer {
   readonly #machines = new WeakMap<KvReplica, MachineView>();
   /** The machine of each node's latest life. */
   readonly #machineOf = new Map<NodeId, KvReplica>();
-  /** Machines and nodes that were made to differ. */
+  /** Machines and nodes that were made to diverge. */
   readonly #disregarded = new Set<KvReplica | NodeId>();
-  /** The cluster that was founded; null before a node of it has written anything. */
+  /** The id of the bootstrapped cluster. Null until one of its nodes has written something. */
   #clusterId: string | null = null;
-  /** The life whose turn it is. */
+  /** The label of the node life that is currently executing. */
   #current = "";
 
-  /** `onViolation` is called once at most for each invariant that fails, and must not throw. */
+  /** `onViolation` is called at most once for each invariant that fails, and must not throw. */
   constructor(
     simulation: Simulation,
     counters: Counters,
@@ -128,7 +125,7 @@ export class Monitor implements Observer {
     return this.#latest.get(name);
   }
 
-  /** The identity under which a node speaks, or spoke last. */
+  /** The member id that a node uses, or last used. */
   identityOf(name: string): NodeId {
     return this.#latest.get(name)?.id ?? name;
   }
@@ -138,22 +135,22 @@ export class Monitor implements Observer {
     return this.#machineOf.get(id);
   }
 
-  /** From now on nothing is expected of a machine. */
+  /** Excludes a state machine from all further checks. */
   disregard(machine: KvReplica): void {
     this.#disregarded.add(machine);
   }
 
-  /** How often the state of a machine was replaced by that of a snapshot. */
+  /** Number of times a state machine was restored from a snapshot. */
   restoresOf(machine: KvReplica): number {
     return this.#machines.get(machine)?.restores ?? 0;
   }
 
-  /** From now on nothing is expected of any machine of a node. */
+  /** Excludes all state machines of a node, including future ones, from all further checks. */
   disregardNext(id: NodeId): void {
     this.#disregarded.add(id);
   }
 
-  /** Counts what can be told only at the end. */
+  /** Counts the events that can be determined only at the end of the run. */
   finish(): void {
     this.#rare.finish();
   }
@@ -170,7 +167,7 @@ export class Monitor implements Observer {
   /** See {@link Observer.afterStep}. */
   afterStep(raft: Raft, event: CoreEvent): void {
     const view = this.#viewOfRaft.get(raft);
-    if (view === undefined || !this.#lives(view)) return;
+    if (view === undefined || !this.#isAlive(view)) return;
     const { before, state } = view;
     this.#checkLog(view);
     for (const invariant of this.#stepped) {
@@ -185,12 +182,12 @@ export class Monitor implements Observer {
     }
     if (state.log.commitIndex > before.committed.index) this.#noteCommitted(view);
     this.#rare.stepped(view, event);
-    this.#storm.look();
+    this.#storm.check();
     if (this.#simulation.trace.recording) this.#trace(view);
     this.stepListener?.(view, event);
   }
 
-  /** See {@link Observer.asked}: what was queued while a snapshot was restored is applied without a step. */
+  /** See {@link Observer.asked}. Entries queued during a snapshot restore are applied without a step. */
   asked(raft: Raft): void {
     if (this.#isOutside(raft)) return;
     const view = this.#viewOfRaft.get(raft);
@@ -200,7 +197,7 @@ export class Monitor implements Observer {
   /** See {@link Observer.readByLease}. */
   readByLease(id: NodeId, isAnswered: boolean): void {
     const view = this.#views.get(id);
-    if (view === undefined || !this.#lives(view)) return;
+    if (view === undefined || !this.#isAlive(view)) return;
     this.#rare.readByLease(view, isAnswered);
     for (const invariant of isAnswered ? this.#invariants : []) {
       const problem = invariant.readByLease?.(view) ?? null;
@@ -211,7 +208,7 @@ export class Monitor implements Observer {
   /** See {@link Observer.sent}. */
   sent(message: Message): void {
     const view = this.#views.get(message.from);
-    if (view === undefined || !this.#lives(view)) return;
+    if (view === undefined || !this.#isAlive(view)) return;
     for (const invariant of this.#invariants) {
       const problem = invariant.sent?.(view, message) ?? null;
       if (problem !== null) this.#violated(invariant, problem);
@@ -238,12 +235,12 @@ export class Monitor implements Observer {
     if (this.#disregarded.has(machine) || isOutsider(this.#current)) return;
     const view = this.#machineView(machine);
     if (view.hasExecuted && view.replica !== this.#current) {
-      const problem = `the machine of ${view.replica} executes what is put down to ${this.#current}`;
+      const problem = `the machine of ${view.replica} executes a command attributed to ${this.#current}`;
       this.#onViolation(new Violation("harness", problem));
     }
     view.hasExecuted = true;
     this.#machineOf.set(nameOf(this.#current), machine);
-    // A machine restores its snapshot before its core takes a step: only now it is known whose it is.
+    // A machine restores its snapshot before its core takes a step, so its owner is known only now.
     view.replica = this.#current;
     if (this.#disregarded.has(nameOf(view.replica))) return;
     const { replica, previousIndex, hash: hashBefore } = view;
@@ -281,17 +278,17 @@ export class Monitor implements Observer {
     view.restores++;
   }
 
-  /** A node beside the cluster: whose turn it is must be known all the same. */
+  /** Whether the core belongs to a node outside the cluster. If so, still records it as the executing node. */
   #isOutside({ state: { config: { id } } }: Raft): boolean {
     if (!isOutsider(id)) return false;
     this.#current = id;
     return true;
   }
 
-  /** By its own clock: one that is paused could not answer now, but its clock goes on until it can. */
+  /** Uses the node's own clock. A paused node cannot answer now, but its clock keeps running until it can. */
   #holdsLease(view: NodeView): boolean {
     const { time } = this.#simulation.process(view.name);
-    return this.#lives(view) && leaseIndex(view.state, time.monotonicMs()) !== null;
+    return this.#isAlive(view) && leaseIndex(view.state, time.monotonicMs()) !== null;
   }
 
   #machineView(machine: KvReplica): MachineView {
@@ -303,7 +300,7 @@ export class Monitor implements Observer {
     return view;
   }
 
-  /** A core that was never seen before: a node has started. */
+  /** Registers a core seen for the first time, which means that a node has started. */
   #begin(raft: Raft): NodeView {
     const { id } = raft.state.config;
     const promises = this.#promises.get(id) ?? new NodePromises();
@@ -344,8 +341,8 @@ export class Monitor implements Observer {
     }
   }
 
-  /** The code of a killed process runs on to its next wait; what it does there has no effect. */
-  #lives(view: NodeView): boolean {
+  /** The code of a killed process keeps running until its next await, but has no effect. */
+  #isAlive(view: NodeView): boolean {
     const process = this.#simulation.process(view.name);
     return process.isAlive && this.#latest.get(view.name) === view;
   }

@@ -1,5 +1,5 @@
 /**
- * Does the damage: at random moments it picks one of the plan's faults, inflicts it, and takes it back after a while.
+ * The fault injector: at random times it injects one of the plan's faults, and undoes it after a while.
  *
  * @module
  */
@@ -8,7 +8,13 @@ import { electionTimeoutMs } from "../../raft/node/timing.ts";
 import type { CrashPolicy, FrameFaults } from "../../raft/testing/mod.ts";
 import { wireLimits } from "../../raft/wire/limits.ts";
 import { crashAtIo, crashAtSegment, crashTwice, failDisk, slowDisk } from "./disk_damage.ts";
-import { deposeUnawares, leaveStaleTail, muteLeader, restartHearers, spoilElections } from "./leader_faults.ts";
+import {
+  deposeUnnoticed,
+  disruptElections,
+  leaveStaleTail,
+  muteLeader,
+  restartConnectedFollowers,
+} from "./leader_faults.ts";
 import { crashPolicies, maxRecoveryTimeouts, type NemesisContext } from "./nemesis_context.ts";
 import { changeMembers, changeMembersInMinority, transferLeadership } from "./operator.ts";
 import { flapLinks, inflictPartition } from "./partitions.ts";
@@ -25,40 +31,39 @@ interface Action {
 export class Nemesis implements Recovery {
   readonly #context: NemesisContext;
   readonly #actions: readonly Action[];
-  /** Grows when everything is taken back, so that timers of old faults find out. */
+  /** Incremented by every heal, which invalidates the timers of earlier faults. */
   #era = 0;
   #isActive = false;
 
-  /** Does nothing before {@link start}. */
   constructor(context: NemesisContext) {
     this.#context = context;
     this.#actions = this.#allActions().filter((action) => action.ratePerMinute > 0);
   }
 
-  /** Begins. */
+  /** Starts injecting faults. */
   start(): void {
     this.#isActive = true;
     for (const action of this.#actions) this.#repeat(action);
-    if (this.#context.plan.faults.weather.length > 0) this.#changeWeather();
+    if (this.#context.plan.faults.frameFaults.length > 0) this.#changeFrameFaults();
   }
 
-  /** Inflicts nothing new; what was inflicted stays. */
+  /** Stops injecting faults. Active faults remain. */
   stop(): void {
     this.#isActive = false;
   }
 
-  /** Takes everything back: all links free, all processes running on right clocks and good disks, `down` excepted. */
+  /** Undoes all faults: unblocks all links, resets clocks and disks, and runs all processes except those in `down`. */
   heal(down: ReadonlySet<NodeId>): void {
     const { simulation, cluster, monitor, operator, plan } = this.#context;
     this.#isActive = false;
     this.#era++;
-    operator.makeGood();
+    operator.correctMistakes();
     simulation.network.setFaults(null);
     simulation.network.heal();
     for (const from of cluster.ids) {
       for (const to of cluster.ids) simulation.network.setLinkLatency(from, to, null);
     }
-    if (plan.faults.weather.some(damages) && isShort(maxRecoveryTimeouts * electionTimeoutMs(plan.timing))) {
+    if (plan.faults.frameFaults.some(damages) && isShort(maxRecoveryTimeouts * electionTimeoutMs(plan.timing))) {
       for (const { name } of simulation.processes) simulation.network.resetConnections(name);
     }
     monitor.stepListener = null;
@@ -79,7 +84,7 @@ export class Nemesis implements Recovery {
     }
   }
 
-  /** Calls back after a while, unless everything was taken back by then. */
+  /** Runs the callback after a random delay, unless the cluster was healed in the meantime. */
   later(minMs: number, maxMs: number, callback: () => void): void {
     const { simulation, random } = this.#context;
     const era = this.#era;
@@ -119,7 +124,7 @@ export class Nemesis implements Recovery {
       { ratePerMinute: faults.crashesAtSegment, run: onNode((id) => crashAtSegment(context, this, id)) },
       { ratePerMinute: faults.crashesAtStep, run: () => this.#crashAtStep() },
       { ratePerMinute: faults.pauses, run: onNode((id) => this.#pause(this.#victim(id))) },
-      { ratePerMinute: faults.clockRates, run: onNode((id) => this.#bendClock(id)) },
+      { ratePerMinute: faults.clockRates, run: onNode((id) => this.#skewClock(id)) },
       { ratePerMinute: faults.wallJumps, run: onNode((id) => this.#jump(id)) },
       {
         ratePerMinute: faults.clientKills,
@@ -135,10 +140,10 @@ export class Nemesis implements Recovery {
       { ratePerMinute: faults.transfers, run: () => transferLeadership(context) },
       { ratePerMinute: faults.memberships, run: () => changeMembers(context, this) },
       { ratePerMinute: faults.absences, run: onNode((id) => this.#sendAway(id)) },
-      { ratePerMinute: faults.coups, run: () => deposeUnawares(context, this) },
-      { ratePerMinute: faults.spoiltElections, run: () => spoilElections(context, this) },
+      { ratePerMinute: faults.coups, run: () => deposeUnnoticed(context, this) },
+      { ratePerMinute: faults.failedElections, run: () => disruptElections(context, this) },
       { ratePerMinute: faults.strandedChanges, run: () => changeMembersInMinority(context, this) },
-      { ratePerMinute: faults.forgetfulRestarts, run: () => restartHearers(context, this) },
+      { ratePerMinute: faults.forgetfulRestarts, run: () => restartConnectedFollowers(context, this) },
       { ratePerMinute: faults.mutedLeaders, run: () => muteLeader(context, this) },
       { ratePerMinute: faults.staleTails, run: () => leaveStaleTail(context, this) },
       { ratePerMinute: faults.flaps, run: () => flapLinks(context, this) },
@@ -154,12 +159,12 @@ export class Nemesis implements Recovery {
     return random.chance(1 / 3) ? cluster.leader() ?? picked : picked;
   }
 
-  /** Starts a node anew with another release. */
+  /** Restarts a node with another release. */
   #replaceRelease(id: NodeId, version: number): void {
     const { cluster, counters } = this.#context;
     cluster.install(id, version);
     if (!cluster.process(id).isAlive || cluster.versionOf(id) === version) return;
-    counters.add(version === releases.newer ? "node upgraded" : "node gone back to an older release");
+    counters.add(version === releases.newer ? "node upgraded" : "node downgraded");
     cluster.restart(id);
   }
 
@@ -209,7 +214,7 @@ export class Nemesis implements Recovery {
   #sendAway(id: NodeId): void {
     const { simulation, cluster, counters, random } = this.#context;
     const { network } = simulation;
-    counters.add("node kept away for long");
+    counters.add("node down for a long time");
     if (random.chance(0.5)) {
       cluster.kill(id, { kind: "process" });
       this.later(4_000, 20_000, () => cluster.start(id));
@@ -222,7 +227,9 @@ export class Nemesis implements Recovery {
     });
   }
 
-  /** Half of all pauses are about as long as an election; the former leader answers earlier requests. */
+  /**
+   * Half of all pauses hit the leader and last about one election, so that a deposed leader answers earlier requests.
+   */
   #pause(picked: NodeId): void {
     const { plan, cluster, counters, readers, random } = this.#context;
     const isShortPause = random.chance(0.5);
@@ -244,12 +251,12 @@ export class Nemesis implements Recovery {
       if (isShortPause) this.later(timeoutMs / 2, 3 * timeoutMs, resume);
       else this.later(20, 8_000, resume);
     };
-    // The rival needs a moment to get going.
+    // Give the rival writer time to start.
     if (isShortPause) this.later(0, 100, pause);
     else pause();
   }
 
-  #bendClock(id: NodeId): void {
+  #skewClock(id: NodeId): void {
     const { plan, cluster, counters, random } = this.#context;
     const { time } = cluster.process(id);
     time.setRate(clockRatio(plan) ** random.between(-0.5, 0.5));
@@ -259,25 +266,26 @@ export class Nemesis implements Recovery {
 
   #jump(id: NodeId): void {
     const { cluster, counters, random } = this.#context;
-    // Up to three hours, mostly much less: enough to make sessions expire.
+    // Up to three hours, usually much less: enough to make sessions expire.
     const byMs = 10_800_000 * random.next() ** 3;
     cluster.process(id).time.jumpWall(random.chance(0.5) ? byMs : -byMs);
     counters.add("wall clock jump");
   }
 
-  /** Gives the network another set of faults, or none, for a while. */
-  #changeWeather(): void {
+  /** Switches the network to another set of frame faults, or none, for a while. */
+  #changeFrameFaults(): void {
     const { simulation, plan, random } = this.#context;
-    simulation.network.setFaults(random.chance(0.4) ? null : random.pick(plan.faults.weather));
+    simulation.network.setFaults(random.chance(0.4) ? null : random.pick(plan.faults.frameFaults));
     this.later(1_000, 20_000, () => {
-      if (this.#isActive) this.#changeWeather();
+      if (this.#isActive) this.#changeFrameFaults();
     });
   }
 }
 
 /**
- * A damaged length makes a receiver wait for a frame that never ends, deaf for up to `peerFrameTimeoutMs`. That is safe, and
- * where elections are quicker than that the connections that may have it are not carried into the peace.
+ * A corrupted length makes a receiver wait for a frame that never completes, and ignore the peer for up to
+ * `peerFrameTimeoutMs`. That is safe, but if the recovery limit is short by comparison, healing must reset the affected
+ * connections.
  */
 function isShort(recoveryMs: number): boolean {
   return recoveryMs < 2 * wireLimits.peerFrameTimeoutMs;

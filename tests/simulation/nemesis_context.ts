@@ -1,5 +1,5 @@
 /**
- * What all faults have in common.
+ * The context and constants shared by all faults.
  *
  * @module
  */
@@ -12,38 +12,31 @@ import type { Readers } from "./readers.ts";
 import type { SwarmPlan } from "./swarm_plan.ts";
 import type { Workload } from "./workload.ts";
 
-/** What a fault works with. */
+/** The dependencies of a fault. */
 export interface NemesisContext {
-  /** The world. */
   readonly simulation: Simulation;
-  /** What is to happen in it. */
   readonly plan: SwarmPlan;
-  /** The victims. */
   readonly cluster: SimulatedCluster;
-  /** What is known of them. */
   readonly monitor: Monitor;
-  /** Their clients. */
   readonly workload: Workload;
-  /** Those who look closely when a leader is in doubt. */
+  /** Probe for stale reads when a leader may have been deposed. */
   readonly readers: Readers;
-  /** Who makes mistakes of all sorts. */
   readonly operator: ClumsyOperator;
-  /** Counts of what was done. */
   readonly counters: Counters;
-  /** The nemesis's own random numbers. */
+  /** The nemesis's random stream. */
   readonly random: SeededRandom;
 }
 
-/** The longest that a fault of the disk slows down one fsync, in milliseconds. */
+/** Maximum time that a disk fault adds to one fsync, in milliseconds. */
 export const maxStallMs = 1_500;
 
-/** Writes must be served again so many election timeouts after everything was taken back. */
+/** Writes must be served again within this many election timeouts after healing. */
 export const maxRecoveryTimeouts = 10;
 
-/** What may survive a power cut, in the frequency in which it is drawn. */
+/** Which unsynced data survives a power cut. Repeated elements are drawn more often. */
 export const crashPolicies: readonly CrashPolicy[] = ["none", "all", "prefix", "random", "random"];
 
-/** A way to block links. */
+/** Draws a way to block links. */
 export function drawBlockMode(random: SeededRandom): BlockMode {
   return random.pick(["drop", "drop", "hold", "reset", "finish"]);
 }

@@ -1,5 +1,6 @@
 /**
- * What the simulation remembers of a node: of the life it leads now, and of what it has promised in all of them.
+ * The monitor's record of a node: its current life (the time from one process start to its end), and the promises made
+ * in all its lives.
  *
  * @module
  */
@@ -11,27 +12,27 @@ import { DurableRecord } from "./durable_record.ts";
 
 /** What a node has promised to others, which must outlive every crash. */
 export class NodePromises {
-  /** Votes by term, as they were told to others: the candidate's name. */
+  /** The candidate that the node voted for in each term, according to the messages it sent. */
   readonly votes: Map<Term, NodeId> = new Map();
-  /** The latest term in which a vote was told. */
+  /** The latest term in which the node sent a vote. */
   votedTerm: Term = 0;
-  /** The log is durable up to here, as it was told to others or counted by the node itself; lowered by truncation. */
+  /** The last entry that the node acknowledged to others or counted as durable itself. Lowered by truncation. */
   durable: EntryId = { index: 0, term: 0 };
 }
 
-/** A change of a node's log since the last look. */
+/** A change of a node's log since the last check. */
 export interface LogChange {
-  /** Cut off. */
+  /** Truncated entries. */
   readonly removed: readonly EntryId[];
-  /** Appended after that. */
+  /** Entries appended after the truncation. */
   readonly added: readonly Entry[];
 }
 
 /** One life of a node, as an observer sees it. */
 export class NodeView {
-  /** The node's identity, which is another one after it was given up and taken in again. */
+  /** The member id. It changes when the node gives up its identity and rejoins. */
   readonly id: NodeId;
-  /** The node's name, which stays, as do its machine and its address. */
+  /** The node's name, which never changes, like its machine. */
   readonly name: string;
   /** The node's identity and the number of this life, `n1#2`. */
   readonly label: string;
@@ -39,13 +40,13 @@ export class NodeView {
   readonly state: RaftState;
   /** What the node has promised in this life and all before it. */
   readonly promises: NodePromises;
-  /** What its disk holds for certain. */
+  /** The entries that are certainly durable on its disk. */
   readonly disk: DurableRecord;
   /** Where the node writes; null before it has written anything in this life. */
   storage: Pick<Storage, "status"> | null = null;
-  /** The state before the step that is being taken. */
+  /** The state before the current step. */
   before: StateCapture;
-  /** Whether the last change of the log has cut off entries that are in conflict with nothing. */
+  /** Whether the last log change truncated entries without a conflict. */
   wasShortened = false;
   /** Whether reads waited for confirmation before the step. */
   hadReads = false;

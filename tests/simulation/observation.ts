@@ -1,7 +1,7 @@
 /**
- * Looks over the shoulder of production code without a trace of it in production: while an observer is installed, the
- * methods through which everything passes (a step of the core, a message to the transport, a command to the state machine)
- * call it as well. Methods of the prototypes are replaced, so the very objects that production makes are seen.
+ * Instruments production code without adding hooks to it. While an observer is installed, the central methods (a step
+ * of the core, a message to the transport, a command to the state machine) also call the observer. The methods are
+ * patched on the prototypes, so the observer sees the very objects that production code creates.
  *
  * @module
  */
@@ -24,29 +24,31 @@ import { FileStorage } from "../../raft/storage/file_storage.ts";
 import type { WriteBatch } from "../../raft/storage/storage.ts";
 import { TcpTransport } from "../../raft/wire/tcp_transport.ts";
 
-/** The machine of a server: the store, and the sessions around it. */
+/** A server's state machine: the store, wrapped in the session layer. */
 export type KvReplica = { readonly inner: KvMachine } & Sessions<Operation, Outcome, KvQuery, KvAnswer>;
-/** What stands in an entry of its log. */
+/** The command in a log entry. */
 export type KvCommand = SessionCommand<Operation>;
-/** What that comes to. */
+/** The result of a command. */
 export type KvResult = SessionResult<Outcome>;
 
-/** What a core handles. */
+/** An input of the core. */
 export type CoreEvent = RaftEvent | { readonly type: "propose" | "changeConfiguration" };
 
-/** Sees everything. Must not throw, since it is called in the middle of production code. */
+/** Receives all observed events. Must not throw, since it is called in the middle of production code. */
 export interface Observer {
   /** A core is about to take a step. */
   beforeStep(raft: Raft, event: CoreEvent): void;
-  /** It has taken it, without throwing. */
+  /** The core has completed the step without throwing. */
   afterStep(raft: Raft, event: CoreEvent): void;
-  /** A core is asked whether there is anything to do: it is its node's turn, which a step may have begun or not. */
+  /** A core is polled for pending work. Its node is now the one executing, whether or not it has just taken a step. */
   asked(raft: Raft): void;
-  /** A node was asked for a read by lease; `isAnswered` says whether it has answered at once, or must ask a quorum. */
+  /**
+   * A node received a lease read. `isAnswered` is true if it answered immediately, false if it must contact a quorum.
+   */
   readByLease(id: NodeId, isAnswered: boolean): void;
   /** A message is handed to the transport. */
   sent(message: Message): void;
-  /** A batch has become durable; its writer does not know yet. */
+  /** A batch has become durable; the caller has not been notified yet. */
   written(storage: FileStorage, batch: WriteBatch): void;
   /** A store has executed an operation. */
   operated(store: KvMachine, operation: Operation, context: CommandContext, outcome: Outcome): void;
@@ -56,7 +58,7 @@ export interface Observer {
   restoring(machine: KvReplica): void;
 }
 
-/** Installs an observer until it is disposed of. One at a time. */
+/** Installs an observer until it is disposed of. Only one can be installed at a time. */
 export function observe(observer: Observer): Disposable {
   const { step, propose, changeConfiguration, hasReady } = Raft.prototype;
   const { readLease } = RaftNode.prototype;

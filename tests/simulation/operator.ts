@@ -1,5 +1,5 @@
 /**
- * What an operator does to a living cluster: hands leadership over, changes who is a member.
+ * Operator actions on a running cluster: leadership transfers and membership changes.
  *
  * @module
  */
@@ -10,7 +10,7 @@ import type { SimulatedCluster } from "./cluster.ts";
 import type { NemesisContext } from "./nemesis_context.ts";
 import type { Recovery } from "./recovery.ts";
 
-/** Asks the leader to hand over to some node, which may be any. */
+/** Asks the leader to hand over to a random node. */
 export function transferLeadership({ cluster, random }: Pick<NemesisContext, "cluster" | "random">): void {
   const leader = cluster.leader();
   const successor = cluster.memberOf(random.pick(cluster.ids)) ?? "";
@@ -18,8 +18,8 @@ export function transferLeadership({ cluster, random }: Pick<NemesisContext, "cl
 }
 
 /**
- * Asks the leader for another set of members; nodes that are left out keep running. Changes are most dangerous when they fail
- * half-way: at times the leader is cut off in that very moment, or asked for the next change shortly afterwards.
+ * Requests a random membership change. Removed nodes keep running. Changes are most dangerous when they fail halfway,
+ * so sometimes the leader is cut off at that moment, or receives the next change shortly afterwards.
  */
 export function changeMembers(context: NemesisContext, recovery: Recovery): void {
   const { random } = context;
@@ -29,7 +29,7 @@ export function changeMembers(context: NemesisContext, recovery: Recovery): void
   else if (random.chance(0.3)) recovery.later(5, 500, () => askForMembers(context));
 }
 
-/** Returns who was asked. */
+/** Returns the leader that received the request. */
 function askForMembers({ cluster, monitor, random }: NemesisContext): NodeId | undefined {
   const leader = cluster.leader();
   const log = leader === undefined ? undefined : monitor.viewOf(leader)?.state.log;
@@ -37,7 +37,7 @@ function askForMembers({ cluster, monitor, random }: NemesisContext): NodeId | u
   const share = random.pick([0.5, 0.8, 1]);
   const ids = cluster.ids.flatMap((name) => cluster.memberOf(name) ?? []);
   const others = ids.filter((id) => !log.configuration.voters.includes(id));
-  // Now and then no node stays.
+  // Occasionally replace all voters.
   const voters = random.chance(0.2) && others.length > 0 ? others : ids.filter(() => random.chance(share));
   if (voters.length === 0) return undefined;
   const learners = ids.filter((id) => !voters.includes(id) && random.chance(0.5));
@@ -46,7 +46,7 @@ function askForMembers({ cluster, monitor, random }: NemesisContext): NodeId | u
   return leader;
 }
 
-/** Members with their addresses: those of the current configuration, and of the others where they run. */
+/** Builds a membership. Addresses come from the current configuration, or for new members from where they run. */
 export function membershipOf(
   cluster: SimulatedCluster,
   current: Configuration,
@@ -59,8 +59,9 @@ export function membershipOf(
 }
 
 /**
- * Splits the cluster so that the leader has no quorum, and has it asked again and again for a configuration in which its side
- * would be one. If the second change began before the first is committed, there would be two clusters.
+ * Partitions the cluster so that the leader has no quorum, then repeatedly requests a configuration in which the
+ * leader's side would be one. If a second change could start before the first is committed, the result would be split
+ * brain.
  */
 export function changeMembersInMinority(context: NemesisContext, recovery: Recovery): void {
   const { simulation, plan, cluster, monitor, counters, random } = context;
@@ -75,7 +76,7 @@ export function changeMembersInMinority(context: NemesisContext, recovery: Recov
   }
   const members = side.flatMap((name) => cluster.memberOf(name) ?? []);
   simulation.network.partition([side, cluster.ids.filter((id) => !side.includes(id))]);
-  counters.add("change of members by a minority");
+  counters.add("membership change in a minority partition");
   const ask = (): void => {
     const current = monitor.viewOf(leader)?.state.log.configuration;
     if (current === undefined) return;
@@ -87,7 +88,7 @@ export function changeMembersInMinority(context: NemesisContext, recovery: Recov
   recovery.later(3 * timeoutMs, 10 * timeoutMs, () => simulation.network.partition([]));
 }
 
-/** For the next few elections no node hears the leader, or only one does not. */
+/** For a few election timeouts, blocks the leader's messages to all peers, or to all but one. */
 function cutOffLeader(
   { simulation, plan, cluster, counters, random }: NemesisContext,
   recovery: Recovery,
@@ -96,7 +97,7 @@ function cutOffLeader(
   const others = random.shuffle(cluster.ids.filter((other) => other !== id));
   const deaf = random.chance(0.5) ? others : others.slice(1);
   for (const other of deaf) simulation.network.block(id, other);
-  counters.add("leader cut off in a change of members");
+  counters.add("leader cut off during a membership change");
   const timeoutMs = electionTimeoutMs(plan.timing);
   recovery.later(2 * timeoutMs, 8 * timeoutMs, () => {
     for (const other of deaf) simulation.network.unblock(id, other);
@@ -104,8 +105,8 @@ function cutOffLeader(
 }
 
 /**
- * Some nodes without which every configuration that any node still believes in has a quorum: a minority that may stay down.
- * `memberOf` returns the member that a name stands for; one whose directory is lost is down for ever.
+ * Draws a minority that may stay down: without it, every configuration that any node may still use has a quorum.
+ * `memberOf` maps a name to its member id. A member whose directory is lost is down permanently.
  */
 export function drawMinority(
   ids: readonly string[],

@@ -1,5 +1,5 @@
 /**
- * The commands with which an operator changes the members of a cluster, as `balsa member` gives them: to a node's port.
+ * Sends an operator's membership commands to a node's port, as `balsa member` does.
  *
  * @module
  */
@@ -9,20 +9,20 @@ import type { Simulation } from "../../raft/testing/mod.ts";
 import { anonymousHello } from "../../raft/wire/hello.ts";
 import type { SimulatedCluster } from "./cluster.ts";
 
-/** How long a node may take to be reached, in milliseconds. */
+/** Connection timeout, in milliseconds. */
 const askTimeoutMs = 1_000;
 
-export class OperatorsConsole {
+export class OperatorConsole {
   readonly #cluster: SimulatedCluster;
   readonly #platform: Platform;
 
-  /** On a machine of its own. */
+  /** Runs on a separate simulated machine. */
   constructor({ simulation, cluster }: { readonly simulation: Simulation; readonly cluster: SimulatedCluster }) {
     this.#cluster = cluster;
     this.#platform = simulation.process("operator").start();
   }
 
-  /** Asks the leader for a change; resolves to what it has answered: "done", or why not. */
+  /** Requests a change from the leader. Resolves to "done", or to the reason for the failure. */
   async ask(change: MemberChange): Promise<string> {
     const leader = this.#cluster.leader();
     if (leader === undefined) return "there is no leader";

@@ -1,6 +1,6 @@
 /**
- * Nodes beside the cluster that an operator has started by mistake, or for another purpose: none of them may ever get into it,
- * nor the cluster into theirs.
+ * Nodes outside the cluster, which an operator started by mistake or for another purpose. They must never join the
+ * cluster, and the cluster's nodes must never join theirs.
  *
  * @module
  */
@@ -12,25 +12,25 @@ import type { DirectoryImage, Simulation } from "../../raft/testing/mod.ts";
 import type { SwarmPlan } from "./swarm_plan.ts";
 import { Violation } from "./violation.ts";
 
-/** What an operator tells a node of the others: `--peers` or `--join`. */
+/** How a node finds its peers: `--peers` or `--join`. */
 export type NodeFlags =
   | { readonly peers: Readonly<Record<string, string>> }
   | { readonly join: readonly string[] };
 
-/** Ports of outsiders begin here. */
+/** The first port used for outsiders. */
 const firstPort = 8001;
 
 const dataDir = "data";
 
-/** Their member ids begin with this, behind the name: 36^-6 is the chance that another node's do. */
-const outsideText = "zzzzzz";
+/** Follows the name in an outsider's member id. Any other node draws this prefix with probability 36^-6. */
+const outsiderPrefix = "zzzzzz";
 
 /** Whether a member id is that of an outsider. */
 export function isOutsider(id: NodeId): boolean {
-  return id.includes(`${idMark}${outsideText}`);
+  return id.includes(`${idMark}${outsiderPrefix}`);
 }
 
-/** One that runs. */
+/** A running outsider. */
 interface Outsider {
   readonly process: string;
   readonly address: string;
@@ -42,11 +42,10 @@ export class Outsiders {
   readonly #plan: SwarmPlan;
   readonly #onViolation: (violation: Violation) => void;
   readonly #strays: Outsider[] = [];
-  /** A cluster of one, whose node has the name of one of ours. */
+  /** A single-node cluster whose node has the same name as one of ours. */
   #neighbour: Outsider | null = null;
   #count = 0;
 
-  /** None runs. */
   constructor(simulation: Simulation, plan: SwarmPlan, onViolation: (violation: Violation) => void) {
     this.#simulation = simulation;
     this.#plan = plan;
@@ -59,8 +58,8 @@ export class Outsiders {
   }
 
   /**
-   * Starts a node that has no business here. `flagsAt` returns its flags, given its own address. Its directory is empty, or a
-   * copy of another one, with which it must not start.
+   * Starts a node that does not belong to the cluster. `flagsAt` returns its flags, given its address. Its directory is
+   * empty, or a copy of another node's, in which case it must refuse to start.
    */
   start(name: string, flagsAt: (address: string) => NodeFlags, copy: DirectoryImage | null = null): string {
     const outsider = this.#start(name, flagsAt, copy);
@@ -68,13 +67,13 @@ export class Outsiders {
     return outsider.address;
   }
 
-  /** Where the node of another cluster runs that has this name, or the name of another node of ours. */
+  /** The address of the other cluster's node. The first call starts that node under the given name. */
   neighbour(name: string): string {
     this.#neighbour ??= this.#start(name, (address) => ({ peers: { [name]: address } }), null);
     return this.#neighbour.address;
   }
 
-  /** The operator has noticed: stops all but the other cluster. Throws a {@link Violation} if one has got into a cluster. */
+  /** Stops all outsiders except the other cluster. Throws a {@link Violation} if one of them has joined a cluster. */
   stopAll(): void {
     for (const { process, server, address } of this.#strays.splice(0)) {
       const clusterId = server?.status().clusterId ?? "";
@@ -84,7 +83,7 @@ export class Outsiders {
     }
   }
 
-  /** Throws a {@link Violation} unless the other cluster is what it was. */
+  /** Throws a {@link Violation} if the other cluster's leader or membership has changed. */
   checkNeighbour(): void {
     const status = this.#neighbour?.server?.service.node.status();
     if (this.#neighbour === null || status === undefined) return;
@@ -108,7 +107,11 @@ export class Outsiders {
       this.#onViolation(new Violation("node-failure", `${process}: ${error}`, { cause: error }));
     };
     KvServer.start({
-      ...{ id: name, listen: address, dataDir, timing, maxRaftState },
+      id: name,
+      listen: address,
+      dataDir,
+      timing,
+      maxRaftState,
       ...flagsAt(address),
       platform: { ...machine, random: markedRandom(random) },
       onStopped: (reason) => {
@@ -121,7 +124,10 @@ export class Outsiders {
   }
 }
 
-/** The first number makes the first half of the member id, which is drawn before anything else. */
+/**
+ * Fixes the first random number, which determines the first half of the member id, so that the id has the outsider
+ * prefix.
+ */
 function markedRandom(random: Random): Random {
   let isFirst = true;
   return {

@@ -1,6 +1,6 @@
 /**
- * What makes a state so large that its snapshots travel in several chunks, without making anything else slow: a few large values
- * that are written in the beginning and never again.
+ * Pads the state so that its snapshots need several chunks, without slowing anything else down: a few large values are
+ * written once at the start.
  *
  * @module
  */
@@ -9,22 +9,19 @@ import type { Simulation } from "../../raft/testing/mod.ts";
 import type { SimulatedCluster } from "./cluster.ts";
 import type { Workload } from "./workload.ts";
 
-/** Bytes of one value, less than the most that a value may have. */
+/** Size of one value in bytes, below the maximum value size. */
 const valueBytes = 400_000;
 
-/** What it takes. */
-export interface BallastContext {
-  /** The world. */
+/** The dependencies of {@link loadPadding}. */
+export interface PaddingContext {
   readonly simulation: Simulation;
-  /** Where to write. */
   readonly cluster: SimulatedCluster;
-  /** Keeps the account. */
   readonly workload: Workload;
 }
 
-/** Writes so many bytes; to be called before anything goes wrong. */
-export async function loadBallast(
-  { simulation, cluster, workload }: BallastContext,
+/** Writes `bytes` of padding. Call it before any fault is injected. */
+export async function loadPadding(
+  { simulation, cluster, workload }: PaddingContext,
   bytes: number,
 ): Promise<void> {
   if (bytes === 0) return;

@@ -44,8 +44,8 @@ function isolate(context: NemesisContext, recovery: Recovery, id: NodeId): void 
 }
 
 /**
- * Clients still reach the node. It does not hear the others, or they do not hear it, or both; or it hears only what they said
- * up to an election timeout ago.
+ * Cuts a node off from its peers, but not from clients: inbound, outbound or both. In "late" mode its outbound messages
+ * are blocked, and inbound ones are delayed by up to an election timeout.
  */
 function isolateFromPeers(
   { simulation, plan, cluster, readers, counters, random }: NemesisContext,
@@ -67,10 +67,10 @@ function isolateFromPeers(
   const block = (): void => {
     for (const [from, to] of cut) network.block(from, to, mode);
   };
-  // Late answers are on their way by the time in which no more questions leave.
+  // Block later, so that delayed replies are already in flight when the node's requests stop getting through.
   if (way === "late") recovery.later(0, timeoutMs / 2, block);
   else block();
-  counters.add("node cut off from its peers alone");
+  counters.add("node cut off from its peers only");
   readers.doubt(id);
   recovery.later(timeoutMs / 2, random.chance(0.8) ? 5 * timeoutMs : 15_000, () => {
     for (const [from, to] of cut) network.unblock(from, to);
@@ -94,7 +94,7 @@ function cutOneWay({ simulation, cluster, workload, counters, random }: NemesisC
   recovery.later(200, 15_000, () => simulation.network.unblock(from, to));
 }
 
-/** Each link goes with the same chance, in both directions: any graph may come of it. */
+/** Cuts each link in both directions with the same probability, so any topology can result. */
 function cutPartially({ simulation, cluster, counters, random }: NemesisContext, recovery: Recovery): void {
   const mode = drawBlockMode(random);
   const share = random.next();
@@ -107,14 +107,14 @@ function cutPartially({ simulation, cluster, counters, random }: NemesisContext,
   for (const [from, to] of cut) simulation.network.block(from, to, mode);
   counters.add("links cut partially");
   recovery.later(200, 15_000, () => {
-    // One by one, in any order: links flap back rather than all at once.
+    // Unblock the links one by one, in random order.
     for (const [from, to] of random.shuffle(cut)) simulation.network.unblock(from, to);
   });
 }
 
 /**
- * Cuts links of the leader for a moment, again and again: all of them, one, or those towards it. Connections end and ports refuse
- * as if the process had died.
+ * Cuts the leader's links briefly and repeatedly: all of them, one, or only the inbound ones. Connections close and new
+ * ones are refused, as if the process had died.
  */
 export function flapLinks(context: NemesisContext, recovery: Recovery): void {
   const { simulation: { network }, plan, cluster, readers, counters, random } = context;

@@ -1,5 +1,5 @@
 /**
- * Recognizes the rare events among all that happens to nodes.
+ * Detects and counts the rare events among the observed ones.
  *
  * @module
  */
@@ -12,7 +12,7 @@ import type { Execution } from "./invariants/invariant.ts";
 import type { LogChange, NodeView } from "./node_view.ts";
 import type { CoreEvent } from "./observation.ts";
 
-/** Distinguishes entries of the same index and term; indexes of a simulation stay far below. */
+/** Packs a term and an index into one number. Simulated indexes stay far below this bound. */
 const indexBound = 2 ** 24;
 
 export class RareEvents {
@@ -27,7 +27,7 @@ export class RareEvents {
   /** The latest chunk sent on each link. */
   readonly #chunks = new Map<string, string>();
 
-  /** Indexes of writes that came too late for their session. */
+  /** Indexes of writes whose session had expired. */
   readonly #expired = new Set<number>();
 
   constructor(counters: Counters, committed: CommittedLog) {
@@ -35,7 +35,7 @@ export class RareEvents {
     this.#committed = committed;
   }
 
-  /** A node begins a life; `former` is the life before it. */
+  /** A node has started. `former` is its previous life. */
   started({ state }: NodeView, former: NodeView | undefined): void {
     if (state.log.snapshot.last.index > 0) this.#counters.add("start from a snapshot");
     if (former === undefined) return;
@@ -44,9 +44,9 @@ export class RareEvents {
     if (votedFor !== null && isLost) this.#counters.add("vote lost by a crash");
   }
 
-  /** A node begins the first life with a new directory. */
+  /** A node has started for the first time with a new directory. */
   replaced(): void {
-    this.#counters.add("empty directory taken in");
+    this.#counters.add("node rejoined with an empty directory");
   }
 
   /** A log has changed. */
@@ -64,7 +64,7 @@ export class RareEvents {
     }
   }
 
-  /** A node has taken a step; to be called when what it commits is in the committed log. */
+  /** A node has taken a step. Call this after adding the entries that it committed to the committed log. */
   stepped(view: NodeView, event: CoreEvent): void {
     const { state, before } = view;
     if (state.role !== before.role) this.#roleChanged(view, event);
@@ -74,22 +74,22 @@ export class RareEvents {
     } else if (event.type === "snapshotReceived" && state.log.snapshot.last.index === event.snapshot.last.index) {
       this.#counters.add("snapshot installed");
     } else if (event.type === "message" && event.message.type === "AcknowledgedIndex") {
-      this.#counters.add("follower reminded of what it has");
+      this.#counters.add("follower notified of its acknowledged index");
     }
     if (state.role === "leader" && state.log.commitIndex > before.committed.index) this.#leaderCommitted(view);
   }
 
-  /** A read was to be answered by lease. */
+  /** A node has received a lease read. */
   readByLease({ state: { leadership, log, config } }: NodeView, isAnswered: boolean): void {
     if (isAnswered) return this.#counters.add("read answered by lease");
     if (leadership === null || leadership.hasSentTimeoutNow || log.commitIndex < leadership.firstIndex) return;
     const hasHeard = (member: NodeId): boolean =>
       member === config.id || (leadership.progress.get(member)?.ackedRoundStartMs ?? -Infinity) > -Infinity;
     if (log.lastApplied < log.commitIndex || !hasQuorum(log.configuration, hasHeard)) return;
-    this.#counters.add("read not answered by a lease that is over");
+    this.#counters.add("lease read fell back after lease expiry");
   }
 
-  /** A message leaves. */
+  /** A message was sent. */
   sent(message: Message): void {
     if (message.type !== "InstallSnapshot") return;
     const { from, to, term, snapshot, offset } = message;

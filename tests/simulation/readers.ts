@@ -1,8 +1,9 @@
 /**
- * Readers beside the Clerks. A stale read can happen only in the moments in which an old leader does not know yet that there is
- * a newer one, or a follower lags, and Clerks are hardly ever there then: they follow the leader. So these readers ask the
- * replica of a node directly, as code in its own process may, whatever the network does; they ask all nodes alike, and in
- * moments of doubt, when the leader was cut off or paused, they ask it without end, while a rival writes through the others.
+ * Readers that bypass the Clerks. A stale read is possible only while a deposed leader is unaware of its successor or a
+ * follower lags, and Clerks rarely hit those windows because they follow the leader. These readers therefore query a
+ * node's replica directly, as in-process code can, regardless of network faults. They read from all nodes evenly. When
+ * a leader is in doubt (cut off or paused), they read from it continuously while a rival client writes through the
+ * other nodes.
  *
  * @module
  */
@@ -16,21 +17,18 @@ import type { SimulatedCluster } from "./cluster.ts";
 import type { SwarmPlan } from "./swarm_plan.ts";
 import type { Workload } from "./workload.ts";
 
-/** What a read may take, in milliseconds. */
+/** Timeout of a read, in milliseconds. */
 const readTimeoutMs = 2_000;
 
 /** Name of the process of the client that writes while the leader is in doubt. */
 const rivalName = "rival";
 
-/** What readers work with. */
+/** The readers' dependencies. */
 export interface ReadersContext {
-  /** The world. */
   readonly simulation: Simulation;
-  /** Says how often. */
   readonly plan: SwarmPlan;
-  /** The nodes. */
   readonly cluster: SimulatedCluster;
-  /** Has the keys, and records. */
+  /** Provides the keys and records the history. */
   readonly workload: Workload;
 }
 
@@ -39,13 +37,12 @@ export class Readers {
   readonly #random: SeededRandom;
   #inDoubt = false;
 
-  /** Does nothing before {@link start}. */
   constructor(context: ReadersContext) {
     this.#context = context;
     this.#random = context.simulation.random.stream("readers");
   }
 
-  /** Reads anywhere from now on, until the workload stops. */
+  /** Reads from random nodes until the workload stops. */
   start(): void {
     const { plan, cluster } = this.#context;
     const { readerThinkMs } = plan.workload;
@@ -55,15 +52,15 @@ export class Readers {
     });
   }
 
-  /** Reads several times at a node, at once. */
+  /** Starts several concurrent reads on a node. */
   ask(id: NodeId): void {
     for (let count = 0; count < 4; count++) this.#read(id);
   }
 
-  /** A node may lead without a quorum for the next few election timeouts: what it says is of interest. */
+  /** Reads intensively from a node that may act as leader without a quorum for the next few election timeouts. */
   doubt(id: NodeId): void {
     const { simulation, plan, workload } = this.#context;
-    if (this.#inDoubt || !plan.workload.hasDoubt || workload.isStopped) return;
+    if (this.#inDoubt || !plan.workload.probesSuspectLeaders || workload.isStopped) return;
     this.#inDoubt = true;
     const untilMs = simulation.nowMs + 3 * electionTimeoutMs(plan.timing) + 200;
     const isOver = (): boolean => simulation.nowMs >= untilMs || workload.isStopped;
@@ -76,15 +73,15 @@ export class Readers {
     });
   }
 
-  #repeat(thinkMs: number, goesOn: () => boolean, act: () => void): void {
+  #repeat(thinkMs: number, shouldContinue: () => boolean, act: () => void): void {
     this.#context.simulation.scheduler.after(2 * thinkMs * this.#random.next(), () => {
-      if (!goesOn()) return;
+      if (!shouldContinue()) return;
       act();
-      this.#repeat(thinkMs, goesOn, act);
+      this.#repeat(thinkMs, shouldContinue, act);
     });
   }
 
-  /** Writes through all nodes but one, and asks for no more patience than an election takes. */
+  /** Writes through all nodes but one, with an attempt timeout of one election timeout. */
   #rival(avoided: NodeId, isOver: () => boolean): void {
     const { simulation, plan, cluster, workload } = this.#context;
     const addresses = cluster.addresses.filter((_, position) => cluster.ids[position] !== avoided);
@@ -114,12 +111,12 @@ export class Readers {
     const key = workload.drawKey(this.#random);
     const call = workload.beginRead(key, `of ${id}`);
     const consistency = this.#random.chance(plan.leaseReads) ? "lease" : "linearizable";
-    // What a dead process would still have said is not heard.
-    const isHeard = (): boolean => process.isAlive && process.lives === lives;
+    // Ignore replies from a process that has been killed.
+    const isSameLife = (): boolean => process.isAlive && process.lives === lives;
     server.service.read({ kind: "get", key }, { consistency, timeoutMs: readTimeoutMs }).then((answer) => {
-      if (isHeard() && "value" in answer && typeof answer.value === "string") call.ok(answer.value);
+      if (isSameLife() && "value" in answer && typeof answer.value === "string") call.ok(answer.value);
     }, () => {
-      if (isHeard()) call.fail();
+      if (isSameLife()) call.fail();
     });
   }
 }

@@ -1,15 +1,14 @@
 /**
- * How faults end.
+ * The interface through which faults schedule their own end.
  *
  * @module
  */
 import type { NodeId } from "../../raft/core/types.ts";
 import type { CrashPolicy } from "../../raft/testing/mod.ts";
 
-/** How faults end. */
 export interface Recovery {
-  /** Calls back after a while, unless everything was taken back by then. */
+  /** Runs the callback after a random delay, unless the cluster was healed in the meantime. */
   later(minMs: number, maxMs: number, callback: () => void): void;
-  /** Cuts a node's power, and gives it back later; what survives on its disk is drawn unless given. */
+  /** Cuts a node's power and restores it later. `disk` says which unsynced data survives, and is random by default. */
   cutPower(id: NodeId, disk?: CrashPolicy): void;
 }

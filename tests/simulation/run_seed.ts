@@ -1,19 +1,19 @@
 /**
- * One run from one seed: a cluster under faults, then healed, and everything that must hold then. Another cluster has a bad day, on
- * which an operator decides what is left (`bad_day/`).
+ * Runs one seed: a cluster under fault injection, the healing phase with its checks, and then the scenarios (see
+ * `scenario.ts`).
  *
  * @module
  */
 import { checkLinearizability, SeededRandom, Simulation } from "../../raft/testing/mod.ts";
 import { runRecoveries } from "./recoveries/recoveries.ts";
-import { loadBallast } from "./padding.ts";
+import { loadPadding } from "./padding.ts";
 import { ClumsyOperator } from "./clumsy_operator.ts";
 import { SimulatedCluster } from "./cluster.ts";
 import { Counters } from "./counters.ts";
 import { runDistances } from "./distances/distances.ts";
 import { Features } from "./features/features.ts";
 import { drawRun, type FocusName, type PlannedFocus, type ScenarioName, scenarioNames } from "./focused_plans.ts";
-import { healAndCheck, type Healing, truce } from "./healing.ts";
+import { healAndCheck, type Healing, healTemporarily } from "./healing.ts";
 import { Monitor } from "./monitor.ts";
 import { Nemesis } from "./nemesis.ts";
 import { observe } from "./observation.ts";
@@ -29,10 +29,10 @@ import { Workload } from "./workload.ts";
 
 type PlannedOptions = Omit<RunOptions, "focus"> & { readonly focus?: PlannedFocus };
 
-/** Faults go on for so long on average unless told otherwise, in milliseconds of virtual time. */
+/** Default mean duration of the fault phase, in milliseconds of virtual time. */
 export const defaultChaosMs = 166_000;
 
-/** Everything that one run is made of. */
+/** The components of one run. */
 class Run {
   readonly counters = new Counters();
   readonly simulation: Simulation;
@@ -62,7 +62,8 @@ class Run {
       hasLeases: plan.leaseReads > 0,
       maxRaftState: plan.maxRaftState,
       versionOf: (label) => plan.faults.upgrades > 0 ? this.cluster.versionOf(label) : releases.newer,
-      // Who changes members behind the leader's back may let an old one in.
+      // A membership change made directly on the node bypasses the version check, and may admit a node of the older
+      // release.
       allowsDowngrades: plan.faults.downgrades + plan.faults.memberships + plan.faults.strandedChanges > 0,
     });
     this.cluster = new SimulatedCluster(simulation, plan, counters, this.monitor, onViolation);
@@ -73,8 +74,15 @@ class Run {
     this.newestCalls = plan.faults.upgrades > 0 ? new NewestCalls(simulation, cluster.addresses, counters) : null;
     this.operator = new ClumsyOperator({ simulation, plan, cluster, monitor, counters, onViolation });
     this.nemesis = new Nemesis({
-      ...{ simulation, plan, cluster, monitor, workload, counters, operator: this.operator },
-      ...{ readers: this.readers, random: simulation.random.stream("nemesis") },
+      simulation,
+      plan,
+      cluster,
+      monitor,
+      workload,
+      counters,
+      operator: this.operator,
+      readers: this.readers,
+      random: simulation.random.stream("nemesis"),
     });
   }
 
@@ -85,23 +93,23 @@ class Run {
     this.simulation.scheduler.fail(violation);
   }
 
-  /** Chaos, then healing; resolves when all is checked. */
+  /** Runs the fault phase and then the healing phase. Resolves when all checks have passed. */
   async live(): Promise<void> {
     const { simulation, workload, nemesis, plan } = this;
-    await this.operator.found(nemesis);
-    // Half of all runs begin with an election in peace, the others in the middle of the faults.
+    await this.operator.bootstrap(nemesis);
+    // Half of all runs hold their first election before the faults start.
     if (simulation.random.stream("begin").chance(0.5)) await simulation.sleep(3_000);
-    await loadBallast(this, plan.paddingBytes);
+    await loadPadding(this, plan.paddingBytes);
     for (const client of workload.clients) workload.start(client);
     this.readers.start();
     this.features.start();
     this.newestCalls?.run().catch((error) => this.violated(error));
-    for (let truces = plan.truces;; truces--) {
+    for (let interimHeals = plan.interimHeals;; interimHeals--) {
       nemesis.start();
-      await simulation.sleep(plan.chaosMs / (1 + plan.truces));
+      await simulation.sleep(plan.chaosMs / (1 + plan.interimHeals));
       nemesis.stop();
-      if (truces === 0) break;
-      await truce(this);
+      if (interimHeals === 0) break;
+      await healTemporarily(this);
     }
     this.healing = await healAndCheck(this);
   }
@@ -117,8 +125,8 @@ class Run {
     const { dropped, delayed, duplicated, corrupted, cut, blocked, reset } = this.simulation.network.counters;
     this.counters.add("frames lost", dropped);
     this.counters.add("frames delayed", delayed);
-    this.counters.add("frames repeated", duplicated);
-    this.counters.add("frames damaged", corrupted);
+    this.counters.add("frames duplicated", duplicated);
+    this.counters.add("frames corrupted", corrupted);
     this.counters.add("connections cut within a frame", cut);
     this.counters.add("frames blocked by a partition", blocked);
     this.counters.add("connections reset", reset);
@@ -137,7 +145,7 @@ function isScenario(focus: FocusName): focus is ScenarioName {
   return focus in scenarios;
 }
 
-/** Runs a seed; never rejects for what the system under test does. */
+/** Runs a seed. Failures of the system under test are returned in the report, never thrown. */
 export async function runSeed(seed: number, options: RunOptions = {}): Promise<SeedReport> {
   const { focus, ...others } = options;
   if (focus !== undefined) {

@@ -1,5 +1,6 @@
 /**
- * A scenario is a simulated world of its own that each seed runs after its cluster under faults. `--focus NAME` runs it alone.
+ * A scenario is a separate simulation that each seed runs after its main fault-injection run. `--focus NAME` runs only
+ * that scenario.
  *
  * @module
  */
@@ -20,10 +21,10 @@ export interface Scenario {
   live(): Promise<void>;
 }
 
-/** Ends a scenario that does not end by itself, in milliseconds of virtual time. */
-const endlessMs = 3_600_000;
+/** Time limit for a scenario that hangs, in milliseconds of virtual time. */
+const scenarioTimeoutMs = 3_600_000;
 
-/** Runs a scenario and disposes of its simulation. Never rejects for what the system under test does. */
+/** Runs a scenario and disposes of its simulation. Failures of the system under test are returned, never thrown. */
 export async function runScenario(seed: number, options: RunOptions, scenario: Scenario): Promise<SeedReport> {
   const startedMs = performance.now();
   const { simulation, counters, names } = scenario;
@@ -32,7 +33,7 @@ export async function runScenario(seed: number, options: RunOptions, scenario: S
     using _world = simulation;
     using _watch = options.watch?.(simulation, names);
     try {
-      await simulation.run(() => scenario.live(), { timeoutMs: endlessMs });
+      await simulation.run(() => scenario.live(), { timeoutMs: scenarioTimeoutMs });
     } catch (error) {
       const found = violationOf(error);
       if (options.only?.has(found.check) !== false) {

@@ -1,5 +1,5 @@
 /**
- * How a seed is run, and what is told of it.
+ * The options and the result of running a seed.
  *
  * @module
  */
@@ -12,23 +12,22 @@ export interface RunOptions {
   readonly skipScenarios?: boolean;
   /** Whether the trace is kept as text. */
   readonly record?: boolean;
-  /** How long faults go on, averaged over seeds, in milliseconds of virtual time. */
+  /** Duration of the fault phase, averaged over seeds, in milliseconds of virtual time. */
   readonly chaosMs?: number;
-  /** What the run is focused on; drawn unless given. */
+  /** The focus of the run. Random by default. */
   readonly focus?: FocusName;
-  /** Checks whose violations count; all unless given. */
+  /** The checks whose violations count. All by default. */
   readonly only?: ReadonlySet<string>;
-  /** Watches the run from its beginning, until what it returns is disposed of; `names` are those of the nodes. */
+  /** Observes the run from its start until the returned value is disposed of. `names` are the node names. */
   readonly watch?: (simulation: Simulation, names: readonly string[]) => Disposable;
 }
 
-/** What became of a seed. */
+/** The result of a seed. */
 export interface SeedReport {
-  /** The seed. */
   readonly seed: number;
   /** The first violation; null when everything held. */
   readonly violation: { readonly check: string; readonly message: string } | null;
-  /** Hash of all that happened. */
+  /** Hash of all events of the run. */
   readonly traceHash: string;
   /** Cluster size. */
   readonly nodes: number;
@@ -36,11 +35,11 @@ export interface SeedReport {
   readonly simulatedMs: number;
   /** Real time. */
   readonly realMs: number;
-  /** Events of the simulation. */
+  /** Number of simulation events. */
   readonly events: number;
-  /** Calls of clients that were answered. */
+  /** Number of client calls that were answered. */
   readonly answered: number;
-  /** Time from the heal to the first write, in election timeouts; null when it did not come to that. */
+  /** Time from the heal to the first write, in election timeouts; null if the run did not get that far. */
   readonly recoveryTimeouts: number | null;
   /** See `counters.ts`. */
   readonly counts: Readonly<Record<string, number>>;

@@ -16,7 +16,7 @@ import { SwarmSummary } from "./summary.ts";
 import type { SeedAnswer } from "./swarm.ts";
 import { configFlags } from "../support/deno_config.ts";
 
-/** Faults go on for so long in each of the runs here, in milliseconds of virtual time. */
+/** Mean duration of the fault phase in these runs, in milliseconds of virtual time. */
 const chaosMs = 60_000;
 
 Deno.test("a small swarm finds no violation, and injects every kind of fault", async () => {
@@ -26,11 +26,19 @@ Deno.test("a small swarm finds no violation, and injects every kind of fault", a
     assertEquals(violation, null, `replay: deno task sim --seed ${seed} --trace --chaos ${chaosMs}`);
     counters.addAll(counts);
   }
-  for (const name of ["frames lost", "power lost", "process paused", "fsync failed", "links cut in peace"] as const) {
-    assert(counters.of(name) > 0, `not once: ${name}`);
+  for (
+    const name of [
+      "frames lost",
+      "power lost",
+      "process paused",
+      "fsync failed",
+      "links cut in a healthy cluster",
+    ] as const
+  ) {
+    assert(counters.of(name) > 0, `never happened: ${name}`);
   }
   for (const name of ["leader crashed", "snapshot installed", "joint configuration committed"] as const) {
-    assert(counters.of(name) > 0, `not once: ${name}`);
+    assert(counters.of(name) > 0, `never happened: ${name}`);
   }
 });
 
@@ -41,26 +49,26 @@ Deno.test("the same seed gives the same run, with and without a readable trace",
     assertEquals(second.traceHash, first.traceHash);
     assertEquals(second.counts, first.counts);
     assertEquals(first.trace, []);
-    assert(second.trace.some((line) => /n\d+#\w+#\d+ leader in term \d+/.test(line)), "the trace tells of elections");
+    assert(second.trace.some((line) => /n\d+#\w+#\d+ leader in term \d+/.test(line)), "the trace shows elections");
   }
 });
 
-Deno.test("a focused run inflicts what it is focused on, and passes", async () => {
+Deno.test("a focused run injects the faults of its focus, and passes", async () => {
   const expected: Readonly<Record<FocusName, CounterName>> = {
-    coups: "leader deposed behind its back",
-    elections: "election spoilt",
-    absences: "node kept away for long",
+    coups: "leader deposed without noticing",
+    elections: "candidate muted",
+    absences: "node down for a long time",
     stragglers: "frames delayed",
     disks: "disk in stalling phase",
     room: "disk full",
     chunks: "snapshot in several chunks",
-    members: "change of members by a minority",
+    members: "membership change in a minority partition",
     leases: "read answered by lease",
-    features: "lease found to be over",
+    features: "lease found expired",
     segments: "start from several segments",
-    tails: "snapshot of another history",
+    tails: "snapshot overlapping a stale tail",
     operator: "disk lost",
-    founding: "founding disturbed",
+    founding: "bootstrap disturbed",
     flaps: "links flapping",
     upgrades: "newest operation used",
     lines: "snapshot taken",
@@ -78,17 +86,17 @@ Deno.test("a focused run inflicts what it is focused on, and passes", async () =
       assertEquals(violation, null, `replay: deno task sim --seed ${seed} --trace --focus ${focus}`);
       counters.addAll(counts);
     }
-    assert(counters.of(expected[focus]) > 0, `not once: ${expected[focus]}`);
+    assert(counters.of(expected[focus]) > 0, `never happened: ${expected[focus]}`);
   }
 });
 
-Deno.test("some logs have short segments, some wires are long, and each focus is drawn", () => {
+Deno.test("some logs have short segments, some links have high latency, and each focus is drawn", () => {
   const plans = Array.from({ length: 400 }, (_, seed) => drawRun(new SeededRandom(seed).stream("plan"), 100_000));
   const short = plans.filter(({ walLimits }) => walLimits.segmentBytes !== undefined);
   const long = plans.filter(({ latency }) => latency !== null);
   const tails = plans.filter(({ faults }) => faults.staleTails >= 30);
-  for (const [{ length }, least, most] of [[short, 90, 150], [long, 1, 20], [tails, 1, 20]] as const) {
-    assert(length >= least && length <= most, `${length} of 400`);
+  for (const [{ length }, min, max] of [[short, 90, 150], [long, 1, 20], [tails, 1, 20]] as const) {
+    assert(length >= min && length <= max, `${length} of 400`);
   }
   for (const { latency, timing, bytesPerSecond } of long) {
     assert((latency?.maxMs ?? 0) < electionTimeoutMs(timing) / 9 || bytesPerSecond < Infinity);
@@ -101,7 +109,7 @@ Deno.test("neighbouring seeds give different runs", async () => {
   assertEquals(hashes.size, 3);
 });
 
-Deno.test("a storm of events ends a run, many events in a long time do not", () => {
+Deno.test("an event storm fails a run, but many events spread over a long time do not", () => {
   const violations: string[] = [];
   const watched = { nowMs: 0, scheduler: { eventsRun: 0 } };
   const guard = new StormGuard(watched, ({ check }) => violations.push(check));
@@ -109,16 +117,16 @@ Deno.test("a storm of events ends a run, many events in a long time do not", () 
     for (const part of [0, 0.5]) {
       watched.nowMs = 1000 * (second + part);
       watched.scheduler.eventsRun += 40_000;
-      guard.look();
+      guard.check();
     }
   }
   assertEquals(violations, []);
   watched.scheduler.eventsRun += 80_000;
-  guard.look();
+  guard.check();
   assertEquals(violations, ["liveness"]);
 });
 
-Deno.test("the ledger tells lost, repeated and foreign writes", () => {
+Deno.test("the ledger detects lost, duplicated and foreign writes", () => {
   const ledger = new Ledger();
   const first = ledger.begin("k", "append");
   const second = ledger.begin("k", "append");
@@ -132,19 +140,28 @@ Deno.test("the ledger tells lost, repeated and foreign writes", () => {
   assertEquals(ledger.problemOf("k", `${b}`, ledger.ended), `k lacks append ${first}, which was acknowledged`);
   assertEquals(ledger.problemOf("k", `${a}${b}${a}`, ledger.ended), `k holds append ${first} 2 times`);
   assertEquals(ledger.problemOf("other", `${a}`, ledger.ended), `other holds ${first}, which was never written there`);
-  assertEquals(ledger.problemOf("k", `${b}`, 0), null, "it was acknowledged when the read was under way");
+  assertEquals(ledger.problemOf("k", `${b}`, 0), null, "it was acknowledged while the read was in flight");
   ledger.end(third, "notDone");
   assertEquals(
     ledger.problemOf("k", `${a}${c}`, ledger.ended),
-    `k holds append ${third}, of which the client was told that it was not done`,
+    `k holds append ${third}, which was reported to the client as not applied`,
   );
 });
 
-Deno.test("a summary tells what failed, and what happened too seldom", () => {
+Deno.test("a summary reports failures and events that were too rare", () => {
   const summary = new SwarmSummary();
   const answer: SeedAnswer = {
-    ...{ seed: 7, violation: null, traceHash: "a", secondHash: "b", nodes: 3, simulatedMs: 1, realMs: 1, events: 1 },
-    ...{ answered: 1, recoveryTimeouts: 1, counts: { "power lost": 1 } },
+    seed: 7,
+    violation: null,
+    traceHash: "a",
+    secondHash: "b",
+    nodes: 3,
+    simulatedMs: 1,
+    realMs: 1,
+    events: 1,
+    answered: 1,
+    recoveryTimeouts: 1,
+    counts: { "power lost": 1 },
   };
   assertEquals(summary.add(answer)?.check, "determinism");
   assertEquals(summary.add({ ...answer, secondHash: "a" }), null);
@@ -153,8 +170,8 @@ Deno.test("a summary tells what failed, and what happened too seldom", () => {
     check: "liveness",
     message: "text",
   });
-  assert(!summary.tooSeldom().includes("power lost"));
-  assert(summary.tooSeldom().includes("leader elected"));
+  assert(!summary.tooRare().includes("power lost"));
+  assert(summary.tooRare().includes("leader elected"));
   assertMatch(summary.report(1), /^ +3 {2}power lost$/m);
   assertMatch(summary.report(1), /First write after healing, in election timeouts: median 1\.00/);
 
@@ -164,7 +181,7 @@ Deno.test("a summary tells what failed, and what happened too seldom", () => {
   assertEquals(another.report(1).split("\n").at(-1)?.startsWith("Speed: "), true);
 });
 
-Deno.test("the command line is read, and refused with a reason", () => {
+Deno.test("the command line is parsed, and invalid arguments are rejected with a reason", () => {
   assertEquals(parseArguments([]).seeds, 100);
   assertEquals(parseArguments(["--seed", "12"]).seeds, 1);
   assertEquals(parseArguments(["--seeds=5", "--seed=12", "--only", "liveness,log-matching"]), {
@@ -174,13 +191,17 @@ Deno.test("the command line is read, and refused with a reason", () => {
     only: ["liveness", "log-matching"],
   });
   assertEquals(parseArguments(["--focus", "disks"]).focus, "disks");
-  assertThrows(() => parseArguments(["--focus", "discs"]), RangeError, "Cannot use --focus discs: there are coups,");
+  assertThrows(
+    () => parseArguments(["--focus", "discs"]),
+    RangeError,
+    "Cannot use --focus discs: choose one of coups,",
+  );
   assertThrows(() => parseArguments(["--seeds", "0"]), RangeError, "Cannot use --seeds 0");
   assertThrows(() => parseArguments(["--seeds"]), RangeError, "Cannot use --seeds without a value");
   assertThrows(() => parseArguments(["--sneed"]), RangeError, "Unknown argument: --sneed");
 });
 
-Deno.test("a seed stands for the same run on machines with little and with much memory", async () => {
+Deno.test("a seed produces the same run regardless of the heap limit", async () => {
   const run = ["run", "--quiet", "-A", ...await configFlags()];
   const flags = ["--seed", "1", "--chaos", "5000", "--workers", "0", "--trace"];
   const traces = await Promise.all([1024, 8192].map(async (mebibytes) => {

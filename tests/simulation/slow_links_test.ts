@@ -1,5 +1,5 @@
 /**
- * Nodes that are far from each other, or have a slow line between them, under production servers with their default timing.
+ * Production servers with the default timing, on links with high latency or low bandwidth.
  */
 import { assert, assertEquals } from "@std/assert";
 import type { Clerk } from "../../kv/mod.ts";
@@ -28,7 +28,7 @@ async function withCluster(
   });
 }
 
-Deno.test("nodes at the ends of the earth find a leader, keep it, and find another one", async () => {
+Deno.test("distant nodes elect a leader, keep it, and replace it when it fails", async () => {
   for (const latencyMs of [1, 10, 50, 100, 140, 200, 300]) {
     await withCluster(latencyMs, { latency: { minMs: latencyMs, maxMs: 1.02 * latencyMs } }, async (cluster, clerk) => {
       const { simulation } = cluster;
@@ -39,7 +39,7 @@ Deno.test("nodes at the ends of the earth find a leader, keep it, and find anoth
       assertEquals(
         [cluster.leader(), cluster.term],
         [leader, term],
-        `${latencyMs} ms: nothing happens, and the leader stays`,
+        `${latencyMs} ms: an idle cluster keeps its leader`,
       );
       cluster.kill(leader, "power");
       const killedMs = simulation.nowMs;
@@ -50,9 +50,9 @@ Deno.test("nodes at the ends of the earth find a leader, keep it, and find anoth
   }
 });
 
-Deno.test("values of 1 MB go over a slow line, and the leader stays", async () => {
-  const lines = [[125_000, 0.3], [250_000, 0.3], [2_000_000, 0.3], [2_000_000, 50], [2_000_000, 200], [2_000_000, 300]];
-  for (const [bytesPerSecond = 0, latencyMs = 0] of lines) {
+Deno.test("values of 1 MB cross a slow link without a leader change", async () => {
+  const links = [[125_000, 0.3], [250_000, 0.3], [2_000_000, 0.3], [2_000_000, 50], [2_000_000, 200], [2_000_000, 300]];
+  for (const [bytesPerSecond = 0, latencyMs = 0] of links) {
     const latency = { minMs: latencyMs, maxMs: 1.02 * latencyMs };
     await withCluster(1, { bytesPerSecond, latency }, async (cluster, clerk) => {
       await cluster.simulation.sleep(1_000);
@@ -60,16 +60,16 @@ Deno.test("values of 1 MB go over a slow line, and the leader stays", async () =
       const startMs = simulation.nowMs;
       await Promise.all([1, 2].map((n) => clerk.put(`big${n}`, "x".repeat(1_000_000))));
       const tookMs = simulation.nowMs - startMs;
-      const line = `${bytesPerSecond} bytes/s, ${latencyMs} ms`;
-      assertEquals(cluster.term, term, line);
-      // On a long line it takes some answers to find out how much it carries.
+      const link = `${bytesPerSecond} bytes/s, ${latencyMs} ms`;
+      assertEquals(cluster.term, term, link);
+      // On a high-latency link, discovering the bandwidth takes several round trips.
       const limitMs = 1.1 * 1_000 * 2_000_000 / bytesPerSecond + 32 * latencyMs;
-      assert(tookMs < limitMs, `${line}: ${tookMs} ms`);
+      assert(tookMs < limitMs, `${link}: ${tookMs} ms`);
     });
   }
 });
 
-Deno.test("an empty node catches up over a slow line, and the leader stays", async () => {
+Deno.test("an empty node catches up over a slow link without a leader change", async () => {
   await withCluster(1, {}, async (cluster, clerk) => {
     const { simulation } = cluster;
     cluster.kill("n3");
@@ -83,7 +83,7 @@ Deno.test("an empty node catches up over a slow line, and the leader stays", asy
     await cluster.start("n3", { dataDir: "new" });
     await cluster.until("n3 to catch up", () => cluster.server("n3").status().lastApplied >= 30, 60_000);
     const tookMs = simulation.nowMs - startMs;
-    assert(tookMs < 20_000, `${tookMs} ms, of which the line needs 12,000`);
+    assert(tookMs < 20_000, `${tookMs} ms, of which the link needs 12,000`);
     assertEquals(cluster.term, term);
   });
 });

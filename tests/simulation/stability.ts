@@ -1,7 +1,7 @@
 /**
- * A cluster in which a quorum hears each other keeps its leader: neither a node that hears nothing, nor one that comes back,
- * nor a cut link may unseat it again and again (thesis 4.2.3, 6.2, 9.6). Safety does not depend on that, so nothing else sees
- * it missing.
+ * A cluster with a connected quorum keeps its leader. Neither a node that receives nothing, nor a returning node, nor a
+ * cut link may depose it repeatedly (thesis 4.2.3, 6.2, 9.6). Safety does not depend on this property, so no other
+ * check would notice its absence.
  *
  * @module
  */
@@ -12,35 +12,36 @@ import { describe, type HealingContext, probe } from "./healing_context.ts";
 import type { Link } from "./partitions.ts";
 import { Violation } from "./violation.ts";
 
-/** The cluster is looked at for so many election timeouts. */
+/** How long the cluster is observed, in election timeouts. */
 const watchedTimeouts = 12;
 
-/** A returning node has so many election timeouts to do harm. */
+/** How long a returning node is given to disrupt the cluster, in election timeouts. */
 const returnTimeouts = 4;
 
-/** How often the leader may change after the heal: something that was under way may end in an election. */
+/** Elections allowed after healing, because a fault that was still in progress may cause one. */
 const electionsAfterHeal = 1;
 
-/** Share of the runs in which some links stay cut for longer. */
+/** Fraction of the runs in which some links stay cut for longer. */
 const lastingShare = 0.6;
 
 interface Damage {
   readonly name: string;
   readonly cut: readonly Link[];
-  /** How many leaders may be elected because of it. */
+  /** Maximum number of elections that the cut may cause. */
   readonly elections: number;
 }
 
-/** Nothing is wrong any more: the leader stays. */
+/** Checks that the leader is stable once all faults are healed. */
 export async function checkStability(context: HealingContext): Promise<void> {
   await expectElections(context, watchedTimeouts, electionsAfterHeal, "everything was healed");
 }
 
 /**
- * A few links are cut that the cluster does not need, and nothing else happens; clients reach all nodes. A quorum keeps its leader,
- * or finds another one and keeps that, and serves writes; and it does not notice when the links are back.
+ * Cuts a few links that the cluster can do without, with no other faults and with all nodes reachable by clients. A
+ * quorum must keep its leader (or elect one other leader) and serve writes. Restoring the links must not cause an
+ * election.
  */
-export async function checkLastingDamage(context: HealingContext): Promise<void> {
+export async function checkLastingCuts(context: HealingContext): Promise<void> {
   const { simulation, nemesis, counters } = context;
   const random = simulation.random.stream("lasting damage");
   if (!random.chance(lastingShare)) return;
@@ -49,7 +50,7 @@ export async function checkLastingDamage(context: HealingContext): Promise<void>
   if (drawn === null) return;
   const { name, cut, elections } = drawn;
   for (const [from, to] of cut) simulation.network.block(from, to);
-  counters.add("links cut in peace");
+  counters.add("links cut in a healthy cluster");
   await expectElections(context, watchedTimeouts, elections, name);
   await probe(context, new Set(), name);
   await simulation.sleep(electionTimeoutMs(context.plan.timing));
@@ -61,7 +62,7 @@ function damage(name: string, cut: readonly Link[], elections = 0): Damage {
   return { name, cut, elections };
 }
 
-/** Null when the cluster is not one of three voters or more who agree who they are, and whom they follow. */
+/** Returns null unless there are at least three voters that agree on the configuration and the leader. */
 function drawDamage({ cluster, monitor }: HealingContext, random: SeededRandom): Damage | null {
   const leader = cluster.leader();
   const log = leader === undefined ? undefined : monitor.viewOf(leader)?.state.log;
@@ -69,7 +70,8 @@ function drawDamage({ cluster, monitor }: HealingContext, random: SeededRandom):
   const { outgoing } = log.configuration;
   const voters = log.configuration.voters.map(nameOf);
   if (voters.length < 3 || outgoing.length > 0 || !voters.includes(leader)) return null;
-  // On a long wire a node that has just started does not follow yet, and the quorum may need the one that is cut off.
+  // With high latency, a node that has just started may not follow yet, and the quorum may then need the node that
+  // would be cut off.
   const followed = (id: string): string => nameOf(monitor.viewOf(id)?.state.leader ?? "");
   if (voters.some((id) => followed(id) !== leader)) return null;
   const follower = random.pick(voters.filter((id) => id !== leader));
@@ -92,17 +94,17 @@ function drawDamage({ cluster, monitor }: HealingContext, random: SeededRandom):
 async function expectElections(
   context: HealingContext,
   timeouts: number,
-  most: number,
+  maxElections: number,
   since: string,
 ): Promise<void> {
   const { simulation, plan, counters } = context;
   const before = counters.of("leader elected");
   await simulation.sleep(timeouts * electionTimeoutMs(plan.timing));
   const elections = counters.of("leader elected") - before;
-  if (elections <= most) return;
+  if (elections <= maxElections) return;
   throw new Violation(
     "liveness",
-    `${elections} leaders were elected within ${timeouts} election timeouts after ${since}, ${most} at most are right; ` +
+    `${elections} leaders were elected within ${timeouts} election timeouts after ${since}, expected at most ${maxElections}; ` +
       describe(context),
   );
 }

@@ -7,27 +7,27 @@ import type { SeededRandom } from "../../raft/testing/mod.ts";
 import type { NodeView } from "./node_view.ts";
 import type { CoreEvent } from "./observation.ts";
 
-/** Whether a step was of the kind that is waited for. */
+/** Whether a step is of the awaited kind. */
 export type Moment = (node: NodeView, event: CoreEvent) => boolean;
 
 const isMessage = (event: CoreEvent, type: string): boolean => event.type === "message" && event.message.type === type;
 
 const moments: readonly Moment[] = [
-  // A vote was decided, and is not durable.
+  // A vote was decided but is not yet durable.
   ({ state, before }) => state.votedFor !== null && state.votedFor !== before.votedFor,
-  // A leader was elected, and has not replicated its no-op.
+  // A leader was elected but has not yet replicated its no-op.
   ({ state, before }) => state.role === "leader" && before.role !== "leader",
   // A candidate has raised its term.
   ({ state, before }) => state.role === "candidate" && before.role !== "candidate",
-  // A conflicting suffix was cut off in memory, and is still on disk.
+  // A conflicting suffix was truncated in memory but is still on disk.
   ({ state, before }) => state.log.last.index < before.last.index,
   // Only the leader knows that the entry is committed.
   ({ state, before }) => state.role === "leader" && state.log.commitIndex > before.committed.index,
-  // Entries have come, and are not durable.
+  // Entries have arrived but are not yet durable.
   ({ state, before }) => state.role === "follower" && state.log.last.index > before.last.index,
-  // The leader has taken a command, which has left perhaps.
+  // The leader has accepted a command and may have sent it.
   ({ state }, event) => event.type === "propose" && state.role === "leader",
-  // A snapshot was taken, and the log is about to be cut.
+  // A snapshot was taken, and the log is about to be compacted.
   (_node, event) => event.type === "snapshotSaved",
   // A snapshot was received.
   (_node, event) => event.type === "snapshotReceived",

@@ -1,15 +1,15 @@
 /**
- * Ends a run in which more happens than can be right: messages that are answered by messages without end, say, which would make
- * a seed take for ever instead of failing.
+ * Fails a run that has implausibly many events, such as an endless exchange of messages. Otherwise the seed would hang
+ * instead of failing.
  *
  * @module
  */
 import { Violation } from "./violation.ts";
 
-/** Far beyond what a run without a mistake needs in a second of virtual time: busy ones have 2,000 events in one. */
+/** Far more than a correct run needs in one second of virtual time. Busy runs have about 2,000 events per second. */
 const maxEventsPerSecond = 100_000;
 
-/** What of a simulation is looked at. */
+/** The parts of a simulation that the guard reads. */
 export interface Watched {
   /** Virtual time in milliseconds. */
   readonly nowMs: number;
@@ -30,8 +30,8 @@ export class StormGuard {
     this.#onViolation = onViolation;
   }
 
-  /** Something has happened; to be called often. */
-  look(): void {
+  /** Checks the event rate. Call it often. */
+  check(): void {
     const { nowMs, scheduler } = this.#simulation;
     const second = Math.floor(nowMs / 1000);
     const events = scheduler.eventsRun - this.#eventsAtSecond;

@@ -1,26 +1,23 @@
 /**
- * What a swarm has done, added up over its seeds.
+ * Statistics of a swarm, summed over its seeds.
  *
  * @module
  */
 import { faultNames, rareNames } from "./counters.ts";
 import type { SeedAnswer } from "./swarm.ts";
 
-/** With so many seeds or more, every rare event must have happened {@link leastTimes} times. */
-const seedsForLeastTimes = 1_000;
-const leastTimes = 10;
+/** With at required this many seeds, every rare event must have happened {@link minCount} times. */
+const seedsForMinCount = 1_000;
+const minCount = 10;
 
-/** A seed at which something did not hold. */
+/** A seed that violated a check. */
 export interface FailedSeed {
-  /** The seed. */
   readonly seed: number;
-  /** The check. */
   readonly check: string;
-  /** What it says. */
   readonly message: string;
 }
 
-/** What a swarm counts, by its name in reports. */
+/** The names of a swarm's counters. */
 export interface Counted {
   /** Faults that are injected. */
   readonly faults: readonly string[];
@@ -29,9 +26,8 @@ export interface Counted {
 }
 
 export class SwarmSummary {
-  /** Seeds at which something did not hold. */
   readonly failed: FailedSeed[] = [];
-  /** Seeds done. */
+  /** Number of completed seeds. */
   seeds = 0;
   /** Seeds run twice. */
   repeated = 0;
@@ -42,15 +38,15 @@ export class SwarmSummary {
   readonly #recoveries: number[] = [];
   readonly #fiveNodes = { simulatedMs: 0, realMs: 0 };
   readonly #counted: Counted;
-  /** Sums of what was counted. */
+  /** Counter totals. */
   readonly #counts = new Map<string, number>();
 
-  /** Of a swarm that counts such things: those of a single cluster unless given. */
+  /** The counters default to those of the single-cluster simulation. */
   constructor(counted: Counted = { faults: faultNames, rare: rareNames }) {
     this.#counted = counted;
   }
 
-  /** Takes a seed in; returns its failure, if there is one. */
+  /** Adds a seed's result and returns its failure, if any. */
   add(answer: SeedAnswer): FailedSeed | null {
     this.seeds++;
     this.#simulatedMs += answer.simulatedMs;
@@ -69,24 +65,24 @@ export class SwarmSummary {
     return failure;
   }
 
-  /** Rare events, and faults, that happened too seldom for the number of seeds. */
-  tooSeldom(): string[] {
-    const least = this.seeds >= seedsForLeastTimes ? leastTimes : 1;
-    return [...this.#counted.faults, ...this.#counted.rare].filter((name) => this.#countOf(name) < least);
+  /** Rare events and faults that happened too rarely for the number of seeds. */
+  tooRare(): string[] {
+    const required = this.seeds >= seedsForMinCount ? minCount : 1;
+    return [...this.#counted.faults, ...this.#counted.rare].filter((name) => this.#countOf(name) < required);
   }
 
   #countOf(name: string): number {
     return this.#counts.get(name) ?? 0;
   }
 
-  /** One line for the time while the swarm runs. */
+  /** A progress line to print while the swarm runs. */
   progress(total: number): string {
     const hours = this.#simulatedMs / 3_600_000;
     return `${this.seeds} of ${total} seeds, ${this.failed.length} failed, ${hours.toFixed(1)} simulated hours, ` +
       `${this.#answered} calls answered`;
   }
 
-  /** Everything, as text; `realMs` is what the whole swarm took. */
+  /** The final report. `realMs` is the duration of the whole swarm. */
   report(realMs: number): string {
     const table = (title: string, names: readonly string[]): string[] =>
       names.length === 0
@@ -111,7 +107,7 @@ export class SwarmSummary {
     if (this.#recoveries.length === 0) return [];
     const sorted = this.#recoveries.sort((left, right) => left - right);
     const at = (share: number): string => (sorted[Math.floor(share * (sorted.length - 1))] ?? NaN).toFixed(2);
-    return [`First write after healing, in election timeouts: median ${at(0.5)}, 99 % ${at(0.99)}, most ${at(1)}`];
+    return [`First write after healing, in election timeouts: median ${at(0.5)}, 99 % ${at(0.99)}, max ${at(1)}`];
   }
 }
 

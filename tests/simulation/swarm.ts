@@ -1,5 +1,5 @@
 /**
- * Many seeds on several cores: processes that each take a seed at a time.
+ * Runs many seeds on several cores, in worker processes that each run one seed at a time.
  *
  * @module
  */
@@ -13,7 +13,7 @@ export interface SeedTask {
   readonly twice: boolean;
 }
 
-/** What a worker process answers: the report, without the trace. */
+/** A worker's reply: the report without the trace. */
 export type SeedAnswer = Omit<SeedReport, "trace"> & {
   /** Hash of the second run; null when there was none. */
   readonly secondHash: string | null;
@@ -27,62 +27,62 @@ export interface SwarmOptions {
   readonly workers: number;
   /** The script of a worker process, and its arguments. */
   readonly workerArguments: readonly string[];
-  /** Told of each seed that is done; false ends the swarm. */
+  /** Called for each completed seed. Returning false stops the swarm. */
   readonly onAnswer: (answer: SeedAnswer) => boolean;
 }
 
 /**
- * A seed that takes longer, in milliseconds of real time, is taken for one that never ends: a second is the rule. Only a process
- * beside it can tell, since code that never waits lets nothing else run in its own.
+ * A seed that takes longer than this, in milliseconds of real time, is considered hung. A typical seed takes a second.
+ * Only another process can detect a hang, since code that never yields blocks its own event loop.
  */
 const maxSeedMs = 300_000;
 
-/** Runs all seeds; resolves when all are done, or `onAnswer` wants no more. Rejects when a worker process dies. */
+/** Runs all seeds, or stops early if `onAnswer` returns false. Rejects if a worker process dies. */
 export async function runSwarm({ tasks, workers, workerArguments, onAnswer }: SwarmOptions): Promise<void> {
   let next = 0;
-  let isWanted = true;
+  let isRunning = true;
   const children: Deno.ChildProcess[] = [];
-  const take = (): SeedTask | undefined => isWanted ? tasks[next++] : undefined;
-  const tell = (answer: SeedAnswer): void => {
-    if (!isWanted || onAnswer(answer)) return;
-    isWanted = false;
-    // What the others are doing is not wanted any more.
-    children.forEach(end);
+  const take = (): SeedTask | undefined => isRunning ? tasks[next++] : undefined;
+  const report = (answer: SeedAnswer): void => {
+    if (!isRunning || onAnswer(answer)) return;
+    isRunning = false;
+    // The other workers' results are no longer needed.
+    children.forEach(kill);
   };
-  /** Employs a process until nothing is left to do, or until a seed does not end: then the next task is returned. */
-  const employ = async (first: SeedTask): Promise<SeedTask | undefined> => {
+  /** Runs one worker process until no task is left. If a seed hangs, kills the process and returns the next task. */
+  const runWorker = async (first: SeedTask): Promise<SeedTask | undefined> => {
     const child = spawn(workerArguments);
     children.push(child);
     const writer = child.stdin.getWriter();
     let overdue: SeedTask | null = null;
     let timer: ReturnType<typeof setTimeout> | undefined;
-    const give = (task: SeedTask): Promise<void> => {
+    const assign = (task: SeedTask): Promise<void> => {
       timer = setTimeout(() => {
         overdue = task;
-        end(child);
+        kill(child);
       }, task.twice ? 2 * maxSeedMs : maxSeedMs);
       return writer.write(new TextEncoder().encode(`${JSON.stringify(task)}\n`));
     };
-    await give(first);
+    await assign(first);
     for await (const line of linesOf(child.stdout)) {
       clearTimeout(timer);
-      tell(JSON.parse(line));
+      report(JSON.parse(line));
       const task = take();
       if (task === undefined) break;
-      await give(task);
+      await assign(task);
     }
     clearTimeout(timer);
     await writer.close().catch(() => {});
     const { code } = await child.status;
     if (overdue !== null) {
-      tell(endless(overdue));
+      report(timedOutAnswer(overdue));
       return take();
     }
-    if (code !== 0 && isWanted) throw new Error(`Cannot go on: a worker process has ended with code ${code}`);
+    if (code !== 0 && isRunning) throw new Error(`Cannot continue: a worker process exited with code ${code}`);
     return undefined;
   };
   const work = async (): Promise<void> => {
-    for (let task = take(); task !== undefined;) task = await employ(task);
+    for (let task = take(); task !== undefined;) task = await runWorker(task);
   };
   await Promise.all(Array.from({ length: workers }, work));
 }
@@ -96,24 +96,33 @@ function spawn(workerArguments: readonly string[]): Deno.ChildProcess {
   }).spawn();
 }
 
-/** What is known of a seed that was given up. */
-function endless({ seed }: SeedTask): SeedAnswer {
-  const message = `the run has not ended within ${maxSeedMs / 1000} s of real time`;
+/** The result for a seed that timed out. */
+function timedOutAnswer({ seed }: SeedTask): SeedAnswer {
+  const message = `the run did not finish within ${maxSeedMs / 1000} s of real time`;
   return {
-    ...{ seed, violation: { check: "liveness", message }, traceHash: "", secondHash: null, nodes: 0 },
-    ...{ simulatedMs: 0, realMs: maxSeedMs, events: 0, answered: 0, recoveryTimeouts: null, counts: {} },
+    seed,
+    violation: { check: "liveness", message },
+    traceHash: "",
+    secondHash: null,
+    nodes: 0,
+    simulatedMs: 0,
+    realMs: maxSeedMs,
+    events: 0,
+    answered: 0,
+    recoveryTimeouts: null,
+    counts: {},
   };
 }
 
-function end(child: Deno.ChildProcess): void {
+function kill(child: Deno.ChildProcess): void {
   try {
     child.kill("SIGKILL");
   } catch {
-    // It has ended by itself.
+    // It has already exited.
   }
 }
 
-/** Cuts a stream of bytes into lines. */
+/** Splits a stream of bytes into lines. */
 export async function* linesOf(stream: ReadableStream<Uint8Array>): AsyncGenerator<string> {
   let rest = "";
   const decoder = new TextDecoder();

@@ -1,6 +1,7 @@
 /**
- * What a seed stands for: each draws its own cluster, workload and mix of faults (swarm testing, Groce et al. 2012), because
- * a run with every fault at once hardly ever gets far enough to be interesting, and a run with few finds what those hide.
+ * The plan of a seed. Each seed draws its own cluster, workload and mix of faults (swarm testing, Groce et al. 2012). A
+ * run with all faults enabled rarely gets far enough to be interesting, and a run with few faults finds bugs that the
+ * others would hide.
  *
  * @module
  */
@@ -17,11 +18,11 @@ import {
   type WalLimits,
 } from "../../raft/testing/mod.ts";
 
-/** What clients do. */
+/** The clients' workload. */
 export interface WorkloadPlan {
   /** Number of client processes. */
   readonly clients: number;
-  /** Calls that one client has under way at a time. */
+  /** Number of calls that one client has in flight. */
   readonly pipeline: number;
   /** Pause between calls, in milliseconds; each is uniform in [0, 2 * thinkMs). */
   readonly thinkMs: number;
@@ -35,21 +36,21 @@ export interface WorkloadPlan {
   readonly puts: number;
   /** Bytes of padding in each value. */
   readonly paddingBytes: number;
-  /** Time for each call, in milliseconds; Infinity for as long as it takes. */
+  /** Timeout of each call, in milliseconds. Infinity for none. */
   readonly timeoutMs: number;
   /** Mean pause between two reads at replicas, in milliseconds; Infinity for none. See `readers.ts`. */
   readonly readerThinkMs: number;
-  /** Whether leaders that are cut off or paused are read from, while others write. */
-  readonly hasDoubt: boolean;
+  /** Whether to read from leaders that are cut off or paused, while a rival writes through the other nodes. */
+  readonly probesSuspectLeaders: boolean;
 }
 
-/** An operator's mistakes in one run; see `clumsy_operator.ts`. A rate is in events a minute, 0 for none. */
+/** An operator's mistakes in one run; see `clumsy_operator.ts`. A rate is in events per minute, 0 for none. */
 export interface MistakePlan {
   /** Disks emptied. */
   readonly lostDisks: number;
-  /** Older copies of a directory put back. */
+  /** Older copies of a directory restored. */
   readonly oldCopies: number;
-  /** Second processes under a name that runs. */
+  /** Second processes started under the name of a running node. */
   readonly doubles: number;
   /** Nodes started with a wrong address in `--peers`. */
   readonly wrongAddresses: number;
@@ -57,18 +58,18 @@ export interface MistakePlan {
   readonly strays: number;
   /** Members added, moved and removed by command. */
   readonly commands: number;
-  /** Nodes started anew at another address. */
+  /** Nodes restarted at another address. */
   readonly moves: number;
-  /** How many of these things happen while the cluster is founded. */
-  readonly atFounding: number;
+  /** Number of mistakes made during the bootstrap (a count, not a rate). */
+  readonly atBootstrap: number;
 }
 
-/** Faults of one run; a rate is in events a minute, 0 for none. */
+/** Faults of one run; a rate is in events per minute, 0 for none. */
 export interface FaultPlan {
-  /** What the operator does wrong. */
+  /** The operator's mistakes. */
   readonly mistakes: MistakePlan;
-  /** Sets of frame faults that the network is given in turn. */
-  readonly weather: readonly FrameFaults[];
+  /** Sets of frame faults that the network switches between. */
+  readonly frameFaults: readonly FrameFaults[];
   /** Partitions of all kinds. */
   readonly partitions: number;
   /** Which kinds of partitions. */
@@ -79,7 +80,7 @@ export interface FaultPlan {
   readonly kills: number;
   /** Machines that lose power. */
   readonly powerCuts: number;
-  /** Power cuts of everything. */
+  /** Power cuts of the whole cluster. */
   readonly blackouts: number;
   /** Crashes at an I/O. */
   readonly crashesAtIo: number;
@@ -103,50 +104,53 @@ export interface FaultPlan {
   readonly transfers: number;
   /** Changes of the configuration. */
   readonly memberships: number;
-  /** Absences of a node for longer than the log reaches back. */
+  /** Absences of a node that outlast the leader's retained log. */
   readonly absences: number;
   /** Leaders deposed without their knowledge. */
   readonly coups: number;
-  /** Series of elections that come to nothing. */
-  readonly spoiltElections: number;
+  /** Series of failed elections. */
+  readonly failedElections: number;
   /** Changes of the configuration on the side of a partition that has no quorum. */
   readonly strandedChanges: number;
   /** Simultaneous restarts of all nodes that the leader still hears. */
   readonly forgetfulRestarts: number;
-  /** Leaders whose messages are lost, but who still hear the others for a while. */
+  /** Leaders whose outbound messages are lost, but that still hear their peers for a while. */
   readonly mutedLeaders: number;
-  /** Crashes when the log goes on in a new segment. */
+  /** Crashes right after the log starts a new segment. */
   readonly crashesAtSegment: number;
-  /** Leaders cut off until others have a snapshot of what they have in its place. */
+  /** Leaders cut off until another leader's snapshot overlaps their uncommitted tail. */
   readonly staleTails: number;
-  /** Series of moments in which links of the leader are gone. */
+  /** Series of brief outages of the leader's links. */
   readonly flaps: number;
-  /** Nodes started anew with the newer release: above 0 all begin with the older one. See `upgrades.ts`. */
+  /** Restarts with the newer release. If above 0, all nodes start with the older one. See `upgrades.ts`. */
   readonly upgrades: number;
-  /** Nodes started anew with the older one. */
+  /** Restarts with the older release. */
   readonly downgrades: number;
 }
 
-/** The features that have workloads of their own; see `features/`. */
+/** The features that have dedicated workloads; see `features/`. */
 export const featureNames = ["versions", "store", "locks", "watches", "leases"] as const;
 
 /** Name of a feature. */
 export type FeatureName = typeof featureNames[number];
 
-/** Which workloads of single features a run has. */
+/** Which feature workloads a run has. */
 export interface FeaturesPlan {
   /** Probability that it has any, in [0, 1]. */
   readonly share: number;
-  /** Those it may have. */
+  /** The candidate features. */
   readonly names: readonly FeatureName[];
-  /** How many it has at the most; >= 1. */
-  readonly most: number;
+  /** Maximum number of features in the run; >= 1. */
+  readonly maxCount: number;
 }
 
-/** What goes wrong with a disk: an fsync, a write, a few writes for want of room, or all for a while. */
+/**
+ * Disk errors: a failed fsync, a failed write, a few writes that fail with ENOSPC, or a disk that stays full for a
+ * while.
+ */
 export const diskErrorKinds = ["sync", "write", "full", "room"] as const;
 
-/** See {@link diskErrorKinds}; `fullAndCrash` is `full`, and a crash when the node begins its next segment. */
+/** See {@link diskErrorKinds}; `fullAndCrash` is `full` followed by a crash when the node starts its next segment. */
 export type DiskErrorKind = typeof diskErrorKinds[number] | "fullAndCrash";
 
 /** How links are cut. */
@@ -156,61 +160,59 @@ export type PartitionKind = "isolate" | "groups" | "oneWay" | "partial" | "isola
 export interface SwarmPlan {
   /** Cluster size. */
   readonly nodes: number;
-  /** The nodes' pace. */
+  /** The nodes' tick and timeout settings. */
   readonly timing: Timing;
   /** See `MachineOptions`. */
   readonly maxRaftState: number;
   /** How long servers wait for an outcome, in milliseconds. */
   readonly serverTimeoutMs: number;
-  /** How long faults go on in this run, in milliseconds. */
+  /** Duration of the fault phase, in milliseconds. */
   readonly chaosMs: number;
-  /** How often in that time everything is healed for a moment, to see whether the cluster comes round; >= 0. */
-  readonly truces: number;
-  /** Bytes written once, in the beginning. */
+  /** How often the fault phase is interrupted by a heal, to check that the cluster recovers; >= 0. */
+  readonly interimHeals: number;
+  /** Bytes written once at the start; see `padding.ts`. */
   readonly paddingBytes: number;
-  /** What all disks are like when nothing is wrong. */
+  /** The profile of a healthy disk. */
   readonly disk: DiskProfile;
-  /** When the segments of a log end, as far as that is not as in production. */
+  /** Overrides of the production segment sizes. */
   readonly walLimits: Partial<WalLimits>;
-  /** How long whatever is sent takes when nothing is wrong, one way; null for a quick local network. */
+  /** One-way latency of a healthy link. Null for a fast local network. */
   readonly latency: MsRange | null;
-  /** Bytes a second that go from one machine to another; Infinity for a quick local network. */
+  /** Bandwidth between two machines. Infinity for a fast local network. */
   readonly bytesPerSecond: number;
-  /** What clients do. */
   readonly workload: WorkloadPlan;
   /**
-   * Share of the reads that are by lease, in [0, 1]. Above 0 no two clocks differ by more than `timing.clockDriftBound`, for
-   * leases count on that; in runs at 0 they differ by more, see {@link clockRatio}. No monotonic clock ever jumps. In runs of
-   * all sorts that have leases processes are paused, too, while their clocks go on.
+   * Fraction of the reads that are lease reads, in [0, 1]. If above 0, no two clock rates differ by more than
+   * `timing.clockDriftBound`, which leases rely on. Otherwise they differ by more; see {@link clockRatio}. Monotonic
+   * clocks never jump. Unfocused runs with leases always pause processes too, and a paused process's clock keeps
+   * running.
    */
   readonly leaseReads: number;
-  /** What clients of single features do. */
   readonly features: FeaturesPlan;
-  /** What goes wrong. */
   readonly faults: FaultPlan;
 }
 
 /**
- * What sort of run it is. A hot one has as many calls as any in a sixth of the time: on few keys, so that something is always
- * under way when a leader falls. A bulky one has a state larger than a chunk, so that snapshots travel in several. Both take
- * less time than plain ones, which take more in return.
+ * The kind of a run. A hot run makes the usual number of calls in a sixth of the time and on few keys, so that some
+ * call is always in flight when a leader fails. A bulky run has a state larger than one chunk, so that snapshots need
+ * several. Both are shorter than plain runs, which are lengthened to keep the mean.
  */
-export type Temper = "plain" | "bulky" | "hot";
+export type RunKind = "plain" | "bulky" | "hot";
 
 const hot = { share: 0.15, time: 1 / 6 };
 const bulky = { share: 0.05, time: 1 / 2 };
 const plainTime = (1 - hot.share * hot.time - bulky.share * bulky.time) / (1 - hot.share - bulky.share);
 
-function drawTemper(random: SeededRandom): Temper {
+function drawRunKind(random: SeededRandom): RunKind {
   const drawn = random.next();
   return drawn < hot.share ? "hot" : drawn < hot.share + bulky.share ? "bulky" : "plain";
 }
 
-/** Draws a run; `meanChaosMs` is how long faults go on, averaged over all seeds. */
+/** Draws a plan. `meanChaosMs` is the duration of the fault phase, averaged over all seeds. */
 export function drawPlan(random: SeededRandom, meanChaosMs: number): SwarmPlan {
-  const temper = drawTemper(random);
-  const isHot = temper === "hot";
-  const isBulky = temper === "bulky";
+  const kind = drawRunKind(random);
+  const isHot = kind === "hot";
+  const isBulky = kind === "bulky";
   const nodes = random.pick([1, 2, 3, 3, 3, 3, 3, 4, 4, 5, 5, 5, 6, 7]);
   const tickMs = random.pick([15, 25, 50, 50]);
   const heartbeatTicks = random.pick([1, 2, 2, 3, 4]);
@@ -224,34 +226,36 @@ export function drawPlan(random: SeededRandom, meanChaosMs: number): SwarmPlan {
   return {
     nodes,
     timing: {
-      ...{ tickMs, heartbeatTicks, electionTimeoutTicks: 2 * heartbeatTicks + 2 + random.integer(12) },
+      tickMs,
+      heartbeatTicks,
+      electionTimeoutTicks: 2 * heartbeatTicks + 2 + random.integer(12),
       clockDriftBound: random.pick([1.1, 1.5, defaultTiming.clockDriftBound]),
     },
     maxRaftState: isBulky ? 200_000 : random.pick([-1, 1_000, 2_000, 4_000, 4_000, 16_000, 64_000]),
     serverTimeoutMs: random.pick([1_000, 3_000, 10_000]),
     chaosMs: meanChaosMs * (isHot ? hot.time : isBulky ? bulky.time : plainTime),
-    truces: 0,
+    interimHeals: 0,
     paddingBytes: 0,
     disk: { ...defaultDiskProfile, sync: random.pick([defaultDiskProfile.sync, { minMs: 0.5, maxMs: 8 }]) },
     walLimits: hasSmallSegments ? drawWalLimits(segments) : {},
     latency: null,
     bytesPerSecond: Infinity,
-    workload: drawWorkload(random, temper),
+    workload: drawWorkload(random, kind),
     leaseReads,
-    features: { share: 0.25, names: featureNames, most: 2 },
+    features: { share: 0.25, names: featureNames, maxCount: 2 },
     faults: isHot ? hotFaults(random, faults) : isBulky ? { ...faults, absences: random.between(4, 8) } : faults,
   };
 }
 
-/** Segments of a few batches: what is written in a run would not fill one of production's. */
+/** Segments that hold a few batches, because a whole run would not fill a segment of production size. */
 export function drawWalLimits(random: SeededRandom): WalLimits {
   return { segmentBytes: random.pick([1_000, 4_000, 20_000]), minimumSegmentBytes: random.pick([200, 1_000]) };
 }
 
-/** Draws what clients do. */
-export function drawWorkload(random: SeededRandom, temper: Temper): WorkloadPlan {
-  const isHot = temper === "hot";
-  const isBulky = temper === "bulky";
+/** Draws the clients' workload. */
+export function drawWorkload(random: SeededRandom, kind: RunKind): WorkloadPlan {
+  const isHot = kind === "hot";
+  const isBulky = kind === "bulky";
   const clients = 1 + random.integer(5);
   const pipeline = random.pick(isHot ? [1, 4, 8] : [1, 1, 2, 4]);
   const callsPerSecond = isBulky ? 2 : isHot ? random.between(60, 120) : random.pick([4, 8, 16]);
@@ -266,11 +270,11 @@ export function drawWorkload(random: SeededRandom, temper: Temper): WorkloadPlan
     paddingBytes: isBulky ? 30_000 : random.pick([0, 0, 20, 200]),
     timeoutMs: random.pick([Infinity, Infinity, 500, 2_000, 5_000]),
     readerThinkMs: isHot ? random.pick([10, 25, 60]) : random.pick([Infinity, 1_000, 400]),
-    hasDoubt: !isBulky && random.chance(0.7),
+    probesSuspectLeaders: !isBulky && random.chance(0.7),
   };
 }
 
-/** In little time much must happen, above all to leaders. */
+/** Hot runs are short, so they need more frequent faults, especially on leaders. */
 function hotFaults(random: SeededRandom, faults: FaultPlan): FaultPlan {
   return {
     ...faults,
@@ -282,8 +286,10 @@ function hotFaults(random: SeededRandom, faults: FaultPlan): FaultPlan {
 }
 
 function drawFaults(random: SeededRandom, hasLeases: boolean): Omit<FaultPlan, "crashesAtSegment"> {
-  /** Half of the families are off in any run; the rate of the others is up to `most`, mostly less. */
-  const rate = (most: number, probability = 0.5): number => random.chance(probability) ? most * random.next() ** 2 : 0;
+  /**
+   * Each family of faults is enabled with the given probability. Its rate is then up to `max`, and usually much less.
+   */
+  const rate = (max: number, probability = 0.5): number => random.chance(probability) ? max * random.next() ** 2 : 0;
   const kinds: PartitionKind[] = ["isolate", "groups", "oneWay", "partial", "isolateLeader"];
   const partitionKinds = kinds.filter(() => random.chance(0.6));
   const tails = random.stream("stale tails");
@@ -292,7 +298,7 @@ function drawFaults(random: SeededRandom, hasLeases: boolean): Omit<FaultPlan, "
   const hasUpgrades = upgrades.chance(0.15);
   return {
     mistakes: drawMistakes(random.stream("operator")),
-    weather: drawWeather(random),
+    frameFaults: drawFrameFaults(random),
     partitions: partitionKinds.length === 0 ? 0 : rate(30),
     partitionKinds,
     resets: rate(20, 0.3),
@@ -312,7 +318,7 @@ function drawFaults(random: SeededRandom, hasLeases: boolean): Omit<FaultPlan, "
     memberships: rate(20, 0.5),
     absences: rate(8, 0.5),
     coups: rate(8, 0.3),
-    spoiltElections: rate(4, 0.2),
+    failedElections: rate(4, 0.2),
     strandedChanges: rate(6, 0.2),
     forgetfulRestarts: rate(6, 0.2),
     mutedLeaders: rate(6, 0.2),
@@ -325,26 +331,39 @@ function drawFaults(random: SeededRandom, hasLeases: boolean): Omit<FaultPlan, "
 
 /** An operator who makes no mistake. */
 export const noMistakes: MistakePlan = {
-  ...{ lostDisks: 0, oldCopies: 0, doubles: 0, wrongAddresses: 0, strays: 0, commands: 0, moves: 0, atFounding: 0 },
+  lostDisks: 0,
+  oldCopies: 0,
+  doubles: 0,
+  wrongAddresses: 0,
+  strays: 0,
+  commands: 0,
+  moves: 0,
+  atBootstrap: 0,
 };
 
-/** In a third of all runs, a few of them at a time. */
+/** A third of all runs have mistakes, of a few kinds each. */
 function drawMistakes(random: SeededRandom): MistakePlan {
   if (!random.chance(1 / 3)) return noMistakes;
-  const rate = (most: number): number => random.chance(0.5) ? most * random.next() ** 2 : 0;
+  const rate = (max: number): number => random.chance(0.5) ? max * random.next() ** 2 : 0;
   return {
-    ...{ lostDisks: rate(4), oldCopies: rate(3), doubles: rate(3), wrongAddresses: rate(3), strays: rate(2) },
-    ...{ commands: rate(12), moves: rate(4), atFounding: random.integer(4) },
+    lostDisks: rate(4),
+    oldCopies: rate(3),
+    doubles: rate(3),
+    wrongAddresses: rate(3),
+    strays: rate(2),
+    commands: rate(12),
+    moves: rate(4),
+    atBootstrap: random.integer(4),
   };
 }
 
-/** How many times as fast as the slowest clock the fastest may run; rates lie around 1. */
+/** Maximum ratio of the fastest clock rate to the slowest. Rates are centered on 1. */
 export function clockRatio({ leaseReads, timing }: SwarmPlan): number {
   return leaseReads > 0 ? timing.clockDriftBound : 4;
 }
 
-function drawWeather(random: SeededRandom): FrameFaults[] {
-  const low = (most: number): number => most * random.next() ** 2;
+function drawFrameFaults(random: SeededRandom): FrameFaults[] {
+  const low = (max: number): number => max * random.next() ** 2;
   const both = (faults: FrameFaults["request"]): FrameFaults =>
     faults === undefined ? {} : { request: faults, reply: faults };
   const kinds: (() => FrameFaults)[] = [

@@ -38,10 +38,10 @@ export interface SwarmSettings {
   readonly shards: boolean;
 }
 
-/** One in so many seeds is run twice. */
+/** One in this many seeds is run twice, to check determinism. */
 const twiceEvery = 100;
 
-/** It is this one of them: early, so that a small swarm has one, too. */
+/** Its position within each group of seeds. It is early, so that a small swarm includes one. */
 const twiceAt = 5;
 
 /** Pause between two lines of progress, in milliseconds. */
@@ -71,7 +71,9 @@ async function answer(task: SeedTask, options: RunOptions, run: Run): Promise<Se
   return { ...report, secondHash: second?.traceHash ?? null };
 }
 
-/** A worker process: a task a line on standard input, an answer a line on standard output. */
+/**
+ * The worker process: reads one task per line from standard input, and writes one answer per line to standard output.
+ */
 async function work(options: RunOptions, run: Run): Promise<void> {
   for await (const line of linesOf(Deno.stdin.readable)) {
     const task: SeedTask = JSON.parse(line);
@@ -79,7 +81,7 @@ async function work(options: RunOptions, run: Run): Promise<void> {
   }
 }
 
-/** Many seeds; returns the exit code. */
+/** Runs a swarm and returns the exit code. */
 export async function swarm(given: SwarmSettings): Promise<number> {
   const startedMs = performance.now();
   const summary = given.shards ? new SwarmSummary(shardCounted) : new SwarmSummary();
@@ -87,12 +89,12 @@ export async function swarm(given: SwarmSettings): Promise<number> {
     const seed = given.seed + position;
     return { seed, twice: seed % twiceEvery === twiceAt };
   });
-  let toldMs = startedMs;
+  let lastProgressMs = startedMs;
   const onAnswer = (seedAnswer: SeedAnswer): boolean => {
     const failure = summary.add(seedAnswer);
-    if (failure !== null) tellFailure(failure, seedAnswer.traceHash, given);
-    if (!given.json && performance.now() - toldMs > progressMs) {
-      toldMs = performance.now();
+    if (failure !== null) printFailure(failure, seedAnswer.traceHash, given);
+    if (!given.json && performance.now() - lastProgressMs > progressMs) {
+      lastProgressMs = performance.now();
       console.log(summary.progress(tasks.length));
     }
     return failure === null || !given.stopOnFirst;
@@ -108,7 +110,7 @@ export async function swarm(given: SwarmSettings): Promise<number> {
   return verdict(summary, given);
 }
 
-function tellFailure(failure: FailedSeed, traceHash: string, given: SwarmSettings): void {
+function printFailure(failure: FailedSeed, traceHash: string, given: SwarmSettings): void {
   if (given.json) return console.log(JSON.stringify(failure));
   const chaos = given.chaosMs === null ? "" : ` --chaos ${given.chaosMs}`;
   const focus = given.focus === null ? "" : ` --focus ${given.focus}`;
@@ -126,11 +128,11 @@ function verdict(summary: SwarmSummary, given: SwarmSettings): number {
     console.log(`${summary.failed.length} of ${summary.seeds} seeds have failed`);
     return 1;
   }
-  // A few seeds cannot show everything, and with one of these the swarm is not the whole one.
+  // A few seeds cannot cover every event, and neither can a swarm restricted by one of these options.
   const isWhole = given.only === null && given.focus === null && !given.shards;
-  const tooSeldom = given.seeds >= 100 && isWhole ? summary.tooSeldom() : [];
-  if (tooSeldom.length > 0) {
-    console.log(`No violation, but these happened too seldom to prove anything: ${tooSeldom.join(", ")}`);
+  const tooRare = given.seeds >= 100 && isWhole ? summary.tooRare() : [];
+  if (tooRare.length > 0) {
+    console.log(`No violation, but these happened too rarely to prove anything: ${tooRare.join(", ")}`);
     return 1;
   }
   console.log("No violation");

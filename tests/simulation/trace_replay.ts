@@ -1,5 +1,6 @@
 /**
- * A film of a seed: the last seconds of a run as a page of its own, drawn like the playground, from what the production code did.
+ * The trace replay of a seed: a standalone HTML page that shows the last seconds of a run in the style of the
+ * playground, as recorded from the production code.
  *
  * @module
  */
@@ -15,20 +16,20 @@ import { runSeed } from "./run_seed.ts";
 import type { RunOptions, SeedReport } from "./seed_report.ts";
 import { traceReplayPage } from "../../tools/site.ts";
 
-/** So much is kept, in milliseconds of the cluster. */
+/** Length of the replay, in milliseconds of virtual time. */
 const keptMs = 20_000;
-/** What is older is forgotten once in so many messages. */
+/** Older records are dropped once per this many messages. */
 const forgetEvery = 5_000;
 
-/** Runs a seed and writes its film; what an option of the run says holds here, too. */
+/** Runs a seed with the given options and writes its trace replay. */
 export async function replaySeed(seed: number, options: RunOptions, file: string): Promise<SeedReport> {
   let tape: Tape = emptyTape([]);
   const simulations: Simulation[] = [];
-  // A seed may have two clusters, one after the other. The last one is shown: a violation ends the run.
+  // A seed runs several clusters in sequence. The last one is shown, since a violation ends the run.
   const watch = (simulation: Simulation, names: readonly string[]): Disposable => {
     simulations.push(simulation);
     tape = emptyTape(names);
-    return film(simulation, tape);
+    return recordTape(simulation, tape);
   };
   const report = await runSeed(seed, { ...options, watch });
   const { violation } = report;
@@ -41,12 +42,12 @@ export async function replaySeed(seed: number, options: RunOptions, file: string
   return report;
 }
 
-/** Names in place of member ids and lives. */
+/** Replaces member ids and life numbers with node names. */
 function plain(message: string): string {
   return message.replace(/\b(n\d+)#[#\w]+/g, "$1");
 }
 
-/** What an invariant says, from the top of its module; empty for other checks. */
+/** The description of an invariant, taken from its module comment. Empty for other checks. */
 async function ruleOf(check: string): Promise<string> {
   const file = new URL(`./invariants/${check.replaceAll("-", "_")}.ts`, import.meta.url);
   const text = await Deno.readTextFile(file).catch(() => "");
@@ -54,8 +55,8 @@ async function ruleOf(check: string): Promise<string> {
   return comment.replace(/^ \* ?/gm, "").replaceAll("\n", " ");
 }
 
-/** Puts messages, cuts and faults on the tape, beside what nodes do. */
-function film(simulation: Simulation, tape: Tape): Disposable {
+/** Records messages, cut links and faults on the tape, in addition to the nodes' states. */
+function recordTape(simulation: Simulation, tape: Tape): Disposable {
   const recording = record(simulation, tape);
   const { send } = TcpTransport.prototype;
   const { step } = Raft.prototype;
@@ -78,7 +79,7 @@ function film(simulation: Simulation, tape: Tape): Disposable {
       tape.notes.push({ atMs: timeMs, kind: "fault", text: change });
       tape.cuts.push({ atMs: timeMs, links: cutLinks(simulation, tape.nodes) });
     }
-    // It is told again as the run ends.
+    // The violation is traced a second time when the run ends.
     if (violation !== undefined && !isOver) {
       tape.notes.push({ atMs: timeMs, kind: "violation", text: plain(violation) });
     }
@@ -94,7 +95,7 @@ function film(simulation: Simulation, tape: Tape): Disposable {
   };
 }
 
-/** Links that let nothing through in one direction at least. */
+/** Links that are blocked in at least one direction. */
 function cutLinks({ network }: Simulation, nodes: readonly string[]): string[] {
   const isCut = (one: string, other: string): boolean => network.isBlocked(one, other) || network.isBlocked(other, one);
   return nodes.flatMap((one, at) =>
@@ -102,11 +103,11 @@ function cutLinks({ network }: Simulation, nodes: readonly string[]): string[] {
   );
 }
 
-/** Finds for each message that arrives the one that was sent; what never arrives was lost. */
+/** Matches each received message to the one that was sent. A message that never arrives counts as lost. */
 class Messages {
   readonly #simulation: Simulation;
   readonly #tape: Tape;
-  /** Messages that have not arrived, by what they say. */
+  /** Messages that have not arrived, by content. */
   readonly #inFlight = new Map<string, Flight[]>();
   #count = 0;
 

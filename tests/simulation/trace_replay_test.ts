@@ -3,7 +3,7 @@ import type { TraceReplay } from "../../web/tape.ts";
 import { replaySeed } from "./trace_replay.ts";
 import { runSeed } from "./run_seed.ts";
 
-Deno.test("film: one page with the end of the run in it, and the run is the same as without", async () => {
+Deno.test("trace replay: a self-contained page shows the end of the run, and recording does not change the run", async () => {
   const directory = await Deno.makeTempDir({ prefix: "balsa-film-" });
   try {
     const options = { chaosMs: 2_000 };
@@ -13,7 +13,7 @@ Deno.test("film: one page with the end of the run in it, and the run is the same
     assertEquals(page.match(/(?:src|href)="(?!data:)[^"]*"/g), null, "nothing is loaded from elsewhere");
     const [, json = ""] = /<script type="application\/json" id="film">(.*?)<\/script>/s.exec(page) ?? [];
     const { tape, endMs }: TraceReplay = JSON.parse(json);
-    assert(tape.flights.some(({ sentMs }) => sentMs > endMs - 1_000), "the film goes on to the end");
+    assert(tape.flights.some(({ sentMs }) => sentMs > endMs - 1_000), "the replay covers the end of the run");
     const leaders = tape.nodes.filter((name) => tape.frames[name]?.some(({ role }) => role === "leader"));
     assert(leaders.length > 0, "there was a leader");
     const arrived = tape.flights.filter(({ isLost }) => !isLost).length;

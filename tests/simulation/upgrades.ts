@@ -1,6 +1,7 @@
 /**
- * Two releases in one cluster. In a share of the runs all nodes begin with the older one, which does not know the newest operations,
- * and are started anew with the newer one in the course of the run; some go back. A client makes use of the newest all the while.
+ * Two releases in one cluster. In some runs all nodes start with the older release, which does not know the newest
+ * operations. They are restarted with the newer release during the run, and some are downgraded again. A client calls
+ * the newest operations throughout.
  *
  * @module
  */
@@ -19,13 +20,16 @@ import type { Simulation } from "../../raft/testing/mod.ts";
 import type { Counters } from "./counters.ts";
 import { Violation } from "./violation.ts";
 
-/** The versions of the two releases. The older one lacks the last operation that the store has gained. */
+/** The versions of the two releases. The older one lacks the store's most recently added operation. */
 export const releases = { older: keepVersionsSince - 1, newer: currentVersion } as const;
 
-/** Operations of which a run pretends that only the newer one knows them: such as clients and leaders make use of all the time. */
+/**
+ * Operations that a run pretends only the newer release knows. They were chosen because clients and leaders use them
+ * often.
+ */
 const newest = [connectWrite, setQuota];
 
-/** Until it is disposed of, the newest operations are as new as the newer release. */
+/** Marks the newest operations as introduced by the newer release, until the result is disposed of. */
 export function withNewestOperations(): Disposable {
   for (const definition of newest) Object.assign(definition, { since: releases.newer });
   return {
@@ -43,20 +47,19 @@ export function isNewest(operation: Operation | null): boolean {
 /** Pause between two calls, in milliseconds. */
 const thinkMs = 500;
 
-/** How long a call may take, in milliseconds; when all is well again, too. */
+/** Timeout of a call, also after healing, in milliseconds. */
 const timeoutMs = 5_000;
 
-/** What is said of an operation that a member does not know. */
+/** The error for an operation that some member does not support. */
 const notUnderstood = /all members must understand version|this operation is unknown/;
 
-/** The client. */
+/** The client that calls the newest operations. */
 export class NewestCalls {
   readonly #simulation: Simulation;
   readonly #counters: Counters;
   readonly #client: ServiceClient<Operation, Outcome, KvQuery, KvAnswer>;
   #isStopped = false;
 
-  /** Calls nothing yet. */
   constructor(simulation: Simulation, addresses: readonly string[], counters: Counters) {
     const { network, clock, random } = simulation.process("newest").start();
     this.#simulation = simulation;
@@ -64,7 +67,10 @@ export class NewestCalls {
     this.#client = new ServiceClient(addresses, kvProtocol, { network, clock, random, timeoutMs });
   }
 
-  /** Calls until {@link audit}. Rejects with a {@link Violation} when an operation is refused for another reason than its news. */
+  /**
+   * Calls until {@link audit}. Rejects with a {@link Violation} if an operation is rejected for any reason but its
+   * version.
+   */
   async run(): Promise<void> {
     while (!this.#isStopped) {
       const refusal = await this.#call();
@@ -75,14 +81,14 @@ export class NewestCalls {
     }
   }
 
-  /** All nodes run the newer release now, so they must understand everything. */
+  /** All nodes run the newer release now, so they must support every operation. */
   async audit(): Promise<void> {
     this.#isStopped = true;
     const refusal = await this.#call();
     if (refusal !== null) throw new Violation("versions", `all nodes run the newer release, and yet: ${refusal}`);
   }
 
-  /** Returns why a call was refused for good; null if it was not. */
+  /** Returns the error message if the call was rejected as invalid, otherwise null. */
   async #call(): Promise<string | null> {
     try {
       await this.#client.execute({ kind: "connectWrite", checks: [], mutations: [] });

@@ -1,11 +1,11 @@
 /**
- * A property of the system that does not hold.
+ * The error that reports a violated property.
  *
  * @module
  */
 import { SimulationError } from "../../raft/testing/mod.ts";
 
-/** Names of the checks that are not invariants of a step; see `invariants/` for those. */
+/** Names of the checks that are not per-step invariants; see `invariants/` for those. */
 export type EndCheckName =
   | "node-failure"
   | "node-start"
@@ -26,20 +26,19 @@ export type EndCheckName =
   | "determinism"
   | "harness";
 
-/** Thrown, or passed to the scheduler, when a check has found something. */
+/** Thrown, or passed to the scheduler, when a check fails. */
 export class Violation extends Error {
   override readonly name = "Violation";
-  /** The check. */
+  /** The name of the check that failed. */
   readonly check: string;
 
-  /** `check` has found `message`. */
   constructor(check: string, message: string, options?: ErrorOptions) {
     super(message, options);
     this.check = check;
   }
 }
 
-/** Returns what has ended a run: a violation, or an unexpected error, such as a promise without a handler or a run that never ends. */
+/** Converts the error that ended a run to a violation, including an unhandled rejection or a run that hangs. */
 export function violationOf(error: unknown): Violation {
   if (error instanceof Violation) return error;
   const text = error instanceof Error ? error.stack ?? error.message : String(error);

@@ -1,5 +1,5 @@
 /**
- * Clients of the simulated cluster: production Clerks in processes of their own, whose calls are recorded for the
+ * Clients of the simulated cluster: production Clerks in separate processes, whose calls are recorded for the
  * linearizability checker and for the ledger.
  *
  * @module
@@ -15,13 +15,15 @@ import { Ledger } from "./ledger.ts";
 import type { SwarmPlan } from "./swarm_plan.ts";
 import { Violation } from "./violation.ts";
 
-/** What no correct Clerk is told: it waits for the results of all serials from its lowest one on, which are kept. */
+/**
+ * An error that a correct Clerk never gets, since the server keeps the results from the Clerk's lowest pending serial
+ * on.
+ */
 export const discardedResultError = /no longer has its result/;
 
 export class Workload {
-  /** What the clients saw. */
+  /** The history of the clients' calls. */
   readonly recorder: HistoryRecorder;
-  /** What they wrote. */
   readonly ledger = new Ledger();
   /** Names of the client processes. */
   readonly clients: readonly string[];
@@ -35,7 +37,7 @@ export class Workload {
   readonly #random: SeededRandom;
   #isStopped = false;
 
-  /** Clients that do nothing yet. */
+  /** Starts no clients. */
   constructor(
     simulation: Simulation,
     plan: SwarmPlan,
@@ -71,27 +73,27 @@ export class Workload {
     return new Clerk(this.#addresses, { network, clock, random, timeoutMs: this.#plan.workload.timeoutMs });
   }
 
-  /** A client has thrown what no client should. */
+  /** Reports an unexpected error of a client. */
   failed(name: string, error: unknown): void {
     this.#onViolation(new Violation("harness", `client ${name} has failed: ${error}`, { cause: error }));
   }
 
-  /** Whether no further calls begin. */
+  /** Whether the workload has stopped starting calls. */
   get isStopped(): boolean {
     return this.#isStopped;
   }
 
-  /** No further calls begin. */
+  /** Stops starting calls. Calls in flight continue. */
   stop(): void {
     this.#isStopped = true;
   }
 
-  /** A key in use now. */
+  /** Draws one of the keys currently in use. */
   drawKey(random: SeededRandom): string {
     return this.#keyAt(random.integer(this.#plan.workload.keys));
   }
 
-  /** Begins a read; how it ends goes into the history. */
+  /** Records the start of a read in the history. The caller reports the outcome through the result. */
   beginRead(key: string, where = ""): RecordedCall {
     const call = this.recorder.begin({ f: "get", key });
     this.#note(call.process, () => `get ${key} ${where}`);
@@ -105,7 +107,7 @@ export class Workload {
     };
   }
 
-  /** Reads a key; the answer goes into the history. */
+  /** Reads a key and records the result in the history. */
   async get(clerk: Clerk, key: string, options: GetOptions = {}): Promise<string> {
     const call = this.beginRead(key);
     try {
@@ -120,7 +122,7 @@ export class Workload {
     }
   }
 
-  /** Puts or appends; the outcome goes into history and ledger. */
+  /** Puts or appends, and records the outcome in the history and the ledger. */
   async write(clerk: Clerk, kind: "put" | "append", key: string, paddingBytes: number): Promise<void> {
     const token = this.ledger.begin(key, kind);
     const value = this.ledger.value(token, paddingBytes);
@@ -180,7 +182,7 @@ export class Workload {
     const place = random.integer(keys);
     const key = this.#keyAt(place);
     if (random.chance(reads)) {
-      // One in ten reads asks for whatever a server has; it proves nothing, so it is not recorded.
+      // One in ten reads is a stale read. It guarantees nothing, so it is not recorded.
       if (random.chance(0.1)) await clerk.get(key, { consistency: "stale" });
       else if (random.chance(this.#plan.leaseReads)) await this.get(clerk, key, { consistency: "lease" });
       else await this.get(clerk, key);
@@ -189,7 +191,7 @@ export class Workload {
     // Every other key is only appended to, so that the ledger can account for every write to it.
     const isPut = place % 2 === 1 && random.chance(puts);
     const writes = [this.write(clerk, isPut ? "put" : "append", key, paddingBytes)];
-    // Calls of one moment travel together.
+    // Calls made in the same tick are sent as one batch.
     while (writes.length < 6 && random.chance(0.3)) {
       writes.push(this.write(clerk, "append", this.#keyAt(2 * random.integer(Math.ceil(keys / 2))), paddingBytes));
     }

@@ -1,5 +1,5 @@
 /**
- * A scenario with long links. Most elections between nodes that are equally far apart take one term; a former leader wins with a
+ * A scenario with high-latency links. Most elections between nodes that are equally far apart take one term; a former leader wins with a
  * distant vote after its neighbour is gone; and a leader keeps its term while large values cross slow links.
  *
  * @module
@@ -82,7 +82,7 @@ export async function leadOverSlowLinks(simulation: Simulation, voters: Voters):
   }
 }
 
-/** Seeds take turns with these. */
+/** Seeds cycle through these cases. */
 const cases = [
   { voterCount: 3, run: electWithDistantVote },
   { voterCount: 3, run: electAtEqualDistances },

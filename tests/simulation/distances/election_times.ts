@@ -39,7 +39,7 @@ export async function repeatFailovers(
   return elections;
 }
 
-/** Runs {@link repeatFailovers} in a simulation of its own. */
+/** Runs {@link repeatFailovers} in a new simulation. */
 export async function measureElections(
   seed: number,
   voterCount: number,

@@ -1,5 +1,5 @@
 /**
- * What the workloads of single features have in common: clients that call, and histories that are checked in the end.
+ * Types shared by the feature workloads: their clients, and the histories that are checked at the end of a run.
  *
  * @module
  */
@@ -18,33 +18,28 @@ import type { Counters } from "../counters.ts";
 import type { OperationListener } from "../monitor.ts";
 import type { Violation } from "../violation.ts";
 
-/** What features work with. */
+/** The dependencies of a feature workload. */
 export interface FeatureContext {
-  /** The world. */
   readonly simulation: Simulation;
-  /** Counts of rare events. */
   readonly counters: Counters;
-  /** To be told when something does not hold. */
   readonly onViolation: (violation: Violation) => void;
-  /** Has a listener called whenever a replica has executed a command. */
+  /** Registers a listener that is called whenever a replica has executed a command. */
   readonly onExecuted: (listener: OperationListener) => void;
-  /** Whether all clocks go alike, so that leases end when both sides think that they do. */
-  readonly hasTrueClocks: boolean;
+  /** Whether all clocks are accurate, so that the holder and the cluster agree on when a lease expires. */
+  readonly hasAccurateClocks: boolean;
 }
 
-/** One client's way to the cluster; it goes with its process. */
+/** One client of a feature workload. It lives as long as its process. */
 export interface FeatureClient {
-  /** Its name, its life included. */
+  /** Its name, including the life number. */
   readonly name: string;
   /** Its number among the clients of its feature, from 0. */
   readonly number: number;
-  /** Its Clerk. */
   readonly clerk: Clerk;
   /** A Clerk without sessions. */
   readonly sessionless: Clerk;
-  /** For its choices. */
   readonly random: SeededRandom;
-  /** Resolves after so much time of the client's own clock. */
+  /** Sleeps according to the client's own clock. */
   sleep(delayMs: number): Promise<void>;
 }
 
@@ -52,11 +47,11 @@ export interface FeatureClient {
 export interface FeatureWorkload {
   /** One call, or a few that belong together. Rejects with a {@link ClerkError} when one fails. */
   turn(client: FeatureClient): Promise<void>;
-  /** A Clerk that writes down what its caller does not see; an ordinary one unless given. */
+  /** Creates a Clerk that also records calls hidden from its caller. The default is an ordinary Clerk. */
   readonly makeClerk?: (addresses: readonly string[], options: ClerkOptions) => Clerk;
-  /** The last reads, when all is well again: they pin down what was left. */
+  /** Makes the final reads after healing, which pin down the final state. */
   audit(client: FeatureClient): Promise<void>;
-  /** What is wrong with all that was seen; null when nothing is. */
+  /** Describes what is wrong with the recorded history, or returns null. */
   problem(): string | null;
 }
 
@@ -65,15 +60,14 @@ export class FeatureHistory {
   readonly #recorder: HistoryRecorder;
   readonly #context: FeatureContext;
 
-  /** No calls yet. */
   constructor(context: FeatureContext) {
     this.#context = context;
     this.#recorder = new HistoryRecorder(() => context.simulation.nowMs * 1e6);
   }
 
   /**
-   * Makes a call and writes down what it came to. `answerOf` makes of the result what the model wants to see; undefined where
-   * the truth is not known.
+   * Makes a call and records its outcome. `answerOf` converts the result to the model's format, or returns undefined if
+   * the outcome is unknown.
    */
   async call<Result>(
     description: { readonly f: string; readonly key: string; readonly value?: JsonValue },

@@ -1,6 +1,6 @@
 /**
- * Workloads of single features of the store, beside the one of puts and appends, in a share of all runs: each with clients of
- * its own, which are killed and paused as nodes are.
+ * Workloads for individual features of the store, which run alongside the put and append workload in some runs. Each
+ * has its own clients, which are killed and paused like nodes.
  *
  * @module
  */
@@ -20,31 +20,25 @@ import type { Monitor } from "../monitor.ts";
 import type { FeatureName, SwarmPlan } from "../swarm_plan.ts";
 import { Violation } from "../violation.ts";
 
-/** Clients of each feature. */
+/** Number of clients per feature. */
 const clientsOfEach = 3;
 
-/** The longest that a call may take, in milliseconds. */
+/** Timeout of a call, in milliseconds. */
 const callTimeoutMs = 8_000;
 
-/** The longest that the last reads may take, in milliseconds. */
+/** Timeout of the final reads, in milliseconds. */
 const auditTimeoutMs = 60_000;
 
-/** Features are cut off, or dead, for so long, in milliseconds; between two such faults of all clients. */
+/** Mean interval between two client faults (a kill or a pause), across all clients, in milliseconds. */
 const faultEveryMs = 5_000;
 
-/** What all this works with. */
+/** The dependencies of {@link Features}. */
 export interface FeaturesContext {
-  /** The world. */
   readonly simulation: Simulation;
-  /** The run's plan. */
   readonly plan: SwarmPlan;
-  /** Where the cluster is. */
   readonly addresses: readonly string[];
-  /** Counts of rare events. */
   readonly counters: Counters;
-  /** Sees what replicas execute. */
   readonly monitor: Monitor;
-  /** To be told when something does not hold. */
   readonly onViolation: (violation: Violation) => void;
 }
 
@@ -60,34 +54,34 @@ const workloads: Readonly<Record<FeatureName, new (context: FeatureContext) => F
 export class Features {
   readonly #context: FeaturesContext;
   readonly #random: SeededRandom;
-  /** Those of this run, with their names; most runs have none. */
+  /** The workloads of this run, with their names. Most runs have none. */
   readonly #workloads: readonly (readonly [FeatureName, FeatureWorkload])[];
   readonly #thinkMs: number;
   #isStopped = false;
 
-  /** Draws what this run has. */
+  /** Draws the features of this run. */
   constructor(context: FeaturesContext) {
     this.#context = context;
     const { simulation, plan: { faults, features } } = context;
     this.#random = simulation.random.stream("features");
     const isChosen = this.#random.chance(features.share);
     const names = isChosen
-      ? this.#random.shuffle(features.names).slice(0, 1 + this.#random.integer(features.most))
+      ? this.#random.shuffle(features.names).slice(0, 1 + this.#random.integer(features.maxCount))
       : [];
     this.#thinkMs = this.#random.between(400, 1_400);
-    const hasTrueClocks = faults.clockRates === 0 && faults.wallJumps === 0;
+    const hasAccurateClocks = faults.clockRates === 0 && faults.wallJumps === 0;
     const onExecuted: FeatureContext["onExecuted"] = (listener) => context.monitor.operationListeners.push(listener);
-    const featureContext = { ...context, hasTrueClocks, onExecuted };
+    const featureContext = { ...context, hasAccurateClocks, onExecuted };
     this.#workloads = names.map((name) => [name, new workloads[name](featureContext)] as const);
   }
 
-  /** Clients call from now on. */
+  /** Starts the clients. */
   start(): void {
     for (const [name] of this.#clients()) this.#startClient(name);
     if (this.#workloads.length > 0) this.#faultLater();
   }
 
-  /** No further calls begin, and no further faults. */
+  /** Stops starting calls and injecting client faults. */
   stop(): void {
     this.#isStopped = true;
     for (const [name] of this.#clients()) {
@@ -96,7 +90,7 @@ export class Features {
     }
   }
 
-  /** The last reads, when all is well again. */
+  /** Makes the final reads after healing. */
   async audit(): Promise<void> {
     if (this.#workloads.length === 0) return;
     const process = this.#context.simulation.process("feature auditor");
@@ -107,11 +101,11 @@ export class Features {
       }
     } catch (error) {
       if (error instanceof Violation) throw error;
-      throw new Violation("convergence", `the last reads of a feature have failed: ${error}`, { cause: error });
+      throw new Violation("convergence", `the final reads of a feature failed: ${error}`, { cause: error });
     }
   }
 
-  /** What is wrong with all that clients have seen; null when nothing is. */
+  /** Describes what is wrong with the recorded histories, or returns null. */
   problem(): string | null {
     for (const [name, workload] of this.#workloads) {
       const problem = workload.problem();
@@ -120,7 +114,7 @@ export class Features {
     return null;
   }
 
-  /** All clients, with their workloads and their numbers there. */
+  /** All clients by name, each with its workload and its number in that workload. */
   #clients(): Map<string, readonly [FeatureWorkload, number]> {
     return new Map(
       this.#workloads.flatMap(([name, workload]) =>
@@ -152,7 +146,8 @@ export class Features {
     const { addresses } = this.#context;
     const options = { network, clock, random, timeoutMs };
     return {
-      ...{ name, number },
+      name,
+      number,
       clerk: workload.makeClerk?.(addresses, options) ?? new Clerk(addresses, options),
       sessionless: new Clerk(addresses, { ...options, sessions: false }),
       random: this.#random.stream(name),
@@ -172,7 +167,7 @@ export class Features {
     }
   }
 
-  /** Now and then a client dies, or stands still for a while. */
+  /** Periodically kills a client or pauses it for a while. */
   #faultLater(): void {
     const { simulation } = this.#context;
     simulation.scheduler.after(2 * faultEveryMs * this.#random.next(), () => {

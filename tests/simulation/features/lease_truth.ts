@@ -1,6 +1,6 @@
 /**
- * What leases and the keys tied to them must be like behind each command: a second, plainer reading of the rules,
- * which replicas are held against. It knows the calls that `leases.ts` makes, and no others.
+ * A reference model of leases and their attached keys. Replicas are compared with it after each command. It covers only
+ * the calls that `leases.ts` makes.
  *
  * @module
  */
@@ -12,38 +12,38 @@ import type { Operated } from "../monitor.ts";
 
 interface TrueLease {
   readonly ttlMs: number;
-  /** Cluster time at which nothing can be done with it any more. */
+  /** Cluster time at which the lease expires. */
   endMs: number;
-  /** Whether keys that are not looked at are tied to it, too: how many it has is then not known. */
+  /** Whether keys outside the tracked prefix are attached too, in which case the key count is unknown. */
   isShared: boolean;
 }
 
-/** A key, and the lease it is tied to; 0 for none. */
+/** A key's value and the lease it is attached to (0 for none). */
 interface TrueKey {
   readonly value: string;
   readonly lease: number;
 }
 
-/** What a write must come to; null if any outcome is as good. */
+/** The expected outcome of a write. Null if any outcome is acceptable. */
 type Expected = Outcome | null;
 
 const unknownLease: Outcome = { kind: "failed", reason: "unknownLease" };
 
-/** Each command is looked at where it is executed first. */
+/** Each command is checked on the first replica that executes it. */
 export class LeaseTruth {
   readonly #prefix: string;
   readonly #leases = new Map<number, TrueLease>();
   #keys = new Map<string, TrueKey>();
   #lastIndex = 0;
-  /** Keys that went because their lease had ended. */
+  /** Number of keys deleted because their lease expired. */
   expiredKeys = 0;
 
-  /** Looks at keys that begin with this. */
+  /** Tracks the keys with this prefix. */
   constructor(prefix: string) {
     this.#prefix = prefix;
   }
 
-  /** A store has just executed an operation. Returns what is wrong with its result; null if nothing is. */
+  /** Checks an operation that a store has just executed. Returns the problem, or null. */
   executed({ store, operation, context, outcome }: Operated): string | null {
     const { sequence, clusterTimeMs: nowMs } = context;
     if (sequence <= this.#lastIndex) return null;
@@ -54,7 +54,7 @@ export class LeaseTruth {
       const number = ended.reduce((sum, id) => sum + this.#end(id), 0);
       this.expiredKeys += number;
       const problem = isShared ? null : difference(number, outcome);
-      if (problem !== null) return `command ${sequence} ends leases ${ended.join(", ")}; its result ${problem}`;
+      if (problem !== null) return `command ${sequence} expires leases ${ended.join(", ")}; its result ${problem}`;
       return this.#compare(store, sequence, nowMs);
     }
     const expected = this.#execute(operation, sequence, nowMs);
@@ -64,7 +64,7 @@ export class LeaseTruth {
     return this.#compare(store, sequence, nowMs);
   }
 
-  /** What must come of it; undefined if it is no concern of leases. */
+  /** Applies an operation to the model and returns the expected outcome, or undefined if leases are not involved. */
   #execute(operation: Operation, index: number, nowMs: number): Expected | undefined {
     switch (operation.kind) {
       case "grantLease":
@@ -92,7 +92,7 @@ export class LeaseTruth {
     }
   }
 
-  /** A write to a key that is not looked at. */
+  /** A write to an untracked key. */
   #shared(write: KeyWrite): undefined {
     const lease = write.kind === "putWithLease" ? this.#leases.get(write.lease) : undefined;
     if (lease !== undefined) lease.isShared = true;
@@ -109,7 +109,7 @@ export class LeaseTruth {
     return 1;
   }
 
-  /** Writes a key; false if its lease is not there. */
+  /** Writes a key. Returns false if its lease has expired or does not exist. */
   #write(write: KeyWrite, nowMs: number): boolean {
     const before = this.#keys.get(write.key) ?? { value: "", lease: 0 };
     switch (write.kind) {
@@ -136,7 +136,7 @@ export class LeaseTruth {
     return lease !== undefined && nowMs < lease.endMs ? lease : undefined;
   }
 
-  /** Takes a lease away, with its keys; returns how many they were. */
+  /** Removes a lease and its keys. Returns the number of keys. */
   #end(id: number): number {
     this.#leases.delete(id);
     const keys = [...this.#keys].filter(([, { lease }]) => lease === id);
@@ -144,16 +144,22 @@ export class LeaseTruth {
     return keys.length;
   }
 
-  /** What a machine has otherwise than it must; null if nothing. */
+  /** Describes how a machine differs from the model, or returns null. */
   #compare(machine: KvMachine, index: number, nowMs: number): string | null {
     const page = machine.query({
-      ...{ kind: "range", prefix: this.#prefix, from: "", to: null, cursor: null, limit: 1_000, reverse: false },
+      kind: "range",
+      prefix: this.#prefix,
+      from: "",
+      to: null,
+      cursor: null,
+      limit: 1_000,
+      reverse: false,
       keysOnly: false,
     });
     const entries = "kind" in page && page.kind === "range" ? page.entries : [];
     const found = entries.map(({ key, value }) => `${key}=${value}`).join(" ");
     const wanted = [...this.#keys].map(([key, { value }]) => `${key}=${value}`).sort().join(" ");
-    if (found !== wanted) return `behind command ${index} there are the keys [${found}], and should be [${wanted}]`;
+    if (found !== wanted) return `after command ${index} there are the keys [${found}], and should be [${wanted}]`;
     for (const [id, { ttlMs, endMs, isShared }] of this.#leases) {
       if (isShared) continue;
       const keyCount = [...this.#keys.values()].filter(({ lease }) => lease === id).length;
@@ -162,13 +168,13 @@ export class LeaseTruth {
         nowMs < endMs ? { ttlMs, endMs, keyCount } : null,
         found === null ? null : { ttlMs: found.ttlMs, endMs: found.expiresAtMs, keyCount: found.keyCount },
       );
-      if (problem !== null) return `behind command ${index} lease ${id} ${problem}`;
+      if (problem !== null) return `after command ${index} lease ${id} ${problem}`;
     }
     return null;
   }
 }
 
-/** What is wrong with something found; null if nothing is. */
+/** Describes the mismatch, or returns null if the values are equal. */
 function difference(expected: unknown, found: unknown): string | null {
   const [wanted, text] = [JSON.stringify(expected), JSON.stringify(found)];
   return wanted === text ? null : `is ${text}, and should be ${wanted}`;

@@ -1,5 +1,5 @@
 /**
- * The second reading of the rules of leases agrees with the machine, and tells when a machine does otherwise.
+ * The reference model of leases agrees with the state machine, and detects a machine that deviates.
  */
 import { assertEquals, assertMatch } from "@std/assert";
 import type { Outcome } from "../../../kv/state/store.ts";
@@ -32,7 +32,7 @@ function scene(...more: readonly "b"[]): Scene {
   return scene;
 }
 
-Deno.test("what the machine does is what the truth says, up to the end of a lease and behind it", () => {
+Deno.test("the machine agrees with the model before and after a lease expires", () => {
   const good = scene("b");
   const writes: readonly (readonly [number, Operation])[] = [
     [50, { kind: "keepLeaseAlive", lease: 2 }],
@@ -54,14 +54,14 @@ Deno.test("what the machine does is what the truth says, up to the end of a leas
   assertEquals(good.write(152, { kind: "revokeLease", lease: 2 }), null);
 });
 
-Deno.test("an outcome, keys and leases that are not what they should be are named", () => {
+Deno.test("wrong outcomes, keys and leases are reported", () => {
   const done = (): Outcome => 0;
   assertMatch(
     scene().write(100, { kind: "keepLeaseAlive", lease: 2 }, done) ?? "",
     /should be .*unknownLease/,
   );
   assertMatch(scene().write(99, { kind: "revokeLease", lease: 2 }, done) ?? "", /is 0, and should be 1/);
-  assertMatch(scene().write(100, expire, done) ?? "", /ends leases 2; its result is/);
+  assertMatch(scene().write(100, expire, done) ?? "", /expires leases 2; its result is/);
 
   const stray = scene();
   stray.store.apply({ kind: "put", key: "lease/z", value: "" }, { sequence: 99, clusterTimeMs: 1 });

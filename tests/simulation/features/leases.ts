@@ -1,11 +1,11 @@
 /**
- * Leases, long and short, kept alive or not, and keys tied to them by clients that die, stand still and are cut off. Four
- * things must hold:
+ * Long and short leases, kept alive or not, with keys attached by clients that are killed, paused and cut off. Four
+ * properties are checked:
  *
- * - replicas do with leases and keys what the rules say; see `lease_truth.ts`;
- * - a lease that was seen to be over never comes back, and what was tied to a revoked one is not read again;
- * - where all clocks go alike, a lease does not end before its time by its holder's clock;
- * - where all clocks go alike, keys go soon after their lease has ended, without any request.
+ * - Replicas handle leases and keys as the model in `lease_truth.ts` does.
+ * - A lease that was seen expired never comes back, and a key attached to a revoked lease is never read again.
+ * - With accurate clocks, a lease does not expire early by its holder's clock.
+ * - With accurate clocks, keys are deleted soon after their lease expires, without any request.
  *
  * @module
  */
@@ -18,25 +18,25 @@ import { LeaseTruth } from "./lease_truth.ts";
 const prefix = "lease/";
 const keys = ["a", "b", "c", "d"].map((name) => prefix + name);
 
-/** How long leases are, in milliseconds. */
+/** Lease TTLs, in milliseconds. */
 const ttlsMs = [300, 1_000, 3_000];
 
-/** The last leases; what is done is mostly done to one of them. */
+/** Most calls use one of this many most recent leases. */
 const knownLeases = 4;
 
-/** When all is well again no key may outlive its lease for so long, in milliseconds. */
+/** After healing, all keys with a lease must be gone within this time, in milliseconds. */
 const auditMs = 20_000;
 
 /** A lease as clients know it. */
 interface KnownLease {
   readonly id: number;
   readonly ttlMs: number;
-  /** Until then it must last, by true time, if it is not revoked. */
+  /** The lease must last until this true time, unless it is revoked. */
   lastsUntilMs: number;
-  /** Whether it was seen to be over. */
+  /** Whether a client has seen it expired or revoked. */
   isOver: boolean;
-  /** Whether its end was requested. */
-  isUnwanted: boolean;
+  /** Whether its revocation was requested. */
+  isRevokeRequested: boolean;
   /** Whether its keys are known to be gone. */
   isRevoked: boolean;
 }
@@ -48,13 +48,12 @@ export class LeasesWorkload implements FeatureWorkload {
   readonly #leases: KnownLease[] = [];
   #nextValue = 1;
 
-  /** There are no leases yet. */
   constructor(context: FeatureContext) {
     this.#context = context;
     context.onExecuted((operated) => {
       const { expiredKeys } = this.#truth;
       const problem = this.#truth.executed(operated);
-      context.counters.add("key gone with its lease", this.#truth.expiredKeys - expiredKeys);
+      context.counters.add("key deleted with its lease", this.#truth.expiredKeys - expiredKeys);
       if (problem !== null) this.#violated(problem);
     });
   }
@@ -80,7 +79,7 @@ export class LeasesWorkload implements FeatureWorkload {
 
   /** See {@link FeatureWorkload.audit}. */
   async audit({ clerk, sleep }: FeatureClient): Promise<void> {
-    if (!this.#context.hasTrueClocks) return;
+    if (!this.#context.hasAccurateClocks) return;
     const untilMs = this.#context.simulation.nowMs + auditMs;
     for (;;) {
       const { entries } = await clerk.range({ prefix });
@@ -93,7 +92,7 @@ export class LeasesWorkload implements FeatureWorkload {
     }
   }
 
-  /** See {@link FeatureWorkload.problem}: what is wrong is told at once. */
+  /** See {@link FeatureWorkload.problem}. This workload reports violations immediately. */
   problem(): null {
     return null;
   }
@@ -104,7 +103,7 @@ export class LeasesWorkload implements FeatureWorkload {
     this.#leases.push(knownLease(await clerk.grantLease(ttlMs), ttlMs, sentAtMs));
   }
 
-  /** As most programs use leases: kept alive in the background, released in the end; no other client uses the key. */
+  /** The typical use of a lease: kept alive in the background and finally released. No other client uses the key. */
   async #hold(client: FeatureClient): Promise<void> {
     const { clerk, random, number } = client;
     const ttlMs = random.pick(ttlsMs);
@@ -119,12 +118,12 @@ export class LeasesWorkload implements FeatureWorkload {
       for (let count = 1 + random.integer(3); count > 0 && held.isHeld; count--) {
         await client.sleep(random.between(0, 2 * ttlMs));
         const found = await clerk.get(key);
-        if (found !== value && held.isHeld && this.#context.hasTrueClocks) {
+        if (found !== value && held.isHeld && this.#context.hasAccurateClocks) {
           this.#violated(`${client.name} holds lease ${held.id}, with which it has put ${value}; and reads ${found}`);
         }
       }
     } finally {
-      lease.isUnwanted = true;
+      lease.isRevokeRequested = true;
       lease.isRevoked = await held.release().catch((error) => {
         if (error instanceof ClerkError) return false;
         throw error;
@@ -132,7 +131,7 @@ export class LeasesWorkload implements FeatureWorkload {
       if (!lease.isRevoked) this.#context.counters.add("lease lost by its holder");
     }
     const found = await clerk.get(key);
-    if (lease.isRevoked && found === value) this.#violated(`${value} is read when its lease was released`);
+    if (lease.isRevoked && found === value) this.#violated(`${value} was read after its lease was released`);
   }
 
   async #keepAlive({ clerk }: FeatureClient, lease: KnownLease): Promise<void> {
@@ -142,7 +141,7 @@ export class LeasesWorkload implements FeatureWorkload {
   }
 
   async #revoke({ clerk }: FeatureClient, lease: KnownLease): Promise<void> {
-    lease.isUnwanted = true;
+    lease.isRevokeRequested = true;
     await this.#use(lease, () => clerk.revokeLease(lease.id));
     lease.isOver = lease.isRevoked = true;
   }
@@ -151,18 +150,18 @@ export class LeasesWorkload implements FeatureWorkload {
     const wasOver = lease.isOver;
     const state = await clerk.timeToLive(lease.id);
     if (state !== null && wasOver) this.#violated(`lease ${lease.id} was over, and is ${JSON.stringify(state)}`);
-    if (state !== null || !this.#context.hasTrueClocks) return;
-    this.#judgeEnd(lease);
+    if (state !== null || !this.#context.hasAccurateClocks) return;
+    this.#checkExpiry(lease);
     lease.isOver = true;
   }
 
   async #get({ clerk }: FeatureClient, key: string): Promise<void> {
     const revoked = new Set(this.#leases.filter(({ isRevoked }) => isRevoked).map(({ id }) => id));
     const value = await clerk.get(key);
-    if (value !== null && revoked.has(leaseOf(value))) this.#violated(`${key} is ${value} when the lease was revoked`);
+    if (value !== null && revoked.has(leaseOf(value))) this.#violated(`${key} is ${value} after the lease was revoked`);
   }
 
-  /** Does something that only a lease that is alive allows. */
+  /** Makes a call that requires a live lease. */
   async #use<Result>(lease: KnownLease, call: () => Promise<Result>): Promise<Result> {
     const wasOver = lease.isOver;
     try {
@@ -171,24 +170,27 @@ export class LeasesWorkload implements FeatureWorkload {
       return result;
     } catch (error) {
       if (error instanceof ClerkError && error.code === "unknownLease") {
-        this.#context.counters.add("lease found to be over");
-        this.#judgeEnd(lease);
+        this.#context.counters.add("lease found expired");
+        this.#checkExpiry(lease);
         lease.isOver = true;
       }
       throw error;
     }
   }
 
-  /** A lease was found to be over. */
-  #judgeEnd(lease: KnownLease): void {
-    if (!this.#context.hasTrueClocks || lease.isUnwanted || this.#nowMs >= lease.lastsUntilMs) return;
+  /** Checks that a lease that was found expired has not expired early. */
+  #checkExpiry(lease: KnownLease): void {
+    if (!this.#context.hasAccurateClocks || lease.isRevokeRequested || this.#nowMs >= lease.lastsUntilMs) return;
     this.#violated(`lease ${lease.id} is over at ${this.#nowMs} ms, and should last until ${lease.lastsUntilMs} ms`);
   }
 
   #drawWrites({ random }: FeatureClient, lease: KnownLease): KeyWrite[] {
     const first: KeyWrite = { kind: "put", key: random.pick(keys), value: this.#value(0) };
     const tied = keys.filter(() => random.chance(0.5)).concat(random.pick(keys)).map((key): KeyWrite => ({
-      ...{ kind: "putWithLease", key, value: this.#value(lease.id), lease: lease.id },
+      kind: "putWithLease",
+      key,
+      value: this.#value(lease.id),
+      lease: lease.id,
     }));
     return random.chance(0.5) ? [first, ...tied] : tied;
   }
@@ -197,7 +199,7 @@ export class LeasesWorkload implements FeatureWorkload {
     return `${lease}:${this.#nextValue++};`;
   }
 
-  /** True time, in whole milliseconds, as clocks tell it. */
+  /** True time, in whole milliseconds like the clocks. */
   get #nowMs(): number {
     return Math.floor(this.#context.simulation.nowMs);
   }
@@ -209,7 +211,7 @@ export class LeasesWorkload implements FeatureWorkload {
 
 /** A lease that was requested at `sentAtMs` and granted. */
 function knownLease(id: number, ttlMs: number, sentAtMs: number): KnownLease {
-  return { id, ttlMs, lastsUntilMs: sentAtMs + ttlMs, isOver: false, isUnwanted: false, isRevoked: false };
+  return { id, ttlMs, lastsUntilMs: sentAtMs + ttlMs, isOver: false, isRevokeRequested: false, isRevoked: false };
 }
 
 /** The lease that a value was put with; 0 for none. */

@@ -1,10 +1,12 @@
 /**
- * Locks with short leases, whose holders die, are paused and cut off. What a lock protects is a resource outside of the
- * cluster, which honours fencing tokens: it remembers the largest and refuses smaller ones. Three things must hold:
+ * Locks with short leases, whose holders are killed, paused and cut off. Each lock protects a resource outside the
+ * cluster that honours fencing tokens: it remembers the largest token and rejects smaller ones. Three properties are
+ * checked:
  *
- * - the calls are linearizable as those of a lock whose tokens only grow;
- * - no update of the resource is lost, however many believe that they hold the lock: that is what tokens are for;
- * - where all clocks go alike, no two believe it at the same time.
+ * - The calls are linearizable with respect to a lock whose fencing tokens only increase.
+ * - No update of the resource is lost, however many clients believe that they hold the lock. That is the purpose of
+ *   fencing tokens.
+ * - With accurate clocks, no two clients believe that they hold the lock at the same time.
  *
  * @module
  */
@@ -15,13 +17,13 @@ import { lockSpecification } from "../../../raft/testing/mod.ts";
 import { type FeatureClient, type FeatureContext, FeatureHistory, type FeatureWorkload } from "./feature_context.ts";
 import { Violation } from "../violation.ts";
 
-/** Locks; few, so that clients meet. */
+/** Few locks, so that clients contend. */
 const names = ["l1", "l2"];
 
-/** The longest that a client waits for a lock, in milliseconds. */
+/** Timeout for acquiring a lock, in milliseconds. */
 const acquireTimeoutMs = 5_000;
 
-/** What a lock protects: a counter outside of the cluster. */
+/** The resource that a lock protects: a counter outside the cluster. */
 class FencedCounter {
   #value = 0;
   /** The largest token that was seen. */
@@ -34,7 +36,7 @@ class FencedCounter {
     return this.#value;
   }
 
-  /** Replaces the value; says what it was, or null if a greater token was seen before. */
+  /** Replaces the value. Returns the old value, or null if a greater token was seen before. */
   write(token: number, value: number): number | null {
     const before = this.read(token);
     if (before !== null) this.#value = value;
@@ -43,8 +45,8 @@ class FencedCounter {
 }
 
 /**
- * Writes down what a lock asks of the cluster. Who uses the lock does not see all of it: an answer that came too late is given
- * back behind the scenes.
+ * Records the requests that a lock sends to the cluster. The lock's user does not see all of them: if a grant arrives
+ * too late, the lock releases it in the background.
  */
 class RecordingClerk extends Clerk {
   readonly #history: FeatureHistory;
@@ -77,10 +79,9 @@ export class LocksWorkload implements FeatureWorkload {
   readonly #context: FeatureContext;
   readonly #history: FeatureHistory;
   readonly #counters = new Map(names.map((name) => [name, new FencedCounter()]));
-  /** Who believes to hold each lock. */
+  /** The client that believes it holds each lock. */
   readonly #holders = new Map<string, { readonly client: string; readonly held: HeldLock }>();
 
-  /** All locks are free. */
   constructor(context: FeatureContext) {
     this.#context = context;
     this.#history = new FeatureHistory(context);
@@ -101,7 +102,7 @@ export class LocksWorkload implements FeatureWorkload {
     for (let count = 1 + random.integer(3); count > 0 && !isLost(); count--) await this.#update(client, held);
     if (isLost()) {
       this.#context.counters.add("lock lost by its holder");
-      // A careless program gives it back all the same, when it may be another's.
+      // A careless program releases the lock anyway, although another client may hold it by now.
       await client.clerk.releaseLock(name, held.token);
       return;
     }
@@ -121,7 +122,7 @@ export class LocksWorkload implements FeatureWorkload {
     const held = await (tries ? lock.tryAcquire() : lock.acquire({ timeoutMs: acquireTimeoutMs }));
     if (held === null) return null;
     const former = this.#holders.get(lock.name);
-    if (this.#context.hasTrueClocks && former?.held.isHeld === true && held.isHeld) {
+    if (this.#context.hasAccurateClocks && former?.held.isHeld === true && held.isHeld) {
       this.#violated(
         `${client.name} has lock ${lock.name} under token ${held.token}, and ${former.client} under ${former.held.token}`,
       );
@@ -130,7 +131,7 @@ export class LocksWorkload implements FeatureWorkload {
     return held;
   }
 
-  /** Counts up, with a pause between reading and writing: time enough to lose the lock without noticing. */
+  /** Increments the counter, with a pause between the read and the write in which the lock can be lost unnoticed. */
   async #update({ name, random, sleep }: FeatureClient, held: HeldLock): Promise<void> {
     const counter = this.#counters.get(held.name);
     const value = counter?.read(held.token) ?? null;

@@ -18,7 +18,7 @@ import {
 
 const epochMs = 10_000;
 
-/** Keys of one store: texts, of which some come and go, and numbers. */
+/** The keys of one store: string values, which are also deleted, and numbers. */
 const textKeys = ["a", "aa", "ab", "b"];
 const numberKeys = ["n1", "n2"];
 
@@ -32,11 +32,10 @@ export class StoreCallsWorkload implements FeatureWorkload {
   readonly #context: FeatureContext;
   readonly #history: FeatureHistory;
   readonly #stores = new Set<string>();
-  /** What was last read of each key, store included: mostly what is there. */
+  /** The last value read for each full key. Usually it is still current. */
   readonly #seen = new Map<string, { readonly value: string; readonly version: number }>();
   #nextValue = 1;
 
-  /** Nothing is written yet. */
   constructor(context: FeatureContext) {
     this.#context = context;
     this.#history = new FeatureHistory(context);
@@ -67,10 +66,10 @@ export class StoreCallsWorkload implements FeatureWorkload {
   }
 
   async #transaction(clerk: Clerk, random: SeededRandom, store: string): Promise<void> {
-    const draw = <T>(most: number, one: () => T): T[] => Array.from({ length: random.integer(most + 1) }, one);
+    const draw = <T>(max: number, one: () => T): T[] => Array.from({ length: random.integer(max + 1) }, one);
     const compare = draw(2, () => this.#drawComparison(random, store));
     const [then, otherwise] = [draw(3, () => this.#drawWrite(random)), draw(2, () => this.#drawWrite(random))];
-    // What cannot be done must take back what was done before it.
+    // A failing write must roll back the writes before it.
     if (random.chance(0.2)) then.push({ kind: "increment", key: random.pick(textKeys), by: 1 });
     const held = await this.#history.call(
       { f: "transaction", key: store, value: { compare, then: then.map(asJson), else: otherwise.map(asJson) } },
@@ -160,7 +159,7 @@ function inStore(store: string, write: KeyWrite): KeyWrite {
   return { ...write, key: `${store}/${write.key}` };
 }
 
-/** Makes the write; resolves to the number that it tells, if it does. */
+/** Executes the write. Resolves to its numeric result, or null if it has none. */
 async function execute(clerk: Clerk, store: string, write: StoreWrite): Promise<number | null> {
   if (write.kind === "deletePrefix") return await clerk.deletePrefix(`${store}/${write.prefix}`);
   const key = `${store}/${write.key}`;

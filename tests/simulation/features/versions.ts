@@ -1,8 +1,8 @@
 /**
- * Versioned puts, with sessions and without, beside plain writes to the same keys.
+ * Versioned puts, with and without sessions, mixed with plain writes to the same keys.
  *
- * A Clerk without sessions may execute a put twice: where the key was deleted in between, the second time succeeds as the
- * first did. That is what versions alone can promise, so only clients with sessions write to keys that are deleted.
+ * A Clerk without sessions may execute a put twice: if the key was deleted in between, the second attempt succeeds too.
+ * Versions alone cannot prevent that, so only clients with sessions write to keys that get deleted.
  *
  * @module
  */
@@ -21,12 +21,11 @@ const epochMs = 20_000;
 export class VersionsWorkload implements FeatureWorkload {
   readonly #context: FeatureContext;
   readonly #history: FeatureHistory;
-  /** The version that each client has seen last, by client and key: mostly the present one, at times an old one. */
+  /** The last version seen, by client and key. It is usually current and sometimes stale. */
   readonly #seen = new Map<string, number>();
   readonly #keys = new Set<string>();
   #nextValue = 1;
 
-  /** Nothing is written yet. */
   constructor(context: FeatureContext) {
     this.#context = context;
     this.#history = new FeatureHistory(context);
@@ -85,7 +84,7 @@ export class VersionsWorkload implements FeatureWorkload {
   }
 }
 
-/** A put that may have been done may be done yet: so it is no answer. */
+/** A "maybe" result counts as unknown, because the put may still take effect. */
 function answerOf(result: PutIfVersionResult): JsonValue | undefined {
   const { kind: outcome } = result;
   if (outcome === "maybe") return undefined;

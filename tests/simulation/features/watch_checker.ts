@@ -1,6 +1,6 @@
 /**
- * Holds what one watcher is told against what really happened: each change once, in order, none left out, those of one log
- * entry together.
+ * Checks the events that one watcher receives against the actual changes: each change exactly once and in order, with
+ * the changes of one log entry grouped together.
  *
  * @module
  */
@@ -8,33 +8,32 @@ import type { WatchEvent } from "../../../kv/client/watch.ts";
 import type { TrueChange, WatchTruth } from "./watch_truth.ts";
 
 export class WatchChecker {
-  /** Everything up to here, this entry excluded, was told; null before the watch has begun. */
+  /** All changes below this index were delivered. Null before the watch has started. */
   position: number | null = null;
   readonly #truth: WatchTruth;
-  readonly #isMeant: (key: string) => boolean;
-  /** What was told of an entry that has not been told to its end. */
+  readonly #isWatched: (key: string) => boolean;
+  /** The changes delivered so far for an incomplete entry. */
   #group: TrueChange[] = [];
 
-  /** Nothing was told yet. */
-  constructor(truth: WatchTruth, isMeant: (key: string) => boolean) {
+  constructor(truth: WatchTruth, isWatched: (key: string) => boolean) {
     this.#truth = truth;
-    this.#isMeant = isMeant;
+    this.#isWatched = isWatched;
   }
 
-  /** A watch begins, or goes on, at this position. */
+  /** A watch starts or resumes at this position. */
   begin(position: number): void {
     this.position = position;
-    // What was told of an entry that was not told to its end is told again.
+    // A partially delivered entry is delivered again in full.
     this.#group = [];
   }
 
-  /** Whether all that has happened was told. */
+  /** Whether all changes so far were delivered. */
   get isUpToDate(): boolean {
-    return this.position !== null && this.position > this.#truth.lastChange(this.#isMeant);
+    return this.position !== null && this.position > this.#truth.lastChange(this.#isWatched);
   }
 
-  /** The watcher is told this; returns what is wrong with it, or null. */
-  told(event: WatchEvent): string | null {
+  /** Checks an event that the watcher received. Returns the problem, or null. */
+  check(event: WatchEvent): string | null {
     if (event.kind === "snapshot") {
       const entries = event.entries.map(({ key, value, version }) => ({ key, value: String(value), version }));
       const missed = event.index + 1 < (this.position ?? 0);
@@ -43,13 +42,13 @@ export class WatchChecker {
       return this.#compare(
         `the snapshot of index ${event.index}`,
         entries,
-        this.#truth.stateAfter(event.index, this.#isMeant),
+        this.#truth.stateAfter(event.index, this.#isWatched),
       );
     }
     const { index, isLast } = event;
     const position = this.position ?? index;
-    if (index < position) return `a change of index ${index} comes behind ${position - 1}`;
-    const expected = this.#truth.next(position, this.#isMeant);
+    if (index < position) return `a change of index ${index} comes after ${position - 1}`;
+    const expected = this.#truth.next(position, this.#isWatched);
     if (index !== expected) return `a change of index ${index} comes, and the next one was at ${expected}`;
     this.position = index;
     this.#group.push(
@@ -60,12 +59,12 @@ export class WatchChecker {
     if (!isLast) return null;
     const group = this.#group;
     this.begin(index + 1);
-    return this.#compare(`what was told of index ${index}`, group, this.#truth.at(index, this.#isMeant));
+    return this.#compare(`the delivered group of index ${index}`, group, this.#truth.at(index, this.#isWatched));
   }
 
-  #compare(what: string, told: readonly TrueChange[], truth: readonly TrueChange[]): string | null {
+  #compare(what: string, delivered: readonly TrueChange[], truth: readonly TrueChange[]): string | null {
     const text = (changes: readonly TrueChange[]): string =>
       changes.map((change) => JSON.stringify(change)).sort().join();
-    return text(told) === text(truth) ? null : `${what} is ${text(told)}, and it was ${text(truth)}`;
+    return text(delivered) === text(truth) ? null : `${what} is ${text(delivered)}, and it was ${text(truth)}`;
   }
 }

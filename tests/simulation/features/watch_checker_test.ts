@@ -1,4 +1,4 @@
-/** The checker of watches finds what it is there for, and nothing else. */
+/** The watch checker detects wrong event sequences and accepts correct ones. */
 import { assertEquals } from "@std/assert";
 import type { WatchEvent } from "../../../kv/client/watch.ts";
 import type { KeyWrite } from "../../../kv/operations/transaction.ts";
@@ -14,7 +14,7 @@ function deleted(key: string, index: number, isLast = true): WatchEvent {
   return { kind: "delete", key, index, isLast };
 }
 
-/** A watcher of all keys "w/…" of a machine at which a few things have happened. */
+/** A checker for the prefix "w/", on a machine that has executed a few commands. */
 function checker(): WatchChecker {
   const machine = new KvMachine();
   const truth = new WatchTruth("w/");
@@ -27,7 +27,7 @@ function checker(): WatchChecker {
   execute(4, [{ kind: "put", key: "other", value: "1" }]);
   execute(5, [{ kind: "append", key: "w/a", value: "2" }, { kind: "put", key: "w/b", value: "3" }]);
   execute(6, [{ kind: "delete", key: "w/a" }]);
-  // A second replica executes them later, which tells nothing new.
+  // A second replica executes them later, which adds no information.
   truth.executed(new KvMachine(), 3);
   const made = new WatchChecker(truth, (key) => key.startsWith("w/"));
   made.begin(3);
@@ -36,19 +36,19 @@ function checker(): WatchChecker {
 
 const all = [put("w/a", "1", 1, 3), put("w/a", "12", 2, 5, false), put("w/b", "3", 1, 5), deleted("w/a", 6)];
 
-/** What is found wrong, in the order of the events. */
+/** The checker's result for each event. */
 function found(events: readonly WatchEvent[], watcher = checker()): (string | null)[] {
-  return events.map((event) => watcher.told(event));
+  return events.map((event) => watcher.check(event));
 }
 
-Deno.test("all that happened, once and in order, is right", () => {
+Deno.test("all changes, once each and in order, are accepted", () => {
   const watcher = checker();
   assertEquals(watcher.isUpToDate, false);
   assertEquals(found(all, watcher), [null, null, null, null]);
   assertEquals([watcher.isUpToDate, watcher.position], [true, 7]);
 });
 
-Deno.test("a snapshot takes the place of what was before it", () => {
+Deno.test("a snapshot replaces the changes before it", () => {
   const entries = [{ key: "w/a", value: "12", version: 2 }, { key: "w/b", value: "3", version: 1 }];
   assertEquals(found([{ kind: "snapshot", entries, index: 5 }, deleted("w/a", 6)]), [null, null]);
   const [problem] = found([{ kind: "snapshot", entries, index: 4 }]);
@@ -56,25 +56,25 @@ Deno.test("a snapshot takes the place of what was before it", () => {
   assertEquals(found([...all, { kind: "snapshot", entries, index: 5 }]).at(-1), "a snapshot of index 5 goes back");
 });
 
-Deno.test("an entry that was told in part is told again when the watch is taken up", () => {
+Deno.test("a partially delivered entry is delivered again when the watch resumes", () => {
   const watcher = checker();
   assertEquals(found(all.slice(0, 2), watcher), [null, null]);
   watcher.begin(watcher.position ?? 0);
   assertEquals(found(all.slice(1), watcher), [null, null, null]);
 });
 
-Deno.test("what is missing, repeated, early or torn apart is found", () => {
+Deno.test("missing, duplicated, early and split changes are detected", () => {
   const [first, second, third, last] = all;
   if (first === undefined || second === undefined || third === undefined || last === undefined) throw new Error("few");
   assertEquals(found([second]), ["a change of index 5 comes, and the next one was at 3"]);
   assertEquals(found([first, last]), [null, "a change of index 6 comes, and the next one was at 5"]);
-  assertEquals(found([first, first]), [null, "a change of index 3 comes behind 3"]);
+  assertEquals(found([first, first]), [null, "a change of index 3 comes after 3"]);
   assertEquals(found([first, second, last]), [null, null, "a change of index 6 comes, and the next one was at 5"]);
   const torn = found([first, put("w/a", "12", 2, 5)]);
-  assertEquals(torn[1]?.startsWith("what was told of index 5 is "), true);
+  assertEquals(torn[1]?.startsWith("the delivered group of index 5 is "), true);
   const twice = found([first, second, second, third]);
-  assertEquals(twice[3]?.startsWith("what was told of index 5 is "), true);
-  assertEquals(found([put("w/a", "wrong", 1, 3)])[0]?.startsWith("what was told of index 3 is "), true);
+  assertEquals(twice[3]?.startsWith("the delivered group of index 5 is "), true);
+  assertEquals(found([put("w/a", "wrong", 1, 3)])[0]?.startsWith("the delivered group of index 3 is "), true);
   assertEquals(
     found([...all, put("w/z", "9", 1, 9)]).at(-1),
     "a change of index 9 comes, and the next one was at Infinity",

@@ -1,21 +1,20 @@
 /**
- * What really happened to watched keys, seen at the replicas: which command has changed which keys, and how.
+ * The actual changes to watched keys, as observed on the replicas: which command changed which keys, and how.
  *
  * @module
  */
 import type { KvMachine } from "../../../kv/machine/machine.ts";
 
-/** A key as a command has left it; version 0 if it is gone. */
+/** The state of a key after a command. */
 export interface TrueChange {
-  /** The key. */
   readonly key: string;
-  /** Its value; "" if it is gone. */
+  /** Its value; "" if it was deleted. */
   readonly value: string;
-  /** Its version; 0 if it is gone. */
+  /** Its version; 0 if it was deleted. */
   readonly version: number;
 }
 
-/** Each command is looked at where it is executed first. */
+/** Each command is recorded on the first replica that executes it. */
 export class WatchTruth {
   readonly #prefix: string;
   /** By index, ascending; only commands that have changed something. */
@@ -23,14 +22,14 @@ export class WatchTruth {
   #state = new Map<string, TrueChange>();
   #lastIndex = 0;
 
-  /** Looks at keys that begin with this. */
+  /** Tracks the keys with this prefix. */
   constructor(prefix: string) {
     this.#prefix = prefix;
   }
 
-  /** The last command that has changed something; 0 if none has. */
-  lastChange(isMeant: (key: string) => boolean): number {
-    return [...this.#changes].findLast(([, changes]) => changes.some(({ key }) => isMeant(key)))?.[0] ?? 0;
+  /** The index of the last command that changed a watched key, or 0. */
+  lastChange(isWatched: (key: string) => boolean): number {
+    return [...this.#changes].findLast(([, changes]) => changes.some(({ key }) => isWatched(key)))?.[0] ?? 0;
   }
 
   /** A store has just executed the command `index`. */
@@ -38,7 +37,13 @@ export class WatchTruth {
     if (index <= this.#lastIndex) return;
     this.#lastIndex = index;
     const page = machine.query({
-      ...{ kind: "range", prefix: this.#prefix, from: "", to: null, cursor: null, limit: 1_000, reverse: false },
+      kind: "range",
+      prefix: this.#prefix,
+      from: "",
+      to: null,
+      cursor: null,
+      limit: 1_000,
+      reverse: false,
       keysOnly: false,
     });
     if (!("kind" in page) || page.kind !== "range") return;
@@ -55,21 +60,21 @@ export class WatchTruth {
     if (changes.length > 0) this.#changes.set(index, changes);
   }
 
-  /** What a command has done to keys that are meant; nothing, for most commands. */
-  at(index: number, isMeant: (key: string) => boolean): readonly TrueChange[] {
-    return this.#changes.get(index)?.filter(({ key }) => isMeant(key)) ?? [];
+  /** A command's changes to watched keys. Empty for most commands. */
+  at(index: number, isWatched: (key: string) => boolean): readonly TrueChange[] {
+    return this.#changes.get(index)?.filter(({ key }) => isWatched(key)) ?? [];
   }
 
-  /** The first command from `from` on that has changed a key that is meant; Infinity if there is none. */
-  next(from: number, isMeant: (key: string) => boolean): number {
+  /** The first command at or after `from` that changed a watched key, or Infinity. */
+  next(from: number, isWatched: (key: string) => boolean): number {
     for (const [index, changes] of this.#changes) {
-      if (index >= from && changes.some(({ key }) => isMeant(key))) return index;
+      if (index >= from && changes.some(({ key }) => isWatched(key))) return index;
     }
     return Infinity;
   }
 
-  /** The keys that are meant, behind a command. */
-  stateAfter(index: number, isMeant: (key: string) => boolean): readonly TrueChange[] {
+  /** The state of the watched keys after a command. */
+  stateAfter(index: number, isWatched: (key: string) => boolean): readonly TrueChange[] {
     const state = new Map<string, TrueChange>();
     for (const [at, changes] of this.#changes) {
       if (at > index) break;
@@ -78,6 +83,6 @@ export class WatchTruth {
         else state.set(change.key, change);
       }
     }
-    return [...state.values()].filter(({ key }) => isMeant(key)).sort((left, right) => left.key < right.key ? -1 : 1);
+    return [...state.values()].filter(({ key }) => isWatched(key)).sort((left, right) => left.key < right.key ? -1 : 1);
   }
 }

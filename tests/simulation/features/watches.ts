@@ -1,5 +1,6 @@
 /**
- * Watches: one client writes, the others watch, are cut off, stand still, die, and go on where they were.
+ * Watches: one client writes while the others watch. Watchers are cut off, paused and killed, and resume where they
+ * stopped.
  *
  * @module
  */
@@ -15,10 +16,10 @@ import { Violation } from "../violation.ts";
 const prefix = "watch/";
 const keys = ["a", "ab", "b", "c"].map((name) => prefix + name);
 
-/** When all is well again a watcher must have heard everything within so much time, in milliseconds. */
+/** After healing, a watcher must have received all changes within this time, in milliseconds. */
 const auditMs = 20_000;
 
-/** What the clients that watch look at; the first client writes. */
+/** The watchers' targets. Client 0 writes and has no target. */
 const targets = [{ prefix }, { prefix: `${prefix}a` }, { key: `${prefix}b` }] as const;
 
 export class WatchesWorkload implements FeatureWorkload {
@@ -27,13 +28,12 @@ export class WatchesWorkload implements FeatureWorkload {
   readonly #checkers = targets.map((target) =>
     new WatchChecker(this.#truth, (key) => "key" in target ? key === target.key : key.startsWith(target.prefix))
   );
-  /** Who goes on with each watch: the auditor may have taken over from a client whose turn is not over yet. */
+  /** The current owner of each watch. The auditor may take over from a client whose turn is still running. */
   readonly #turns: (AbortSignal | null)[] = targets.map(() => null);
   #nextValue = 1;
-  /** A lease that may have ended; keys that are tied to it disappear without a delete. */
+  /** A lease that may have expired. Keys attached to it disappear without a delete. */
   #lease: number | null = null;
 
-  /** Nothing has happened yet. */
   constructor(context: FeatureContext) {
     this.#context = context;
     context.onExecuted(({ store, context: { sequence } }) => this.#truth.executed(store, sequence));
@@ -57,12 +57,12 @@ export class WatchesWorkload implements FeatureWorkload {
       if (checker.isUpToDate) continue;
       throw new Violation(
         "watch",
-        `a watcher of ${JSON.stringify(targets[watcher])} has not heard all within ${auditMs} ms`,
+        `a watcher of ${JSON.stringify(targets[watcher])} has not received all changes within ${auditMs} ms`,
       );
     }
   }
 
-  /** See {@link FeatureWorkload.problem}: what is wrong is told at once. */
+  /** See {@link FeatureWorkload.problem}. This workload reports violations immediately. */
   problem(): null {
     return null;
   }
@@ -90,16 +90,16 @@ export class WatchesWorkload implements FeatureWorkload {
       if (snapshot !== "first") checker.begin(started);
       for await (const event of watch) {
         if (!isMine()) return;
-        const problem = checker.told(event);
+        const problem = checker.check(event);
         if (problem !== null) this.#context.onViolation(new Violation("watch", `${client.name}: ${problem}`));
-        if (event.kind === "snapshot") counters.add("watch told a snapshot");
-        else if (position !== null) counters.add("watch taken up again");
+        if (event.kind === "snapshot") counters.add("watch received a snapshot");
+        else if (position !== null) counters.add("watch resumed");
         if (isEnough()) return;
       }
     } catch (error) {
       if (!(error instanceof ClerkError)) throw error;
       if (!(error instanceof CompactedError) || !isMine()) return;
-      counters.add("watch from a forgotten index");
+      counters.add("watch from a compacted index");
       checker.position = null;
       if (!signal.aborted) await this.#watch(client, watcher, signal, isEnough);
     }

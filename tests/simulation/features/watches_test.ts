@@ -1,6 +1,6 @@
 /**
- * Watchers hand over: the auditor goes on where a client's turn is not over yet, and what that client still hears is no
- * change told twice.
+ * Handing over a watch: the auditor takes over while a client's turn is still running, and the events that this client
+ * still receives must not count as duplicates.
  *
  * @module
  */
@@ -12,11 +12,13 @@ import { CalmWorld } from "../calm_world.ts";
 import type { FeatureClient } from "./feature_context.ts";
 import { WatchesWorkload } from "./watches.ts";
 
-Deno.test("a server that has handed a watch over reports nothing more of it", async () => {
+Deno.test("a client that has handed over a watch no longer reports its events", async () => {
   using world = new CalmWorld();
   const { simulation, counters, violations, cluster, monitor } = world;
   const workload = new WatchesWorkload({
-    ...{ simulation, counters, hasTrueClocks: true },
+    simulation,
+    counters,
+    hasAccurateClocks: true,
     onViolation: (violation) => violations.push(violation),
     onExecuted: (listener) => monitor.operationListeners.push(listener),
   });
@@ -24,7 +26,11 @@ Deno.test("a server that has handed a watch over reports nothing more of it", as
     const { network, clock, random } = simulation.process(name).start();
     const clerk = new Clerk(cluster.addresses, { network, clock, random, timeoutMs: Infinity });
     return {
-      ...{ name, number, clerk, sessionless: clerk, random: new SeededRandom(number) },
+      name,
+      number,
+      clerk,
+      sessionless: clerk,
+      random: new SeededRandom(number),
       sleep: (delayMs) => sleep(clock, delayMs),
     };
   }
@@ -33,7 +39,7 @@ Deno.test("a server that has handed a watch over reports nothing more of it", as
     const writer = client("writer", 0);
     await writer.clerk.put("watch/a", "1");
     const [first, second, auditor] = [client("first", 1), client("second", 1), client("auditor", 3)];
-    // Both of them, and the auditor, go on with the watch of the first target.
+    // Both clients and the auditor continue the watch of the first target.
     const turns = [workload.turn(first), workload.turn(second)];
     await simulation.sleep(500);
     const audit = workload.audit(auditor);

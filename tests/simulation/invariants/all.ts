@@ -27,27 +27,26 @@ import { replicaState } from "./replica_state.ts";
 import { stateMachineSafety } from "./state_machine_safety.ts";
 import { versions } from "./versions.ts";
 
-/** What invariants ask for. */
+/** The dependencies of the invariants. */
 export interface InvariantContext {
-  /** What the cluster has agreed on. */
   readonly committed: CommittedLog;
   /** The latest life of a node. */
   readonly viewOf: (id: string) => NodeView | undefined;
   /** Whether a node holds a lease at this moment. */
   readonly holdsLease: (node: NodeView) => boolean;
-  /** The nodes that do. */
+  /** The nodes that currently hold a lease. */
   readonly leaseHolders: () => readonly NodeView[];
-  /** A repeated write was answered with the result of the first. */
+  /** Called when a duplicate write was answered with the original result. */
   readonly onRepeat: () => void;
   /** See `MachineOptions`. */
   readonly maxRaftState: number;
-  /** What a life of a node understands, by its label. */
+  /** The version that one life of a node supports, given its label. */
   readonly versionOf: (label: string) => number;
-  /** Whether nodes go back to an older release. */
+  /** Whether nodes may be downgraded to an older release. */
   readonly allowsDowngrades: boolean;
 }
 
-/** Fresh invariants for one run: the special ones first, so that a report names the sharpest. */
+/** Fresh invariants for one run. The specific ones come first, so that a report names the most precise violation. */
 export function allInvariants(context: InvariantContext): Invariant[] {
   const { committed, viewOf, onRepeat, maxRaftState, versionOf, allowsDowngrades } = context;
   return [

@@ -1,5 +1,5 @@
 /**
- * All nodes, in all their lives, call the same entry committed at the same index.
+ * All nodes commit the same entry at the same index, across restarts too.
  *
  * @module
  */
@@ -19,7 +19,7 @@ export function commitAgreement(committed: CommittedLog): Invariant {
         const known = committed.at(index);
         const term = log.termAt(index);
         if (known === undefined || term === undefined || known.term === term) continue;
-        return `${label} calls entry ${index} of term ${term} committed: it was one of term ${known.term} before`;
+        return `${label} commits entry ${index} of term ${term}: a node committed one of term ${known.term} before`;
       }
       return null;
     },

@@ -1,6 +1,6 @@
 /**
- * The commit rule for leaders (paper, Figure 2, last line): what a leader commits is an entry of its own term, and a quorum
- * holds it durably.
+ * The commit rule for leaders (paper, Figure 2, last line): a leader advances its commit index only to an entry of its
+ * own term that a quorum holds durably.
  *
  * @module
  */
@@ -29,7 +29,7 @@ export function commitRule(committed: CommittedLog, viewOf: (id: string) => Node
   };
 }
 
-/** Counted here, not by the core under test. An empty set has no majority. */
+/** Counted here, not by the core under test. An empty set needs no majority. */
 function isMajority(members: readonly string[], holds: (member: string) => boolean): boolean {
   return members.length === 0 || 2 * members.filter(holds).length > members.length;
 }

@@ -1,8 +1,8 @@
 /**
- * Who is a member: the latest configuration in a node's log counts, committed or not, and none that was cut off (thesis 4.1); a
- * snapshot carries the one that held where it was taken (thesis 5); and only voters campaign and lead.
+ * Membership: a node uses the latest configuration in its log, committed or not, and never a truncated one (thesis
+ * 4.1). A snapshot carries the configuration in effect at its last index (thesis 5). Only voters campaign and lead.
  *
- * The latest configuration is looked for in the entries themselves, beside the core's own account of them.
+ * The latest configuration is derived from the entries, independently of the core's bookkeeping.
  *
  * @module
  */
@@ -18,7 +18,7 @@ interface SeenEntry {
   readonly configuration: Configuration;
 }
 
-/** Active configurations are those of the log, and those of snapshots are the committed ones. */
+/** The active configuration matches the log, and a snapshot's configuration matches the committed one. */
 export function configurationMatchesLog(committed: CommittedLog): Invariant {
   /** Every configuration entry that any node ever had. */
   const seen: SeenEntry[] = [];
@@ -32,7 +32,7 @@ export function configurationMatchesLog(committed: CommittedLog): Invariant {
       if (entry.index > last.index || entry.index < (latest?.index ?? 0)) continue;
       if (committed.at(entry.index)?.term === entry.term) latest = entry;
     }
-    // What was just received is to be gone by, too.
+    // The configuration of a snapshot that was just received must also have taken effect.
     if (latest === undefined || textOf(latest.configuration) === textOf(configuration)) return activeProblem(view);
     return `${view.label} has a snapshot at ${last.index} with members ${textOf(configuration)}: those of entry ` +
       `${latest.index} are ${textOf(latest.configuration)}`;
@@ -54,7 +54,7 @@ export function configurationMatchesLog(committed: CommittedLog): Invariant {
   };
 }
 
-/** A node that begins to campaign or to lead is a voter, or was one before a change that is not committed. */
+/** A node that starts to campaign or to lead is a voter, or was one before a change that is not committed. */
 export function candidateIsVoter(): Invariant {
   return {
     name: "candidate-is-voter",
@@ -82,7 +82,7 @@ function configurationsOf({ log }: RaftState, index: LogIndex): Configuration[] 
 function activeProblem({ label, state }: NodeView): string | null {
   const active = textOf(state.log.configuration);
   const expected = textOf(configurationsOf(state, state.log.last.index).at(-1));
-  return active === expected ? null : `${label} goes by members ${active}: the latest in its log are ${expected}`;
+  return active === expected ? null : `${label} uses members ${active}: the latest in its log are ${expected}`;
 }
 
 function textOf(configuration: Configuration | undefined): string {

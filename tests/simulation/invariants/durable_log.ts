@@ -1,5 +1,5 @@
 /**
- * What a node has acknowledged, or counted for itself, as durable is in its log after a restart.
+ * Every entry that a node has acknowledged, or counted as durable, is in its log after a restart.
  *
  * @module
  */
@@ -12,7 +12,7 @@ export function durableLog(): Invariant {
     name: "durable-log",
     started({ label, state, promises }) {
       const { durable } = promises;
-      // A snapshot that arrived stands for what was committed: it may have overruled the promise before the node was told.
+      // A received snapshot holds committed state. It may have superseded the promise before the core was notified.
       if (durable.index <= state.log.snapshot.last.index) return null;
       if (state.log.last.index >= durable.index && state.log.contains(durable)) return null;
       return `${label} starts with a log up to ${state.log.last.index} of term ${state.log.last.term}: it has promised ` +
@@ -20,12 +20,13 @@ export function durableLog(): Invariant {
     },
     logChanged({ label, state, promises, wasShortened }, removed) {
       const first = removed[0];
-      // A snapshot that the log contains the last entry of leaves what follows it alone (paper, Figure 13, receiver 6).
+      // If the log contains a snapshot's last entry, the entries after it must be retained (paper, Figure 13, receiver
+      // 6).
       if (first !== undefined && wasShortened) {
         return `${label} deletes entry ${first.index}, with which nothing conflicts`;
       }
       if (first === undefined || promises.durable.index < first.index) return null;
-      // A newer leader has overruled the promise; what lies before stays promised.
+      // A newer leader has overruled the promise. The entries before the truncation stay promised.
       const index = first.index - 1;
       promises.durable = { index, term: state.log.termAt(index) ?? 0 };
       return null;
@@ -33,15 +34,15 @@ export function durableLog(): Invariant {
     stepped(node) {
       const { persistedIndex } = node.state.log;
       if (!isOnDisk(node, persistedIndex)) {
-        return `${node.label} counts entry ${persistedIndex} as durable: no write that held it has ended`;
+        return `${node.label} counts entry ${persistedIndex} as durable: no write that contained it has completed`;
       }
       if (persistedIndex > node.promises.durable.index) promise(node, persistedIndex);
       return null;
     },
     sent(node, message) {
       if (message.type !== "AppendEntriesReply" || !message.success) return null;
-      // An answer of an earlier term speaks of the log as it was then: the entries were taken in that term, and a leader of
-      // a later one may have replaced them while they were being written.
+      // A reply of an earlier term describes the log as it was then. A leader of a later term may have replaced the
+      // entries while they were being written.
       if (message.term < node.state.currentTerm) return null;
       const { matchIndex } = message;
       if (matchIndex > node.state.log.last.index) {
@@ -53,7 +54,7 @@ export function durableLog(): Invariant {
   };
 }
 
-/** What a snapshot covers is durable with it. */
+/** Entries covered by a snapshot count as durable. */
 function isOnDisk({ state: { log }, disk }: NodeView, index: number): boolean {
   const term = log.termAt(index);
   return term === undefined || index <= log.snapshot.last.index || disk.holds({ index, term });

@@ -1,5 +1,5 @@
 /**
- * A node votes at most once a term, whatever crashes lie between, and knows after a restart what it has voted.
+ * A node votes at most once per term, even across crashes, and remembers its vote after a restart.
  *
  * @module
  */

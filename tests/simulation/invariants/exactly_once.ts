@@ -1,5 +1,5 @@
 /**
- * A write of a session changes the state at most once, however often its command stands in the log, alone or among others.
+ * A session's write changes the state at most once, however often it appears in the log, alone or in a batch.
  *
  * @module
  */
@@ -11,7 +11,7 @@ interface First {
   readonly answer: string;
 }
 
-/** One operation of a session's command, and its result; null where the session no longer has it. */
+/** One operation of a session's command, and its result (null if the session has discarded it). */
 interface Write {
   readonly key: string;
   readonly outcome: Outcome | null;
@@ -25,7 +25,7 @@ function writesOf({ command, result }: Execution): Write[] {
   );
 }
 
-/** `onRepeat` is told of each repeated write that was answered with the result of the first. */
+/** `onRepeat` is called for each duplicate write that was answered with the original result. */
 export function exactlyOnce(onRepeat: () => void): Invariant {
   const firsts = new Map<string, First>();
   const repeats = new Set<number>();

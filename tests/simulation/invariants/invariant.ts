@@ -1,6 +1,6 @@
 /**
- * What a safety check of the simulation looks like: it is told of everything that happens to any node, and says what is
- * wrong with it, or null.
+ * The interface of a safety check. It is notified of every event on every node, and returns a description of the
+ * problem, or null.
  *
  * @module
  */
@@ -13,13 +13,12 @@ import type { KvCommand, KvResult } from "../observation.ts";
 
 /** One command as a replica has just executed it. */
 export interface Execution {
-  /** The replica, life included: `n2#3`. */
+  /** The replica's label, including the life number: `n2#3`. */
   readonly replica: string;
   /** Index of the command before it on the same replica; null after a start or a restored snapshot. */
   readonly previousIndex: number | null;
-  /** The command. */
   readonly command: KvCommand;
-  /** Where it stands. */
+  /** The entry's index, term and cluster time. */
   readonly context: ApplyContext;
   /** The operation's result. */
   readonly result: KvResult;
@@ -33,11 +32,11 @@ export interface Execution {
 export interface Invariant {
   /** Its name, for reports. */
   readonly name: string;
-  /** A life of a node begins: its core was made from what the disk held. */
+  /** A node has started, and its core was restored from disk. */
   started?(node: NodeView): string | null;
   /** A core has taken a step. */
   stepped?(node: NodeView, before: StateCapture): string | null;
-  /** A step has changed the log: `removed` was cut off its end, then `added` appended. Called before `stepped`. */
+  /** A step has changed the log: `removed` was truncated, then `added` was appended. Called before `stepped`. */
   logChanged?(node: NodeView, removed: readonly EntryId[], added: readonly Entry[]): string | null;
   /** A node hands a message to its transport. */
   sent?(node: NodeView, message: Message): string | null;

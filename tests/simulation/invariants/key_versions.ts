@@ -1,12 +1,13 @@
 /**
- * No key has the same version twice: not even when it was deleted in between. From the entry on that begins with the rule.
+ * No key has the same version twice, even if it was deleted in between. This holds from the `keepVersions` entry on,
+ * which enables monotonic key versions.
  *
  * @module
  */
 import type { Operation } from "../../../kv/operations/mod.ts";
 import type { Execution, Invariant } from "./invariant.ts";
 
-/** Returns the key that gets the version that an operation returns; null if it returns none. */
+/** Returns the key whose new version is the operation's result, or null if the result is not a version. */
 function versionedKeyOf(operation: Operation): string | null {
   switch (operation.kind) {
     case "put":
@@ -24,25 +25,25 @@ function versionedKeyOf(operation: Operation): string | null {
 export function keyVersions(): Invariant {
   /** The highest version that each key has had. */
   const highest = new Map<string, number>();
-  /** Writes of sessions that were executed: repeated ones are answered with the first result. */
+  /** Session writes already executed. Duplicates are answered with the original result. */
   const done = new Set<string>();
-  let hasBegun = false;
+  let isEnabled = false;
   let lastIndex = 0;
   return {
     name: "key-versions",
     executed({ replica, command, result, context: { index } }: Execution) {
-      // The replicas execute the same commands; the first one tells for all.
+      // All replicas execute the same commands, so checking the first one is enough.
       if (index <= lastIndex || (command.kind !== "batch" && command.kind !== "plain")) return null;
       lastIndex = index;
       if (result.kind !== "results") return null;
       for (const [at, operation] of command.commands.entries()) {
         if (operation === null) continue;
-        hasBegun ||= operation.kind === "keepVersions";
+        isEnabled ||= operation.kind === "keepVersions";
         const [key, version] = [versionedKeyOf(operation), result.results[at]];
         const write = command.kind === "batch" ? `${command.session}.${command.firstSerial + at}` : "";
         const isRepeated = done.has(write);
         if (write !== "") done.add(write);
-        if (!hasBegun || key === null || typeof version !== "number" || isRepeated) continue;
+        if (!isEnabled || key === null || typeof version !== "number" || isRepeated) continue;
         const before = highest.get(key) ?? 0;
         if (version <= before) return `${replica} gives ${key} version ${version} at ${index}; it has had ${before}`;
         highest.set(key, version);

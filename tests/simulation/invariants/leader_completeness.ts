@@ -12,7 +12,7 @@ export function leaderCompleteness(committed: CommittedLog): Invariant {
     name: "leader-completeness",
     stepped({ label, state }, before) {
       if (state.role !== "leader" || before.role === "leader") return null;
-      // The highest slot committed in an earlier term stands for all before it, by Log Matching.
+      // The highest slot committed in an earlier term implies all earlier ones, by Log Matching.
       for (let index = committed.lastIndex; index > state.log.snapshot.last.index; index--) {
         const slot = committed.at(index);
         if (slot === undefined || slot.committedInTerm >= state.currentTerm) continue;

@@ -1,7 +1,7 @@
 /**
- * Leader Lease (thesis section 6.4.1): when a leader is elected no node holds a lease of an earlier term; a node with a lease
- * has every entry that any node has committed, and has applied it when it answers a read. True as long as clocks keep to their
- * bound.
+ * Leader Lease (thesis section 6.4.1): when a leader is elected, no node holds a lease of an earlier term. A node with
+ * a lease has every entry that any node has committed, and has applied it when it answers a read. This holds as long as
+ * clock drift stays within its bound.
  *
  * @module
  */
@@ -9,13 +9,12 @@ import type { CommittedLog } from "../committed_log.ts";
 import type { NodeView } from "../node_view.ts";
 import type { Invariant } from "./invariant.ts";
 
-/** What the invariant looks at. */
+/** The invariant's dependencies. */
 export interface LeaseContext {
-  /** What the cluster has agreed on. */
   readonly committed: CommittedLog;
   /** Whether a node holds a lease at this moment. */
   readonly holdsLease: (node: NodeView) => boolean;
-  /** The nodes that do. */
+  /** The nodes that currently hold a lease. */
   readonly leaseHolders: () => readonly NodeView[];
 }
 

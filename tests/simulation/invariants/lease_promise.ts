@@ -1,6 +1,7 @@
 /**
- * Lease Promise: a leader counts the answers to all rounds after the start of its lease. So a follower that receives a message of
- * such a round has promised to stay silent, whatever the transport has made of the message on its way.
+ * Lease Promise: a leader counts the replies to every round after the start of its lease. A follower that receives a
+ * message of such a round must therefore promise not to vote or campaign, even if the transport has rewritten the
+ * message.
  *
  * @module
  */

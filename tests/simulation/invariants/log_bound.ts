@@ -1,6 +1,6 @@
 /**
- * A leader takes in no command when its log has all the bytes that it may have, see `raft/node/snapshots.ts`: with the last
- * command that it has taken in the log is larger than its bound by less than that command.
+ * A leader accepts no command while its log is at its size bound (see `raft/node/snapshots.ts`). The log therefore
+ * exceeds the bound by less than the last accepted command.
  *
  * @module
  */
@@ -8,7 +8,7 @@ import { entryBytes, entryOverheadBytes } from "../../../raft/core/log.ts";
 import { logBoundBytes } from "../../../raft/node/snapshots.ts";
 import type { Invariant } from "./invariant.ts";
 
-/** `maxRaftState` is that of all nodes. */
+/** `maxRaftState` is the setting shared by all nodes. */
 export function logBound(maxRaftState: number): Invariant {
   return {
     name: "log-bound",
@@ -21,7 +21,7 @@ export function logBound(maxRaftState: number): Invariant {
       const boundBytes = logBoundBytes(maxRaftState, snapshotBytes);
       const bytes = logBytes + log.unpersistedBytes - entryBytes(last) - entryOverheadBytes;
       if (bytes < boundBytes) return null;
-      return `${label}: a command was taken in at index ${last.index} though the log had ${bytes} bytes of ${boundBytes}`;
+      return `${label}: a command was accepted at index ${last.index} although the log had ${bytes} bytes of ${boundBytes}`;
     },
   };
 }

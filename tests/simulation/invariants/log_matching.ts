@@ -13,7 +13,7 @@ interface Known {
   readonly previousTerm: Term | undefined;
 }
 
-/** Distinguishes entries of the same index and term; indexes of a simulation stay far below. */
+/** Packs a term and an index into one number. Simulated indexes stay far below this bound. */
 const indexBound = 2 ** 24;
 
 export function logMatching(): Invariant {
@@ -41,7 +41,7 @@ export function logMatching(): Invariant {
   };
 }
 
-/** FNV-1a over all that an entry holds. */
+/** FNV-1a over an entry's contents. */
 function digestOf(entry: Entry): number {
   let digest = 0x811c9dc5 ^ entry.kind.length;
   const mix = (value: number): void => {

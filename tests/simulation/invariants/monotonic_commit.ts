@@ -1,5 +1,5 @@
 /**
- * Within a life of a node neither commitIndex nor lastApplied goes back, and nothing committed is deleted.
+ * Between restarts, a node's commitIndex and lastApplied never decrease, and no committed entry is deleted.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * A node's state makes sense by itself, and follows from what it was a step ago; see `core_invariants.ts`.
+ * A node's state is internally consistent, and a valid successor of its previous state; see `core_invariants.ts`.
  *
  * @module
  */

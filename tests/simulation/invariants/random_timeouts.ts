@@ -1,6 +1,6 @@
 /**
  * Election timeouts are random (paper section 5.2). The tie-break between pre-candidates resolves most collisions, so equal
- * timeouts would rarely show as a missing leader. But a node yields only once a term, and then only chance separates candidates.
+ * timeouts would rarely show as a missing leader. But a node yields only once per term, and then only chance separates candidates.
  *
  * @module
  */

@@ -1,13 +1,16 @@
 /**
- * While a cluster is upgraded no replica executes what its node does not understand; and unless nodes go back to an older release,
- * none is given anything of the kind.
+ * During an upgrade, no replica executes an operation that its node does not support. Unless nodes are downgraded, no
+ * node even receives an unsupported cluster version.
  *
  * @module
  */
 import { isNewest, releases } from "../upgrades.ts";
 import type { Invariant } from "./invariant.ts";
 
-/** `versionOf` tells what a life of a node understands, by its label; `allowsDowngrades` whether later ones may understand less. */
+/**
+ * `versionOf` returns the version that one life of a node supports, given its label. `allowsDowngrades` is true if nodes may be
+ * downgraded.
+ */
 export function versions(versionOf: (label: string) => number, allowsDowngrades: boolean): Invariant {
   return {
     name: "versions",
@@ -21,7 +24,7 @@ export function versions(versionOf: (label: string) => number, allowsDowngrades:
       const beyond = added.find((entry) =>
         entry.kind === "configuration" && entry.configuration.version > versionOf(label)
       );
-      return beyond === undefined ? null : `${label} gets a version at ${beyond.index} that it has never understood`;
+      return beyond === undefined ? null : `${label} gets a version at ${beyond.index} that it does not support`;
     },
   };
 }

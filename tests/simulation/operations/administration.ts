@@ -1,5 +1,5 @@
 /**
- * Generators for exports, backups, the status and tokens. Exports, backups and the status have timeouts of their own.
+ * Generators for exports, backups, the status and tokens. Exports, backups and the status have their own timeouts.
  *
  * @module
  */

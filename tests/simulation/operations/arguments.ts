@@ -1,6 +1,6 @@
 /**
- * Random arguments for one client's calls: mostly its own keys, with empty, maximal and non-BMP strings among them, and now and
- * then an invalid string or a key that its token does not cover.
+ * Random arguments for one client's calls. Most are its own keys, including empty, maximal and non-BMP strings. A few
+ * are invalid strings or keys that its token does not cover.
  *
  * @module
  */
@@ -9,11 +9,24 @@ import type { Value } from "../../../kv/values.ts";
 import { utf8Bytes } from "../../../raft/encoding/fields.ts";
 import type { SeededRandom } from "../../../raft/testing/mod.ts";
 
-/** The clients' prefixes. None begins with another, and they are neighbours in the order of keys. */
+/** The clients' prefixes. None is a prefix of another, and they are adjacent in key order. */
 export const prefixes: readonly string[] = ["app/", "app0", "team📁", "team📂", "z\ud7ff", "z\uffff"];
 
 const names = [
-  ...["", "a", "a/b", "a/c", "b:1", "📁", "📁x/y", "📂z", "\uffff", "\ud7ff", "\u{10ffff}", "\0", "\ufeff", "é€"],
+  "",
+  "a",
+  "a/b",
+  "a/c",
+  "b:1",
+  "📁",
+  "📁x/y",
+  "📂z",
+  "\uffff",
+  "\ud7ff",
+  "\u{10ffff}",
+  "\0",
+  "\ufeff",
+  "é€",
 ];
 const strings = ["", "1", "-7", String(2 ** 48), "word", "\ufeff", "📁€\0", '{"a":[1]}', "long ".repeat(500)];
 const illFormed = ["\ud83d", "\udcc1", "\udcc1\ud83d"];
@@ -27,7 +40,7 @@ export class Arguments {
   readonly #isRestricted: boolean;
   readonly #keys: readonly string[];
   #refusal: Refusal | null = null;
-  /** How many more values may have the maximum size; they cost much time. */
+  /** How many more values may have the maximum size. Such values are slow to simulate. */
   #largestValues: number;
 
   /** `isRestricted`: the client's token covers only `prefix`. */
@@ -39,7 +52,7 @@ export class Arguments {
     this.#largestValues = random.chance(0.05) ? 1 : 0;
   }
 
-  /** Returns why the call with the arguments drawn since the last one must be refused; null if it must not be. */
+  /** Returns why the call with the arguments drawn since the last call must be refused, or null if it must succeed. */
   takeRefusal(): Refusal | null {
     const refusal = this.#refusal;
     this.#refusal = null;
@@ -61,7 +74,7 @@ export class Arguments {
     return this.#random.pick(this.#keys);
   }
 
-  /** Returns this client's key of the maximum size, mostly of characters with three bytes. */
+  /** Returns this client's key of the maximum size, made mostly of three-byte characters. */
   longestKey(): string {
     const free = maxKeyBytes - utf8Bytes(this.#prefix);
     return this.#prefix + "€".repeat(Math.floor(free / 3)) + "x".repeat(free % 3);
@@ -86,7 +99,7 @@ export class Arguments {
     return random.chance(0.6) ? this.#prefix : this.ownKey();
   }
 
-  /** Returns a bound or a cursor. Those may lie outside the prefix. */
+  /** Returns a bound or a cursor, which may lie outside the prefix. */
   bound(): string {
     const random = this.#random;
     if (random.chance(0.02)) return this.#invalidKey();

@@ -1,6 +1,6 @@
 /**
  * A client of the operations scenario: a Clerk, a client of the published protocol, and the model of its keys. Its calls have no
- * timeout, so each has a known outcome; `impatient_client.ts` makes those that have one.
+ * timeout, so each has a known outcome; `impatient_client.ts` makes the calls that can time out.
  *
  * @module
  */
@@ -21,7 +21,7 @@ import { codeOf } from "./error_code.ts";
 import type { ImpatientClient } from "./impatient_client.ts";
 import { expectSame, type KeyOperation, Model, type Result } from "./model.ts";
 
-/** What all clients share. */
+/** State shared by all clients. */
 export interface World {
   readonly simulation: Simulation;
   readonly counters: Counters;
@@ -42,7 +42,7 @@ export interface Connection extends Pick<Platform, "network" | "clock" | "random
 
 export class Client {
   readonly world: World;
-  /** All its keys begin with this. */
+  /** The prefix of all its keys. */
   readonly prefix: string;
   /** Whether its token covers only {@link prefix}. */
   readonly isRestricted: boolean;
@@ -51,13 +51,13 @@ export class Client {
   readonly model = new Model();
   readonly connection: Connection;
   readonly clerk: Clerk;
-  /** Sends what a Clerk never sends. */
+  /** Sends requests that a Clerk would never send. */
   readonly service: ServiceClient<Operation, Outcome, KvQuery, KvAnswer>;
-  /** The number of calls that have ended. */
+  /** The number of completed calls. */
   answered = 0;
   #unique = 0;
 
-  /** `name` is that of its machine. `prefixToken` covers only `prefix`; without it the client has all rights. */
+  /** `name` names its machine. `prefixToken` covers only `prefix`; without it the client has all rights. */
   constructor(world: World, name: string, prefix: string, prefixToken: string | undefined) {
     const { network, clock, random } = world.simulation.process(name).start();
     this.world = world;
@@ -107,8 +107,8 @@ export class Client {
   }
 
   /**
-   * Executes an operation with `run`, and on the model. `run` returns the result, or undefined for a success whose result it does
-   * not show.
+   * Executes an operation with `run` and on the model, and compares the results. `run` returns undefined if the call
+   * succeeds without exposing its result.
    */
   async write(operation: KeyOperation, run: () => Promise<Result | void>): Promise<void> {
     const refusal = this.args.takeRefusal();

@@ -19,7 +19,7 @@ export class Cluster {
   readonly #maxRaftState: number;
   readonly #servers = new Map<string, KvServer>();
 
-  /** No node runs yet. */
+  /** Starts no nodes. */
   constructor(simulation: Simulation, counters: Counters) {
     this.#simulation = simulation;
     this.#counters = counters;
@@ -44,7 +44,7 @@ export class Cluster {
     return [...this.#servers.values()];
   }
 
-  /** Starts all nodes that do not run, and reconnects all machines. */
+  /** Starts all nodes that are down, and reconnects all machines. */
   heal(): void {
     this.#simulation.network.heal();
     for (const name of this.names) if (!this.#simulation.process(name).isAlive) this.#start(name);
@@ -82,7 +82,7 @@ export class Cluster {
         return this.losePower();
       case "partition":
         network.partition([[name], this.names.filter((other) => other !== name)]);
-        return this.#counters.add("node cut off from its peers alone");
+        return this.#counters.add("node cut off from its peers only");
       case "cut":
         network.disconnect(name);
         return this.#counters.add("node cut off");

@@ -39,7 +39,7 @@ export function revokeLease(client: Client): Promise<void> {
   return client.write({ kind: "revokeLease", lease }, () => client.clerk.revokeLease(lease));
 }
 
-/** Checks the client's leases among `found` against those of the model that `isWanted`. */
+/** Checks the client's leases among `found` against the model's leases that `isWanted` selects. */
 function checkLeases({ model }: Client, found: readonly LeaseState[], isWanted: (lease: number) => boolean): void {
   const keysOf = (id: number): number =>
     model.keys({ prefix: "" }).filter((key) => model.entry(key)?.lease === id).length;
@@ -95,14 +95,14 @@ export async function expiry(client: Client): Promise<void> {
     for (const code of await Promise.all([...leases, ...leases].map(put))) {
       if (code !== undefined) expectSame(code, "unknownLease", "the failure of a put with a lease", "lease");
     }
-    // The leader proposes this by itself. From a client it is harmless.
+    // The leader proposes this automatically. It is harmless when a client sends it.
     await service.execute({ kind: "expireLeases" });
     while (await clerk.count({ prefix }) > 0) await client.world.simulation.sleep(100);
     model.observe(await Array.fromAsync(clerk.scan({ prefix: client.prefix })), model.keys({ prefix: "" }));
   });
 }
 
-/** The Clerk's own calls for locks. */
+/** The Clerk's low-level lock methods. */
 export function lockCalls(client: Client): Promise<void> {
   const { args, clerk } = client;
   const [name, leaseMs] = [args.key(), args.integer([longMs])];

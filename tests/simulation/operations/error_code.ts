@@ -1,5 +1,5 @@
 /**
- * One code for the errors of a Clerk, of a client of the protocol, and of a view.
+ * Maps the errors of a Clerk, a protocol client and a view to a common set of codes.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * Which generator calls what. `generators_test.ts` fails if a public method, an operation or a query is missing here.
+ * The generator for each method, operation and query. `generators_test.ts` fails if a public method, an operation or a query is missing here.
  *
  * @module
  */
@@ -15,7 +15,7 @@ import { clerkWrites, protocolWrites } from "./writes.ts";
 
 const { barrier, election, expiry, freeLock, heldLease, lock, lockCalls } = coordination;
 
-/** By class and method; a symbol stands as its description. */
+/** By class and method. A symbol key is listed by its description. */
 export const methodGenerators: Readonly<Record<string, Readonly<Record<string, Generator>>>> = {
   Clerk: {
     ...clerkWrites,
@@ -48,7 +48,7 @@ export const methodGenerators: Readonly<Record<string, Readonly<Record<string, G
   TokensClient: { add: tokens, remove: tokens, list: tokens, "Symbol.asyncDispose": tokens },
 };
 
-/** By kind. Where a Clerk can send every valid form, its generator stands here. */
+/** By kind. Where a Clerk can send every valid form, the Clerk's generator is used. */
 export const operationGenerators: Readonly<Record<Operation["kind"], Generator>> = {
   ...protocolWrites,
   acquireLock: lockCalls,

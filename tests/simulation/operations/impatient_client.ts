@@ -1,6 +1,6 @@
 /**
- * A client whose writes time out, are aborted, are refused, or outlive their Clerk. Each goes to a key of its own, so the store
- * shows whether it was done, and how often.
+ * A client whose writes time out, are aborted, are refused, or outlive their Clerk. Each write goes to a unique key, so
+ * the store shows whether it was applied, and how often.
  *
  * @module
  */
@@ -16,7 +16,7 @@ export const impatientPrefix = "impatient/";
 /** The prefix of the writes that this token does not cover. */
 const outsidePrefix = "impatient?";
 
-/** Each leaves "1" in a missing key. */
+/** Each of these writes stores "1" in a missing key. */
 const writes: readonly ((clerk: Clerk, key: string, options: CallOptions) => Promise<unknown>)[] = [
   (clerk, key, options) => clerk.append(key, "1", options),
   (clerk, key, options) => clerk.increment(key, 1, options),

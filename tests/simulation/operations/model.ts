@@ -54,7 +54,7 @@ export function expectSame(actual: unknown, expected: unknown, what: string, che
 }
 
 export class Model {
-  /** The ids of the client's leases that have not ended. */
+  /** The ids of the client's live leases. */
   readonly leases = new Set<number>();
   /** The client's keys of `Deno.openKv` that never expire. */
   readonly table = new Map<string, Uint8Array>();
@@ -78,7 +78,7 @@ export class Model {
     return reverse ? keys.reverse() : keys;
   }
 
-  /** Returns what `sizes` must find, ordered by prefix. */
+  /** Returns the expected result of `sizes`, ordered by prefix. */
   sizes(prefix: string, separators: string, cursor: string | null): PrefixSize[] {
     const groups = new Map<string, PrefixSize>();
     for (const key of this.keys({ prefix, cursor })) {

@@ -15,7 +15,7 @@ import { resultOf } from "./writes.ts";
 /** Bytes of the longest key that the protocol accepts. */
 const longestKeyBytes = 2_049;
 
-/** Returns the beginning of the client's keys, one character for each byte. Those of the model continue with "m". */
+/** Returns the prefix of the client's keys, one character per byte. Keys tracked by the model continue with "m". */
 function prefixOf({ prefix }: Client): string {
   return Buffer.from(prefix).toString("latin1");
 }
@@ -31,7 +31,7 @@ export function checkTable(client: Client, entries: readonly Pick<OpenKvEntry, "
   expectSame(own, [...client.model.table].sort(([left], [right]) => left < right ? -1 : 1), "the table");
 }
 
-/** `Clerk.putOpenKvEntries`, with some keys that expire at once. */
+/** `Clerk.putOpenKvEntries`, with some keys that expire immediately. */
 export function putOpenKvEntries(client: Client): Promise<void> {
   const { args, random } = client;
   const entries = Array.from({ length: random.pick([0, 1, 12]) }, (): OpenKvEntry => {
@@ -50,7 +50,7 @@ export function putOpenKvEntries(client: Client): Promise<void> {
   });
 }
 
-/** The operation `connectWrite`, with what the gateway never sends. */
+/** The operation `connectWrite`, including forms that the gateway never sends. */
 export function connectWrite(client: Client): Promise<void> {
   const { args, random, service } = client;
   const key = `${prefixOf(client)}x`.padEnd(random.pick([0, longestKeyBytes]), "x");

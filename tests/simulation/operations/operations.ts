@@ -27,7 +27,9 @@ import { expectSame } from "./model.ts";
 import { largestReplies } from "./watches.ts";
 import { writeAny } from "./writes.ts";
 
-/** How long faults go on, and how long a healed cluster may take for one step, in milliseconds of virtual time. */
+/**
+ * Duration of the fault phase, and the time limit of each step on a healed cluster, in milliseconds of virtual time.
+ */
 const faultsMs = 8_000;
 const settleMs = 120_000;
 
@@ -72,7 +74,7 @@ class Operations implements Scenario {
     await this.#within("the restart", this.#checkState(admin));
   }
 
-  /** Makes the tokens, in most seeds, and the clients. The first client has all rights. */
+  /** Creates the tokens (in most seeds) and the clients. The first client has all rights. */
   async #connect(): Promise<{ admin: Client; impatientToken: string | undefined }> {
     const { simulation, counters } = this;
     const { addresses } = this.#cluster;
@@ -139,11 +141,13 @@ class Operations implements Scenario {
     }
   }
 
-  /** Fails the run unless a step ends in time. */
+  /** Fails the run unless a step completes in time. */
   async #within<Result>(what: string, step: Promise<Result>): Promise<Result> {
     const timer = this.simulation.clock.after(settleMs, () => {
       const running = [...this.#clients.values()].filter((name) => name !== "").join(", ");
-      this.simulation.scheduler.fail(new Violation("liveness", `${what} did not end; in flight: ${running || "none"}`));
+      this.simulation.scheduler.fail(
+        new Violation("liveness", `${what} did not complete; in flight: ${running || "none"}`),
+      );
     });
     const result = await step;
     timer.cancel();
@@ -151,7 +155,7 @@ class Operations implements Scenario {
   }
 }
 
-/** Runs the operations scenario of a seed; never rejects for what the system under test does. */
+/** Runs the operations scenario of a seed. Failures of the system under test are returned, never thrown. */
 export async function runOperations(seed: number, options: RunOptions = {}): Promise<SeedReport> {
   const random = new SeededRandom(`operations ${seed}`).stream("thresholds");
   using _thresholds = shrinkThresholds(random, random.pick([0, 0.5, 1]));

@@ -13,13 +13,13 @@ const hidden = new Set(["constructor", "execute", "ask", "watchSource"]);
 
 /** A method, which `prototype` has or inherits. */
 export interface PublicMethod {
-  /** As `Clerk.put`. */
+  /** For example `Clerk.put`. */
   readonly name: string;
   readonly prototype: object;
   readonly key: string | symbol;
 }
 
-/** Returns all of them. */
+/** Returns all public methods. */
 export function publicMethods(): PublicMethod[] {
   const methods = new Map<string, PublicMethod>();
   for (const { name: className, prototype } of classes) {

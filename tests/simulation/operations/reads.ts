@@ -33,7 +33,7 @@ function optionsOf(client: Client, { to, ...range }: RangeQuery): Omit<RangeQuer
   return { ...range, ...client.readOptions(), ...to === null ? {} : { to } };
 }
 
-/** A page is the beginning of the range, and has a cursor unless it is all of it. */
+/** A page is a prefix of the range, and has a cursor unless it covers the whole range. */
 function checkPage(client: Client, query: RangeQuery, { entries, cursor }: Page<RangeEntry>): void {
   client.expectVisible(entries.map(({ key }) => key));
   const all = client.model.keys(query);

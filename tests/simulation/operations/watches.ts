@@ -1,5 +1,5 @@
 /**
- * Generators that watch keys while their client writes them, and one that makes replies as large as they get.
+ * Generators that watch keys while their client writes them, and one that provokes the largest possible replies.
  *
  * @module
  */
@@ -71,7 +71,7 @@ async function consume(client: Client, watch: Watch, selection: WatchSelection, 
   expectSame(byKey(changes), byKey(expected), "the list of changes", "watch");
 }
 
-/** Rethrows an error unless it has this code, with which a watch ends when the servers' history is too short. */
+/** Rethrows an error unless it has this code, which ends a watch when the servers' history is too short. */
 function tolerate(code: string): (error: unknown) => void {
   return (error) => {
     if (codeOf(error) !== code) throw new Violation("watch", `a watch has failed: ${error}`);
@@ -126,7 +126,7 @@ async function positionNow({ service, prefix }: Client): Promise<WatchPosition> 
   return { index, offset };
 }
 
-/** Reads the changes from a position on, in answers of `maxBytes`; null if the server has forgotten some. */
+/** Reads the changes from a position on, in answers of `maxBytes`; null if the server has compacted some. */
 async function readChanges(
   client: Client,
   selection: WatchSelection,
@@ -166,7 +166,7 @@ export async function watchQuery(client: Client): Promise<void> {
   });
 }
 
-/** Requests more changes, and more pages in one batch, than a reply has CBOR items for. `Cluster` checks the replies. */
+/** Requests more changes, and more pages in one batch, than fit within a reply's CBOR item limit. `Cluster` checks the replies. */
 export async function largestReplies(client: Client): Promise<void> {
   const { model, clerk } = client;
   const prefix = `${client.prefix}n`;

@@ -154,7 +154,7 @@ export const protocolWrites = {
   },
 } satisfies Record<string, Generator>;
 
-/** Makes any one write. */
+/** Makes one random write. */
 export function writeAny(client: Client): Promise<void> {
   return client.random.pick<Generator>([...Object.values(clerkWrites), ...Object.values(protocolWrites)])(client);
 }

@@ -1,5 +1,5 @@
 /**
- * Calls the public methods of a node or a `connect()` client, and checks each outcome as far as that is possible at once.
+ * Calls the public methods of a node or a `connect()` client, and checks each outcome as far as that is possible immediately.
  *
  * @module
  */
@@ -17,7 +17,7 @@ import { type Addition, type App, oddStrings, sightingOf } from "./program.ts";
 /** The timeout of a call that must succeed, in milliseconds: far longer than all faults together. */
 export const patientMs = 60_000;
 
-/** What all callers of a run share. */
+/** State shared by all callers of a run. */
 export interface CallerContext {
   readonly simulation: Simulation;
   readonly plan: Plan;
@@ -25,7 +25,7 @@ export interface CallerContext {
   readonly counters: Counters;
 }
 
-/** When a caller gives up. */
+/** A call's timeout and abort signal. */
 export interface Limits {
   readonly timeoutMs: number;
   readonly signal?: AbortSignal;
@@ -41,7 +41,7 @@ export class Caller {
   readonly #context: CallerContext;
   readonly #random: SeededRandom;
   #calls = 0;
-  /** The highest position that this process has seen. Not even a stale read goes back. */
+  /** The highest position that this process has seen. Even a stale read must not return an earlier one. */
   #seen = 0;
 
   constructor(name: string, app: Connected<App>, context: CallerContext) {
@@ -62,7 +62,7 @@ export class Caller {
     return { timeoutMs: patientMs, signal: aborting.signal };
   }
 
-  /** Makes several calls in one turn, so that they share a request. */
+  /** Makes several calls in one event loop turn, so that they share a request. */
   async callSome(drawLimits = (): Limits => this.drawLimits()): Promise<void> {
     const random = this.#random;
     const isLarge = random.chance(this.#context.plan.isLarge ? 0.15 : 0.7);
@@ -85,15 +85,15 @@ export class Caller {
         const whole = error.unit.repeat(error.count).toWellFormed();
         if (whole.startsWith(message) && message.length >= Math.min(whole.length, 1990)) return record("notDone");
       }
-      this.#expectOwn(`call ${addition.name}`, thrown, limits, startMs);
+      this.#expectCausedByLimits(`call ${addition.name}`, thrown, limits, startMs);
       const outcome = thrown instanceof CallError ? thrown.outcome : "unknown";
-      if (outcome === "notDone") counters.add("call of a command not done");
+      if (outcome === "notDone") counters.add("command call failed as notDone");
       record(outcome);
     }
   }
 
-  /** Reads with any consistency and any limits. */
-  readSomehow(): Promise<void> {
+  /** Reads with a random consistency and random limits. */
+  readRandomly(): Promise<void> {
     return this.read(this.drawLimits(), this.#random.pick(["linearizable", "linearizable", "lease", "stale"]));
   }
 
@@ -105,14 +105,16 @@ export class Caller {
     const sighting = await this.#app.read(sightingOf, { ...limits, consistency })
       .catch((error) => {
         // A node that has just started refuses stale reads.
-        if (consistency !== "stale" || !(error instanceof NotDoneError)) this.#expectOwn(what, error, limits, startMs);
+        if (consistency !== "stale" || !(error instanceof NotDoneError)) {
+          this.#expectCausedByLimits(what, error, limits, startMs);
+        }
       });
     if (sighting === undefined) return;
     history.saw(what, sighting, min);
     this.#seen = Math.max(this.#seen, sighting.last);
   }
 
-  /** Follows for a moment, and ends that in one of the possible ways. */
+  /** Follows the state briefly, then stops in a randomly chosen way. */
   async followBriefly(): Promise<void> {
     const random = this.#random;
     const aborting = new AbortController();
@@ -148,7 +150,7 @@ export class Caller {
   }
 
   /** Throws unless the error is due to the caller's own limits. */
-  #expectOwn(what: string, error: unknown, { timeoutMs, signal }: Limits, startMs: number): void {
+  #expectCausedByLimits(what: string, error: unknown, { timeoutMs, signal }: Limits, startMs: number): void {
     const tookMs = this.#context.simulation.nowMs - startMs;
     const reason = reasonOf(error);
     if (signal?.aborted && (reason === "aborted" || error === signal.reason)) return;

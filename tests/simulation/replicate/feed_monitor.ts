@@ -10,7 +10,7 @@ import type { Counters } from "../counters.ts";
 import { Violation } from "../violation.ts";
 import type { KnownThresholds } from "./plan.ts";
 
-/** How much a slice may exceed its threshold: one entry of the program's map, and the framing. */
+/** By how much a slice may exceed its threshold: one entry of the program's map, and the framing. */
 const entryBytes = 400;
 
 /** Observes all feeds of the process until it is disposed of. */
@@ -19,9 +19,9 @@ export class FeedMonitor implements Disposable {
   thresholds: KnownThresholds;
   /** The number of loads that clients have started. */
   loads = 0;
-  /** How often a node has refused the next chunk of a transfer that it had begun. */
+  /** How often a node has refused the next chunk of a transfer that it had started. */
   dropped = 0;
-  /** The transfers that each feed has begun. */
+  /** The transfers that each feed has started. */
   readonly #transfers = new WeakMap<Feed, Set<number>>();
   readonly #answer = Feed.prototype.answer;
   readonly #publish = Feed.prototype.publish;

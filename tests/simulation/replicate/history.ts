@@ -1,5 +1,5 @@
 /**
- * Records what callers were answered and what readers saw, and compares both with the final state.
+ * Records the outcomes of calls and the states that readers saw, and compares both with the final state.
  *
  * @module
  */
@@ -7,7 +7,7 @@ import { Violation } from "../violation.ts";
 import type { Plan } from "./plan.ts";
 import { type Addition, execute, type Execution, initialState, type Sighting, sightingOf } from "./program.ts";
 
-/** The position with which a call was acknowledged, or what else its caller knows. */
+/** The position with which a call was acknowledged, or the outcome of a failed call. */
 export type Outcome = number | "notDone" | "unknown";
 
 /** The calls and reads of a run. */
@@ -17,7 +17,7 @@ export class History {
   /** The number of calls and reads that were answered. */
   answered = 0;
   readonly #calls = new Map<string, { readonly addition: Addition; outcome: Outcome }>();
-  /** Each different sighting, with the first reader that had it. */
+  /** Each distinct observed state, with the first reader that saw it. */
   readonly #sightings = new Map<string, Sighting & { readonly reader: string }>();
 
   /** Records the start of a call. Returns the function that records its outcome. */
@@ -42,7 +42,7 @@ export class History {
     if (!this.#sightings.has(key)) this.#sightings.set(key, { ...sighting, reader });
   }
 
-  /** Throws unless each call ran as its caller was answered, and each sighting is of a state that existed. */
+  /** Throws unless each call's executions match its reported outcome, and each observed state really existed. */
   check(plan: Plan, executions: ReadonlyMap<string, readonly Execution[]>): void {
     const order: (readonly [Addition, string])[] = [];
     for (const [name, { addition, outcome }] of this.#calls) {

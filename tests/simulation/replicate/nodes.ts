@@ -1,5 +1,5 @@
 /**
- * The nodes of the scenario, and the faults that they suffer.
+ * The nodes of the scenario and their faults.
  *
  * @module
  */
@@ -31,7 +31,7 @@ export interface RunningNode {
 export class Nodes {
   /** The addresses by name. */
   readonly peers: Readonly<Record<string, string>>;
-  /** The version that a node understands when it is started. */
+  /** The version that a node supports when it is started. */
   release: number;
   /** Whether each start brings a new edition of the program. */
   isEdited: boolean;
@@ -121,7 +121,7 @@ export class Nodes {
     }
   }
 
-  /** Lets syncs stall now and then, or no longer. */
+  /** Turns occasional fsync stalls on or off. */
   setStalls(stalls: boolean): void {
     for (const id of this.ids) {
       const { disk } = this.#simulation.process(id);
@@ -140,7 +140,7 @@ export class Nodes {
     }
   }
 
-  /** Injects one fault, mostly at the leader, and ends it. */
+  /** Injects one fault, usually on the leader, and then heals it. */
   async fault(clients: readonly string[]): Promise<void> {
     const [simulation, random] = [this.#simulation, this.#random];
     const { network } = simulation;

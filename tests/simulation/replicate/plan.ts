@@ -1,12 +1,12 @@
 /**
- * What differs between the seeds of the scenario.
+ * The settings that vary between the scenario's seeds.
  *
  * @module
  */
 import { currentVersion, firstVersion } from "../../../raft/core/version.ts";
 import type { SeededRandom } from "../../../raft/testing/mod.ts";
 
-/** The thresholds whose values the checks must know. */
+/** The thresholds whose values the checks depend on. */
 export type KnownThresholds = Readonly<
   Record<
     "feed.answerItems" | "feed.historyItems" | "transfers.chunkBytes" | "transfers.maxTransfers" | "stateSlices.bytes",
@@ -17,7 +17,7 @@ export type KnownThresholds = Readonly<
 /** The settings of one seed. */
 export interface Plan {
   readonly nodes: number;
-  /** The version that the nodes understand at first. All are upgraded to the current one. */
+  /** The version that the nodes support initially. All are upgraded to the current one. */
   readonly firstRelease: number;
   /** Whether sizes are those of production. Otherwise sizes and thresholds are scaled down, which costs far less. */
   readonly isLarge: boolean;

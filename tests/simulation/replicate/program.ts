@@ -1,5 +1,5 @@
 /**
- * The replicated program. Its state records every call that counted, so each earlier state can be computed from the last.
+ * The replicated program. Its state records every call that took effect, so each earlier state can be computed from the last.
  *
  * @module
  */
@@ -27,7 +27,7 @@ export interface Addition {
   readonly name: string;
   /** Whether the call writes a long string, whose length depends on the state. */
   readonly isLarge: boolean;
-  /** The message with which the command throws, after it has changed the state; null if it does not throw. */
+  /** The message that the command throws after it has changed the state; null if it does not throw. */
   readonly error: { readonly unit: string; readonly count: number } | null;
 }
 
@@ -60,8 +60,8 @@ export function execute(state: State, { name, isLarge }: Addition, tag: string, 
 }
 
 /**
- * Returns the commands in one edition of the program. From edition 1 on they do what differs between nodes; edition 0 must
- * not, because all nodes run the commands of old log entries.
+ * Returns the commands of one edition of the program. From edition 1 on they are nondeterministic across nodes. Edition
+ * 0 must be deterministic, because all nodes run the commands of old log entries.
  */
 export function commandsOf(plan: Plan, edition: number, id: string): Commands {
   let count = 0;
@@ -75,7 +75,7 @@ export function commandsOf(plan: Plan, edition: number, id: string): Commands {
   };
 }
 
-/** What a reader has seen. */
+/** A state that a reader has observed. */
 export interface Sighting {
   readonly last: number;
   /** Differs for different states. */

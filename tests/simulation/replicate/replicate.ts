@@ -5,9 +5,9 @@
  * | invariant | checked in |
  * |---|---|
  * | an acknowledged call ran once, any other at most once; `notDone` means not done | `history.ts` |
- * | each value that was read or followed is a state that existed, and not stale unless that was asked for | `history.ts` |
+ * | each value that was read or followed is a state that existed, and not stale unless that was requested | `history.ts` |
  * | a call or read fails only for its own signal or timeout | `caller.ts` |
- * | no node stops by itself, no request fails in a node, and each node restarts from its disk | `nodes.ts` |
+ * | no node stops unexpectedly, no request fails in a node, and each node restarts from its disk | `nodes.ts` |
  * | answers and the history are bounded | `feed_monitor.ts` |
  * | after healing all loads finish, no client reloads, and followers report a lost cluster in time | this file |
  *
@@ -57,7 +57,7 @@ class ReplicateScenario implements Scenario {
   readonly #instrument: Instrument;
   /** The machines of the clients that live through the faults. */
   readonly #clients: string[] = [];
-  /** Everything that was started in the background and must end. */
+  /** Background tasks that must complete. */
   readonly #tasks: Promise<unknown>[] = [];
   #isBusy = true;
   #processes = 0;
@@ -66,7 +66,7 @@ class ReplicateScenario implements Scenario {
     this.simulation = new Simulation({
       seed: `replicate ${seed}`,
       record,
-      // Ends a snapshot that would never end.
+      // Stops a runaway snapshot.
       disk: { capacityBytes: 50e6 },
       network: { latency: { minMs: 1, maxMs: 4 } },
     });
@@ -102,17 +102,17 @@ class ReplicateScenario implements Scenario {
     await Promise.all(this.#tasks);
     if (this.plan.isLarge) await this.#failInBulk();
     await this.#loadTogether();
-    await this.#followInPeace(callers);
+    await this.#followWithoutFaults(callers);
     await this.#loseCluster();
     await this.#restartAndCompare();
   }
 
-  /** Runs something in the background. Its failure ends the run at once. */
+  /** Runs a task in the background. Its failure ends the run at once. */
   #spawn(task: Promise<unknown>): void {
     this.#tasks.push(task.catch((error) => this.simulation.scheduler.fail(error)));
   }
 
-  /** Starts `action` again and again during the faults, with pauses of up to `pauseMs`. */
+  /** Runs `action` repeatedly during the faults, with pauses of up to `pauseMs`. */
   async #repeat(pauseMs: number, action: () => Promise<unknown>, isAlive = (): boolean => true): Promise<void> {
     for (;;) {
       await this.simulation.sleep(this.#random.between(0, pauseMs));
@@ -140,17 +140,17 @@ class ReplicateScenario implements Scenario {
   #useNode({ id, app, killed }: RunningNode): void {
     const caller = new Caller(`${id}#${++this.#processes}`, this.#instrument("node", app), this);
     let isAlive = true;
-    const actions = [() => caller.callSome(), () => caller.readSomehow(), () => caller.followBriefly()];
+    const actions = [() => caller.callSome(), () => caller.readRandomly(), () => caller.followBriefly()];
     const work = this.#repeat(800, () => this.#random.pick(actions)(), () => isAlive);
     this.#spawn(Promise.race([work, killed.then(() => isAlive = false)]));
   }
 
-  /** Starts clients that are busy, that are mostly idle, and that come and go. Returns those that stay. */
+  /** Starts busy, mostly idle and short-lived clients. Returns the long-lived ones. */
   #startClients(): Caller[] {
     const busy = Array.from({ length: 4 }, () => this.#connect());
     for (const caller of busy) {
       this.#spawn(this.#repeat(600, () => caller.callSome()));
-      this.#spawn(this.#repeat(600, () => Promise.all([caller.readSomehow(), caller.readSomehow()])));
+      this.#spawn(this.#repeat(600, () => Promise.all([caller.readRandomly(), caller.readRandomly()])));
       this.#spawn(this.#repeat(1_500, () => caller.followBriefly()));
     }
     const idle = this.#connect();
@@ -162,14 +162,14 @@ class ReplicateScenario implements Scenario {
         if (this.#random.chance(0.5)) this.#slowLinkTo(caller, 30);
         // These join the first load at different chunks, and some leave it.
         const later = (): Promise<void> => this.simulation.sleep(this.#random.between(0, 60));
-        const reads = [0, 1, 2].map(() => later().then(() => caller.readSomehow()));
-        await Promise.all([caller.readSomehow(), caller.followBriefly(), ...reads]);
+        const reads = [0, 1, 2].map(() => later().then(() => caller.readRandomly()));
+        await Promise.all([caller.readRandomly(), caller.followBriefly(), ...reads]);
       }));
     }
     return [...busy, idle];
   }
 
-  /** Calls faster than slow disks can take it, so that requests queue up, are split, refused and sent again. */
+  /** Calls faster than slow disks can keep up, so that requests are queued, split, refused and retried. */
   async #overload(callers: readonly Caller[]): Promise<void> {
     const [{ simulation }, nodes, random] = [this, this.#nodes, this.#random];
     await Promise.all(callers.map((caller) => caller.call(patient)));
@@ -181,7 +181,7 @@ class ReplicateScenario implements Scenario {
       impatient = new AbortController();
       simulation.scheduler.after(5, () => former.abort());
     });
-    // With few entries in flight, a request and its repetition wait for the same entry.
+    // With few entries in flight, a request and its retry wait for the same entry.
     const resets = this.plan.thresholds["leaderRuns.maxEntries"] === 2 ? 0.5 : 0;
     for (let round = 80; round > 0; round--) {
       const caller = random.pick(callers);
@@ -229,7 +229,7 @@ class ReplicateScenario implements Scenario {
     await Promise.all(Array.from({ length: 300 }, () => caller.call(patient, { error: { unit: "€", count: 2000 } })));
   }
 
-  /** Starts more clients than a node has transfers, each with another state, while the state keeps changing. */
+  /** Starts more clients than a node has transfer slots, each loading a different state, while the state keeps changing. */
   async #loadTogether(): Promise<void> {
     await using writer = this.#connect();
     const loads: Promise<void>[] = [];
@@ -256,8 +256,8 @@ class ReplicateScenario implements Scenario {
     if (this.monitor.dropped > dropped) throw new Violation("connect", "a node dropped a transfer that was in use");
   }
 
-  /** Clients call, read and follow while followers lag. None may load the state again, and each must see the end. */
-  async #followInPeace(callers: readonly Caller[]): Promise<void> {
+  /** Clients call, read and follow while followers lag. None may load the state again, and each must see the last call. */
+  async #followWithoutFaults(callers: readonly Caller[]): Promise<void> {
     const [{ simulation, history }, nodes, monitor] = [this, this.#nodes, this.monitor];
     const terms = (): string => nodes.running.map(({ app }) => app.status().term).join();
     const [leader, termsBefore] = [nodes.leader, terms()];
@@ -326,7 +326,7 @@ class ReplicateScenario implements Scenario {
   }
 }
 
-/** Runs the scenario of a seed; never rejects for what the system under test does. */
+/** Runs the scenario of a seed. Failures of the system under test are returned, never thrown. */
 export async function runReplicate(
   seed: number,
   options: RunOptions = {},
