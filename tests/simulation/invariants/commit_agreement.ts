@@ -19,7 +19,7 @@ export function commitAgreement(committed: CommittedLog): Invariant {
         const known = committed.at(index);
         const term = log.termAt(index);
         if (known === undefined || term === undefined || known.term === term) continue;
-        return `${label} commits entry ${index} of term ${term}: a node committed one of term ${known.term} before`;
+        return `${label} commits entry ${index} of term ${term} although a node committed one of term ${known.term} before`;
       }
       return null;
     },
