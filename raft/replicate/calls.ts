@@ -47,7 +47,7 @@ export function callsOf<Commands>(
 ): ReplicatedCalls<Commands> {
   const call = async (name: string, argument: unknown, options: unknown): Promise<unknown> => {
     const encoded = encodePlain(argument, "argument") as Uint8Array;
-    // `numbers.map(app.call.add)` passes an index.
+    // Ignore options that are not an object, because `numbers.map(app.call.add)` passes an index in their place.
     const result = await execute(name, encoded, typeof options === "object" && options !== null ? options : {});
     if (result.kind === "done") return withPrototypes(decodePlain(result.value));
     const { message, code } = result;

@@ -1,15 +1,15 @@
 /**
- * The changes that a command made, encoded so that other replicas can replay them without running the command: a sequence of
- * writes, as plain CBOR (`codec.ts`). Each write is
+ * Encodes the changes that a command made, so that other replicas can replay them without running the command. The
+ * changes are a sequence of writes in plain CBOR (`codec.ts`). Each write has this form:
  *
  *     code, [key, …] | null, …
  *
- * The keys are the path from the root of the state to the object. Null means the object of the previous write, even if that
- * write belongs to another command.
+ * The keys are the path from the root of the state to the object that is written. Null means the same object as in the
+ * previous write, even if that write belongs to another command.
  *
  * | code | what follows |
  * |---|---|
- * | 0 set | key and value, of an object or a Map; for an array an existing index |
+ * | 0 set | key and value for an object or a Map, or an existing index and value for an array |
  * | 1 add | member of a Set |
  * | 2 delete | key or member |
  * | 3 clear | |
@@ -21,9 +21,9 @@
  *
  * | code | what follows |
  * |---|---|
- * | 7 maps | new ReplicatedMaps, which the following writes consume in order: a snapshot (`state.ts`) of their list |
+ * | 7 maps | a list of new ReplicatedMaps, as a snapshot (`state.ts`); later writes consume them in order |
  * | 8 initial | the initial state, as a snapshot |
- * | 9 check | the digest that the state must have at this point; 0 before it has one |
+ * | 9 check | the digest that the state must have at this point; 0 if the state has no digest yet |
  *
  * @module
  */
@@ -60,7 +60,7 @@ export interface Change {
   /** The operands; see the table above. */
   readonly first?: unknown;
   readonly second?: unknown;
-  /** The value that {@link second} replaces, as the other replicas have it. */
+  /** The value that {@link second} replaces, in the form in which the other replicas store it. */
   readonly old?: unknown;
 }
 
@@ -75,7 +75,7 @@ export function keysTo(place: Place): unknown[] {
   return keys.reverse();
 }
 
-/** Where {@link writeChanges} appends the writes of several commands. */
+/** The destination to which {@link writeChanges} appends the writes of several commands. */
 export interface ChangeWriter {
   /** Receives the writes. */
   readonly to: CborWriter;
@@ -152,7 +152,10 @@ export interface ReplayTarget extends Pick<StateCodec, "decode"> {
   readonly check: (digest: number) => void;
 }
 
-/** Replays writes on an equal state. If a write does not match the state, undoes the earlier ones and throws. */
+/**
+ * Replays writes on a state that equals the state on which they were recorded. If a write does not match the state,
+ * undoes the earlier writes and throws.
+ */
 export function replayChanges(bytes: Uint8Array, state: ReplayTarget): void {
   const reader = new CborReader(bytes, 0, { copyBytes: true });
   const maps: LargeCollection[] = [];
@@ -171,7 +174,7 @@ export function replayChanges(bytes: Uint8Array, state: ReplayTarget): void {
           target = state.root;
           for (let count = reader.array(); count > 0; count--) target = childOf(target, plain.read(1));
         }
-        // Values are at least at this depth of the state.
+        // The exact depth of the values is not tracked, so pass the minimum depth of 1.
         const first = code === changeCodes.clear ? undefined : plain.read(1);
         const second = hasSecond(code) ? plain.read(1) : undefined;
         inverses.push(replay(code, target, first, second));
@@ -194,8 +197,8 @@ function hasSecond(code: number): boolean {
 }
 
 /**
- * Applies one write and returns its inverse. The inverse restores a deleted key at the end, identically on all
- * replicas.
+ * Applies one write and returns a function that undoes it. Undoing a deletion puts the key last in the key order, which
+ * happens identically on all replicas.
  */
 function replay(code: number, target: unknown, first: unknown, second: unknown): () => void {
   if (Array.isArray(target)) return replayOnArray(code, target, first, second);
@@ -252,11 +255,11 @@ function mismatch(code: number, target: unknown): StateError {
   return new StateError(`Cannot replay a change of kind ${code} on ${found}`);
 }
 
-// Diffing, for commands that replace a whole object with a modified copy, as in `todos = todos.filter(…)` or `accounts
-// = { ...accounts, ann: 5 }`. The log then gets the difference instead of the copy.
+// Diffing. Some commands replace a whole object with a modified copy, as in `todos = todos.filter(…)`. The log then
+// gets the difference instead of the copy.
 
 const thresholds = defineThresholds("changes", {
-  /** Objects with fewer entries are written as a whole. */
+  /** Minimum number of entries for diffing. Smaller objects are written as a whole. */
   minCompared: { normal: 8, tiny: 1 },
 });
 
@@ -288,7 +291,9 @@ function diffItems(keys: readonly unknown[], old: readonly unknown[], value: rea
   return [{ container: null, code: changeCodes.splice, keys, first: [start, old.length - start - end], second: items }];
 }
 
-/** A diff is possible only if the remaining keys keep their order, and new keys come last. */
+/**
+ * Diffs two objects, Maps or Sets. This is possible only if the remaining keys keep their order and new keys come last.
+ */
 function diffKeys(keys: readonly unknown[], old: Container, value: Container): Change[] | null {
   const changes: Change[] = [];
   const kept: unknown[] = [];

@@ -13,8 +13,8 @@
  * | 8 string with lone surrogates | its UTF-16 code units as bytes, little-endian |
  * | 9 large collection, in the state only | |
  *
- * Equal values have equal bytes; the order of keys matters. The entries of large collections are stored elsewhere: see
- * `state.ts`.
+ * Values that are equal, including the order of their keys, are encoded to the same bytes. The entries of large
+ * collections are stored separately (see `state.ts`).
  *
  * @module
  */
@@ -41,14 +41,17 @@ const kinds = {
 /** Shared, because allocating a writer takes longer than encoding a small value. */
 const scratch = new CborWriter();
 
-/** Encodes a value as a byte string, so that it can be nested as deeply as the state. Throws like {@link copyPlain}. */
+/**
+ * Encodes a value as a byte string. The byte string allows the value to be nested as deeply as the state. Throws the
+ * same errors as {@link copyPlain}.
+ */
 export function encodePlain(value: unknown, what: string): CborValue {
   return encodeCopy(copyPlain(value, what));
 }
 
 /**
- * Decodes a value of {@link encodePlain}. Throws {@link CborError} on anything else. Takes the large collections of a
- * state from `large`, in order, and removes those that the value contains.
+ * Decodes the output of {@link encodePlain}. Throws a {@link CborError} on any other input. Each large collection in
+ * the value is taken from the front of the array `large`, and removed from that array.
  */
 export function decodePlain(value: CborValue, large: LargeCollection[] = []): unknown {
   if (!(value instanceof Uint8Array)) throw cannotDecode("it must be a byte string");
@@ -59,8 +62,8 @@ export function decodePlain(value: CborValue, large: LargeCollection[] = []): un
 }
 
 /**
- * Encodes a value that {@link copyPlain} has returned. Adds its large collections to `large`. Throws a
- * {@link StateError} if there is one and no `large`.
+ * Encodes a value that {@link copyPlain} has returned, and appends its large collections to `large`. Throws a
+ * {@link StateError} if the value contains a large collection and `large` is omitted.
  */
 export function encodeCopy(copy: unknown, large?: LargeCollection[]): Uint8Array {
   scratch.reset();
@@ -73,7 +76,10 @@ export class PlainWriter {
   readonly #writer: CborWriter;
   readonly #large: LargeCollection[] | undefined;
 
-  /** Appends the large collections that it finds to `large`. Without `large`, it rejects them. */
+  /**
+   * The writer appends each large collection that it finds to `large`. If `large` is undefined, it rejects large
+   * collections.
+   */
   constructor(writer: CborWriter, large: LargeCollection[] | undefined) {
     this.#writer = writer;
     this.#large = large;
@@ -156,7 +162,7 @@ export class PlainReader {
     this.#large = large;
   }
 
-  /** Reads the next value, which is nested `depth` deep: 1 for an outermost one. */
+  /** Reads the next value. `depth` is its nesting depth, which is 1 for an outermost value. */
   read(depth: number): unknown {
     const reader = this.#reader;
     if (!reader.isAtArray()) {
@@ -220,8 +226,8 @@ function cannotDecode(why: string): CborError {
   return new CborError(`Cannot decode a plain value: ${why}`);
 }
 
-// Bytes as Latin-1 strings, one byte per character. Strings are immutable, and a million of them are far less work for
-// the garbage collector than a million byte arrays.
+// Conversion between bytes and Latin-1 strings, with one byte per character. Strings are immutable, and a million
+// strings are far less work for the garbage collector than a million byte arrays.
 
 const { latin1Slice } = Buffer.prototype;
 

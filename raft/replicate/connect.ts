@@ -1,5 +1,5 @@
 /**
- * Uses a replicated state from a process that is not a member, such as one of ten web servers in front of three nodes.
+ * Gives access to a replicated state from a process that is not a member, such as a web server in front of the cluster.
  *
  * The process holds a copy of the state; `state_copy.ts` lists the guarantees. A read fetches the latest changes from
  * the cluster, applies them to the copy, and runs on the copy. So it needs no log entry, and transfers little data.
@@ -39,12 +39,14 @@ export type ConnectOptions =
   & Pick<ServiceClientOptions, "clusterName" | "tls" | "token" | "timeoutMs" | "onWaiting">
   & Partial<Pick<ServiceClientOptions, "network" | "clock" | "random">>;
 
-/** A replicated state as seen from a process that is not a member: like a node, but without `status`. */
+/**
+ * A replicated state as seen from a process that is not a member. It has the same API as a node, except for `status`.
+ */
 export type Connected<App> = Pick<App, Extract<keyof App, "call" | "read" | "follow">> & AsyncDisposable;
 
 /**
- * Connects to a replicated state. `addresses` are its nodes, `HOST:PORT`; at least one. The first call opens a
- * connection.
+ * Connects to a replicated state. `addresses` lists at least one node of the cluster, as `HOST:PORT`. The first call
+ * opens a connection.
  */
 export function connect<App extends { readonly call: unknown }>(
   addresses: readonly string[],

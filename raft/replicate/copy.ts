@@ -15,8 +15,8 @@ export class StateError extends Error {
 }
 
 /**
- * The outcome of a command depends on the host, for example after a stack overflow, and other replicas may have
- * executed it successfully. The node must stop. After a restart it executes the command again.
+ * Thrown when the outcome of a command depends on the host, for example after a stack overflow. Other replicas may have
+ * executed the command successfully, so this node must stop. After a restart it executes the command again.
  */
 export class StateBrokenError extends Error {
   override readonly name = "StateBrokenError";
@@ -34,7 +34,7 @@ export abstract class LargeCollection {
   abstract record(): void;
   /** Returns the changes since {@link record}, as plain values; empty if there are none. */
   abstract recorded(): readonly unknown[];
-  /** Replays the changes that an equal collection recorded. */
+  /** Replays changes that were recorded on a collection with the same contents. */
   abstract repeat(recorded: readonly unknown[]): void;
 }
 
@@ -56,7 +56,10 @@ export function copyOpaque(value: Opaque): Opaque {
   return value instanceof Uint8Array ? value.slice() : value.copy();
 }
 
-/** Copies the content of `source`, which has the same type, to `target`. A Uint8Array of a different length is not copied. */
+/**
+ * Copies the contents of `source` to `target`. Both must have the same type. Does nothing if they are Uint8Arrays of
+ * different lengths.
+ */
 export function assignOpaque(target: Opaque, source: object): void {
   if (target instanceof Date) target.setTime((source as Date).getTime());
   else if (target instanceof LargeCollection) target.assign(source as LargeCollection);
@@ -72,7 +75,8 @@ export function isSameOpaque(left: Opaque, right: object): boolean {
 }
 
 /**
- * How deep objects, arrays, Maps and Sets may be nested; the outermost counts as 1. Copying and encoding are recursive.
+ * Maximum nesting depth of objects, arrays, Maps and Sets. The outermost value has depth 1. The limit exists because
+ * copying and encoding are recursive.
  */
 export const maxDepth = 100;
 
@@ -82,7 +86,7 @@ export const maxDepth = 100;
  */
 export const maxCopied = 30_000;
 
-/** A command's or read's view of the state, where it differs from the stored objects. */
+/** Describes how the state that a command or read sees differs from the stored objects. */
 export interface View {
   /** Throws if the command or read has finished. */
   assertOpen(): void;
@@ -103,13 +107,13 @@ export interface ProxyInfo {
 /** The property that identifies a proxy; no other object has it. */
 export const proxyKey: unique symbol = Symbol("proxy");
 
-/** The position of a value: for messages, to find cycles, and to limit the depth. */
+/** The position of a value. It is used in error messages, to find cycles, and to limit the depth. */
 export interface Place {
   /** The position of the enclosing object, or the name of the outermost value. */
   readonly parent: Place | string;
   /** The key in the enclosing object; undefined for the outermost value. */
   readonly key?: unknown;
-  /** At most {@link maxDepth}. */
+  /** The nesting depth, which is at most {@link maxDepth}. */
   readonly depth: number;
   /** The value, if it is an object. */
   readonly value?: object;
@@ -129,7 +133,7 @@ export function isScalar(value: unknown): boolean {
   return value === null || (typeof value !== "object" && typeof value !== "function" && typeof value !== "symbol");
 }
 
-/** Returns a key of a Map or a member of a Set; throws if it is an object. */
+/** Validates and returns a key of a Map or a member of a Set. Throws if it is an object. */
 export function scalarKey(key: unknown, place: Place): unknown {
   if (isScalar(key)) return key;
   throw new StateError(
@@ -150,8 +154,8 @@ function proxyInfoOf(value: unknown): ProxyInfo | undefined {
 }
 
 /**
- * Returns an empty object of the same type. A Uint8Array already has its length, and a large collection its entries.
- * Throws if the state cannot store the type.
+ * Returns an empty object of the same type as `value`. As exceptions, a returned Uint8Array already has the right
+ * length, and a returned large collection already has its entries. Throws if the state cannot store the type.
  */
 export function emptyLike(value: unknown, place: Place): object {
   if (typeof value !== "object" || value === null) throw cannotStore(place, `a ${typeof value}`);
@@ -173,7 +177,7 @@ export function emptyLike(value: unknown, place: Place): object {
  * run programs in a separate realm, where `response.json()` and `structuredClone` return such objects.
  */
 function emptyLikeForeign(value: object, prototype: object): object | null {
-  // The prototypes of classes inherit these properties.
+  // Check own properties only, because the prototype of a subclass would inherit them.
   const owns = (key: string): boolean => Object.hasOwn(prototype, key);
   const tag = Object.hasOwn(prototype, Symbol.toStringTag) ? Reflect.get(prototype, Symbol.toStringTag) : undefined;
   if (owns("isPrototypeOf") && Object.getPrototypeOf(prototype) === null) return Object.create(null);
@@ -187,8 +191,8 @@ function emptyLikeForeign(value: object, prototype: object): object | null {
 
 /**
  * Returns a copy of `value` and the number of its properties, items and members. An object is copied into `empty`,
- * which comes from {@link emptyLike}. With `allowsGetters`, a getter is replaced by its current value; otherwise it is
- * an error.
+ * which comes from {@link emptyLike}. If `allowsGetters` is true, a getter is replaced by its current value. Otherwise
+ * a getter is an error.
  */
 export function copyAt(
   value: unknown,
@@ -202,8 +206,8 @@ export function copyAt(
 }
 
 /**
- * Returns a plain copy of an argument or a result. Throws a {@link StateError} that names the path of an invalid part;
- * `what` names the value.
+ * Returns a plain copy of an argument or a result. If a part of the value is invalid, throws a {@link StateError} with
+ * the path of that part. The path starts with `what`.
  */
 export function copyPlain<Value>(value: Value, what: string): Value {
   return (isScalar(value) ? value : copyAt(value, { parent: what, depth: 1 }).copy) as Value;

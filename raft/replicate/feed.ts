@@ -2,10 +2,10 @@
  * Publishes the changes of a node's state: to `follow()` iterators in the same process, and to `connect()` clients
  * (`feed_protocol.ts`).
  *
- * - The history is a gapless sequence of changes that ends at the current state. It is bounded in bytes and in items, and
- *   so is each answer. The cost of an answer does not depend on the length of the history.
- * - A long-poll query gets "none" only after the node has confirmed that it is up to date. So a lagging follower does
- *   not make a client reload.
+ * - The history is a gapless sequence of changes that ends at the current state. Both the history and each answer are
+ *   limited in bytes and in items. The cost of an answer does not depend on the length of the history.
+ * - A long-poll query gets the answer "none" only after the node has confirmed that it is up to date. So a lagging
+ *   follower does not make a client reload the state.
  * - Only a query for id 0 starts a transfer of the whole state; see `transfers.ts`.
  *
  * @module
@@ -19,11 +19,12 @@ import type { FrozenState } from "./state.ts";
 import { Transfers } from "./transfers.ts";
 
 const thresholds = defineThresholds("feed", {
-  /** Maximum size of the history, in bytes and in changes. The newest changes are kept whatever their size. */
+  /** Maximum size of the history, in bytes and in items. The newest item is always kept, whatever its size. */
   historyBytes: { normal: 4 * 1024 * 1024, tiny: 256 },
   historyItems: { normal: 65_536, tiny: 2 },
   /**
-   * An answer is closed after this many bytes or changes. Each change takes two of the 65,536 items of a CBOR array.
+   * Size limits of an answer, in bytes and in items. Each item takes up two of the 65,536 elements that a CBOR array
+   * may have.
    */
   answerBytes: { normal: 512 * 1024, tiny: 32 },
   answerItems: { normal: 8192, tiny: 1 },
@@ -50,21 +51,24 @@ export class Feed implements Waiting<FeedQuery, FeedAnswer> {
   readonly #transfers: Transfers;
   /** The id of the state. */
   #id = 0;
-  /** The id of the state before {@link #history}. */
+  /** The id of the state to which the first changes in {@link #history} apply. */
   #baseId = 0;
   /** Recent changes, oldest first. */
   #history: KeptChanges[] = [];
   #historyBytes = 0;
   /** How many changes were dropped from the history. */
   #dropped = 0;
-  /** For {@link #baseId} and each id in the history: the index of the changes that follow it, plus {@link #dropped}. */
+  /**
+   * Maps {@link #baseId} and each id in the history to the position of the changes that follow that state. A position
+   * is an index into the history plus {@link #dropped}.
+   */
   readonly #positions = new Map<number, number>();
   readonly #pool = new Pool();
   readonly #waiting = new Set<WaitingQuery>();
   /** Set while something in this process is waiting for the next change. */
   #change: PromiseWithResolvers<void> | null = null;
 
-  /** `freeze` returns the current state, or null before there is one. */
+  /** `freeze` returns the current state, or null if the state is not initialized yet. */
   constructor(clock: Clock, random: Random, freeze: () => FrozenState | null) {
     this.#clock = clock;
     this.#transfers = new Transfers(clock, random, freeze);
@@ -83,7 +87,7 @@ export class Feed implements Waiting<FeedQuery, FeedAnswer> {
       this.#positions.clear();
       this.#baseId = id;
     } else {
-      // Copy the changes: they are a view into the log entry, and would keep all of it in memory.
+      // Copy the changes, because they share memory with the log entry and would keep the whole entry alive.
       this.#history.push({ id, changes: this.#pool.copy(changes, 0, changes.length) });
       this.#historyBytes += changes.length;
       if (this.#exceeds(1, 0)) this.#dropOldest();

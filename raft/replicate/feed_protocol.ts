@@ -3,16 +3,16 @@
  *
  * ```text
  * query  = [0, id]                               the changes since state `id`; may long-poll. Id 0 starts a transfer
- *        | [1, transfer, at]                     chunk number `at` of a transfer
+ *        | [1, transfer, at]                     the chunk with index `at` of a transfer
  * answer = [0, isLast, [id, changes, …]]         each set of changes, with the id of the resulting state
- *        | [1, id, transfer, at, false, bytes]   a chunk of the whole state `id`
+ *        | [1, id, transfer, at, false, bytes]   a chunk of the encoded state with this id
  *        | [1, id, 2^32 + crc, at, true, bytes]  the last chunk, with the CRC-32 of all chunks
  *        | [2]                                   unknown id or transfer, no state yet, or too many transfers
  * ```
  *
- * A state's id is the id of the log entry with its last changes (`raft/service/server/changes_entry.ts`). It is random,
- * so it identifies one state across all nodes of all clusters. The id 0 identifies no state: it follows a command that
- * every node executed.
+ * A state's id is the id of the log entry that last changed the state (`raft/service/server/changes_entry.ts`). The id
+ * is random, so it identifies one state across all nodes of all clusters. The id 0 does not identify a state. It is
+ * used after a command that ran on every node.
  *
  * Nodes of release 13b5482 number their transfers from 1 and send that number in place of the checksum. They answer an
  * unknown id with a first chunk. Clients of that release ignore the third field of the last chunk.
@@ -43,12 +43,12 @@ export interface StateChunk {
   /** The number of this chunk, from 0. */
   readonly at: number;
   readonly isLast: boolean;
-  /** The CRC-32 of all chunks; null before the last one, and from a node that sends none. */
+  /** The CRC-32 of all chunks. It is null in every chunk but the last, and null if the node does not send checksums. */
   readonly checksum: number | null;
   readonly bytes: Uint8Array;
 }
 
-/** Changes that lead to the state of `id`. */
+/** A set of changes, and the id of the state that they produce. */
 export interface KeptChanges {
   /** The id of the resulting state. */
   readonly id: number;
@@ -56,7 +56,7 @@ export interface KeptChanges {
   readonly changes: Uint8Array;
 }
 
-/** Distinguishes a checksum from the number of a transfer. */
+/** An offset that is added to a checksum to distinguish it from a transfer id. */
 const checksumBase = 2 ** 32;
 
 /** Returns an upper bound for the encoded size of changes, with their id and length. */

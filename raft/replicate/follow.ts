@@ -1,5 +1,6 @@
 /**
- * Follows a part of the state: yields its current value, and a new value after each change to it.
+ * Implements `follow()`, which yields the current value of a part of the state, and a new value whenever that part
+ * changes.
  *
  * @module
  */
@@ -47,7 +48,8 @@ export class Follow<Answer> implements AsyncIterableIterator<Answer, undefined>,
   }
 
   /**
-   * Returns the next answer. Rejects if the node is partitioned or the read function throws; both end the iteration.
+   * Returns the next answer. Rejects if the node is partitioned or the read function throws. A rejection ends the
+   * iteration.
    */
   next(): Promise<IteratorResult<Answer, undefined>> {
     const result = this.#queue.then(() => this.#next());
@@ -61,7 +63,7 @@ export class Follow<Answer> implements AsyncIterableIterator<Answer, undefined>,
       while (!this.#signal.aborted) {
         await this.#change;
         const change = this.#change = this.#followed.nextChange(this.#signal);
-        // The next call reports a failure.
+        // If this promise rejects, the next call of `next` reports the error.
         change.catch(() => {});
         const answer = this.#followed.read();
         const fingerprint = fingerprintOf(answer);
@@ -107,13 +109,13 @@ export interface ContactMonitorOptions {
   readonly clock: Clock;
   /** Whether there is no contact with the cluster now. */
   readonly isLost: () => boolean;
-  /** How long contact may be lost before waits fail, in milliseconds. */
+  /** Time without contact, in milliseconds, after which waits fail. */
   readonly limitMs: number;
   /** Returns the error with which waits fail. */
   readonly error: () => Error;
 }
 
-/** How often contact is checked while something is waiting, in milliseconds. */
+/** Interval, in milliseconds, at which contact is checked while a wait is pending. */
 const checkMs = 250;
 
 /** Fails pending waits when a process has been out of contact with its cluster for too long. */
@@ -134,7 +136,7 @@ export class ContactMonitor {
     return this.#waiting.size > 0;
   }
 
-  /** Resolves with `change`. Rejects when contact has been lost for too long, and when the signal is aborted. */
+  /** Resolves when `change` resolves. Rejects if contact has been lost for too long, or if the signal is aborted. */
   during(change: Promise<void>, signal: AbortSignal): Promise<void> {
     return new Promise((resolve, reject) => {
       const end = (): void => {

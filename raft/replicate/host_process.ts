@@ -1,5 +1,6 @@
 /**
- * Ties a node to the process that hosts it: detects a second start after a hot reload, and shuts down with `deno serve`.
+ * Ties a node to the process that hosts it. This module detects a second start after a hot reload, and closes the node
+ * when `deno serve` shuts down.
  *
  * @module
  */
@@ -27,7 +28,7 @@ export function claimProcess({ id, dataDir }: Pick<NodeOptions, "id" | "dataDir"
   };
 }
 
-/** The grace period after the signal in which the server's last requests may still use the node, in milliseconds. */
+/** Grace period after SIGTERM, in milliseconds. During this time, the server's last requests may still use the node. */
 const gracePeriodMs = 500;
 
 /** How often to check whether the main module has been evaluated, in milliseconds. */
@@ -53,7 +54,7 @@ async function isServed(): Promise<boolean> {
     try {
       return typeof main.default?.fetch === "function";
     } catch (error) {
-      // The main module is still in a top-level await, possibly for this node.
+      // The main module is still in a top-level await, possibly waiting for this node to start.
       if (!(error instanceof ReferenceError)) throw error;
     }
     await new Promise<void>((resolve) => Deno.unrefTimer(setTimeout(resolve, pollMs)));

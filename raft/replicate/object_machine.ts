@@ -1,10 +1,12 @@
 /**
- * Serves a state and its commands as a machine of the service layer. Commands are encoded as `[0, state]`, which sets
- * the initial state, and `[1, name, argument]`. Results are `[0, value]` on success, `[1, message]` or `[1, message,
- * code]` if the command threw, and `[2, message]` if it was invalid.
+ * Adapts a state and its commands to the state machine interface of the service layer.
+ *
+ * A command is encoded as `[0, state]`, which sets the initial state, or as `[1, name, argument]`. The result is `[0,
+ * value]` on success, and `[2, message]` if the command was invalid. If the command threw, the result is `[1, message]`
+ * or `[1, message, code]`.
  *
  * The leader runs each command once, on a speculative copy of the state ({@link ObjectMachine.running}), and all
- * replicas replay its changes. Until all members support that (`raft/core/version.ts`), the log contains the commands
+ * replicas replay its changes. Until all members support speculative execution (`raft/core/version.ts`), the log contains the commands
  * themselves, and every replica runs them ({@link ObjectMachine.apply}).
  *
  * The initial state is the first command in the log. If each node took it from its own program, a new version of the
@@ -48,7 +50,10 @@ export type ReplicatedCommand<State> = {
   command(state: State, argument: unknown, context: ReplicatedContext): CommandResult;
 }["command"];
 
-/** The return type of a command. It cannot be a promise, because commands are synchronous: await before the call. */
+/**
+ * The return type of a command. It cannot be a promise, because commands are synchronous. Do any asynchronous work
+ * before you call the command.
+ */
 export type CommandResult = string | number | bigint | boolean | null | undefined | void | NotAPromise;
 
 /** An object without the method `then`. */
@@ -69,7 +74,7 @@ export type ObjectResult =
     readonly code?: string | number;
   };
 
-/** Maximum size of the initial state in bytes, because it must fit into a log entry. */
+/** Maximum size of the initial state, in bytes. The initial state must fit into one log entry. */
 const maxInitialBytes = 1024 * 1024;
 
 /** Returns why an initial state is rejected, or null. */
@@ -82,7 +87,10 @@ function tooLarge(bytes: number): string {
     "commands";
 }
 
-/** Maximum size of a result in bytes, and maximum lengths of an error message and an error code in characters. */
+/**
+ * Maximum size of a result, in bytes. The next two constants limit the length of an error message and of an error code,
+ * in characters.
+ */
 const maxResultBytes = 1024 * 1024;
 const maxMessageLength = 2000;
 const maxCodeLength = 200;
@@ -96,14 +104,14 @@ export class ObjectMachine<State extends object>
   readonly protocol: Protocol<ObjectCommand, ObjectResult, FeedQuery, FeedAnswer> = objectProtocol;
   /** The replicated state. */
   readonly state: PlainState<State>;
-  /** Checksums of the commands. */
+  /** Checksums of the source code of the commands. */
   readonly sources: CommandSources;
   /** Publishes the changes of the state. */
   readonly waiting: Feed;
   readonly #commands: Readonly<Record<string, ReplicatedCommand<State>>>;
   #isInitialized = false;
 
-  /** Throws a {@link StateError} if `initial` is not plain. */
+  /** Throws a {@link StateError} if `initial` contains a value that the state cannot store. */
   constructor(
     initial: State,
     commands: Readonly<Record<string, ReplicatedCommand<State>>>,
@@ -260,18 +268,22 @@ export class ObjectMachine<State extends object>
   }
 
   /**
-   * Covers the whole state, so that the next checkpoint detects a replica that restored or computed a different state.
+   * Returns a digest of the whole state, so that the next checkpoint detects a replica that restored or computed a
+   * different state.
    */
   digest(): number {
     return this.state.digest();
   }
 
-  /** Ignores error messages, because some come from the engine and differ between its versions. */
+  /**
+   * Returns a digest of a result. Error messages are left out, because some come from the JavaScript engine and differ
+   * between engine versions.
+   */
   digestOfResult(result: ObjectResult): number {
     return digestOf(result.kind === "done" ? result.value : result.kind);
   }
 
-  /** Returns the encoded state; nothing before the initial state is set. */
+  /** Returns the encoded state, or no slices if the initial state is not set yet. */
   snapshot(): Iterable<Uint8Array> {
     return this.#isInitialized ? this.state.slices() : [];
   }

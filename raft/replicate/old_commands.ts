@@ -1,6 +1,6 @@
 /**
- * Support for log entries from before cluster version 4. They contain the commands themselves, by name, and every
- * replica runs them. So commands must be deterministic, and all members must have them.
+ * Support for log entries from before cluster version 4. Such entries contain the name and argument of a command, and
+ * every replica runs the command. So commands must be deterministic, and every member's program must define them.
  *
  * @module
  */
@@ -9,8 +9,8 @@ import { CallError } from "../service/client/call_error.ts";
 import type { ClusterStatus, MemberReport } from "../service/status.ts";
 import { StateError } from "./copy.ts";
 
-// While every replica runs a command, nondeterministic functions throw an error that suggests a replacement. So all
-// replicas reject the command on its first call, instead of diverging later.
+// When a command runs on every replica, nondeterministic functions throw an error that suggests a replacement. All
+// replicas therefore reject the command on its first call, instead of diverging later.
 //
 // This does not cover functions that a module has stored (`const { random } = Math`), the current time as formatted by
 // `Intl.DateTimeFormat`, and values that depend on the host: time zone, locale, and the last digit of `Math.sin` and
@@ -39,28 +39,28 @@ const DateWithoutNow: DateConstructor = new Proxy(Date, {
   apply: noDate,
 });
 
-// These globals are getters, which would take longer than everything else here, so read them once.
+// Read these globals only once. They are getters, and calling them would take longer than everything else here.
 const { crypto, performance } = globalThis;
-/** Not every runtime has Temporal, and the types lack it. */
+/** Not every runtime has Temporal, and the type declarations do not include it. */
 const temporal: { Now?: unknown } = Reflect.get(globalThis, "Temporal") ?? {};
 
 /**
- * Returns the object that owns the function: the prototype, unless the function was replaced on `object` itself.
- * Setting it on `object` would require deleting it afterwards, which is slow.
+ * Returns the object on which a method is defined. This is the prototype, unless the method was replaced on `object`
+ * itself. Overriding an inherited method on `object` would require deleting the override afterwards, which is slow.
  */
 function holderOf<Owner extends object>(object: Owner, name: keyof Owner): Owner {
   return Object.hasOwn(object, name) ? object : Object.getPrototypeOf(object);
 }
 
 /**
- * Runs a command with clocks and randomness disabled. Their errors point to `context.random()` and
- * `context.clusterTimeMs`.
+ * Runs a command with clocks and randomness disabled. The disabled functions throw errors that recommend
+ * `context.random()` or `context.clusterTimeMs`.
  */
 export function deterministic<Result>(command: () => Result): Result {
   const timer = holderOf(performance, "now");
   const uuids = holderOf(crypto, "randomUUID");
   const values = holderOf(crypto, "getRandomValues");
-  // Restore the current functions, not the platform's: a simulation, for example, has installed its own.
+  // Save the functions that are installed now. They may not be the built-in functions, for example in a simulation.
   const { random } = Math;
   const { Date: date } = globalThis;
   const dateNow = date.now;
@@ -105,7 +105,8 @@ export function randomFrom(index: number, term: number): () => number {
     c = (((c << 21) | (c >>> 11)) + sum) | 0;
     return sum >>> 0;
   };
-  // Neighbouring seeds differ in a few bits. After these rounds, the states differ in half of them.
+  // Neighbouring seeds differ in only a few bits. After these rounds, the generator states differ in half of their
+  // bits.
   for (let round = 0; round < 15; round++) next();
   // 53 bits, like Math.random, because programs derive ids from these numbers.
   return () => ((next() >>> 5) * 2 ** 26 + (next() >>> 6)) / 2 ** 53;
@@ -120,10 +121,13 @@ export function sourcesOf(commands: Readonly<Record<string, unknown>>): CommandS
 }
 
 /**
- * Compares the commands of this program with those of the other members, which may run another version of it. A member
- * stops when it applies a command that its program lacks. If it has a different function under the same name, its state
- * diverges, and it stops as soon as the replicas compare their states. So each node lists its commands in its status,
- * each with a checksum of its source, and a node checks all members before it calls a command for the first time.
+ * Options of {@link MemberPrograms}, which compares the commands of this program with those of the other members. The
+ * other members may run a different version of the program.
+ *
+ * A member stops when it applies a command that its program lacks. If a member has a different function under the same
+ * name, its state diverges, and it stops as soon as the replicas compare their states. To prevent this, each node lists
+ * its commands in its status, with checksums of their source code. A node checks all members before it calls a command
+ * for the first time.
  */
 export interface MemberProgramsOptions {
   /** This program's commands. */
@@ -152,7 +156,10 @@ export class MemberPrograms {
     this.#options = options;
   }
 
-  /** Whether {@link check} can be skipped. That includes unknown commands, which the leader rejects. */
+  /**
+   * Whether {@link check} can be skipped for a command. This is also true for an unknown command, because the leader
+   * rejects it.
+   */
   isShared(name: string): boolean {
     return this.#shared.has(name) || !Object.hasOwn(this.#options.sources, name);
   }
@@ -172,7 +179,7 @@ export class MemberPrograms {
     );
   }
 
-  /** Checks all commands on all members in one round, because an unresponsive member costs a second. */
+  /** Checks all commands on all members in one round, because an unresponsive member delays each round by a second. */
   async #ask(): Promise<readonly Program[]> {
     const { sources, clusterStatus, warn } = this.#options;
     const programs = (await clusterStatus()).members.flatMap(programOf);

@@ -1,6 +1,6 @@
 /**
  * The proxies through which commands and reads see the objects, arrays, Maps and Sets of the state. A proxy reads and
- * writes the object of the state, and reports each write to its {@link Transaction}.
+ * writes the underlying object, and reports each write to its {@link Transaction}.
  *
  * @module
  */
@@ -23,7 +23,7 @@ import type { Transaction } from "./transaction.ts";
 export abstract class StateHandler<Target extends object> implements ProxyInfo {
   /** The command or read that the proxy belongs to. */
   readonly view: Transaction;
-  /** The object of the state. */
+  /** The underlying object in the state. */
   readonly target: Target;
   /** The object's position; for an array item, the position at which the command first saw it. */
   readonly place: Place;
@@ -34,7 +34,7 @@ export abstract class StateHandler<Target extends object> implements ProxyInfo {
     this.place = place;
   }
 
-  /** Handles `Object.defineProperty`: a getter or a hidden property would be missing from the next snapshot. */
+  /** Rejects `Object.defineProperty`, because a getter or a hidden property would be missing from the next snapshot. */
   defineProperty(_target: object, key: string | symbol): never {
     throw this.cannot(`define the property ${String(key)}`, "assign it");
   }
@@ -64,7 +64,7 @@ export abstract class StateHandler<Target extends object> implements ProxyInfo {
 }
 
 // Arrays in the state. Read-only methods run on the proxy, item by item. Mutating methods are implemented here, so that
-// one inverse undoes the whole call, and items that only move keep their identity.
+// a single undo step reverts the whole call, and so that items keep their identity when they move.
 
 type Compare = (left: unknown, right: unknown) => number;
 
@@ -125,8 +125,9 @@ export class ArrayHandler extends StateHandler<unknown[]> implements ProxyHandle
   }
 
   /**
-   * Whether the array may temporarily have a hole at this index while the command runs. The built-in methods need that
-   * when a program calls them on the proxy, as lodash does: `Array.prototype.splice.call(list, …)`.
+   * Whether the array may temporarily have a hole at this index while the command runs. The built-in array methods
+   * create such holes when a program calls them on the proxy. For example, lodash uses
+   * `Array.prototype.splice.call(list, …)`.
    */
   #canHaveHoleAt(key: string | symbol): boolean {
     return this.view.kind === "command" && typeof key === "string" && /^\d{1,9}$/.test(key) &&
@@ -258,8 +259,8 @@ export class ArrayHandler extends StateHandler<unknown[]> implements ProxyHandle
 }
 
 /**
- * Returns the former index of each item. Equal scalars are interchangeable, but -0 needs its own key: a Map treats it
- * as 0.
+ * Returns the former index of each item. Equal scalars are interchangeable. The value -0 needs a special key, because a
+ * Map treats it as 0.
  */
 function formerIndexes(before: readonly unknown[], items: readonly unknown[]): number[] {
   const keyOf = (item: unknown): unknown => Object.is(item, -0) ? formerIndexes : item;
@@ -278,8 +279,8 @@ function overwrite(target: unknown[], items: readonly unknown[]): void {
 }
 
 /**
- * Like `Array.prototype.splice`, but faster at the ends: there, splice takes 20 µs on 2,000 items, and push or shift
- * 0.1 µs.
+ * Like `Array.prototype.splice`, but faster at either end of the array. With 2,000 items, `splice` takes 20 µs, whereas
+ * `push` or `shift` takes 0.1 µs.
  */
 function fastSplice(target: unknown[], at: number, count: number, items: readonly unknown[]): unknown[] {
   if (count === 0 && at === target.length) target.push(...items);
@@ -346,7 +347,7 @@ abstract class CollectionHandler<Target extends AnyMap | AnySet> extends KeyedHa
   /** Created on first use, because most commands use few collections. */
   #methods: object | null = null;
 
-  /** Returns the methods; `proxy` is their `this`. */
+  /** Returns the collection's methods. `proxy` is the proxy on which they are called. */
   protected abstract methods(proxy: unknown): object;
 
   get(_target: Target, key: string | symbol, proxy: unknown): unknown {
@@ -362,7 +363,7 @@ abstract class CollectionHandler<Target extends AnyMap | AnySet> extends KeyedHa
     return key in this.target;
   }
 
-  /** A property of a Map or Set itself would be missing from the next snapshot. */
+  /** Rejects the assignment, because a property set on a Map or Set would be missing from the next snapshot. */
   set(_target: Target, key: string | symbol): never {
     throw this.cannot(`set the property ${String(key)}`, "use its methods");
   }
@@ -381,7 +382,7 @@ abstract class CollectionHandler<Target extends AnyMap | AnySet> extends KeyedHa
     target.clear();
   }
 
-  /** Includes keys that the command adds during the iteration, as in any Map or Set. */
+  /** Yields the keys. As with any Map or Set, this includes keys that the command adds during the iteration. */
   protected *keys(): Generator<unknown> {
     for (const key of this.target.keys()) {
       if (this.hasKey(key)) yield key;

@@ -76,9 +76,9 @@ export interface ReplicateOptions<State extends object, Commands> extends Servic
    */
   readonly commands: Commands;
   /**
-   * After an upgrade from a release in which every node ran the commands: how long all members must have run the new
-   * release before the cluster switches to running them on the leader, in milliseconds; 10 minutes by default. Until
-   * then, members can be rolled back.
+   * Time, in milliseconds, for which all members must have run the new release before the cluster starts running
+   * commands only on the leader. Until then, members can be rolled back. This applies only after an upgrade from a
+   * release in which every node ran the commands. Defaults to 10 minutes.
    */
   readonly upgradeAfterMs?: number | undefined;
 }
@@ -86,9 +86,11 @@ export interface ReplicateOptions<State extends object, Commands> extends Servic
 /** One node of a replicated state. */
 export interface Replicated<State, Commands> extends AsyncDisposable {
   /**
-   * Executes a command exactly once, and resolves with its result. Can be called on any node. Rejects with a
-   * {@link CommandError} if the command throws, with a {@link StateError} if it does something that commands may not
-   * do, such as storing a class instance in the state, and with a {@link CallError} if it times out.
+   * Executes a command exactly once, and resolves with its result. It can be called on any node.
+   *
+   * Rejects with a {@link CommandError} if the command throws. Rejects with a {@link StateError} if the command does
+   * something that is not allowed, such as storing a class instance in the state. Rejects with a {@link CallError} if
+   * the call times out.
    */
   readonly call: ReplicatedCalls<Commands>;
   /**
@@ -98,7 +100,7 @@ export interface Replicated<State, Commands> extends AsyncDisposable {
    */
   read<Answer>(look: ReadFunction<State, Answer>, options?: ServiceReadOptions): Promise<CopiedAnswer<Answer>>;
   /**
-   * Yields the current answer, as {@link read} returns it, and a new one after each change that affects it. Changes in
+   * Yields the current answer, as {@link read} returns it, and a new answer after each change that affects it. Changes in
    * quick succession may yield a single answer. Rejects with a {@link CallError} when the node has been partitioned for
    * longer than the call timeout, because the last answer may then be out of date. Finishes when the node is closed or
    * `signal` is aborted.
@@ -121,7 +123,10 @@ export async function replicate<
 >(
   options: ReplicateOptions<State, Commands> & {
     readonly state: () => StorableState<State>;
-    /** A command can call another one with `this.other(state)`. It then needs an explicit return type. */
+    /**
+     * A command can call another command with `this.other(state)`. The calling command then needs an explicit return
+     * type.
+     */
     readonly commands: ThisType<Commands>;
   },
 ): Promise<Replicated<State, Commands>> {
@@ -179,8 +184,8 @@ export async function serveObject<State extends object, Commands>(
   });
 
   /**
-   * Sets the initial state. Several callers may send it concurrently, and the first one wins. So no caller depends on
-   * another caller's timeout.
+   * Sets the initial state. Concurrent callers each send their own command, and the first command wins. This way no
+   * caller depends on another caller's timeout.
    */
   async function initialize(callOptions?: ServiceCallOptions): Promise<void> {
     if (machine.isInitialized) return;

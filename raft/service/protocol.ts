@@ -1,6 +1,7 @@
 /**
- * The requests and replies between clients and nodes, for any replicated machine (bodies of `wire/rpc.ts`). The
- * machine's {@link Protocol} encodes commands, results, queries and answers; each is one CBOR item.
+ * The requests and replies that clients and nodes exchange, for any replicated state machine. They are sent as the
+ * message bodies of `wire/rpc.ts`. The machine's {@link Protocol} encodes each command, result, query and answer as one
+ * CBOR item.
  *
  * ```text
  * request  = [1, entry]                                     execute; the entry's bytes go into the log unchanged
@@ -34,19 +35,20 @@
  *          | [8, text]                                      too many long polls at this node
  *          | [9, number]                                    not executed: another group serves the shard, as of the
  *                                                           configuration with this number
- *          | [10, text]                                     not executed: the client's token does not allow it, or it has none
+ *          | [10, text]                                     not executed: the client has no token that allows the request
  *          | [11, text]                                     may have been executed, but the node cannot reply; do not retry.
- *                                                           Only to clients of version 7 or later; others get [0, [null]]
+ *                                                           Sent only to clients of version 7 or later.
+ *                                                           Older clients get [0, [null]] instead.
  * ```
  *
- * A reply may have fewer results or answers than requested if they are large, but at least one. The client then asks
- * for the rest. A connection that closes without a reply is equivalent to reply 2.
+ * If results or answers are large, a reply may contain fewer of them than requested, but it always contains at least
+ * one. The client then asks for the rest. A connection that closes without a reply is equivalent to reply 2.
  *
- * **Routing and timeouts.** Only the leader executes commands; other nodes redirect to it with reply 1. Every member
- * answers queries, including linearizable ones: a follower first gets a read index from the leader. The server sets no
- * deadline for a reply: a command is answered when a majority has it on disk, and a leader that has lost its majority
- * sends reply 2 for all pending commands when it steps down. So give up on a node that is silent for a few seconds, and
- * treat that as reply 2.
+ * **Routing and timeouts.** Only the leader executes commands. Other nodes redirect the client to the leader with reply
+ * 1. Every member answers queries. For a linearizable query, a follower first gets a read index from the leader. The
+ * server sets no deadline for a reply. A command is answered when a majority has it on disk, and a leader that has lost
+ * its majority sends reply 2 for all pending commands when it steps down. A client should therefore give up on a node
+ * that is silent for a few seconds, and treat the silence as reply 2.
  *
  * **Exactly once.** A client resends a batch of commands, byte for byte, to any node and as often as needed, until it
  * has a reply. Serial numbers are 1, 2, 3 and so on in each session. Any number of batches may be in flight, as long as
@@ -68,7 +70,9 @@ import type { Protocol } from "./served_machine.ts";
 import { type TokenCommand, tokenCommands, type TokensResult } from "./tokens.ts";
 import { type BodyReading, type BodyWriter, readAnyBody } from "../wire/rpc.ts";
 
-/** A client's log entry: commands for the machine, with or without a session, or a session or token command. */
+/**
+ * A log entry that a client submits. It opens a session, or contains state machine commands or access token commands.
+ */
 export type SessionCommand<Command> =
   /** Opens a session. */
   | { readonly kind: "open" }
@@ -76,11 +80,11 @@ export type SessionCommand<Command> =
   | {
     readonly kind: "batch";
     readonly session: number;
-    /** Serial number of the first command; >= 1. */
+    /** Serial number of the first command. It is at least 1. */
     readonly firstSerial: number;
-    /** The client has the results of all commands below this one; <= firstSerial. */
+    /** The client has the results of all commands with a lower serial number. This is at most `firstSerial`. */
     readonly lowestSerial: number;
-    /** Null for a command that the client abandoned while it was certainly not executed. */
+    /** The commands. Null replaces a command that the client abandoned when it was known not to have been executed. */
     readonly commands: readonly (Command | null)[];
   }
   /** Commands without a session: executed each time they arrive. */
@@ -93,7 +97,9 @@ export type SessionResult<Result> =
   | { readonly kind: "opened"; readonly session: number }
   | { readonly kind: "results"; readonly results: readonly (Result | null)[] }
   | { readonly kind: "tokens"; readonly results: readonly TokensResult[] }
-  /** The results of each batch of a speculative entry; null if the entry is void and its commands must run again. */
+  /**
+   * The results of each batch of a speculative entry. Null if the entry had no effect and its commands must run again.
+   */
   | { readonly kind: "changes"; readonly results: readonly (readonly (Result | null)[])[] | null }
   | { readonly kind: "expired" };
 
@@ -127,9 +133,11 @@ const plainCode = 3;
 const tokensCode = 4;
 const consistencies: readonly Consistency[] = ["linearizable", "lease", "stale"];
 
-/** The log keeps commands in memory, so they share a {@link Pool}. */
+/**
+ * The {@link Pool} from which encoded commands are allocated. They share a pool because the log keeps them in memory.
+ */
 export const commandPool = new Pool();
-/** Used by one synchronous call at a time. */
+/** A shared scratch buffer. Sharing is safe because every use is synchronous. */
 const sharedWriter = new CborWriter(4096);
 
 /** Encodes and decodes the requests, commands and replies of one machine. */

@@ -21,7 +21,7 @@ export type Refusal =
   | { readonly kind: "expired" }
   /** Not executed: another group serves that part of the state, as of the configuration with this number. */
   | { readonly kind: "elsewhere"; readonly number: number }
-  /** May have been executed if `unknown` or `failed`; not executed otherwise. */
+  /** If the kind is `unknown` or `failed`, the command may have been executed. Otherwise it was not executed. */
   | { readonly kind: MessageKind; readonly message: string };
 
 /** Codes of the replies with a message. */
@@ -85,13 +85,13 @@ export function itemReply<Item>(item: Item, shape: Shape<Item>): BodyWriter {
 /** The size of replies. */
 export const replyThresholds: { readonly bytes: number } = defineThresholds("replies", {
   /**
-   * A reply is closed after this many bytes of results or answers, an eighth of the frame limit. The client requests
-   * the rest.
+   * Size limit for the results or answers in one reply, in bytes. It is an eighth of the frame limit. Once a reply
+   * reaches it, no more items are added, and the client requests the rest.
    */
   bytes: { normal: 1024 * 1024, tiny: 16 },
 });
 
-/** The first version of clients that understand the reply `failed`. */
+/** The first client version that understands the reply `failed`. */
 const failedSince = 7;
 
 /** Returns the reply to a request that failed with an unexpected error. Clients do not retry such a request. */
@@ -127,7 +127,7 @@ function countThatFits<Item>(items: readonly (Item | null)[], shape: Shape<Item>
   return items.length;
 }
 
-/** Returns a reader of replies; `readDone` reads the value of a successful one. */
+/** Returns a reader of replies. `readDone` reads the value of a successful reply. */
 export function replyReader<Done>(readDone: (reader: CborReader) => Done): BodyReader<Reply<Done>> {
   return (item, offset, isOwn) => {
     const reader = new CborReader(item, offset, { copyBytes: !isOwn });
@@ -154,7 +154,7 @@ export function itemsReader<Item>(shape: Shape<Item>): BodyReader<Reply<readonly
   });
 }
 
-/** Returns a reader of replies with one answer, as a list. */
+/** Returns a reader of replies that contain one answer. The reader wraps the answer in an array. */
 export function itemReader<Item>(shape: Shape<Item>): BodyReader<Reply<readonly ReplyItem<Item>[]>> {
   return replyReader((reader) => [readItem(reader, shape)]);
 }

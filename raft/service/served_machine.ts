@@ -18,19 +18,23 @@ export interface Protocol<Command, Result, Query, Answer> {
   /** Answers to queries. */
   readonly answer: Shape<Answer>;
   /**
-   * Returns the size that a result counts towards the limit on all results that sessions keep; `result.bytesOf` by
-   * default. Session expiry depends on it, so it must never change for a machine that has stored data.
+   * Returns the size with which a result counts towards the total size limit for results kept in sessions. Defaults to
+   * `result.bytesOf`. Session expiry depends on this function, so it must never change for a machine that has stored
+   * data.
    */
   readonly keptBytesOf?: (result: Result) => number;
-  /** Whether a command takes a millisecond or more, so that it must not share a log entry with others. */
+  /** Whether a command takes a millisecond or more. Such a command must not share a log entry with other commands. */
   readonly isLong?: (command: Command) => boolean;
   /**
-   * Returns the keys that a command or query accesses, or their prefixes for a range. Returns an empty array if the
-   * access cannot be described that way. An access token with a prefix allows an item only if this array is non-empty
-   * and within the prefix.
+   * Returns the keys that a command or query accesses. For a range of keys, returns its prefix. Returns an empty array
+   * if the access cannot be described that way. An access token with a prefix allows the command or query only if this
+   * array is not empty and every element starts with the token's prefix.
    */
   readonly scopeOf?: (item: Command | Query) => readonly string[];
-  /** Returns the first version that supports a command, see `core/version.ts`; 0, the default, means all versions. */
+  /**
+   * Returns the first version that supports a command (see `core/version.ts`). The default is 0, which means all
+   * versions.
+   */
   readonly sinceOf?: (command: Command) => number;
   /**
    * Returns whether another node may have a better answer to a long-poll query, for example because this node has
@@ -39,11 +43,12 @@ export interface Protocol<Command, Result, Query, Answer> {
   readonly isLocal?: (answer: Answer) => boolean;
 }
 
-/** A command's position, equal on all replicas. */
+/** The sequence number and time of a command. They are the same on all replicas. */
 export interface CommandContext {
   /**
-   * The command's sequence number in this machine: >= 1 and strictly increasing, even when the state moves to other
-   * nodes. It can therefore serve as the id of whatever the command creates, such as a fencing token or a lease.
+   * The command's sequence number in this machine. It is at least 1 and strictly increasing, even when the state moves
+   * to other nodes. It can therefore serve as the id of whatever the command creates, such as a fencing token or a
+   * lease.
    */
   readonly sequence: number;
   /** Cluster time in milliseconds since the Unix epoch. It never goes back. */
@@ -78,18 +83,18 @@ export interface Restoring {
   /** Consumes the next bytes. Chunk boundaries are arbitrary, and the bytes are valid only during the call. */
   push(bytes: Uint8Array): void;
   /**
-   * Finishes the restore and replaces the state. Throws if the snapshot is incomplete or invalid, and then leaves the
-   * state unchanged. The next command's number is greater than `sequence`; see {@link CommandContext.sequence}. `id` is
-   * that of the last {@link RepeatContext}, or 0.
+   * Finishes the restore and replaces the state. If the snapshot is incomplete or invalid, throws and leaves the state
+   * unchanged. The next command's number is greater than `sequence` (see {@link CommandContext.sequence}). `id` is the
+   * last {@link RepeatContext.id}, or 0 if there was none.
    */
   end(sequence?: number, id?: number): void;
 }
 
-/** The position of a set of replicated changes, equal on all replicas. */
+/** Identifies a set of replicated changes. The values are the same on all replicas. */
 export interface RepeatContext {
   /** The number of the last command; see {@link CommandContext.sequence}. */
   readonly sequence: number;
-  /** The id of the log entry; see `server/changes_entry.ts`. No two states have the same one. */
+  /** The id of the log entry (see `server/changes_entry.ts`). It uniquely identifies the resulting state. */
   readonly id: number;
 }
 
@@ -113,8 +118,8 @@ export interface ServedMachine<Command, Result, Query, Answer> {
   /** Executes a command. Synchronous. */
   apply(command: Command, context: CommandContext): Result;
   /**
-   * Called after a recovery that lost commands. `sequence` is above all their numbers, and the next command's is above
-   * it.
+   * Called after a recovery that lost commands. `sequence` is greater than the sequence number of every lost command.
+   * The next command gets a number greater than `sequence`.
    */
   skipped?(sequence: number): void;
   /** Called before the first command of a new cluster. Numbers up to `sequence` may have been issued by other clusters. */
@@ -137,14 +142,19 @@ export interface ServedMachine<Command, Result, Query, Answer> {
    * changes do not match the state.
    */
   repeat?(changes: Uint8Array, context: RepeatContext): boolean;
-  /** Whether commands that every replica executed have changed the state; for a machine with {@link running}. */
-  readonly isInitialized?: boolean;
   /**
-   * If replicas cannot {@link apply} a command, returns its error result, otherwise null; for a machine with
+   * Whether the state has been changed by commands that ran on every replica. Applies only to a machine with
    * {@link running}.
    */
+  readonly isInitialized?: boolean;
+  /**
+   * Returns an error result if replicas cannot {@link apply} the command. Otherwise returns null. Applies only to a
+   * machine with {@link running}.
+   */
   refusalOf?(command: Command): Result | null;
-  /** Returns a command that must come before all others, or null; for a machine with {@link running}. */
+  /**
+   * Returns a command that must run before all other commands, or null. Applies only to a machine with {@link running}.
+   */
   firstCommand?(): Command | null;
   /** See `StateMachine.digest`. */
   digest?(): number;

@@ -5,11 +5,11 @@
  *
  * | frame | item |
  * |---|---|
- * | first, exactly one | `["balsa-sessions", 1, sequence, clusterTimeMs, number of sessions]`; with tokens `["balsa-sessions", 2, …, [token, …]]`; after a speculative entry (`server/changes_entry.ts`) `["balsa-sessions", 3, …, [token, …], its id]` |
- * | sessions, any number | `[id, lastActiveMs, lowestSerial, count, (serial, result) × count, id, …]`: least recently used first; a session may span frames |
+ * | first, exactly one | `["balsa-sessions", 1, sequence, clusterTimeMs, number of sessions]`. If there are tokens: `["balsa-sessions", 2, …, [token, …]]`. After a speculative entry (`server/changes_entry.ts`): `["balsa-sessions", 3, …, [token, …], id of that entry]` |
+ * | sessions, any number | `[id, lastActiveMs, lowestSerial, count, (serial, result) × count, id, …]`. The least recently used session comes first. A session may span frames. |
  *
- * Each result is stored as a byte string that holds its encoding. It is empty if the command was executed but its
- * result was lost.
+ * Each result is stored as a byte string that holds its encoding. The byte string is empty if the command was executed
+ * but its result was lost.
  *
  * @module
  */
@@ -28,11 +28,13 @@ const magic = "balsa-sessions";
 const formatVersion = 1;
 /** The format with tokens. A node that does not support tokens must refuse it. */
 const tokensVersion = 2;
-/** The format with the id of the last speculative entry; since cluster version 4. */
+/** The format that includes the id of the last speculative entry. It requires cluster version 4. */
 const changesFormat = 3;
 
 const thresholds = defineThresholds("sessionSnapshot", {
-  /** A session frame is closed after this many bytes, so that it stays below the item limit of a CBOR value. */
+  /**
+   * Size in bytes at which a new session frame is started. This keeps each frame below the item limit of a CBOR value.
+   */
   frameBytes: { normal: 32 * 1024, tiny: 8 },
 });
 
@@ -120,7 +122,10 @@ export function* sessionFrames<Result>(
   if (count > 0) yield flush();
 }
 
-/** A result that cannot be encoded has already failed its request. It must not also fail every later snapshot. */
+/**
+ * Encodes a result. If that fails, returns an empty array, because a result that has already failed its request must
+ * not also fail every later snapshot.
+ */
 function encodeResult<Result>(result: Result | null, shape: Shape<Result>, writer: CborWriter): Uint8Array {
   writer.reset();
   try {
@@ -190,7 +195,7 @@ export class SessionAssembler<Result> {
   /** The first fields of the session that is being read. */
   #numbers: number[] = [];
   #results: (readonly [serial: number, result: Result | null])[] = [];
-  /** The serial number of the next field's result; 0 if the next field is itself a serial number. */
+  /** If the next field is a result, this is its serial number. It is 0 if the next field is a serial number. */
   #serial = 0;
 
   constructor(sessions: SessionTable<Result | null>, shape: Shape<Result>) {

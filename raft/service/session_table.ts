@@ -5,28 +5,35 @@
  * and the lowest serial number whose result the client has not received. The table keeps the results from that number
  * on, so a retried command gets the stored result instead of running again.
  *
- * Everything here is a function of the log, so that all replicas expire the same sessions at the same command. Time is
- * cluster time. Sessions expire in least recently used order: when they have been idle for too long, or when the table
- * is full. An expired session never executes a command again.
+ * The table depends only on the log, so all replicas expire the same sessions at the same command. All times are in
+ * cluster time. Sessions expire when they have been idle for too long or when the table is full, and the least recently
+ * used session expires first. An expired session never executes a command again.
  *
  * @module
  */
 import { ShapeError } from "../encoding/fields.ts";
 
-/** How long a session may be idle, in milliseconds of cluster time. Replicated: equal on all nodes. */
+/**
+ * Session idle timeout, in milliseconds of cluster time. It affects the replicated state, so it must be the same on all
+ * nodes.
+ */
 const sessionIdleMs = 60 * 60 * 1000;
 
-/** Maximum number of sessions. Opening another one evicts the least recently used session. Replicated. */
+/**
+ * Maximum number of sessions. Opening one more evicts the least recently used session. The limit must be the same on
+ * all nodes.
+ */
 export const maxSessions = 200_000;
 
 /**
- * How far a serial number may exceed the lowest one whose result the client lacks: `serial < lowestSerial +
- * maxOutstanding`. This bounds the number of results in a session. Replicated.
+ * Maximum number of outstanding commands in a session. Every serial number must satisfy `serial < lowestSerial +
+ * maxOutstanding`, which bounds the number of results that a session stores. The limit must be the same on all nodes.
  */
 export const maxOutstanding = 8192;
 
 /**
- * Maximum total size of the stored results, in bytes. Beyond it, the least recently used session expires. Replicated.
+ * Maximum total size of the stored results, in bytes. When it is exceeded, the least recently used session expires. The
+ * limit must be the same on all nodes.
  */
 const maxResultBytes = 256 * 1024 * 1024;
 
@@ -47,14 +54,17 @@ class ResultRing<Result> {
   /** Number of stored results. */
   size = 0;
 
-  /** Returns the result of `serial` >= `lowest`. */
+  /** Returns the result of `serial`, which must be at least `lowest`. */
   find(serial: number, lowest: number): Result | undefined {
     // The slot belongs to another serial number.
     if (serial - lowest >= this.#results.length) return undefined;
     return this.#results[serial & (this.#results.length - 1)];
   }
 
-  /** Keeps the result of `serial` >= `lowest`. Grows the ring until it covers the distance. */
+  /**
+   * Stores the result of `serial`, which must be at least `lowest`. Grows the ring until it can hold the range from
+   * `lowest` to `serial`.
+   */
   keep(serial: number, result: Result, lowest: number): void {
     while (serial - lowest >= this.#results.length) this.#grow(lowest);
     const slot = serial & (this.#results.length - 1);
@@ -98,19 +108,21 @@ class ResultRing<Result> {
 export class Session<Result> {
   /** The session's id. */
   readonly id: number;
-  /** Cluster time of the last command; at most that of the next newer session. */
+  /** Cluster time of the session's last command. The LRU list is sorted by this time. */
   lastActiveMs: number;
-  /** The client has the results of all lower serial numbers. Only grows; >= 1. */
+  /** The client has the results of all lower serial numbers. The value starts at 1 and never decreases. */
   lowestSerial = 1;
-  /** Bytes of the kept results if results can be large; otherwise 0. */
+  /** Total size of the stored results, in bytes. It stays 0 for a machine whose results are always small. */
   bytes = 0;
   /** Neighbours in the LRU list. */
   older: Session<Result> | null = null;
   newer: Session<Result> | null = null;
-  /** Serial number of the inline result: >= lowestSerial, or 0 for none. */
+  /**
+   * Serial number of the inline result, or 0 if there is no inline result. A nonzero value is at least `lowestSerial`.
+   */
   #serial = 0;
   #result: Result | undefined = undefined;
-  /** Further results, all from lowestSerial on; null for none. */
+  /** Further results, or null if there are none. Their serial numbers are at least `lowestSerial`. */
   #more: ResultRing<Result> | null = null;
 
   constructor(id: number, lastActiveMs: number) {
@@ -124,8 +136,9 @@ export class Session<Result> {
   }
 
   /**
-   * Stores the result of `serial` >= lowestSerial. A serial number never has two results: if an old log entry executes
-   * it twice, the session keeps the one that replicas of release 13b5482 return.
+   * Stores the result of `serial`, which must be at least `lowestSerial`. A serial number never has two results. If an
+   * old log entry executes a serial number twice, the session keeps the same result that replicas of release 13b5482
+   * return.
    */
   keep(serial: number, result: Result): void {
     if (this.#serial === serial) return;
@@ -184,7 +197,10 @@ export class SessionTable<Result> {
   #oldest: Session<Result> | null = null;
   #newest: Session<Result> | null = null;
 
-  /** Creates an empty table. `bytesOf` returns the approximate size of a result; only needed if results can be large. */
+  /**
+   * Creates an empty table. `bytesOf` returns the approximate size of a result. It is only needed if results can be
+   * large.
+   */
   constructor(bytesOf: ((result: Result) => number) | undefined, options: SessionOptions = {}) {
     this.#bytesOf = bytesOf;
     this.#maxSessions = options.maxSessions ?? maxSessions;
@@ -192,7 +208,7 @@ export class SessionTable<Result> {
     this.#maxResultBytes = options.maxResultBytes ?? maxResultBytes;
   }
 
-  /** Number of sessions; <= maxSessions. */
+  /** The number of sessions. It never exceeds `maxSessions`. */
   get size(): number {
     return this.#sessions.size;
   }
@@ -215,7 +231,8 @@ export class SessionTable<Result> {
   }
 
   /**
-   * Returns a session and marks it as used, dropping its results below `lowestSerial`. Returns null if it has expired.
+   * Returns a session, marks it as used, and drops its results below `lowestSerial`. Returns null if the session has
+   * expired.
    */
   find(id: number, lowestSerial: number, clusterTimeMs: number): Session<Result> | null {
     const session = this.#sessions.get(id);
@@ -235,7 +252,7 @@ export class SessionTable<Result> {
     return this.#sessions.get(id);
   }
 
-  /** Keeps the result of `serial`, which is not below the session's lowest one. */
+  /** Stores the result of `serial`, which must be at least the session's `lowestSerial`. */
   keep(session: Session<Result>, serial: number, result: Result): void {
     session.keep(serial, result);
     const bytes = this.#bytesOf?.(result) ?? 0;
@@ -268,8 +285,8 @@ export class SessionTable<Result> {
   }
 
   /**
-   * Adds a session from {@link freeze} as the newest. Throws a {@link ShapeError} on values that {@link freeze} never
-   * returns.
+   * Adds a session that {@link freeze} saved, as the most recently used session. Throws a {@link ShapeError} on values
+   * that {@link freeze} never returns.
    */
   load(
     session: Pick<Session<Result>, "id" | "lastActiveMs" | "lowestSerial">,

@@ -1,6 +1,7 @@
 /**
- * A node's status as clients see it: a CBOR map with the properties of {@link ServiceStatus}; `peers` is an array of
- * `[id, connected, address]`. Later versions may add properties; readers skip unknown ones.
+ * A node's status as clients see it. It is encoded as a CBOR map with the properties of {@link ServiceStatus}, where
+ * `peers` is an array of `[id, connected, address]`. Later versions may add properties, so readers skip unknown
+ * properties.
  */
 import { nameOf } from "../core/types.ts";
 import type { CborValue } from "../encoding/cbor.ts";
@@ -16,7 +17,7 @@ import { RpcClient, type RpcOutcome } from "../wire/rpc_client.ts";
 
 /** Whether a node is connected to a peer. */
 export interface PeerConnection {
-  /** Its name. */
+  /** The peer's name. */
   readonly id: string;
   /** The address that the node connects to. */
   readonly address: string;
@@ -30,13 +31,14 @@ export interface ServiceStatus {
   readonly id: string;
   /** The cluster's name. */
   readonly clusterName: string;
-  /** The cluster's id; empty if the node is in none. */
+  /** The cluster's id. It is empty if the node is not in a cluster. */
   readonly clusterId: string;
-  /** The member id of its data directory. */
+  /** The member id that is stored in the node's data directory. */
   readonly memberId: string;
   /**
-   * "running"; "waiting" if the node is not a member of a cluster yet; "stopped" or "failed" if it no longer
-   * participates; "diverged" if it stopped because its state differs, or may differ, from that of the other nodes.
+   * The node's state, normally "running". It is "waiting" if the node is not a member of a cluster yet, and "stopped"
+   * or "failed" if the node no longer participates. It is "diverged" if the node stopped because its data differs, or
+   * may differ, from that of the other nodes.
    */
   readonly state: string;
   /** Why the node is waiting and what to do next, as a message for operators; empty if it is not waiting. */
@@ -51,31 +53,33 @@ export interface ServiceStatus {
   readonly term: number;
   /** The leader's name, if known. */
   readonly leader: string | null;
-  /** Entries up to this index are committed; lastApplied <= commitIndex. */
+  /** Entries up to this index are committed. It is never less than `lastApplied`. */
   readonly commitIndex: number;
   /** Entries up to this index are applied on this node. */
   readonly lastApplied: number;
   /** The last index at which a majority, including this node, had the same state; 0 if there is none yet. */
   readonly agreedIndex: number;
-  /** Bytes of the log after the newest snapshot. */
+  /** Size of the log after the newest snapshot, in bytes. */
   readonly logBytes: number;
   /** The index of the newest snapshot; 0 for none. */
   readonly snapshotIndex: number;
-  /** Bytes of the newest snapshot. */
+  /** Size of the newest snapshot, in bytes. */
   readonly snapshotBytes: number;
   /** Number of client sessions. */
   readonly sessions: number;
-  /** Open client connections. */
+  /** Number of open client connections. */
   readonly connections: number;
-  /** Limit of open client connections. */
+  /** Maximum number of open client connections. */
   readonly maxConnections: number;
   /** Smoothed duration of a durable write, in milliseconds. */
   readonly syncMs: number;
   /** Median duration of the last minute's durable writes, in milliseconds; 0 if there were none. */
   readonly syncP50Ms: number;
-  /** The 99th percentile of those durations. */
+  /** The 99th percentile of the duration of the last minute's durable writes, in milliseconds. */
   readonly syncP99Ms: number;
-  /** The maximum of those durations, including a write in flight. */
+  /**
+   * Maximum duration of the last minute's durable writes, in milliseconds. A write that is still in flight also counts.
+   */
   readonly syncMaxMs: number;
   /** Whether the disk is full, in which case the node accepts no writes. */
   readonly isDiskFull: boolean;
@@ -165,7 +169,7 @@ const defaults: ServiceStatus = {
   figures: {},
 };
 
-/** Decodes a status. Throws a {@link ShapeError} on anything else. */
+/** Decodes a status. Throws a {@link ShapeError} if the value is not a valid status. */
 export function statusFromCbor(cbor: CborValue | undefined): ServiceStatus {
   if (!isMap(cbor) || typeof cbor.id !== "string") throw new ShapeError("a status must be a map with an id");
   const members = Object.entries(defaults).map(([name, fallback]): [string, unknown] => {
@@ -188,11 +192,14 @@ interface AskStatusOptions {
   readonly clock: Clock;
   /** The cluster's name; "" for any. */
   readonly clusterName: string;
-  /** The timeout for connecting, and again for the answer, in milliseconds. */
+  /** Timeout in milliseconds. It applies once to connecting and once to the answer. */
   readonly timeoutMs: number;
   /** Aborts the request. */
   readonly signal: AbortSignal;
-  /** Whether a leader must first confirm that the node is up to date, which may take an election; default false. */
+  /**
+   * Whether a leader must first confirm that the node is up to date. This may involve waiting for an election. Defaults
+   * to false.
+   */
   readonly isConfirmed?: boolean;
 }
 
@@ -242,7 +249,7 @@ export type MemberReport =
   & {
     /** The member's name. */
     readonly id: string;
-    /** Its address, `HOST:PORT`. */
+    /** The member's address, as `HOST:PORT`. */
     readonly address: string;
   }
   & (
@@ -262,7 +269,9 @@ export interface ClusterStatus {
   readonly members: readonly MemberReport[];
 }
 
-/** The timeout for connecting to a member, and again for its answer, in milliseconds. */
+/**
+ * Timeout for asking a member for its status, in milliseconds. It applies once to connecting and once to the answer.
+ */
 const askTimeoutMs = 1_000;
 
 /** Requests the status of all other members. `own` is the status of this node. */

@@ -2,9 +2,9 @@
  * Access tokens, which define the rights of callers. They are part of every replicated machine's state, so all nodes
  * have the same tokens, and a node checks a call against the same state that it answers from.
  *
- * A token is a string, `NAME.SECRET`. The secret is 256 random bits in hexadecimal. The cluster stores only its SHA-256
- * hash, and does not see the secret when the token is created. While a cluster has no tokens, every client that can
- * connect has full access.
+ * A token is a string, `NAME.SECRET`. The secret is 256 random bits in hexadecimal. The cluster stores only the SHA-256
+ * hash of the secret, and does not see the secret itself when the token is created. While a cluster has no tokens,
+ * every client that can connect has full access.
  *
  * | command | bytes |
  * |---|---|
@@ -12,8 +12,8 @@
  * | remove | `[2, name]` |
  * | list | `[3]` |
  *
- * Each is answered with `[problem | null, [[name, read, write, admin, prefix | null], …]]`: the reason for a refusal, and the
- * current tokens.
+ * Each command is answered with `[problem | null, [[name, read, write, admin, prefix | null], …]]`. The first item is
+ * the reason for a refusal, and the second item lists the current tokens.
  *
  * @module
  */
@@ -26,11 +26,11 @@ import type { TlsOptions } from "../ports/tls_files.ts";
 
 /** A token's rights. */
 export interface TokenRights {
-  /** Whether its bearer may send queries. */
+  /** Whether the token allows queries. */
   readonly read: boolean;
-  /** Whether its bearer may send commands. Their results reveal some of the state, too. */
+  /** Whether the token allows commands. Note that the results of commands also reveal some of the state. */
   readonly write: boolean;
-  /** Whether its bearer may change members and tokens, and take snapshots. */
+  /** Whether the token allows changing members and tokens, and taking snapshots. */
   readonly admin: boolean;
   /** Restricts reads and writes to keys with this prefix; null for all keys. */
   readonly prefix: string | null;
@@ -38,14 +38,14 @@ export interface TokenRights {
 
 /** An access token as the cluster lists it, without its secret. */
 export interface Token extends TokenRights {
-  /** Unique among the cluster's tokens. */
+  /** The token's name, which is unique within the cluster. */
   readonly name: string;
 }
 
-/** Adds a token. Idempotent for the same hash. */
+/** Adds a token. Repeating the command with the same hash has no further effect. */
 interface AddToken extends Token {
   readonly kind: "add";
-  /** SHA-256 of its secret, in hexadecimal. */
+  /** SHA-256 hash of the token's secret, in hexadecimal. */
   readonly hash: string;
 }
 
@@ -55,7 +55,7 @@ interface RemoveToken {
   readonly name: string;
 }
 
-/** Returns the tokens. It goes through the log, which is the simplest way to an up-to-date answer. */
+/** Returns the tokens. This command goes through the log, which is the simplest way to get an up-to-date answer. */
 interface ListTokens {
   readonly kind: "list";
 }
@@ -71,7 +71,7 @@ export interface TokensResult {
   readonly tokens: readonly Token[];
 }
 
-/** Maximum number of tokens. Replicated: equal on all nodes. */
+/** Maximum number of tokens. It affects the replicated state, so it must be the same on all nodes. */
 export const maxTokens = 256;
 
 const nameLimits: TextLimits = { name: "the token's name", least: 1, most: 64 };
@@ -142,7 +142,7 @@ export function newToken(
 ): { readonly text: string; readonly command: TokenCommand } | { readonly problem: string } {
   const problem = tokenProblem(token) ?? exposureProblem(addresses, tls);
   if (problem !== null) return { problem };
-  // The platform's `Random` may be predictable.
+  // Use `randomBytes`, because the platform's `Random` may be predictable.
   const text = `${token.name}.${randomBytes(32).toString("hex")}`;
   return { text, command: { kind: "add", ...token, hash: presentedToken(text).hash } };
 }
@@ -163,11 +163,11 @@ export function presentedToken(text: string): PresentedToken {
 
 /** A token as the cluster stores it. */
 export interface KeptToken extends Token {
-  /** SHA-256 of its secret, in hexadecimal. */
+  /** SHA-256 hash of the token's secret, in hexadecimal. */
   readonly hash: string;
 }
 
-/** The cluster's tokens; a function of the log. */
+/** The cluster's tokens. The contents depend only on the log. */
 export class TokenTable {
   /** In the order in which they were added. */
   readonly #tokens: Map<string, KeptToken>;
@@ -211,7 +211,7 @@ export class TokenTable {
     ) => [name, hash, read, write, admin, prefix]);
   }
 
-  /** Decodes {@link toCbor}. Throws a {@link ShapeError} on anything else. */
+  /** Decodes the output of {@link toCbor}. Throws a {@link ShapeError} on any other value. */
   static fromCbor(cbor: CborValue | undefined): TokenTable {
     const table = new TokenTable();
     for (const fields of Array.isArray(cbor) ? cbor : []) {

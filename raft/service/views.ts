@@ -1,7 +1,8 @@
 /**
- * Point-in-time views of a node's state: the whole state for backups, or the part that a query selects. A client opens
- * a view, and then requests one chunk after another. The chunks of a whole view form a snapshot
- * (`raft/node/state_machine.ts`) as of the first request. Those of a partial view come from `ServedMachine.excerpt`.
+ * Point-in-time views of a node's state. A view covers either the whole state, for backups, or the part that a query
+ * selects. A client opens a view, and then requests one chunk after another. The chunks of a view of the whole state
+ * form a snapshot (`raft/node/state_machine.ts`) as of the first request. The chunks of a partial view come from
+ * `ServedMachine.excerpt`.
  *
  * Opening a view is cheap, because its bytes are encoded on demand. But while a view is held, values that are
  * overwritten or deleted stay in memory. So a node holds only a few views, and releases idle ones. A lost chunk cannot
@@ -28,7 +29,7 @@ const thresholds = defineThresholds("views", {
   maxViews: { normal: 4, tiny: 1 },
 });
 
-/** How long a view is held without a request, in milliseconds. */
+/** Idle timeout of a view, in milliseconds. A view is released if no chunk is requested for this long. */
 const holdMs = 30_000;
 
 /** A chunk of a view. */
@@ -159,22 +160,25 @@ interface FetchOptions {
   readonly clock: Clock;
   /** The cluster's name; any name is accepted if omitted. */
   readonly clusterName?: string;
-  /** See `ServiceClientOptions.token`; it needs the `admin` right. */
+  /** An access token with the `admin` right. See `ServiceClientOptions.token`. */
   readonly token?: string | undefined;
-  /** Returns the body of a request for the next chunk of a view, 0 for a new one; {@link viewRequest} by default. */
+  /**
+   * Returns the body of a request for the next chunk of a view. The id 0 opens a new view. Defaults to
+   * {@link viewRequest}.
+   */
   readonly request?: (view: number) => CborValue;
   /** How long to wait for each answer, in milliseconds; default 15,000. */
   readonly timeoutMs?: number;
   /** Aborts the fetch. */
   readonly signal?: AbortSignal | undefined;
   /**
-   * Returns the request for the next chunk of a partial view, 0 for a new view; see `excerptRequest`. Nodes that do not
-   * support such requests send the whole state.
+   * Returns the request for the next chunk of a partial view (see `excerptRequest`). The id 0 opens a new view. Nodes
+   * that do not support such requests send the whole state.
    */
   readonly excerpt?: (view: number) => BodyWriter;
 }
 
-/** No node provides a view, or the node stopped sending it. */
+/** Thrown if no node provides a view, or if the node stops sending the view. */
 export class FetchError extends Error {
   override readonly name = "FetchError";
   /** Whether the access token lacks the required right. */
@@ -189,11 +193,13 @@ export class FetchError extends Error {
 
 /** A view that is being fetched. */
 interface FetchedView {
-  /** The node that holds it. */
+  /** The node that holds the view. */
   readonly node: ServiceStatus;
   /** Whether the view covers the whole state. */
   readonly isWhole: boolean;
-  /** Its bytes; can be read once. Throws a {@link FetchError} when the node stops sending. */
+  /**
+   * The bytes of the view. They can be read only once. Reading throws a {@link FetchError} if the node stops sending.
+   */
   readonly chunks: AsyncIterable<Uint8Array>;
 }
 
@@ -229,7 +235,10 @@ export async function fetchView(addresses: readonly string[], options: FetchOpti
   throw new FetchError(`no node provides a snapshot (${failures.join("; ")})`);
 }
 
-/** Returns the running nodes, followers first. Asks nodes beyond `addresses` only if none of those is a follower. */
+/**
+ * Returns the running nodes, followers first. If none of the nodes at `addresses` is a follower, their peers are asked
+ * as well.
+ */
 async function findRunningNodes(
   addresses: readonly string[],
   options: FetchOptions,

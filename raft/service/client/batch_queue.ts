@@ -17,7 +17,7 @@ export class BatchQueue {
   readonly #unsent = new LinkedList<Batch>();
   /** In send order: batches to retry, then batches that were never sent. */
   readonly lists: readonly LinkedList<Batch>[] = [this.#toRetry, this.#unsent];
-  /** The batch of each kind that still accepts calls. Not a Map, for the reason given at {@link LinkedList}. */
+  /** The batch of each kind that still accepts calls. {@link LinkedList} explains why this is not a Map. */
   readonly #collecting: { [Kind in BatchKind]?: Batch | undefined } = {};
   readonly #writers: CborWriter[] = [];
 
@@ -39,7 +39,7 @@ export class BatchQueue {
     this.#toRetry.add(batch);
   }
 
-  /** Takes a batch out of one of the {@link lists}. It accepts no further calls. */
+  /** Takes a batch out of one of the {@link lists}. The batch then accepts no further calls. */
   take(list: LinkedList<Batch>, batch: Batch): void {
     list.remove(batch);
     if (this.#collecting[batch.kind] === batch) this.#collecting[batch.kind] = undefined;

@@ -16,7 +16,7 @@ export type CallErrorReason =
   | "diskFull"
   /** The command, the query or the answer is invalid; the message says what to correct. */
   | "invalid"
-  /** The client's token does not allow the call, or the client has none. */
+  /** The client has no access token, or its token does not allow the call. */
   | "forbidden"
   /** The client's session has expired: it was idle for too long, or the cluster was replaced. */
   | "expired"

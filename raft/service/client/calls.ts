@@ -15,12 +15,13 @@ import type { ClusterScope } from "./cluster_scope.ts";
 
 /** One call, until its outcome is known. */
 export class Call {
-  /** The command or query, for messages. */
+  /** The command or query, for use in error messages. */
   readonly item: unknown;
   /** How long the call may take, in milliseconds; may be Infinity. */
   timeoutMs: number;
   /**
-   * When the call started, in monotonic milliseconds. For one step of a longer operation, when the operation started.
+   * Start time of the call, in monotonic milliseconds. If the call is one step of a longer operation, this is the start
+   * time of that operation.
    */
   readonly startedMs: number;
   /** The batch that the call is in. */
@@ -28,7 +29,10 @@ export class Call {
   /** Start and end offset of the call's bytes in the batch. */
   begin = 0;
   end = 0;
-  /** Whether the caller gave up while the call was certainly not executed. Null is then sent in its place. */
+  /**
+   * Whether the caller gave up at a time when the call was known not to have been executed. The client then sends null
+   * in place of the command.
+   */
   isAbandoned = false;
   /** The cluster that the call is restricted to, if any. */
   scope: ClusterScope | undefined = undefined;
@@ -36,7 +40,7 @@ export class Call {
   wasRejectedDiskFull = false;
   /** Which server last refused the call, and why; empty if no server has. */
   lastRefusal = "";
-  /** For a long-poll query: the servers that could not answer it, each with its answer or an error. */
+  /** Maps each server that could not answer this long-poll query to the answer or error that it returned. */
   refusals: Map<string, unknown> | null = null;
   #settle: ((outcome: unknown, isRepeated: boolean) => void) | null;
 
@@ -96,7 +100,7 @@ export class Batch implements Linked<Batch> {
   previous: Batch | null = null;
   next: Batch | null = null;
   readonly kind: BatchKind;
-  /** In serial number order. */
+  /** The calls, in serial number order. */
   readonly calls: Call[] = [];
   /** The encoded calls. */
   readonly writer: CborWriter;
@@ -154,7 +158,7 @@ export class Batch implements Linked<Batch> {
     return this.calls.every((call) => call.isSettled);
   }
 
-  /** Returns the encoded calls, with null in place of abandoned commands. Valid until the next write. */
+  /** Returns the encoded calls, with null in place of abandoned commands. The bytes are valid until the next write. */
   items(): Uint8Array {
     const bytes = this.writer.view();
     if (this.kind !== "commands" || !this.calls.some((call) => call.isAbandoned)) return bytes;

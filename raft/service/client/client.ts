@@ -5,9 +5,9 @@
  * Calls made in one turn of the event loop form one batch: one request, one log entry, one reply. An unanswered batch
  * is resent, byte for byte, to the next leader.
  *
- * The client tracks whether a command may have been executed. A batch *may have run* once it was sent and the reply was
- * lost or was "unknown". From then on, a refusal no longer proves that it was not executed. Retrying is still safe,
- * because the batch keeps its serial numbers.
+ * The client tracks whether a command may have been executed. A batch *may have run* if it was sent and the reply was
+ * either lost or "unknown". From then on, a refusal no longer proves that the batch was not executed. Retrying is still
+ * safe, because the batch keeps its serial numbers.
  *
  * If a different cluster answers at the same addresses (`cluster_scope.ts`), the client opens a new session, and
  * commands that may have run in the former cluster fail with an unknown outcome.
@@ -15,10 +15,10 @@
  * A node may hold a long-poll query until it has an answer; a watch is a series of such queries. The client keeps no
  * state for the series: each query contains the position up to which the application has read, so a retry at any node
  * neither misses nor repeats anything. Long-poll queries use separate connections, to any node, and do not count
- * towards the limit on calls in flight. When their node stops, they are retried on another node.
+ * towards the limit on calls in flight. If the node that holds a query stops, the query is retried on another node.
  *
  * Calls have no individual timers. While calls are pending, a periodic scan checks their deadlines and keeps the
- * process alive. An idle client does not keep it alive.
+ * process alive. An idle client does not prevent the process from exiting.
  *
  * @module
  */
@@ -51,7 +51,10 @@ import { maxOutstanding } from "../session_table.ts";
 import type { BodyReader, BodyWriter } from "../../wire/rpc.ts";
 import type { RpcOutcome } from "../../wire/rpc_client.ts";
 
-/** The backoff after a server reports overload, in milliseconds. The actual pause is a random 50 to 100% of it. */
+/**
+ * Backoff time, in milliseconds, after a server reports overload. The actual pause is chosen at random between 50% and
+ * 100% of this value.
+ */
 const overloadPauseMs = 50;
 
 /** Reads the reply to {@link openRequest}. */
@@ -71,7 +74,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   /** A separate client for {@link wait}; created on first use. */
   #longPollClient: ServiceClient<Command, Result, Query, Answer> | null = null;
   readonly #queue = new BatchQueue();
-  /** Calls without an outcome. */
+  /** The number of calls that have no outcome yet. */
   #pendingCalls = 0;
   #session: ClientSession | null = null;
   /** The cluster in which the session is valid. */
@@ -80,13 +83,13 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   #isClosed = false;
   /** Whether {@link #sendAll} will run at the end of this turn. */
   #isSendingDue = false;
-  /** When this turn's first call was made, in monotonic milliseconds; valid while #isSendingDue. */
+  /** Time of the first call in this turn, in monotonic milliseconds. It is valid only while #isSendingDue is true. */
   #turnMs = 0;
   /** No batch is sent before this time, in monotonic milliseconds; 0 for no pause. */
   #pausedUntilMs = 0;
   #lastProgressMs = 0;
 
-  /** `addresses` are nodes of the cluster, `HOST:PORT`; at least one. The client connects at the first call. */
+  /** `addresses` lists at least one node of the cluster, as `HOST:PORT`. The client connects at the first call. */
   constructor(
     addresses: readonly string[],
     protocol: Protocol<Command, Result, Query, Answer>,
@@ -110,8 +113,8 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   /** Executes a command exactly once. Rejects with a {@link CallError}. */
   execute(command: Command, options?: ServiceCallOptions): Promise<Result>;
   /**
-   * `convert` maps the command's result to the caller's result, or throws. It saves the microtasks of an `async`
-   * wrapper. `isRepeated` is true if an earlier attempt may also have been executed, which never happens with a
+   * `convert` maps the command's result to the caller's result, or throws. Using it avoids the extra microtasks of an
+   * `async` wrapper. `isRepeated` is true if an earlier attempt may also have been executed, which never happens with a
    * session.
    */
   execute<Out>(
@@ -141,13 +144,13 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   }
 
   /**
-   * Sends a long-poll query: a node may hold it for up to `waitMs` until it has an answer; see `ServedMachine.waiting`.
-   * Any node can answer. There is no other timeout: the query is retried until it is answered. Rejects with a
-   * {@link CallError}.
+   * Sends a long-poll query, which any node can answer. The node may hold the query for up to `waitMs` until an answer
+   * is available (see `ServedMachine.waiting`). The call has no timeout, so the query is retried until it is answered.
+   * Rejects with a {@link CallError}.
    */
   wait(query: Query, options: ServiceWaitOptions): Promise<Answer> {
-    // Uses separate connections, because a node stops reading from a connection with too many open requests or unread
-    // replies.
+    // Long polls use separate connections, because a node stops reading from a connection that has too many open
+    // requests or unread replies.
     if (!this.#isClosed) this.#longPollClient ??= new ServiceClient(this.#addresses, this.#protocol, this.#options);
     const call = { ...options, timeoutMs: Infinity };
     return (this.#longPollClient ?? this).#call("wait", this.#protocol.query, query, call, undefined, true) as Promise<
@@ -214,7 +217,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     this.#scheduleSending();
   }
 
-  /** Drops the session of the former cluster. In the new cluster, its id may belong to another client. */
+  /** Drops the session of the former cluster. In the new cluster, the same session id may belong to another client. */
   #resetSession(): void {
     this.#scope = new ClusterScope();
     this.#session = null;
@@ -278,7 +281,10 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     return null;
   }
 
-  /** Assigns serial numbers to a batch if it has none in this session. Returns false if that is not possible yet. */
+  /**
+   * Assigns serial numbers to a batch, unless it already has them in this session. Returns false if they cannot be
+   * assigned yet.
+   */
   #ensureSerials(batch: Batch): boolean {
     const session = this.#session;
     if (session === null) return false;
@@ -359,7 +365,8 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     const nowMs = this.#clock.monotonicMs();
     this.#link.answered(link, nowMs);
     if (reply.kind === "done") {
-      // Any server can answer a stale read, so that does not prove contact with a leader.
+      // Any server can answer a stale read, so such an answer does not prove that the server is in contact with a
+      // leader.
       if (batch.kind !== "stale") this.#link.confirm(link, nowMs, Math.max(0, nowMs - batch.dueMs));
       this.#lastProgressMs = nowMs;
       return done(reply.done);
@@ -391,7 +398,10 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     }
   }
 
-  /** Releases the results of a batch in the session, except those of `rest`. */
+  /**
+   * Marks a batch as complete, so that the cluster can discard its results. The results of the calls in `rest` are
+   * still needed.
+   */
   #complete(batch: Batch, rest: readonly Batch[] = []): void {
     if (batch.session !== 0 && batch.session === this.#session?.id) this.#session.complete(batch, rest);
     batch.isComplete = true;
@@ -399,8 +409,8 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   }
 
   /**
-   * Tries another server for a long-poll query. The call settles once all servers have refused it, or the others time
-   * out.
+   * Tries another server for a long-poll query. The call settles once every server has either refused the query or
+   * failed to answer in time.
    */
   #tryOtherServers(link: Link, batch: Batch, refusal: unknown): void {
     for (const call of batch.calls) {
@@ -521,7 +531,10 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     call.fail("timeout", cause === "" ? within : `${within}; ${cause}`);
   }
 
-  /** Returns all batches. Avoids generators, because a thousand clients may each do this ten times a second. */
+  /**
+   * Returns all batches. This is not a generator, because that would be too slow when a thousand clients each call it
+   * ten times a second.
+   */
   #batches(): Batch[] {
     const batches: Batch[] = [];
     for (const list of [...this.#queue.lists, ...this.#link.links.map(({ inFlight }) => inFlight)]) {

@@ -9,7 +9,9 @@ import type { Batch } from "./calls.ts";
 export class ClientSession {
   readonly id: number;
   #nextSerial = 1;
-  /** In serial number order. All batches before #first are complete; later ones may be, too. */
+  /**
+   * The batches, in serial number order. All batches before #first are complete. Later batches may also be complete.
+   */
   #batches: Batch[] = [];
   #first = 0;
 

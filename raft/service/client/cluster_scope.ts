@@ -1,10 +1,10 @@
 /**
  * Ties identifiers to the cluster that issued them.
  *
- * A client can outlive its cluster: an operator rebuilds it at the same addresses, or restores a backup a second time.
- * Sessions, fencing tokens, leases and watch positions of the former cluster are meaningless in the new one, or refer
- * to something else. They stay valid only in a successor cluster (`members/continued.ts`), which has skipped every
- * sequence number that was lost.
+ * A client can outlive its cluster, for example if an operator rebuilds the cluster at the same addresses or restores a
+ * backup a second time. Sessions, fencing tokens, leases and watch positions of the former cluster are meaningless in
+ * the new cluster, or refer to something else. They stay valid only in a successor cluster (`members/continued.ts`),
+ * because a successor skips every sequence number that was lost.
  *
  * @module
  */
@@ -12,7 +12,7 @@ import type { ClusterOrigin } from "../../encoding/origin_codec.ts";
 
 /** A server's cluster, as reported in the handshake. */
 export interface ServerCluster {
-  /** Empty while the server is in no cluster. */
+  /** The cluster's id. It is empty while the server is not in a cluster. */
   readonly clusterId: string;
   /** The cluster's predecessors. */
   readonly origin?: ClusterOrigin | undefined;
@@ -25,11 +25,11 @@ export interface ServerCluster {
  * @internal
  */
 export class ClusterScope {
-  /** Empty before the first answer. */
+  /** The cluster's id. It is empty until the first answer arrives. */
   #clusterId = "";
   #isReplaced = false;
 
-  /** Whether a server was found in an unrelated cluster. */
+  /** Whether the client has reached a server that belongs to an unrelated cluster. */
   get isReplaced(): boolean {
     return this.#isReplaced;
   }

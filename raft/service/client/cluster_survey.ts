@@ -10,7 +10,7 @@ import type { ServerCluster } from "./cluster_scope.ts";
 /** Returns the cluster of the server at an address. Rejects if the server times out. */
 export type Identify = (address: string, signal: AbortSignal) => Promise<ServerCluster>;
 
-/** Another cluster among the given addresses. */
+/** An unrelated cluster that answers at some of the given addresses. */
 export interface RivalCluster {
   readonly clusterId: string;
   /** The given addresses at which it answers. */
@@ -20,8 +20,9 @@ export interface RivalCluster {
 }
 
 /**
- * Asks the servers at `others` for their cluster, until `own` has a majority; `own` is known to answer at one more
- * address. Returns the largest unrelated cluster if it has at least as many addresses as `own`, otherwise null.
+ * Asks the servers at the addresses `others` which cluster they belong to, and stops once the cluster `own` has a
+ * majority. The count for `own` starts at 1, for the server that the client has already reached. Returns the largest
+ * unrelated cluster if it answers at no fewer addresses than `own`. Otherwise returns null.
  */
 export async function findRival(
   own: ServerCluster,
@@ -42,7 +43,10 @@ export async function findRival(
   return { clusterId: largest[0], addresses: largest[1].sort(), isLarger: largest[1].length > count };
 }
 
-/** Clusters with a common history decide among themselves which one serves; see `members/continued.ts`. */
+/**
+ * Whether two clusters have a common history. Such clusters decide among themselves which of them serves clients; see
+ * `members/continued.ts`.
+ */
 function areRelated(one: ServerCluster, other: ServerCluster): boolean {
   const historyOf = ({ clusterId, origin }: ServerCluster): string[] => [clusterId, ...origin?.formerIds ?? []];
   return historyOf(one).some((id) => historyOf(other).includes(id));

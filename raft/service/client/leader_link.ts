@@ -1,10 +1,10 @@
 /**
  * A client's connection to the leader: decides which server to connect to, and when.
  *
- * The client does not know which server is the leader. The link tries the last leader hint, or else all servers in
- * turn. After a full round without success it backs off exponentially, to avoid flooding a struggling cluster. A
- * connection to a server that is not the leader is drained, not closed, because requests sent on it may still be
- * answered.
+ * The client does not know which server is the leader. The link follows the last leader hint. If there is no hint, it
+ * tries all servers in turn. After a full round without success it backs off exponentially, to avoid flooding a
+ * struggling cluster. A connection to a server that is not the leader is drained instead of being closed at once,
+ * because requests sent on it may still be answered.
  *
  * When the leader's host crashes, its connections stay open without any reply. So when a server is silent, the link
  * asks another server who the leader is.
@@ -40,15 +40,18 @@ import { RpcClient } from "../../wire/rpc_client.ts";
 const minPauseMs = 10;
 const maxPauseMs = 500;
 
-/** A request may stay unanswered for this multiple of the silence timeout, if the server is otherwise responsive. */
+/**
+ * Maximum time that a request may stay unanswered while the server is otherwise responsive, as a multiple of the
+ * silence timeout.
+ */
 const silencesPerAnswer = 5;
 
-/** How often to refresh the member list from a responsive server, in milliseconds. */
+/** Interval, in milliseconds, at which the client refreshes the member list from a responsive server. */
 const refreshMs = 5_000;
 
 /**
- * The timeout for connecting to another server, and again for its leader report, in milliseconds. Long enough for an
- * election.
+ * Timeout, in milliseconds, for asking another server who the leader is. It applies once to connecting and once to the
+ * reply, and is long enough for an election.
  */
 const askTimeoutMs = 600;
 
@@ -60,19 +63,19 @@ export interface Link {
   readonly client: ServerConnection;
   /** Unanswered requests, in the order of sending. */
   readonly inFlight: LinkedList<Batch>;
-  /** Calls in those requests, and their bytes. */
+  /** The number of calls in the unanswered requests, and their total size in bytes. */
   inFlightCalls: number;
   inFlightBytes: number;
   /** Whether this server has sent a reply that requires contact with a leader. */
   isConfirmed: boolean;
-  /** When it last gave an answer other than a refusal, in monotonic milliseconds. */
+  /** When the server last gave an answer other than a refusal, in monotonic milliseconds. */
   lastProgressMs: number;
-  /** When part of a reply was last seen arriving, and the total bytes received by then. */
+  /** When the client last noticed that part of a reply had arrived, and the total number of bytes received by then. */
   lastBytesMs: number;
   receivedBytes: number;
 }
 
-/** The link's callbacks into its client. */
+/** The callbacks that a {@link LeaderLink} makes to the client that owns it. */
 interface LinkOwner {
   /** Whether a connection is needed. If not, the link does not dial. */
   readonly isWanted: () => boolean;
@@ -100,7 +103,7 @@ export class LeaderLink {
   readonly #pauses: Backoff;
   /** The leader hint: the server to try next, if any. */
   #hint: string | null = null;
-  /** Servers tried since the last progress. */
+  /** The number of servers tried since the last progress. */
   #tries = 0;
   /** When the member list was last requested, in monotonic milliseconds. */
   #refreshedMs = 0;
@@ -113,7 +116,7 @@ export class LeaderLink {
   /** When `onWaiting` was last called, in monotonic milliseconds. */
   #notifiedMs = 0;
 
-  /** `addresses` are the servers; at least one. */
+  /** `addresses` lists at least one server. */
   constructor(addresses: readonly string[], settings: ClientSettings, owner: LinkOwner) {
     const { random, attemptTimeoutMs } = settings;
     this.#settings = settings;
@@ -165,7 +168,7 @@ export class LeaderLink {
    */
   confirm(link: Link, nowMs: number, tookMs: number): void {
     const { server } = link.client;
-    // The member list from the handshake is outdated if it may have been refreshed since.
+    // Ignore the member list from an old handshake, because a periodic refresh may have fetched a newer list.
     const isFresh = !link.isConfirmed && nowMs - link.lastProgressMs < refreshMs;
     if (isFresh && server !== undefined) this.#servers.setMembers(server.clusterId, server.addresses);
     if (!link.isConfirmed && server !== undefined) this.#servers.settle(server.clusterId);
@@ -195,8 +198,8 @@ export class LeaderLink {
   }
 
   /**
-   * Leaves a server that is not the leader or cannot serve, and tries `hint` next, if given. Idempotent, because the
-   * server sends the same refusal for every outstanding request.
+   * Stops using a server that is not the leader or cannot serve calls. The server at `hint`, if given, is tried next.
+   * This method is idempotent, because the server sends the same refusal for every outstanding request.
    */
   leave(link: Link, hint: string | null): void {
     if (link !== this.#current) return;
@@ -214,8 +217,8 @@ export class LeaderLink {
   }
 
   /**
-   * Checks on a server that has been silent for `silentMs`. If another server is the leader, connects to that one
-   * instead.
+   * Handles a server that has been silent for `silentMs`. Asks another server who the leader is, and connects to the
+   * new leader if it has changed.
    */
   #suspect(link: Link, silentMs: number, nowMs: number): void {
     const { server } = link.client;
@@ -223,7 +226,10 @@ export class LeaderLink {
     this.#asking ??= this.#askAnother(link, nameOf(server.nodeId), silentMs).finally(() => this.#asking = null);
   }
 
-  /** Closes the connections to servers that have not answered for too long. Their calls are lost. */
+  /**
+   * Closes the connections to servers that have not answered for too long. The calls in flight on those connections
+   * count as lost.
+   */
   checkSilence(nowMs: number): void {
     for (const link of this.links) {
       const { oldest } = link.inFlight;
@@ -248,8 +254,8 @@ export class LeaderLink {
   }
 
   /**
-   * Reports to the application, about once a second, why calls are waiting. `waitingSinceMs` is when the oldest call
-   * started. `sinceMs` is the later of that time and the last answer.
+   * Reports to the application, about once a second, why calls are waiting. `waitingSinceMs` is the start time of the
+   * oldest call. `sinceMs` is that start time or the time of the last answer, whichever is later.
    */
   notify(nowMs: number, waitingSinceMs: number, sinceMs: number): void {
     if (nowMs - Math.max(sinceMs, this.#notifiedMs) < noticeMs) return;
@@ -355,8 +361,9 @@ export class LeaderLink {
   }
 
   /**
-   * Closes the connection to a server that is not in a cluster yet, and records why it is waiting. It could join any
-   * cluster while the connection is open, and the client would not know which cluster issued its session.
+   * Closes the connection to a server that is not in a cluster yet, and records why the server is waiting. If the
+   * connection stayed open, the server could join any cluster, and the client would not know which cluster issued its
+   * session.
    */
   async #askWhyWaiting(address: string, client: ServerConnection): Promise<null> {
     client.close("the server is in no cluster yet");
@@ -370,8 +377,8 @@ export class LeaderLink {
   }
 
   /**
-   * Throws if another cluster has more of the given addresses than this server's cluster, or as many and was chosen
-   * earlier.
+   * Throws if another cluster answers at more of the given addresses than this server's cluster does. In a tie, throws
+   * if the client has already chosen the other cluster.
    */
   async #verify(address: string, client: ServerConnection, others: readonly string[]): Promise<void> {
     const { server } = client;
@@ -423,7 +430,7 @@ export class LeaderLink {
     this.#tryNext();
   }
 
-  /** Tries the next server: immediately within a round, and after a backoff at the end of a round. */
+  /** Tries the next server. Within a round, it does so immediately. At the end of a round, it backs off first. */
   #tryNext(): void {
     if (this.#isClosed) return;
     this.#tries++;

@@ -24,19 +24,23 @@ export const clientLimits: Readonly<
   /** A batch is closed after this many calls or bytes, so that a request stays far below the frame limit. */
   callsPerBatch: { normal: 256, tiny: 2 },
   bytesPerBatch: { normal: 64 * 1024, tiny: 64 },
-  /** Maximum calls and bytes in flight on a connection; only a single larger batch may exceed them. Further calls wait. */
+  /**
+   * Maximum number of calls and bytes in flight on a connection. Further calls wait. The limits can be exceeded by at
+   * most one batch.
+   */
   maxInFlightCalls: { normal: 2048, tiny: 2 },
   maxInFlightBytes: { normal: 16 * 1024 * 1024, tiny: 256 },
 });
 
 /** Options of one call. */
 export interface ServiceCallOptions {
-  /** How long to wait for an answer, in milliseconds; default: the client's own limit. */
+  /** Timeout of the call, in milliseconds. Defaults to the client's timeout. */
   readonly timeoutMs?: number;
   /** Aborts the call. */
   readonly signal?: AbortSignal | undefined;
   /**
-   * When the timeout started, in monotonic milliseconds, if the call is one step of a longer operation; default: now.
+   * Start time of the timeout, in monotonic milliseconds. Set this if the call is one step of a longer operation.
+   * Defaults to the current time.
    *
    * @internal
    */
@@ -64,18 +68,18 @@ export interface ServiceWaitOptions extends Pick<ServiceCallOptions, "signal" | 
 
 /** A connection to a server, as a client uses it. */
 export interface ServerConnection extends Pick<RpcClient, "isOpen" | "call" | "close"> {
-  /** The server's member id and cluster; omitted where they do not matter. */
+  /** The server's member id and cluster. Connections for which these do not matter omit this field. */
   readonly server?: Pick<RpcClient["server"], "nodeId" | "clusterId" | "addresses" | "origin">;
-  /** Bytes received so far; omitted where answers are always short. */
+  /** The number of bytes received so far. Connections whose answers are always short omit this field. */
   readonly receivedBytes?: number;
 }
 
 interface ConnectOptions {
-  /** For connection and handshake together, in milliseconds. */
+  /** Total timeout for connecting and for the handshake, in milliseconds. */
   readonly timeoutMs: number;
   /** Aborts the attempt. */
   readonly signal: AbortSignal;
-  /** Called once when the connection has closed, after the outcomes of all calls. */
+  /** Called once, after the connection has closed and the outcomes of all its calls have been reported. */
   readonly onClosed: (reason: string) => void;
 }
 
@@ -110,7 +114,7 @@ export interface ClientWaiting {
   readonly server: string;
   /** Details for operators; may be empty. */
   readonly detail: string;
-  /** Servers tried since the last answer. */
+  /** The number of servers tried since the last answer. */
   readonly attempts: number;
   /** How long the oldest call has waited, in milliseconds. */
   readonly sinceMs: number;
@@ -124,7 +128,7 @@ export function notifyWaiting({ onWaiting }: Pick<ServiceClientOptions, "onWaiti
 
 /** Options of a {@link ServiceClient}. */
 export interface ServiceClientOptions {
-  /** Sockets. */
+  /** The network on which the client opens connections. */
   readonly network: Network;
   /** The certificate files of a cluster that uses TLS. */
   readonly tls?: TlsOptions | undefined;
@@ -133,26 +137,27 @@ export interface ServiceClientOptions {
    * loopback.
    */
   readonly token?: string | undefined;
-  /** The cluster's name; any name is accepted if omitted. */
+  /** The cluster's name. If it is omitted, the client accepts a cluster of any name. */
   readonly clusterName?: string;
-  /** The default timeout of a call, in milliseconds; 10,000 if omitted, may be Infinity. */
+  /** The default timeout of a call, in milliseconds. It may be Infinity. Defaults to 10,000. */
   readonly timeoutMs?: number;
-  /** After this long without an answer the client tries another server, in milliseconds; default 2,000. */
+  /** Time without an answer, in milliseconds, after which the client tries another server. Defaults to 2,000. */
   readonly attemptTimeoutMs?: number;
   /** Whether commands use a session, so that each is executed exactly once; default true. */
   readonly sessions?: boolean;
   /** The clock; default: the system clock. */
   readonly clock?: Clock;
-  /** Randomness for backoff; default: the system's. */
+  /** The random number generator for backoff. Defaults to the system's generator. */
   readonly random?: Random;
   /**
-   * Whether the commands are those of `raft/service/tokens.ts` instead of the machine's; default false. Needs `sessions: false`.
+   * Whether the client sends access token commands (`raft/service/tokens.ts`) instead of state machine commands.
+   * Requires `sessions: false`. Defaults to false.
    *
    * @internal
    */
   readonly sendsTokenCommands?: boolean;
   /**
-   * Returns why the client's own node cannot answer, for timeout errors; "" if there is no known reason.
+   * Returns why the client's own node cannot answer, or "" if no reason is known. The reason appears in timeout errors.
    *
    * @internal
    */
@@ -177,7 +182,8 @@ export type ClientSettings =
   >
   & {
     /**
-     * The cluster chosen among those at the given addresses; empty if none yet. Shared by all connections of a client.
+     * The cluster that the client chose among those at the given addresses. The id is empty until a cluster is chosen.
+     * All connections of a client share this object.
      */
     readonly chosen: { clusterId: string };
   };

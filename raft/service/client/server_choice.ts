@@ -6,21 +6,26 @@
 import { slowestBytesPerMs } from "../../node/timing.ts";
 
 /**
- * Every nth round tries all servers. With the backoff between rounds, that is about a second after a leader is lost.
+ * Number of rounds from one full round to the next. A full round tries all servers. Given the backoff between rounds,
+ * the first full round comes about a second after the leader is lost.
  */
 const fullRoundInterval = 8;
 
-/** A connection attempt that fails within this time was refused rather than dropped. In milliseconds. */
+/**
+ * Threshold, in milliseconds, for classifying a failed connection attempt. A faster failure counts as refused, and a
+ * slower failure counts as dropped.
+ */
 const refusalMs = 100;
 
 /**
- * The servers that a client tries, in order: those given by the caller, and the members that the cluster reports,
- * because eventually all the given servers may have been replaced.
+ * The ordered list of servers that a client tries. It contains the servers given by the caller. It also contains the
+ * members that the cluster reports, because eventually all the given servers may be replaced.
  *
- * The given servers come first, because the reported addresses may only be reachable from within the cluster. Those are
- * tried when no given server is reachable. A server that was silent on the last attempt is skipped, because a dead host
- * would delay every search for a leader. Every few rounds all servers are tried, in case one has come back. A server
- * that refuses connections costs no time and may be starting, so it is always tried.
+ * The given servers come first, because the reported addresses may only be reachable from within the cluster. The
+ * reported addresses are tried when no given server is reachable. A server that was silent on the last attempt is
+ * skipped, because a dead host would delay every search for a leader. Every few rounds all servers are tried, in case a
+ * skipped server has come back. A server that refuses connections costs no time and may be starting, so it is always
+ * tried.
  */
 export class ServerList {
   readonly #given: readonly string[];
@@ -40,9 +45,9 @@ export class ServerList {
   #skipped = new Set<string>();
   /** Servers of this round that were not tried yet. */
   #untried: string[] = [];
-  /** Rounds since the last progress. */
+  /** The number of rounds since the last progress. */
   #rounds = 0;
-  /** Calls of {@link nextOther}. */
+  /** How often {@link nextOther} has been called. */
   #otherCount = 0;
   /** Index of the given server with which the next round starts. */
   #first: number;
@@ -78,7 +83,10 @@ export class ServerList {
     return address;
   }
 
-  /** Returns a server other than the one at `address`, each in turn; null if none is known. */
+  /**
+   * Returns a server other than the one at `address`, or null if no other server is known. Successive calls cycle
+   * through the servers.
+   */
   nextOther(address: string): string | null {
     const others = [...new Set([...this.#given, ...this.#reported])].filter((other) => other !== address);
     return others[this.#otherCount++ % others.length] ?? null;
@@ -104,10 +112,10 @@ export class ServerList {
   }
 
   /**
-   * Whether the client may use the server at `address`. Once a cluster has answered, the client sticks to it: the given
-   * addresses may lead to two clusters if nodes of a former one are still running. The client moves on to a successor
-   * of its cluster, but never back to a predecessor. It moves to an unrelated cluster only if all given servers belong
-   * to it, which means that they were replaced.
+   * Whether the client may use the server at `address`. Once a cluster has answered, the client sticks to it, because
+   * the given addresses may lead to two clusters if nodes of a former cluster are still running. The client moves on to
+   * a successor of its cluster, but never back to a predecessor. It moves to an unrelated cluster only if all given
+   * servers belong to that cluster, which means that they were replaced.
    */
   isInCluster(address: string, clusterId: string, formerIds: readonly string[] = []): boolean {
     const isGiven = this.#given.includes(address);
@@ -123,15 +131,18 @@ export class ServerList {
   }
 
   /**
-   * Adds the members that a server reported in the handshake. Removes none, because that server may have left the
-   * cluster.
+   * Adds the members that a server reported in the handshake. No members are removed, because that server may have left
+   * the cluster.
    */
   addMembers(clusterId: string, addresses: readonly string[]): void {
     if (this.#clusterId === "") this.#clusterId = clusterId;
     if (this.#clusterId === clusterId) this.#reported = [...new Set([...this.#reported, ...addresses])];
   }
 
-  /** Commits to a cluster, after one of its servers has answered while in contact with a leader. */
+  /**
+   * Makes a cluster the client's confirmed choice, after one of its servers has answered while in contact with a
+   * leader.
+   */
   settle(clusterId: string): void {
     this.#clusterId = clusterId;
     this.#isConfirmed = true;
@@ -160,10 +171,10 @@ export class ServerList {
 /** The minimum silence before another server is asked for the leader, in milliseconds. */
 const minSuspicionMs = 200;
 
-/** The weight of a slow answer decays linearly to zero over this time, in milliseconds. */
+/** Decay time, in milliseconds. The weight of a slow answer falls linearly to zero over this time. */
 const decayMs = 20_000;
 
-/** How many times the timeout doubles while connections are closed without an answer. */
+/** Maximum number of times that the timeout doubles. It doubles whenever a connection is closed without an answer. */
 const maxDoublings = 2;
 
 /** The longest recent duration, with linear decay. */
@@ -192,9 +203,9 @@ export class AdaptiveTimeout {
   readonly #attemptTimeoutMs: number;
   /** Latencies of answers. */
   readonly #answers = new DecayingMaximum();
-  /** Silences of a server that was still the leader, according to another server. */
+  /** Durations for which a server was silent although another server confirmed that it was still the leader. */
   readonly #silences = new DecayingMaximum();
-  /** Connections closed since the last answer. */
+  /** The number of connections closed since the last answer. */
   #disconnects = 0;
 
   /** `attemptTimeoutMs` is the minimum silence after which a connection is closed, in milliseconds. */
@@ -202,12 +213,15 @@ export class AdaptiveTimeout {
     this.#attemptTimeoutMs = attemptTimeoutMs;
   }
 
-  /** Returns the silence after which another server is asked for the leader, in milliseconds. */
+  /** Returns how many milliseconds a server may be silent before the client asks another server who the leader is. */
   suspicionMs(nowMs: number): number {
     return Math.max(minSuspicionMs, 2 * this.#answers.at(nowMs), 2 * this.#silences.at(nowMs));
   }
 
-  /** Returns the silence after which the connection is closed, in milliseconds, with `bytes` of requests in flight. */
+  /**
+   * Returns how many milliseconds a server may be silent before the client closes the connection. `bytes` is the size
+   * of the requests in flight.
+   */
   disconnectMs(nowMs: number, bytes = 0): number {
     const baseMs = Math.max(this.#attemptTimeoutMs, 2 * this.#answers.at(nowMs));
     return baseMs * 2 ** Math.min(this.#disconnects, maxDoublings) + bytes / slowestBytesPerMs;

@@ -17,7 +17,7 @@ export class TimeoutScanner {
   readonly #scan: () => void;
   #periodic: Timer | null = null;
   #single: Timer | null = null;
-  /** When #single fires; Infinity without one. */
+  /** The time at which #single fires, or Infinity if that timer is not set. */
   #singleMs = Infinity;
   #isClosed = false;
 

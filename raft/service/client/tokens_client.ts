@@ -55,7 +55,7 @@ export class TokensClient implements AsyncDisposable {
   readonly #addresses: readonly string[];
   readonly #tls: TlsOptions | undefined;
 
-  /** `addresses` are nodes of the cluster, `HOST:PORT`; at least one. The client connects at the first call. */
+  /** `addresses` lists at least one node of the cluster, as `HOST:PORT`. The client connects at the first call. */
   constructor(addresses: readonly string[], options: Omit<ServiceClientOptions, "sessions" | "explain">) {
     this.#addresses = addresses;
     this.#tls = options.tls;

@@ -2,8 +2,9 @@
  * Authorizes calls. Certificates control who may connect; access tokens (`raft/service/tokens.ts`) control what a
  * caller may do.
  *
- * A caller presents its token when it connects. A node without a token has full access. Other callers without a token
- * have full access only while the cluster has no tokens. Every client may request the status and the members.
+ * A caller presents its token when it connects. A caller that is itself a node and presents no token has full access.
+ * Other callers without a token have full access only while the cluster has no tokens. Every client may request the
+ * status and the member list.
  *
  * **A node checks a call against the state in which the call runs.** A query is checked when it is answered. A command
  * is checked by the leader, once it has applied all entries from before its term. So an acknowledged token change
@@ -39,7 +40,9 @@ export interface AccessOptions<Command, Result, Query, Answer> {
     RaftNode,
     "id" | "state" | "leader" | "activeLeader" | "isElecting" | "appliedIndex" | "readableState"
   >;
-  /** The rights that queries and commands need, null for none; default: `read` and `write`. */
+  /**
+   * The rights that queries and commands require. Null means that no right is required. Defaults to `read` and `write`.
+   */
   readonly rights?: { readonly queries: Right | null; readonly commands: Right } | undefined;
 }
 
@@ -50,7 +53,7 @@ interface KnownCaller {
   readonly presented: PresentedToken | null;
 }
 
-/** Hashing a token takes some microseconds, and a caller makes many calls. */
+/** Cache of credentials by caller. Hashing a token takes several microseconds, and a caller makes many calls. */
 const knownCallers = new WeakMap<Caller, KnownCaller>();
 
 function knownCaller(caller: Caller): KnownCaller {
@@ -97,7 +100,7 @@ export class Access<Command, Result, Query, Answer> implements Served<Command, R
       const refusal = this.#checkCommand(command);
       return refusal === null ? served.submit(command, entry, callback) : callback({ kind: "done", result: refusal });
     }
-    // A node that has just become the leader would run the command unchecked.
+    // Refuse here instead of passing the command on, because the node might become the leader and run it unchecked.
     if (!isLeader && !node.isElecting) {
       return callback({ kind: "notDone", reason: "notLeader", leader: node.activeLeader });
     }
@@ -126,8 +129,8 @@ export class Access<Command, Result, Query, Answer> implements Served<Command, R
   }
 
   /**
-   * Returns why the caller may not change the membership, or null. Only the leader checks, because other nodes change
-   * nothing.
+   * Returns why the caller may not change the membership, or null. Only the leader performs this check, because no
+   * other node changes the membership.
    */
   authorizeOperator(): OperatorRefusal | null {
     const { node } = this.#options;
@@ -139,7 +142,10 @@ export class Access<Command, Result, Query, Answer> implements Served<Command, R
     return reason === null ? null : { kind: "refused", reason };
   }
 
-  /** Whether a leader has applied all entries of earlier terms, and so every change acknowledged before its term. */
+  /**
+   * Whether this leader has applied all entries of earlier terms, and therefore every change that was acknowledged
+   * before its term.
+   */
   get #isCurrent(): boolean {
     const { appliedIndex, readableState: { currentTerm, log } } = this.#options.node;
     return appliedIndex >= log.last.index || log.termAt(appliedIndex + 1) === currentTerm;
@@ -191,8 +197,8 @@ export class Access<Command, Result, Query, Answer> implements Served<Command, R
   }
 
   /**
-   * A view of the whole state is a backup, and requires `admin`. A view of a query's selection requires the query's
-   * rights.
+   * Adds authorization to views. A view of the whole state is a backup, so it requires the `admin` right. A view of the
+   * part that a query selects requires the same rights as that query.
    */
   #checkedViews(views: Pick<Views<Query>, "first" | "next">): Pick<Views<Query>, "first" | "next"> {
     const refusalOf = (query: Query | undefined): Refusal | null =>

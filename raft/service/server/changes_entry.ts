@@ -1,29 +1,30 @@
 /**
- * The log entries of speculative execution (`speculation.ts`). Since cluster version 4.
+ * The log entries of speculative execution (`speculation.ts`). They require cluster version 4.
  *
  * ```text
  * entry = [6, id]                                           begin: the leader copies the state as of this entry
  *       | [5, id, after, changes, [batch, …]]               the changes that commands made to that copy, and their results
- *       | [7, id, after, changes, [batch, …]]               like 5, but void if it executes a serial number twice; since
- *                                                            cluster version 7
+ *       | [7, id, after, changes, [batch, …]]               like 5, but has no effect if it executes a serial number
+ *                                                           twice; requires cluster version 7
  * batch = [session, first, lowest, end, result | null, …]   one client's commands with the serial numbers first to end - 1;
  *                                                            null for a command that ran earlier or was abandoned; no
  *                                                            results if the session has expired; session 0 for commands
  *                                                            without a session
  * ```
  *
- * Every replica, including the leader, replays the changes. `id` is a random number, and `after` is the id of the entry
- * on whose state this entry was computed. A counter would not work: a leader computes entries before earlier ones are
- * committed, and if those are lost, two different states would have the same number.
+ * Every replica, including the leader, replays the changes. `id` is a random number. `after` is the id of the previous
+ * entry, which produced the state from which this entry was computed. A counter would not work as an id, because a
+ * leader computes entries before earlier entries are committed. If the earlier entries were lost, two different states
+ * would have the same number.
  *
- * **Exactly-once execution is enforced here**, from the state and the entry alone: an entry takes effect if `after` is
- * the last id and none of its commands has run before ({@link matchesSessions}). Otherwise the entry is void: it
- * changes nothing on any replica, and the leader runs its commands again. So even a leader with an outdated view of the
- * state cannot make a command take effect twice.
+ * **Exactly-once execution is enforced here**, using only the state and the entry. An entry takes effect if `after` is
+ * the id of the last entry that took effect, and none of its commands has run before ({@link matchesSessions}).
+ * Otherwise the entry is *void*: it changes nothing on any replica, and the leader runs its commands again. So even a
+ * leader with an outdated view of the state cannot make a command take effect twice.
  *
- * An entry of kind 5 is checked only against the sessions, not for duplicates within itself. A leader of release
- * 13b5482 could put one command into such an entry twice. The entry still takes effect, because its changes were
- * acknowledged; replicas report the duplicate.
+ * An entry of kind 5 is checked only against the sessions, not for duplicates within itself. A leader that ran release
+ * 13b5482 could put the same command into such an entry twice. The entry still takes effect, because its changes were
+ * acknowledged. Replicas report the duplicate.
  *
  * An entry from before version 4 contains commands that every replica executes. It resets the last id to 0, so changes
  * take effect only after another `begin`.
@@ -53,18 +54,21 @@ export interface ExecutedBatch<Result> {
   readonly session: number;
   /** Serial number of the first command. */
   readonly firstSerial: number;
-  /** The client has the results of all commands below this one. */
+  /** The client has the results of all commands with a lower serial number. */
   readonly lowestSerial: number;
   /** The serial number after the last command, including commands that have no result yet. */
   readonly endSerial: number;
-  /** Null for a command that ran earlier or was abandoned; empty if the session has expired. */
+  /**
+   * The results, with null for a command that ran earlier or was abandoned. The array is empty if the session has
+   * expired.
+   */
   readonly results: readonly (Result | null)[];
 }
 
 /** The changes that commands made, and their results. */
 export interface ChangesEntry<Result> {
   readonly kind: "changes";
-  /** A random number >= 1. */
+  /** A random number of at least 1. */
   readonly id: number;
   /** The `id` of the preceding entry. */
   readonly after: number;
@@ -72,14 +76,14 @@ export interface ChangesEntry<Result> {
   readonly changes: Uint8Array;
   /** The commands. */
   readonly batches: readonly ExecutedBatch<Result>[];
-  /** Whether the entry is void if it executes a serial number twice. */
+  /** If true, the entry has no effect when it executes a serial number twice. */
   readonly rejectsDuplicates?: boolean;
 }
 
 /** Marks the point at which the leader copies the state. */
 export interface BeginEntry {
   readonly kind: "begin";
-  /** A random number >= 1. */
+  /** A random number of at least 1. */
   readonly id: number;
 }
 
@@ -89,7 +93,7 @@ export type SpeculativeEntry<Result> = ChangesEntry<Result> | BeginEntry;
 /** Any command in the log. */
 export type LogCommand<Command, Result> = SessionCommand<Command> | SpeculativeEntry<Result>;
 
-/** Used by one synchronous call at a time. */
+/** A shared scratch buffer. Sharing is safe because every use is synchronous. */
 const writer = new CborWriter(4096);
 
 /** Encodes the commands in the log: client commands as they were received, and speculative entries. */
@@ -158,7 +162,7 @@ export class LogCodec<Command, Result> implements CommandCodec<LogCommand<Comman
 /** Read-only access to the clients' sessions. */
 export type KnownSessions = Pick<SessionTable<unknown>, "peek">;
 
-/** Whether the session of a batch exists, and may have that many outstanding commands. */
+/** Whether the session of a batch exists, and the batch stays within the session's limit on outstanding commands. */
 export function isAccepted(
   sessions: KnownSessions,
   { session, lowestSerial, endSerial }: Omit<ExecutedBatch<never>, "results">,
@@ -175,9 +179,9 @@ export function hasRun(sessions: KnownSessions, session: number, serial: number)
 }
 
 /**
- * Whether an entry is consistent with the sessions: none of its commands has run before, and the sessions do reject
- * each batch that has no results. A session that has expired since the leader checked it is harmless: the leader would
- * have seen any earlier result.
+ * Whether an entry is consistent with the sessions. This requires that none of its commands has run before, and that
+ * every batch without results is one that the sessions reject. It is harmless if a session has expired since the leader
+ * checked it, because the leader would have seen any earlier result.
  */
 export function matchesSessions(sessions: KnownSessions, batches: readonly ExecutedBatch<unknown>[]): boolean {
   /** The highest `lowestSerial` of each session in the earlier batches of this entry. */

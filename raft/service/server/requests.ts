@@ -1,10 +1,10 @@
 /**
  * Answers clients' requests to a node.
  *
- * Any node can hold a long-poll query until it has an answer. Before the query waits, a leader must confirm that this node
- * has applied everything that was committed when the query arrived. So a partitioned node holds a client for at most one
- * wait: the next query is refused, and the client tries another node. An answer that is already available needs no leader,
- * because it is committed.
+ * Any node can hold a long-poll query until it has an answer. Before the query starts waiting, a leader must confirm
+ * that this node has applied everything that was committed when the query arrived. So a partitioned node delays a
+ * client by at most one long poll. It refuses the next query, and the client tries another node. An answer that is
+ * already available needs no confirmation from a leader, because it comes from committed state.
  *
  * @module
  */
@@ -43,14 +43,17 @@ export interface Served<Command, Result, Query, Answer> {
   refusal(reason: NotDoneReason, leader: string | null): Refusal;
   /** The node's status. */
   status(): ServiceStatus;
-  /** Views of the state, for backups and exports; undefined for a part of a machine. */
+  /** Views of the state, for backups and exports. Undefined if the backend is only a part of a machine. */
   readonly views?: Pick<Views<Query>, "first" | "next"> | undefined;
 }
 
 type Respond = (reply: CborValue | BodyWriter) => void;
 type Request<Command, Query, Kind> = Extract<ServiceRequest<Command, Query>, { readonly kind: Kind }>;
 
-/** Answers a request by calling `respond` once, now or later; before that, it may call `hold`, see `RpcHandler`. */
+/**
+ * Answers a request by calling `respond` once, either now or later. It may call `hold` before it responds (see
+ * `RpcHandler`).
+ */
 export function answerRequest<Command, Result, Query, Answer>(
   served: Served<Command, Result, Query, Answer>,
   request: ServiceRequest<Command, Query>,
@@ -77,8 +80,8 @@ export function answerRequest<Command, Result, Query, Answer>(
 }
 
 /**
- * Returns the reply to an invalid request. Only the leader rejects it as invalid, because the leader may run a later
- * version.
+ * Returns the reply to an invalid request. A follower redirects the client instead of rejecting the request, because
+ * the leader may run a later version that understands it.
  */
 export function refusalOfInvalid(
   message: string,
@@ -137,7 +140,7 @@ function read<Command, Result, Query, Answer>(
     if (outcome.kind === "notDone") return respond(refusalToCbor(served.refusal(outcome.reason, outcome.leader)));
     if (outcome.kind === "failed") return respond(failWith(outcome.error));
     if ("kind" in outcome.answer) return respond(refusalToCbor(outcome.answer));
-    // This runs within a turn of the node, which stops if anything throws.
+    // This code runs within a turn of the node, and an uncaught exception would stop the node.
     try {
       answered(outcome.answer);
     } catch (error) {

@@ -1,6 +1,6 @@
 /**
- * The server of a replicated state machine, the same on every node. It executes clients' commands if the node is the
- * leader, and otherwise redirects them to the leader.
+ * The server of a replicated state machine. Every node runs the same server. It executes clients' commands if the node
+ * is the leader. Otherwise it redirects the clients to the leader.
  *
  * @module
  */
@@ -29,15 +29,18 @@ import { type TakenView, Views } from "../views.ts";
 import type { BodyReader } from "../../wire/rpc.ts";
 import type { Caller, RpcHandler } from "../../wire/rpc_server.ts";
 
-/** Restrictions of a service, if clients may not use everything that its machine can do. */
+/** Restrictions for a service whose clients may not use every feature of its machine. */
 export interface ServiceRules<Command, Query>
   extends Partial<Pick<AccessOptions<Command, unknown, Query, unknown>, "tokens" | "rights">> {
   /**
-   * For a machine whose commands run only on the leader: how long all members must have supported speculative execution
-   * before the cluster uses it, in milliseconds; 0 by default.
+   * Time, in milliseconds, for which all members must have supported speculative execution before the cluster uses it.
+   * Applies only to a machine whose commands run on the leader alone. Defaults to 0.
    */
   readonly upgradeAfterMs?: number | undefined;
-  /** Validates a request: returns why it is refused, or null. A string rejects the request permanently, as invalid. */
+  /**
+   * Validates a request. Returns the reason for refusing it, or null to accept it. A string rejects the request
+   * permanently, as invalid.
+   */
   readonly objection?: (request: ServiceRequest<Command, Query>) => Refusal | string | null;
 }
 
@@ -56,7 +59,10 @@ type AnySessions<Command, Result, Query, Answer> =
 export class Service<Command, Result, Query, Answer> implements AsyncDisposable {
   /** The node's name. */
   readonly id: string;
-  /** Where the node listens, `HOST:PORT`; the actual port if 0 was requested. */
+  /**
+   * The address on which the node listens, as `HOST:PORT`. If port 0 was requested, this contains the port that was
+   * assigned.
+   */
   readonly address: string;
   readonly #options: ServiceOptions;
   readonly #node: Node<Command, Result, Query, Answer>;
@@ -112,7 +118,7 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
   /**
    * Opens the data directory and the port, restores the stored state and starts the node. Resolves when the node is
    * running, possibly before the cluster has a leader. Rejects if the options are invalid, the directory belongs to
-   * another node or process, or the port is in use; the message says what to change.
+   * another node or process, or the port is in use. The error message says what to change.
    */
   static async start<Command, Result, Query, Answer>(
     machine: ServedMachine<Command, Result, Query, Answer>,
@@ -175,12 +181,14 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
     return this.#node.replica.node;
   }
 
-  /** The node's clock. Its wall time follows that of a majority; see `ClusterClock`. */
+  /** The node's clock. Its wall time follows the wall time of a majority of the members; see `ClusterClock`. */
   get clock(): Clock {
     return this.#node.opened.clock;
   }
 
-  /** Cluster time of the last applied entry, in milliseconds since the Unix epoch; 0 before the first. */
+  /**
+   * Cluster time of the last applied entry, in milliseconds since the Unix epoch. It is 0 until an entry is applied.
+   */
   get clusterTimeMs(): number {
     return this.#node.replica.clusterTimeMs;
   }
@@ -196,7 +204,7 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
   }
 
   /**
-   * Emits an event to `onEvent`; undefined if that option is not set.
+   * A function that emits an event to `onEvent`, or undefined if that option is not set.
    *
    * @internal
    */
@@ -214,8 +222,8 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
   }
 
   /**
-   * The id of the node's cluster, and whether it is the successor of another cluster: restored from a backup, or
-   * recovered from a data directory.
+   * The id of the node's cluster, and whether that cluster is the successor of another cluster. A successor was
+   * restored from a backup or recovered from a data directory.
    *
    * @internal
    */
@@ -264,8 +272,8 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
   }
 
   /**
-   * Proposes a command on behalf of the node if it is the leader, for example to expire something. The command may be
-   * lost; `onEnded` is called when the proposal completes.
+   * If this node is the leader, proposes a command on its own behalf, for example to expire keys. The command may be
+   * lost. `onEnded` is called when the proposal completes, whatever the outcome.
    */
   propose(command: Command, onEnded: () => void): void {
     const plain = { kind: "plain", commands: [command] } as const;
@@ -337,20 +345,20 @@ interface Serving<Request, Command, Result, Query, Answer, Handler extends Reque
   readonly readRequest: BodyReader<Request>;
   /** Whether a request may change the state, so that its outcome is unknown if it fails. */
   readonly isCommand: (request: Request) => boolean;
-  /** Creates the machine. The clock's wall time follows that of a majority. */
+  /** Creates the machine. The wall time of `clock` follows the wall time of a majority of the members. */
   readonly machine: (clock: Clock, emit: OpenedRaft["tell"]) => StateMachine<Command, Result, Query, Answer>;
   /** Creates the request handler. Called once, when the machine is running. */
   readonly createHandler: (node: ServingNode<Command, Result, Query, Answer>) => Handler;
 }
 
 /**
- * A running node that serves clients: a service or a shard group. It opens the node, refuses requests until the machine
- * is running, reports the node's status, and closes everything in the right order.
+ * A running node that serves clients, either for a service or for a shard group. This class opens the node, refuses
+ * requests until the machine is running, reports the node's status, and closes everything in the right order.
  */
 export class ServingNode<Command, Result, Query, Answer> implements AsyncDisposable {
   /** The node's name. */
   readonly id: string;
-  /** The open ports of the node. */
+  /** The resources that `openRaft` opened for the node. */
   readonly opened: OpenedRaft;
   /** The replicated machine. */
   readonly replica: ReplicatedStateMachine<Command, Result, Query, Answer>;

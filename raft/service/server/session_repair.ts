@@ -1,14 +1,15 @@
 /**
- * Reads the sessions of a snapshot that release 13b5482 wrote after it had executed a command twice. They are damaged in
- * one of two ways:
+ * Repairs the sessions in a snapshot that release 13b5482 wrote after it had executed a command twice. Such sessions
+ * are damaged in one of two ways:
  *
  * - A session lists one serial number twice, with both results.
  * - A session declares more results than it lists. The writer then got out of step: it misread the following numbers as
  *   other fields, put results between the wrong numbers, omitted the last results, and padded with zeros and empty
  *   results.
  *
- * In both cases all numbers are present and in order, and so is a prefix of the results. The repair separates numbers
- * from results and pairs them up again. A command whose result was omitted still counts as executed.
+ * In both cases all numbers are present and in order. The results are also in order, but the last results may be
+ * missing. The repair separates numbers from results and pairs them up again. A command whose result was omitted still
+ * counts as executed.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * Exactly-once execution: wraps a machine and remembers the results of its clients' commands. The results are part of
- * the state, so snapshots and all replicas have them.
+ * Implements exactly-once execution by wrapping a machine and remembering the results of its clients' commands. The
+ * results are part of the state, so they are included in snapshots and present on all replicas.
  *
  * The snapshot format is described in `service/session_snapshot.ts`.
  *
@@ -56,7 +56,7 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
   /** A stored result is null if it was lost. */
   #sessions: SessionTable<Result | null>;
   #tokens = new TokenTable();
-  /** Commands executed and sessions opened so far. */
+  /** The sequence number. It increases with every command executed and every session opened. */
   #sequence = 0;
   /**
    * Cluster time of the last command. It never decreases, even when the state moves to a group whose clock is behind.
@@ -72,12 +72,12 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
     if (inner.digest !== undefined) this.digest = () => inner.digest?.() ?? 0;
   }
 
-  /** Commands executed and sessions opened so far. */
+  /** The sequence number. It increases with every command executed and every session opened. */
   get sequence(): number {
     return this.#sequence;
   }
 
-  /** Cluster time of the last command, in milliseconds; 0 before the first. */
+  /** Cluster time of the last command, in milliseconds. It is 0 until a command is applied. */
   get clusterTimeMs(): number {
     return this.#clusterTimeMs;
   }
@@ -97,7 +97,7 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
     return this.#sessions.size;
   }
 
-  /** Skips all sequence numbers up to `sequence`. Newer data, now lost, may have used them. */
+  /** Skips all sequence numbers up to `sequence`, because commands that are now lost may have used them. */
   skipTo(sequence: number): void {
     this.#sequence = Math.max(this.#sequence, sequence);
   }
@@ -178,7 +178,7 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
     return result.kind === "results" ? this.digestOfResults(result.results) : digestOf(result);
   }
 
-  /** Most results are numbers, which are mixed in directly. */
+  /** Returns a digest of a list of results. Most results are numbers, which are mixed in directly. */
   protected digestOfResults(results: readonly (Result | null)[]): number {
     let digest = 0;
     for (const one of results) {

@@ -2,12 +2,12 @@
  * Speculative execution: runs commands once, on the leader, and replicates their changes through the log.
  *
  * The leader keeps a speculative copy of the state, which includes uncommitted changes. All waiting requests run on
- * that copy in turn, and become one entry. When the entry is committed, all replicas, including the leader, replay its
- * changes, and the leader answers its clients. Meanwhile it computes the next entries. So reads never see uncommitted
- * changes, and lost entries need no rollback: the copy is dropped.
+ * that copy in turn, and their changes form one log entry. When the entry is committed, all replicas, including the
+ * leader, replay its changes, and the leader answers its clients. Meanwhile the leader computes the next entries. So
+ * reads never see uncommitted changes. Lost entries need no rollback, because the leader simply drops the copy.
  *
- * No failure here can make a command take effect twice: `changes_entry.ts` decides whether an entry takes effect or is
- * void. The commands of a void entry run again on a new copy.
+ * No failure here can make a command take effect twice, because `changes_entry.ts` decides whether an entry takes
+ * effect. An entry that has no effect is called *void*. The commands of a void entry run again on a new copy.
  *
  * @module
  */
@@ -30,43 +30,47 @@ import type { SessionCommand, SessionResult } from "../protocol.ts";
 import type { SpeculativeSessions } from "./speculative_sessions.ts";
 
 const thresholds = defineThresholds("leaderRuns", {
-  /** An entry is closed after this many commands, or this many bytes of changes and results. */
+  /** Maximum number of commands in an entry, and maximum size of its changes and results in bytes. */
   maxCommands: { normal: 1024, tiny: 1 },
   maxBytes: { normal: 256 * 1024, tiny: 32 },
-  /** Maximum number of entries in flight. With one, each waits until the previous one is committed. */
+  /** Maximum number of entries in flight. If the limit is 1, each entry waits until the previous entry is committed. */
   maxEntries: { normal: 16, tiny: 1 },
   /**
-   * How often the copy is compared with the state and recreated, so that the two share memory again; in milliseconds.
+   * Interval, in milliseconds, at which the speculative copy is compared with the committed state and recreated.
+   * Recreating the copy lets the two share memory again.
    */
   renewMs: { normal: 10_000, tiny: 50 },
 });
 
-/** An entry is closed after its commands have run for this many milliseconds. */
+/**
+ * Time budget for the commands of one entry, in milliseconds. Once it is used up, no more requests are added to the
+ * entry.
+ */
 const maxMs = 5;
 
-/** After this many void entries, a request gets an entry to itself. */
+/** Number of void entries that a request must have been in before it gets an entry to itself. */
 const isolateAfterRuns = 2;
-/** After this many void entries, a request is refused. */
+/** Maximum number of times that a request runs. If all these entries are void, the request is refused. */
 const maxRuns = 8;
 
-/** How often to check whether the replicas have compared their states, in milliseconds. */
+/** Interval, in milliseconds, between checks of whether the replicas have compared their states. */
 const agreementMs = 5;
 
-/** How often to check whether all members support speculative entries, in milliseconds. */
+/** Interval, in milliseconds, between checks of whether all members support speculative entries. */
 const versionCheckMs = 5_000;
-/** How long the first requests wait for the result of that check, in milliseconds. */
+/** Maximum time, in milliseconds, for which requests wait for the result of the first version check. */
 const firstCheckTimeoutMs = 200;
 
 type ClientCommand<Command> = Extract<SessionCommand<Command>, { readonly kind: "batch" | "plain" }>;
 type Outcome<Result> = SubmitOutcome<SessionResult<Result>>;
 
-/** Commands of one client that are waiting to run, or for their entry to commit. */
+/** Commands of one client that are waiting to run, or are waiting for their entry to be committed. */
 interface Request<Command, Result> {
   readonly position: Omit<ExecutedBatch<never>, "results">;
   readonly command: ClientCommand<Command>;
   readonly entry: Uint8Array;
   readonly callback: (outcome: Outcome<Result>) => void;
-  /** How many times it has run in a void entry. */
+  /** How many times the request has run in a void entry. */
   runs: number;
 }
 
@@ -75,11 +79,11 @@ interface SpeculativeState<Command, Result> {
   state: Running<Command, Result>;
   /** The term in which the copy was created. */
   readonly term: number;
-  /** The id of the last entry that was computed on it. */
+  /** The id of the last entry that was computed on the copy. */
   last: number;
   /** The cluster time that was passed to the last commands, in milliseconds. */
   timeMs: number;
-  /** When to renew it, in monotonic milliseconds. */
+  /** When to recreate the copy, in monotonic milliseconds. */
   renewAtMs: number;
 }
 
@@ -96,7 +100,7 @@ export interface SpeculativeExecutorOptions<Command, Result, Query, Answer> {
   >;
   /** The cluster's clock. */
   readonly clock: Clock;
-  /** For the ids of entries. */
+  /** Generates the ids of entries. */
   readonly random: Random;
   /** Emits events for operators. */
   readonly emit: OpenedRaft["tell"];
@@ -114,7 +118,7 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
   #isBeginning = false;
   /** The last index at which the replicas had to compare their states and agreed. */
   #agreedIndex = 0;
-  /** Entries in flight; at most `thresholds.maxEntries`. */
+  /** The number of entries in flight. It is at most `thresholds.maxEntries`. */
   #entries = 0;
   /** Requests in flight, by session. */
   readonly #inFlight = new Map<number, Set<Request<Command, Result>>>();
@@ -123,7 +127,10 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
   readonly #changes = new CborWriter(4096);
   /** Memory for the changes of entries in flight. */
   readonly #pool = new Pool();
-  /** Whether the cluster still needs the commands themselves in the log; null until known. */
+  /**
+   * Whether the cluster's version is too old for speculative entries, so that the log must contain the commands
+   * themselves. Null until this is known.
+   */
   #isOldCluster: boolean | null = null;
   #nextVersionCheckMs = -Infinity;
 
@@ -207,7 +214,7 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
           timeMs: 0,
           renewAtMs: clock.monotonicMs() + thresholds.renewMs,
         };
-        // All earlier entries are decided by now, so the requests of void ones are in #retries.
+        // All earlier entries are decided by now, so the requests of all void entries are in #retries.
         this.#waiting = [...this.#retries.splice(0), ...this.#waiting];
       } else if (outcome.kind === "notDone") this.#refuseAll(outcome);
       else this.#refuseAll({ kind: "notDone", reason: "timeout", leader: replica.node.leader });
@@ -220,8 +227,8 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
   }
 
   /**
-   * Replicas that executed commands themselves may have diverged. This replica's state must match the majority's before
-   * anything depends on it.
+   * Whether this replica's state is known to match the state of the majority. Replicas that executed commands
+   * themselves may have diverged, so the leader must not build on its state before this check passes.
    */
   #isAgreed(): boolean {
     const { sessions: { compareAt, hasRunOldCommands }, replica, clock } = this.#options;
@@ -234,8 +241,8 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
   }
 
   /**
-   * Compares the copy with the state and recreates it. Returns false if entries are in flight, which makes that
-   * impossible.
+   * Compares the speculative copy with the committed state and recreates the copy. This is impossible while entries are
+   * in flight, in which case the method returns false.
    */
   #renew(speculative: SpeculativeState<Command, Result>): boolean {
     if (this.#entries > 0) return false;
@@ -275,7 +282,8 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
         const results = isAccepted(known, position) ? this.#runAll(speculative, request, size) : [];
         const [ran, rest] = split(request, results.length);
         isFull ||= rest !== null || request.runs >= isolateAfterRuns;
-        // The rest must run before any other request of this client. The client will ask for its results.
+        // The remaining commands must run before any other request of this client. The client will ask for their
+        // results.
         if (rest !== null && position.session > 0) later.push(rest);
         size.commands += commands.length;
         batches.push({ ...ran.position, results });
@@ -288,7 +296,10 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
     if (isFull) clock.after(0, () => this.#schedule());
   }
 
-  /** Runs the commands of a request, at least one, until their changes and results are too large for one entry. */
+  /**
+   * Runs the commands of a request until their changes and results are too large for one entry. At least one command
+   * always runs.
+   */
   #runAll(
     speculative: SpeculativeState<Command, Result>,
     { position, command: { commands } }: Request<Command, Result>,
@@ -389,8 +400,8 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
   }
 
   /**
-   * While any member runs an older release, the log gets the commands themselves, and every replica executes them. This
-   * continues for some time after the upgrade, so that members can be rolled back.
+   * Handles requests while any member runs an older release. The commands themselves then go into the log, and every
+   * replica executes them. This continues for some time after the upgrade, so that members can be rolled back.
    */
   #handleOldCluster(): void {
     const { replica, clock } = this.#options;
@@ -412,8 +423,8 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
   }
 
   /**
-   * Proposes the commands themselves, up to the first one that some replicas cannot execute. The client resends the
-   * rest.
+   * Proposes the commands themselves, and stops before the first command that some replicas cannot execute. The client
+   * resends the remaining commands.
    */
   #proposeCommands({ position, command, entry, callback }: Request<Command, Result>): void {
     const { sessions: { inner, known, commandCodec }, replica } = this.#options;
@@ -443,7 +454,7 @@ function split<Command, Result>(
     ...request,
     position: { ...position, endSerial: firstSerial },
     command: { ...command, commands: command.commands.slice(0, count) } as ClientCommand<Command>,
-    // The client applies a refusal to the whole request, but the rest may run even though this part did not.
+    // Report a refusal as "unknown". The client would apply it to the whole request, but the second part may still run.
     callback: (outcome) => callback(isRefusal(outcome) ? { kind: "unknown", reason: "timeout" } : outcome),
   };
   const rest: Request<Command, Result> = {

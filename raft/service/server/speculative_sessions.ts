@@ -27,20 +27,23 @@ export class SpeculativeSessions<Command, Result, Query, Answer>
   extends Sessions<Command, Result, Query, Answer, SpeculativeEntry<Result>> {
   /** Also encodes the leader's entries. */
   override readonly commandCodec: LogCodec<Command, Result> = new LogCodec(this.protocol, this.inner.protocol.result);
-  /** The id of the last speculative entry; 0 if every replica has executed a command since then. */
+  /** The id of the last speculative entry. It is reset to 0 by a command that runs on every replica. */
   #lastId = 0;
-  /** Index of the last entry whose commands this replica executed itself, since it restored a snapshot. */
+  /** Index of the last entry whose commands this replica executed itself. Restoring a snapshot resets it to 0. */
   #ranIndex = 0;
   /** See `StateMachine.snapshotDue`. */
   snapshotDue = 0;
   /** See `StateMachine.compareAt`. */
   compareAt = 0;
-  /** Whether the state that the last leader copied resulted from commands that every replica executed. */
+  /** Whether the state at the last `begin` entry was produced by commands that ran on every replica. */
   hasOldState = false;
   /** Reports commands that an earlier release executed twice. */
   emit: Tell | undefined;
 
-  /** Whether this replica has executed commands itself since it restored a snapshot, possibly with a different program. */
+  /**
+   * Whether this replica has executed commands itself since it last restored a snapshot. Its program may have differed
+   * from that of other replicas.
+   */
   get hasRunOldCommands(): boolean {
     return this.#ranIndex > 0;
   }
@@ -50,7 +53,7 @@ export class SpeculativeSessions<Command, Result, Query, Answer>
     return this.table;
   }
 
-  /** Applies an entry of the leader, or executes the commands of a client. */
+  /** Applies a speculative entry, or executes the commands of a client. */
   override apply(
     command: LogCommand<Command, Result>,
     context: Pick<ApplyContext, "clusterTimeMs"> & Partial<Pick<ApplyContext, "index">>,
@@ -62,7 +65,7 @@ export class SpeculativeSessions<Command, Result, Query, Answer>
       case "begin":
         this.advanceTime(clusterTimeMs);
         this.hasOldState = this.#lastId === 0 && this.inner.isInitialized === true;
-        // If replicas executed old commands with different programs, detect it before anything depends on the state.
+        // Replicas may have run old commands with different programs, so compare their states before building on them.
         if (this.inner.isInitialized === true) this.compareAt = index;
         this.#lastId = command.id;
         return { kind: "changes", results: [] };
@@ -71,7 +74,7 @@ export class SpeculativeSessions<Command, Result, Query, Answer>
         this.#ranIndex = index;
         const { sequence } = this;
         const result = super.apply(command, context);
-        // An executed command invalidates the leader's speculative state; a deduplicated one does not.
+        // An executed command invalidates the leader's speculative state. A command skipped as a duplicate does not.
         if (this.sequence !== sequence) this.#lastId = 0;
         return result;
       }
@@ -120,7 +123,10 @@ export class SpeculativeSessions<Command, Result, Query, Answer>
     return { ...super.snapshotHead(), lastId: this.#lastId };
   }
 
-  /** Falls back to `session_repair.ts`. Only a snapshot that follows a speculative entry can need it. */
+  /**
+   * Returns a reader that repairs damaged sessions with `session_repair.ts`. Only a snapshot taken after a speculative
+   * entry can need the repair.
+   */
   protected override sessionsReader(head: SnapshotHead): SessionsReader<Result> {
     const reader = super.sessionsReader(head);
     if (head.lastId === 0) return reader;
