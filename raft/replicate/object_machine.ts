@@ -1,13 +1,13 @@
 /**
  * Adapts a state and its commands to the state machine interface of the service layer.
  *
- * A command is encoded as `[0, state]`, which sets the initial state, or as `[1, name, argument]`. The result is `[0,
- * value]` on success, and `[2, message]` if the command was invalid. If the command threw, the result is `[1, message]`
- * or `[1, message, code]`.
+ * A command is encoded as `[0, state]`, which sets the initial state, or as `[1, name, argument]`. The result is
+ * `[0, value]` on success, and `[2, message]` if the command was invalid. If the command threw, the result is
+ * `[1, message]` or `[1, message, code]`.
  *
  * The leader runs each command once, on a speculative copy of the state ({@link ObjectMachine.running}), and all
- * replicas replay its changes. Until all members support speculative execution (`raft/core/version.ts`), the log contains the commands
- * themselves, and every replica runs them ({@link ObjectMachine.apply}).
+ * replicas replay its changes. Until all members support speculative execution (`raft/core/version.ts`), the log
+ * contains the commands themselves, and every replica runs them ({@link ObjectMachine.apply}).
  *
  * The initial state is the first command in the log. If each node took it from its own program, a new version of the
  * program could start from a different state.

@@ -2,8 +2,9 @@
  * An ordered map for large collections in a replicated state.
  *
  * The entries are in a copy-on-write tree (`OrderedMap`), so a copy takes constant time, whether the map has ten
- * entries or a million. A command changes a copy, a command that throws leaves the old tree in place, and a snapshot is
- * a copy that is read later. Values are stored encoded (`codec.ts`), so they are immutable and ready for snapshots.
+ * entries or a million. A command works on a copy, so a command that throws leaves the old tree in place. A snapshot is
+ * simply a copy that is read later. Values are stored in encoded form (`codec.ts`), so they are immutable and ready for
+ * snapshots.
  *
  * @module
  */
@@ -52,13 +53,13 @@ function encodeNumber(number: number): string {
   return textOfBytes(floatBytes);
 }
 
-/** Flips the sign bit. With `mask` -1, which is for negative numbers, it flips all other bits, too. */
+/** Flips the sign bit. If `mask` is -1, which is used for negative numbers, it also flips all other bits. */
 function flipBits(mask: 0 | -1): void {
   float.setInt32(0, float.getInt32(0) ^ (mask | signBit));
   float.setInt32(4, float.getInt32(4) ^ mask);
 }
 
-/** Maximum size of a value in bytes, because a snapshot stores it in one frame. */
+/** Maximum size of a value, in bytes. A snapshot must be able to store each value in one frame. */
 const maxValueBytes = 1024 * 1024;
 
 /** Maximum number of entries that one command can change. Each takes two of the 65,536 items of a CBOR array. */
@@ -69,22 +70,22 @@ type AnyMap = ReplicatedMap<string | number, unknown>;
 /** Yields the current encoded entries for a snapshot, in ascending order from the encoded key `from`. */
 export let encodedEntries: (map: AnyMap, from: string) => IterableIterator<readonly [text: string, value: string]>;
 
-/** Sets an entry of {@link encodedEntries}. */
+/** Stores an entry in the encoded form that {@link encodedEntries} yields. */
 export let putEncoded: (map: AnyMap, text: string, value: string) => void;
 
-/** A range of entries of a {@link ReplicatedMap}; by default all, ascending. */
+/** A range of entries of a {@link ReplicatedMap}. The default range covers all entries in ascending order. */
 export interface ReplicatedRange<Key> {
-  /** The first key. */
+  /** The start of the range (inclusive). */
   readonly from?: Key;
-  /** The end of the range; not included. */
+  /** The end of the range (exclusive). */
   readonly to?: Key;
   /** Whether the order is descending. */
   readonly reverse?: boolean;
 }
 
 /**
- * An ordered map for a replicated state, which scales to a million entries. Numbers sort first, then strings by their
- * UTF-16 code units, both as `<` compares them.
+ * An ordered map for a replicated state. It scales to a million entries. Number keys sort before string keys. Keys of
+ * the same type are ordered as by `<`, so strings are ordered by their UTF-16 code units.
  *
  * Values are immutable and can only be replaced: {@link get} returns a copy whose objects and arrays are frozen, and
  * {@link set} stores a new value.
@@ -127,9 +128,12 @@ export class ReplicatedMap<Key extends string | number, Value> extends LargeColl
   #entries = new OrderedMap<string>();
   /** Sum of the digests of all entries, modulo 2^32. */
   #digest = 0;
-  /** The changes since {@link record}: new values by encoded key, undefined for removed entries. */
+  /**
+   * The changes since {@link record} was called. Each encoded key maps to its new value, or to undefined if the entry
+   * was removed.
+   */
   #changes: Map<string, string | undefined> | null = null;
-  /** Whether all entries were replaced before {@link #changes}. */
+  /** Whether the map was emptied before the changes in {@link #changes} were made. */
   #isReplaced = false;
 
   /** Creates a map with these entries. */

@@ -1,6 +1,7 @@
 /**
- * The state of a program, as ordinary objects that commands change in place. A command that throws changes nothing. A
- * command's cost depends on what it touches: a few microseconds, with 10 entries or 10,000.
+ * The state of a program, as ordinary objects that commands change in place. A command that throws changes nothing. The
+ * cost of a command depends only on what it touches. It is typically a few microseconds, whether the state has 10
+ * entries or 10,000.
  *
  * @example A command that throws
  * ```ts
@@ -56,19 +57,25 @@ import { Transaction } from "./transaction.ts";
 // The encoding of the whole state, in slices that are produced lazily. Equal states have equal bytes, regardless of
 // their history; the order of keys is part of the state.
 //
-// The ReplicatedMaps come first, in the order in which the state contains them: frames (`raft/encoding/snapshot_frames.ts`) of
-// `[key, value, key, value, …]`, keys ascending. An empty frame `[]` ends each map. The rest follows as one value
-// (`codec.ts`), because it has only a few thousand entries.
+// The ReplicatedMaps come first, in the order in which the state contains them. Each map is a series of frames
+// (`raft/encoding/snapshot_frames.ts`) of the form `[key, value, key, value, …]`, with ascending keys. An empty frame
+// `[]` ends each map. The rest of the state follows as one value (`codec.ts`), because it has only a few thousand
+// entries.
 
 const thresholds = defineThresholds("stateSlices", {
-  /** A frame is closed after this many bytes or entries. The rest of the state is cut into slices of the same size. */
+  /**
+   * Size limits of a frame, in bytes and in entries. The byte limit is also the slice size for the rest of the state.
+   */
   bytes: { normal: 64 * 1024, tiny: 64 },
   entries: { normal: 4096, tiny: 1 },
 });
 
 /** Where a slice of a {@link FrozenState} starts. */
 export interface SlicePosition {
-  /** The index of a ReplicatedMap, or the number of maps for the rest of the state. */
+  /**
+   * The index of the ReplicatedMap in which the slice starts. If the slice is past all maps, this is the number of
+   * maps.
+   */
   readonly map: number;
   /** The first encoded key in that map. */
   readonly key: string;
@@ -93,7 +100,10 @@ export class FrozenState {
     this.#maps = maps.map((map) => (map as ReplicatedMap<string, unknown>).copy());
   }
 
-  /** Yields the slices from a position on, each with the position of the next one; null after the last. */
+  /**
+   * Yields the slices that start at `from`. Each slice comes with the position of the next slice, or with null if it is
+   * the last.
+   */
   *slices(from: SlicePosition): IterableIterator<readonly [bytes: Uint8Array, next: SlicePosition | null]> {
     const writer = new CborWriter();
     for (const [map, entries] of this.#maps.entries()) {
@@ -151,7 +161,10 @@ function writeEntries(writer: CborWriter, batch: readonly EncodedEntry[]): void 
   }
 }
 
-/** Restores a state from bytes that may be split anywhere. Throws a `CborError` or a `ShapeError` on invalid ones. */
+/**
+ * Restores a state from bytes that may be split anywhere. Throws a `CborError` or a `ShapeError` if the bytes are
+ * invalid.
+ */
 export class StateReader {
   #map = new ReplicatedMap<string | number, unknown>();
   #lastKey = "";
@@ -164,7 +177,7 @@ export class StateReader {
     this.#frames.push(bytes);
   }
 
-  /** Returns the state after the last bytes. */
+  /** Returns the restored state. Call it after the last bytes have been pushed. */
   end(): object {
     const root = decodePlain(this.#plain.finish(), this.#maps);
     if (typeof root !== "object" || root === null) throw new CborError("Cannot decode the state: it must be an object");
@@ -246,7 +259,7 @@ export class PlainState<State extends object> {
   #entries: number | null;
   #isRunning = false;
 
-  /** Copies `initial`. Throws a {@link StateError} that names the path of an invalid part. */
+  /** Copies `initial`. If a part of it is invalid, throws a {@link StateError} with the path of that part. */
   constructor(initial: State) {
     const { copy, entries } = copyAt(initial, { parent: "state", depth: 1 }, undefined, false);
     if (isScalar(copy)) throw new StateError("The state must be an object");
@@ -256,14 +269,14 @@ export class PlainState<State extends object> {
     this.#entries = entries;
   }
 
-  /** Number of properties, items and members; at most {@link maxEntries}. */
+  /** The number of properties, items and members. It is at most {@link maxEntries}. */
   get entries(): number {
     return this.#entries ??= countEntries(this.#root);
   }
 
   /**
-   * Runs a command on the state and returns a plain copy of its result. If it throws, all its writes are undone and the
-   * error is rethrown.
+   * Runs a command on the state and returns a plain copy of its result. If the command throws, all its writes are
+   * undone and the error is rethrown.
    *
    * Without `changes`, the command comes from an old log entry, and every replica runs it. In that case a stack
    * overflow throws a {@link StateBrokenError}, because the stack size depends on the host. An overflow that the
@@ -315,7 +328,7 @@ export class PlainState<State extends object> {
     return new PlainState(this.#root as State);
   }
 
-  /** Reads the state and returns a plain copy of the answer. Writing throws. */
+  /** Reads the state and returns a plain copy of the answer. Any write by the selector throws an error. */
   read<Answer>(selector: (state: State) => Answer): Answer {
     const transaction = new Transaction(0, "read", createProxy);
     return this.#within(transaction, () => {
@@ -367,8 +380,8 @@ export class PlainState<State extends object> {
   }
 
   /**
-   * Replaces the whole state with the one that `reader` has received. Throws if that is incomplete or invalid, and then
-   * changes nothing.
+   * Replaces the whole state with the state that `reader` has received. If the received state is incomplete or invalid,
+   * throws and changes nothing.
    */
   restore(reader: StateReader): void {
     invariant(!this.#isRunning, "cannot restore a snapshot during a command");
@@ -376,7 +389,9 @@ export class PlainState<State extends object> {
     this.#entries = null;
   }
 
-  /** Replaces the whole state with the result of {@link encode}. Throws on other bytes, and then changes nothing. */
+  /**
+   * Replaces the whole state with the output of {@link encode}. If the bytes are invalid, throws and changes nothing.
+   */
   decode(bytes: Uint8Array): void {
     const reader = new StateReader();
     reader.push(bytes);
@@ -384,7 +399,10 @@ export class PlainState<State extends object> {
   }
 }
 
-/** The platform's `structuredClone` rejects proxies, and therefore every object that a command finds in the state. */
+/**
+ * The built-in `structuredClone`. It rejects proxies, and therefore every object that a command finds in the state, so
+ * `cloneOfState` wraps it.
+ */
 let clone = globalThis.structuredClone;
 const cloneOfState: typeof clone = new Proxy(clone, {
   apply(_, self, [value, ...options]) {

@@ -5,12 +5,14 @@
  *   or by a complete load whose chunks have one id and the right checksum. Within one cluster it never goes back in
  *   time.
  * - {@link StateCopy.update} resolves only on a complete answer to a query that was sent after the call.
- * - A caller's signal and timeout affect only that caller. One caller at a time drives the load; when it gives up, the
- *   next caller resumes at the same chunk. So a load may take longer than any single timeout.
- * - Only a linearizable read can make the copy reload, when its id is older than the history or from another cluster.
+ * - A caller's signal and timeout affect only that caller. One caller at a time drives the load. When that caller gives
+ *   up, the next caller resumes at the same chunk. So a load may take longer than any single timeout.
+ * - Only a linearizable read can make the copy reload. This happens if the copy's id is older than the node's history
+ *   of changes, or comes from another cluster.
  * - `follow()` iterators fail when no node has answered for `timeoutMs`.
  *
- * One case cannot be checked: nodes of release 13b5482 in a cluster before version 4 send neither an id nor a checksum.
+ * In one case a load cannot be verified. A node of release 13b5482 sends neither an id nor a checksum if its cluster
+ * version is below 4.
  *
  * @module
  */
@@ -26,13 +28,13 @@ import { ContactMonitor } from "./follow.ts";
 import { PlainState, StateReader } from "./state.ts";
 
 const thresholds = defineThresholds("stateCopy", {
-  /** How long a node may hold a query for changes, in milliseconds; at most a quarter of `timeoutMs`. */
+  /** Long-poll timeout for changes, in milliseconds. The actual value is capped at a quarter of `timeoutMs`. */
   waitMs: { normal: 10_000, tiny: 100 },
-  /** How often `follow()` fetches the whole state while the state has no id, in milliseconds. */
+  /** Interval, in milliseconds, at which `follow()` fetches the whole state as long as the state has no id. */
   pollMs: { normal: 1_000, tiny: 100 },
 });
 
-/** The minimum and maximum backoff before retrying a query that a node could not answer, in milliseconds. */
+/** Minimum and maximum backoff, in milliseconds, before a query that a node could not answer is retried. */
 const minPauseMs = 20;
 const maxPauseMs = 500;
 
@@ -66,14 +68,14 @@ export class StateCopy {
   readonly #settings: Settings;
   readonly #closing = new AbortController();
   readonly #state = new PlainState<object>({});
-  /** The id of the state; 0 if it must be loaded. */
+  /** The id of the state, or 0 if the state must be loaded. */
   #id = 0;
   /** Incremented when the id is discarded, which invalidates the answers in flight. */
   #epoch = 0;
   /** How many changes were applied. Used to skip the overlap between concurrent answers. */
   #applied = 0;
   #load: Load | null = null;
-  /** The numbers of the last load that was started, and of the last that was completed. */
+  /** The number of the last load that was started, and the number of the last load that was completed. */
   #started = 0;
   #completed = 0;
   /** Whether a caller is driving the load. */
@@ -158,7 +160,10 @@ export class StateCopy {
     this.#epoch++;
   }
 
-  /** Applies the changes of an answer. Returns whether the copy is now as new as the node's state was. */
+  /**
+   * Applies the changes in an answer. Returns whether the copy is now as recent as the node's state was when the node
+   * answered.
+   */
   #apply(origin: Origin, answer: FeedAnswer): boolean {
     if (answer.kind !== "changes" || origin.epoch !== this.#epoch) return false;
     // Other answers may have brought some or all of these changes.
@@ -214,7 +219,10 @@ export class StateCopy {
     }
   }
 
-  /** Adds a chunk to the load, and completes it with the last one. Returns false if the load must start again. */
+  /**
+   * Adds a chunk to the load, and completes the load if this is the last chunk. Returns false if the load must start
+   * again.
+   */
   #receive(load: Load, answer: FeedAnswer): boolean {
     if (answer.kind !== "chunk" || answer.id !== (load.last ?? answer).id) return false;
     const { id, transfer, at, isLast, checksum, bytes } = answer;
@@ -235,7 +243,10 @@ export class StateCopy {
     return true;
   }
 
-  /** Resolves after `delayMs`, or at {@link #wake}. Rejects when the caller's signal is aborted or it times out. */
+  /**
+   * Resolves after `delayMs`, or when {@link #wake} is called. Rejects if the caller's signal is aborted or the
+   * caller's timeout has expired.
+   */
   async #pause({ signal, sinceMs, timeoutMs }: Caller, delayMs: number): Promise<void> {
     const { clock } = this.#settings;
     const leftMs = sinceMs + timeoutMs - clock.monotonicMs();
@@ -281,7 +292,10 @@ export class StateCopy {
     return change;
   }
 
-  /** Waits for changes as long as a `follow()` is active. It has no timeout; {@link #contact} detects silence. */
+  /**
+   * Waits for changes as long as a `follow()` is active. No timeout is needed here, because {@link #contact} detects
+   * silence.
+   */
   async #follow(following: AbortController): Promise<void> {
     const { clock, random, timeoutMs } = this.#settings;
     const signal = AbortSignal.any([following.signal, this.closed]);

@@ -17,8 +17,8 @@ export type StorableState<State> = unknown extends State ? State
   : { [Key in keyof State]: StorableState<State[Key]> };
 
 /**
- * An empty array of unknown type, as in `{ todos: [] }`. TypeScript rejects every item; this type makes the error
- * explain the fix.
+ * An empty array of unknown type, as in `{ todos: [] }`. TypeScript rejects every item that is added to such an array.
+ * This type makes the compile error explain the fix.
  */
 export type UntypedList = never[] & {
   /** Rejects every item. */
@@ -54,6 +54,7 @@ export type CopiedAnswer<Answer> = unknown extends Answer ? Answer
   : { -readonly [Key in keyof Answer]: CopiedAnswer<Answer[Key]> };
 
 /**
- * A selector: a function that reads the state. (Declared as a method, so that it can declare the type of the state.)
+ * A selector, which is a function that reads the state. The type is declared as a method, so that a selector can
+ * annotate its parameter with its own state type.
  */
 export type ReadFunction<State, Answer> = { look(state: ReadonlyState<State>): Answer }["look"];

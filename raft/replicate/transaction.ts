@@ -5,9 +5,10 @@
  * Three things are deferred until the command has succeeded:
  *
  * - **Copying the objects that the command stores in the state.** Until then the command keeps using its own objects,
- *   so `(lists[name] ??= []).push(item)` works: the state holds an empty placeholder, and the command's object stands
+ *   so `(lists[name] ??= []).push(item)` works. The state holds an empty placeholder, and the command's object stands
  *   in for it. At the end the object is copied into the placeholder, and the command's own object is reset to its
- *   former contents. That matters because it may be a constant of the program, which must not differ between replicas.
+ *   former contents. The reset matters because the object may be a constant of the program, and constants must not
+ *   differ between replicas.
  * - **Changes to Dates, Uint8Arrays and ReplicatedMaps.** The command changes a copy; see `copy.ts`.
  * - **Deletions** from objects, Maps and Sets. Restoring a key to its position among 10,000 others would require
  *   rewriting all of them. A key that is only marked as deleted keeps its position.
@@ -51,9 +52,12 @@ export type TransactionKind =
 /** An object that the command uses in place of a state object. */
 interface StandIn {
   readonly value: object;
-  /** Where the command stored the object, or where it found the {@link Opaque} object that this is a copy of. */
+  /**
+   * The position at which the command stored the object. For a copy of an {@link Opaque} object, this is the position
+   * of the original.
+   */
   readonly place: Place;
-  /** Whether it is a copy of an opaque object. */
+  /** Whether `value` is a copy of an opaque object. */
   readonly isCopy: boolean;
 }
 
@@ -61,16 +65,19 @@ interface StandIn {
 export class Transaction implements View {
   readonly kind: TransactionKind;
   readonly #createProxy: CreateProxy;
-  /** Properties, items and members of the whole state. */
+  /** The number of properties, items and members in the whole state. */
   #entries: number;
   #isOpen = true;
-  /** Whether the command has returned and its objects are being copied. Their getters must no longer write. */
+  /**
+   * Whether the command has returned and its objects are being copied. Getters of those objects must not write to the
+   * state.
+   */
   #isFinishing = false;
   /** Inverses of the writes, oldest first. */
   readonly #undoLog: (() => void)[] = [];
   /** The proxy of each object, cached so that `===` works. */
   readonly #proxies = new Map<object, object>();
-  /** Keyed by the state object. */
+  /** Maps each state object to the object that the command uses in its place. */
   #standIns: Map<object, StandIn> | null = null;
   /** The copies that the command received for {@link Opaque} state objects. */
   #copies: Set<object> | null = null;
@@ -79,7 +86,10 @@ export class Transaction implements View {
   #deleted: Map<Container, Set<unknown>> | null = null;
   /** Containers whose whole content is in the undo log, so that keys can be deleted immediately. */
   #saved: Set<Container> | null = null;
-  /** Objects that were removed from the state. The command may still write to them; their entries do not count. */
+  /**
+   * Objects that were removed from the state. The command may still write to them, but their entries do not count
+   * towards the limit.
+   */
   #detached: Set<object> | null = null;
   /** Opaque objects of the state, each with the command's copy. */
   readonly #changed: (readonly [Opaque, object])[] = [];
@@ -97,7 +107,7 @@ export class Transaction implements View {
     this.#createProxy = createProxy;
   }
 
-  /** Properties, items and members of the whole state; valid right after {@link finish}. */
+  /** The number of properties, items and members in the whole state. It is valid right after {@link finish}. */
   get entries(): number {
     return this.#entries;
   }
@@ -120,7 +130,7 @@ export class Transaction implements View {
   }
 
   /**
-   * Returns the object that the command sees for `value`, which is stored at `key` of `parent`: a proxy or a stand-in.
+   * Returns the proxy or stand-in through which the command sees `value`. The value is stored under `key` in `parent`.
    */
   wrap(value: unknown, parent: Place | string, key?: unknown): unknown {
     if (typeof value !== "object" || value === null) return value;
@@ -190,8 +200,8 @@ export class Transaction implements View {
   }
 
   /**
-   * Returns the value to store for `value` at `key` of `container`: a scalar as it is, or an empty placeholder for an
-   * object.
+   * Returns what to store when the command assigns `value` to `key` of `container`. A scalar is stored as it is. For an
+   * object, an empty placeholder is stored.
    */
   prepareValue(value: unknown, container: object, place: Place, key: unknown): unknown {
     if (isScalar(value)) return value;
@@ -266,7 +276,10 @@ export class Transaction implements View {
     else deleted.add(key);
   }
 
-  /** Records the whole content of a container, and deletes the marked keys. A key that is added again comes last. */
+  /**
+   * Saves the whole content of a container in the undo log, and removes the keys that are marked as deleted. If such a
+   * key is added again, it then comes last.
+   */
   save(container: Container): void {
     if (this.#saved?.has(container)) return;
     const all = entriesOf(container);
@@ -287,7 +300,8 @@ export class Transaction implements View {
       if (original instanceof Uint8Array && original.length !== (value as Uint8Array).length) {
         throw new StateError("Cannot transfer or resize the buffer of a Uint8Array in the state: put in a new one");
       }
-      // A new object is invisible until the command has succeeded, so it can be filled now. An existing one cannot.
+      // A new object is invisible until the command succeeds, so it can be filled now. An existing object is only
+      // updated by `commit`.
       if (isCopy) this.#changeCopy(original as Opaque, value, place);
       else this.#entries += copyAt(value, place, original, this.kind === "oldCommand").entries;
     }

@@ -2,10 +2,11 @@
  * Sends the whole state to `connect()` clients, in chunks.
  *
  * - A transfer is identified by the id of its state, or by a random number if that id is 0. So a client that switches
- *   nodes gets either further chunks of the same state, or none.
+ *   nodes can never get chunks of a different state.
  * - A transfer starts from the current state, so a load is linearizable.
  * - All clients of one state share a transfer. It holds the frozen state and the position of each chunk, not the chunks.
- * - The number of transfers is bounded. A new one never evicts one that is in use: the new client is refused and retries.
+ * - The number of transfers is bounded. A new transfer never evicts a transfer that is in use. Instead, the new client
+ *   is refused and retries.
  * - A chunk exceeds `chunkBytes` by at most one slice, whatever the size of the state.
  *
  * @module
@@ -18,16 +19,16 @@ import type { StateChunk } from "./feed_protocol.ts";
 import { firstSlice, type FrozenState, type SlicePosition } from "./state.ts";
 
 const thresholds = defineThresholds("transfers", {
-  /** A chunk is closed after this many bytes. */
+  /** Target size of a chunk, in bytes. */
   chunkBytes: { normal: 512 * 1024, tiny: 256 },
   /** Maximum number of frozen states. */
   maxTransfers: { normal: 8, tiny: 1 },
   /**
-   * A transfer that has been idle for this long can be evicted, in milliseconds. Below the default timeout, so that
-   * abandoned transfers do not fail a read.
+   * Idle time, in milliseconds, after which a transfer can be evicted. It is shorter than the default call timeout, so
+   * that abandoned transfers do not make a read fail.
    */
   idleMs: { normal: 8_000, tiny: 500 },
-  /** A transfer without a request for this long is dropped, in milliseconds. */
+  /** Idle time, in milliseconds, after which a transfer is dropped. */
   expiryMs: { normal: 60_000, tiny: 2_000 },
 });
 
@@ -36,7 +37,10 @@ interface Transfer {
   readonly state: FrozenState;
   /** For each chunk that can be requested: its start position, and the checksum of all earlier chunks. */
   readonly chunks: { readonly from: SlicePosition; readonly checksum: number }[];
-  /** Clients that have started and not finished. An estimate, because requests are retried and clients give up. */
+  /**
+   * The number of clients that have started but not finished. This is an estimate, because requests are retried and
+   * clients give up.
+   */
   clients: number;
   /** The time of the last request, in monotonic milliseconds. */
   usedMs: number;
@@ -50,10 +54,10 @@ export class Transfers {
   readonly #transfers = new Map<number, Transfer>();
   /** The id of the current state. */
   #id = 0;
-  /** The address of the current state's transfer; 0 until it is needed. */
+  /** The key of the current state's transfer in {@link #transfers}. It may be 0 until a transfer is needed. */
   #current = 0;
 
-  /** `freeze` returns the current state, or null before there is one. */
+  /** `freeze` returns the current state, or null if the state is not initialized yet. */
   constructor(clock: Clock, random: Random, freeze: () => FrozenState | null) {
     this.#clock = clock;
     this.#random = random;
@@ -85,7 +89,7 @@ export class Transfers {
     return this.chunk(address, 0);
   }
 
-  /** Returns a chunk; null if this node has no such transfer, or has not sent the chunk before that one. */
+  /** Returns a chunk. Returns null if this node has no such transfer, or has not yet sent the preceding chunk. */
   chunk(address: number, at: number): StateChunk | null {
     const transfer = this.#transfers.get(address);
     const begin = transfer?.chunks[at];
@@ -107,7 +111,7 @@ export class Transfers {
     return { kind: "chunk", id: transfer.id, transfer: address, at, isLast, checksum: isLast ? checksum : null, bytes };
   }
 
-  /** Returns whether another transfer fits, after dropping a finished or idle one if necessary. */
+  /** Returns whether another transfer fits. If necessary, first drops a finished or idle transfer. */
   #makeSpace(): boolean {
     if (this.#transfers.size < thresholds.maxTransfers) return true;
     const nowMs = this.#clock.monotonicMs();

@@ -1,6 +1,6 @@
 /**
- * Runs random commands on three states: the leader's, which records the changes; a follower's, which replays them; and
- * ordinary objects as a model. All three must stay equal, even when a command throws.
+ * Runs random commands on three states. The leader's state records the changes, a follower's state replays them, and
+ * ordinary objects serve as a model. All three must stay equal, even when a command throws.
  */
 import { assert, assertEquals } from "@std/assert";
 import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";

@@ -112,7 +112,7 @@ Deno.test("connect: concurrent reads see every call that was acknowledged before
   });
 });
 
-Deno.test("connect: works before cluster version 4, without a change feed, and reports when no node answers", async () => {
+Deno.test("connect: works without a change feed before cluster version 4, and follow() fails when no node answers", async () => {
   using simulation = new Simulation({ seed: 4 });
   await simulation.run(async () => {
     const shop = new AppCluster(simulation, { state, commands, upgradeAfterMs: 0 });

@@ -53,7 +53,7 @@ Deno.test("deterministic: clocks and randomness throw, and are restored afterwar
   assertSame(globals(), before);
 });
 
-Deno.test("deterministic: dates from arguments work, and are instances of Date", () => {
+Deno.test("deterministic: the Date constructor works if it has arguments, and returns instances of Date", () => {
   class Day extends Date {}
   const [date, day, sum] = deterministic(
     () => [new Date(5), new Day(6), Date.UTC(1970, 0, 2) + Date.parse("1970-01-02")],
@@ -76,7 +76,7 @@ Deno.test("deterministic: a command can put dates into the state and change them
   assertEquals(state.read(({ dates }) => dates), [new Date(3), new Date(2)]);
 });
 
-Deno.test("deterministic: the outer call stays in effect after a nested one", () => {
+Deno.test("deterministic: clocks and randomness stay disabled after a nested call has ended", () => {
   const before = globals();
   deterministic(() => {
     assertThrows(
@@ -107,7 +107,7 @@ Deno.test("deterministic: the guard of a simulation is restored afterwards", () 
   assertSame(globals(), before);
 });
 
-Deno.test("random numbers: equal for the same position in the log, unrelated for neighbours, uniform in [0, 1)", () => {
+Deno.test("random numbers: are equal for the same log position, differ for neighbouring positions, and are uniform in [0, 1)", () => {
   const draw = (index: number, term: number) => {
     const next = randomFrom(index, term);
     return Array.from({ length: 4 }, next);
@@ -122,6 +122,6 @@ Deno.test("random numbers: equal for the same position in the log, unrelated for
     }
   }
   assertEquals(seen.size, 24_000);
-  // 2,400 each on average, with a standard deviation of 46.
+  // Each tenth of the range gets 2,400 numbers on average, with a standard deviation of 46.
   assert(tenths.every((count) => count > 2_150 && count < 2_650), tenths.join());
 });

@@ -1,4 +1,4 @@
-/** The history of changes and the transfers of a node, as `connect()` clients query them. */
+/** Tests how a node answers the queries of `connect()` clients for recent changes and for the whole state. */
 import { assert, assertEquals, assertNotEquals, assertThrows } from "@std/assert";
 import { CborReader } from "../../../raft/encoding/cbor_reader.ts";
 import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
@@ -72,7 +72,7 @@ function shop(): PlainState<{ text: string; maps: ReplicatedMap<number, string>[
 
 const small = { "transfers.chunkBytes": 300, "stateSlices.bytes": 100, "transfers.maxTransfers": 2 };
 
-Deno.test("feed: the chunks are bounded, and add up to the state as of the start of the transfer", () => {
+Deno.test("feed: chunks have a bounded size, and together form the state as it was when the transfer started", () => {
   using _thresholds = setThresholds(small);
   const state = shop();
   const expected = state.encode();
@@ -101,7 +101,7 @@ Deno.test("feed: a node with a different state does not continue another node's 
   }
 });
 
-Deno.test("feed: clients share a transfer; a new transfer evicts only a finished or idle one", async () => {
+Deno.test("feed: clients share a transfer, and a new transfer evicts only a finished or idle transfer", async () => {
   using _thresholds = setThresholds(small);
   using simulation = new Simulation({ seed: 1 });
   let frozen = 0;
@@ -125,7 +125,7 @@ Deno.test("feed: clients share a transfer; a new transfer evicts only a finished
   assertEquals(feed.answer({ kind: "chunk", transfer: 5, at: 1 }).kind, "none");
 });
 
-Deno.test("feed: an unknown id is answered after the node has caught up; abandoned queries are evicted", async () => {
+Deno.test("feed: a query for an unknown id is answered after the node has caught up, and abandoned queries are evicted", async () => {
   using _thresholds = setThresholds({ "feed.maxWaiting": 2 });
   using simulation = new Simulation({ seed: 1 });
   const feed = new Feed(simulation.clock, simulation.random, () => null);

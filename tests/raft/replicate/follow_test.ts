@@ -1,4 +1,4 @@
-/** `app.follow()` yields the current answer, and a new one after each change that affects it. */
+/** `app.follow()` yields the current answer, and a new answer after each change that affects it. */
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { MemoryPlatform } from "../../../raft/embed/platform.ts";
 import { CallError, replicate } from "../../../raft/replicate/replicate.ts";
@@ -13,7 +13,7 @@ const program = {
   },
 };
 
-Deno.test("follow: yields the current answer, and a new one after each change that affects it", async () => {
+Deno.test("follow: yields the current answer, and a new answer after each change that affects it", async () => {
   const address = "127.0.0.1:7001";
   await using app = await replicate({
     id: "n1",

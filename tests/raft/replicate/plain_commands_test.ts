@@ -150,7 +150,7 @@ Deno.test("replicate: getters, class instances, freezing and oversized changes a
   assertEquals(await app.read(({ user, text }) => [user, text]), [null, ""]);
 });
 
-Deno.test("replicate: an error keeps its code; a call takes its own timeout and signal", async () => {
+Deno.test("replicate: a command's error keeps its code, and each call accepts its own timeout and signal", async () => {
   await using app = await replicate({
     ...node(),
     state: () => ({}),
@@ -167,7 +167,7 @@ Deno.test("replicate: an error keeps its code; a call takes its own timeout and 
   await assertRejects(() => app.call.pay(undefined, { timeoutMs: -1 }), Error, "timeoutMs is -1");
 });
 
-Deno.test("replicate: a second start in one process fails with the first node's name and a suggested fix", async () => {
+Deno.test("replicate: starting a node twice in one process fails with the running node's name and a suggested fix", async () => {
   const dataDir = await Deno.makeTempDir();
   const listen = "127.0.0.1:0";
   const options = { id: "n1", listen, peers: { n1: listen }, dataDir, state: () => ({}), commands: {} };

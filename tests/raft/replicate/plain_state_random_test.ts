@@ -15,7 +15,7 @@ function randomState(random: SeededRandom): object {
   };
 }
 
-Deno.test("plain state: random commands have the same effect as on ordinary objects, and those that throw have none", () => {
+Deno.test("plain state: random commands have the same effect as on ordinary objects, and no effect if they throw", () => {
   let undone = 0;
   let refused = 0;
   for (let seed = 0; seed < 200; seed++) {

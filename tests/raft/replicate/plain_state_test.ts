@@ -23,7 +23,7 @@ Deno.test("plain state: a command changes the state in place and returns a copy"
   assertEquals(bank.read(({ accounts }) => Object.entries(accounts)), [["ann", 2], ["bob", 3]]);
 });
 
-Deno.test("plain state: a command that throws changes nothing, and its own error is thrown", () => {
+Deno.test("plain state: a command that throws changes nothing, and its error is rethrown", () => {
   const bank = newBank();
   const before = bank.encode();
   const error = new Error("no money");
@@ -45,7 +45,7 @@ Deno.test("plain state: a command that throws changes nothing, and its own error
   assertEquals(bank.encode(), before);
 });
 
-Deno.test("plain state: Dates and Uint8Arrays are ordinary ones, and their changes are kept", () => {
+Deno.test("plain state: a command sees real Dates and Uint8Arrays, and its changes to them are kept", () => {
   const bank = newBank();
   const text = bank.run(({ log, key }) => {
     log[0]!.when.setTime(1000);
@@ -77,7 +77,7 @@ Deno.test("plain state: an object that a command stores keeps its identity until
   assertEquals(state.read(({ running }) => JSON.stringify(running)), '[{"tries":1}]');
 });
 
-Deno.test("plain state: after the command the state shares nothing, and an object stored twice becomes two", () => {
+Deno.test("plain state: stored objects are copied when the command ends, so an object stored twice becomes two objects", () => {
   const row = { n: 1 };
   const state = new PlainState({ rows: [] as { n: number }[] });
   state.run(({ rows }) => {
@@ -328,7 +328,7 @@ Deno.test("plain state: nesting is limited, even when built up gradually, and th
   assertEquals(copy.entries, 2 * 98);
 });
 
-Deno.test("plain state: the order of keys is part of the state, its history is not", () => {
+Deno.test("plain state: the encoding depends on the order of keys, but not on the history of changes", () => {
   const left = new PlainState<Record<string, number>>({ a: 1, b: 2 });
   const right = new PlainState<Record<string, number>>({ b: 2 });
   right.run((state) => {
@@ -380,7 +380,7 @@ Deno.test("plain state: a command inside a command is rejected", () => {
   assertEquals(bank.run(() => 1), 1);
 });
 
-Deno.test("plain state: methods of Maps, Sets and arrays that the random programs do not use", () => {
+Deno.test("plain state: the Map, Set and array methods that the random tests do not cover work correctly", () => {
   const state = new PlainState({
     map: new Map([["a", 1]]),
     set: new Set([1, 2]),

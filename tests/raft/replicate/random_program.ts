@@ -1,6 +1,6 @@
 /**
- * Random programs that mutate a state: either ordinary objects or the proxies of a PlainState. With the same seed, they
- * have the same effect on both.
+ * Random programs that mutate a state. The state consists either of ordinary objects or of the proxies of a PlainState.
+ * With the same seed, a program has the same effect on both kinds of state.
  *
  * @module
  */
@@ -66,7 +66,7 @@ export function runProgram(state: object, random: SeededRandom, steps: number): 
   return seen;
 }
 
-/** One write or read. Returns a part of the state that it has found. */
+/** Performs one random write or read. Returns the part of the state that the operation found. */
 function change(part: object, random: SeededRandom, value: () => unknown): unknown {
   if (part instanceof Date) return part.setTime(random.integer(1000));
   if (part instanceof Uint8Array) return changeBytes(part, random);

@@ -111,7 +111,7 @@ Deno.test("replicate: an aborted first read does not fail other calls", async ()
   assertEquals(await counted, 2);
 });
 
-Deno.test("replicate: replicas that all run a command do not diverge over different error messages", async () => {
+Deno.test("replicate: replicas do not diverge if a command throws a different error message on each of them", async () => {
   using simulation = new Simulation({ seed: 2 });
   await simulation.run(async () => {
     const stops: unknown[] = [];
@@ -128,7 +128,7 @@ Deno.test("replicate: replicas that all run a command do not diverge over differ
       onStopped: (error) => error !== null && stops.push(error),
     });
     const nodes = await Promise.all(cluster.ids.map((id) => cluster.start(id, { commands: commandsOf(id) })));
-    // Past two checkpoints, at which the nodes compare their states.
+    // Make enough calls to pass two checkpoints, at which the nodes compare their states.
     for (let call = 0; call < 600; call++) {
       await assertRejects(() => nodes[0]?.call.fail() ?? Promise.resolve(), CommandError);
     }

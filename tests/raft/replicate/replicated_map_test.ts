@@ -62,7 +62,7 @@ function change(map: EitherMap, random: SeededRandom, steps: number, isLarge: bo
   return seen;
 }
 
-Deno.test("replicated map: random commands have the same effect as on a Map, and those that throw have none", () => {
+Deno.test("replicated map: random commands have the same effect as on a Map, and no effect if they throw", () => {
   for (let seed = 0; seed < 60; seed++) {
     const random = new SeededRandom(`map ${seed}`);
     const isLarge = seed % 4 === 0;
@@ -119,7 +119,7 @@ Deno.test("replicated map: the key encoding preserves order and round-trips", ()
   }
 });
 
-Deno.test("replicated map: a value is a copy; mutating it throws", () => {
+Deno.test("replicated map: values are copied, and mutating a returned value throws", () => {
   const state = new PlainState({ orders: new ReplicatedMap([[1, { items: ["tea"] }]]) });
   state.run(({ orders }) => {
     const order = orders.get(1) as { items: string[] };
@@ -132,7 +132,7 @@ Deno.test("replicated map: a value is a copy; mutating it throws", () => {
   assertEquals(state.read(({ orders }) => orders.get(1)?.items), ["salt"]);
 });
 
-Deno.test("replicated map: a command can create, move and remove one; the program's own map is unchanged", () => {
+Deno.test("replicated map: a command can create, move and remove a map without changing the program's own map", () => {
   interface State {
     maps: Record<string, ReplicatedMap<string, number>>;
   }
@@ -154,7 +154,7 @@ Deno.test("replicated map: a command can create, move and remove one; the progra
   assertEquals(state.entries, 3);
 });
 
-Deno.test("replicated map: its entries do not count towards the limit, and it is rejected outside the state", () => {
+Deno.test("replicated map: entries do not count towards the state's entry limit, and a map is rejected outside the state", () => {
   const state = new PlainState({ map: new ReplicatedMap<number, unknown>() });
   state.run(({ map }) => {
     for (let key = 0; key < 20_000; key++) map.set(key, { key });
@@ -173,7 +173,7 @@ Deno.test("replicated map: its entries do not count towards the limit, and it is
   assertEquals(state.read(({ map }) => map.size), 20_000);
 });
 
-Deno.test("replicated map: a snapshot is a point-in-time copy in bounded slices; invalid bytes are rejected", () => {
+Deno.test("replicated map: a snapshot is a point-in-time copy in bounded slices, and invalid bytes are rejected", () => {
   const state = new PlainState({ map: new ReplicatedMap<number, unknown>(), name: "a" });
   const fill = (value: string) =>
     state.run(({ map }) => {

@@ -21,7 +21,7 @@ class World {
   readonly copy: StateCopy;
   readonly queries: FeedQuery[] = [];
   alter = (answer: FeedAnswer): FeedAnswer => answer;
-  /** Answers a long-poll query; by default it never does. */
+  /** Answers a long-poll query. The default implementation never answers. */
   wait = (): Promise<FeedAnswer> => new Promise(() => {});
   #id = 0;
 
@@ -39,7 +39,7 @@ class World {
     this.fill("a");
   }
 
-  /** The distinct letters of the copy. */
+  /** The distinct letters in the text of the client's copy. */
   get letters(): string {
     return this.copy.read(({ text }: State) => [...new Set(text)].join(""));
   }
@@ -99,7 +99,7 @@ test("a caller's abort or timeout fails only that caller, and the load resumes w
   assertEquals([world.letters, world.loads], ["a", 1]);
 });
 
-test("an update does not rely on an earlier load, or on an incomplete answer", async (world) => {
+test("an update sees the latest writes, even if a load was already running and answers are partial", async (world) => {
   const first = world.copy.update();
   await world.simulation.sleep(25);
   for (const letter of "bcd") world.fill(letter);
@@ -110,7 +110,7 @@ test("an update does not rely on an earlier load, or on an incomplete answer", a
 test("changes that do not match the state cause a reload", async (world) => {
   await world.copy.update();
   world.fill("b");
-  // A failing digest check, and an unknown kind of change.
+  // The first change is a digest check that fails. The second change has an unknown kind.
   for (const changes of [Uint8Array.of(9, 0), Uint8Array.of(23)]) {
     world.alter = (answer) => answer.kind === "changes" ? { ...answer, changes: [{ id: 50, changes }] } : answer;
     await world.copy.update();
@@ -118,7 +118,7 @@ test("changes that do not match the state cause a reload", async (world) => {
   assertEquals([world.letters, world.loads], ["b", 3]);
 });
 
-test("follow() does not reload when a node lacks its id, and survives a silent node", async (world) => {
+test("follow() does not reload when a node does not know the copy's id, and survives a silent node", async (world) => {
   const { copy, simulation } = world;
   await copy.update();
   world.wait = () => simulation.sleep(10).then(() => ({ kind: "none" }));

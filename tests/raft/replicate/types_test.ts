@@ -37,9 +37,9 @@ const programs = {
         },
       },
     }),
-    // @ts-expect-error: a class in the state.
+    // @ts-expect-error: the state cannot contain a class instance.
     replicate({ ...node, state: () => ({ user: new User() }), commands: {} }),
-    // @ts-expect-error: a function in the state.
+    // @ts-expect-error: the state cannot contain a function.
     replicate({ ...node, state: () => ({ log: (text: string) => text }), commands: {} }),
     replicate({
       ...node,
@@ -110,7 +110,7 @@ const programs = {
     const todos: Todo[] = await app.call.add({ text: "", done: false, tags: [] }, { timeoutMs: 100, signal });
     const numbers: number[] = await Promise.all([1, 2].map(app.call.count));
     numbers.push(await app.call.next(), await app.call.next(undefined, { signal }));
-    // @ts-expect-error: the argument has a type.
+    // @ts-expect-error: the argument has the wrong type.
     await app.call.count("1");
     const none: void = await app.call.clear();
     return [todos, numbers, none, await app.call.last()];
@@ -118,6 +118,6 @@ const programs = {
 };
 
 Deno.test("replicate: the types reject async commands, classes in the state and writes in reads, and nothing else", () => {
-  // The compiler has checked them.
+  // The real test is that the programs above pass the type check.
   assertEquals(Object.keys(programs).length, 4);
 });

@@ -1,6 +1,6 @@
 /**
- * Upgrades a cluster whose log contains the commands themselves, as before version 4, to nodes that log the changes
- * that commands make. Acknowledged calls must survive, even when the program is edited.
+ * Tests the upgrade to cluster version 4. Before the upgrade, the log contains the commands themselves. Afterwards it
+ * contains the changes that commands make. Acknowledged calls must survive, even when the program is edited.
  */
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { StateError } from "../../../raft/replicate/replicate.ts";
@@ -64,7 +64,7 @@ Deno.test("upgrade: calls from before and after the upgrade survive, even with a
       await shops.server(id).call.sell(50);
     }
     assertEquals(await shops.stocks(), [600, 600, 600]);
-    // A snapshot that covers the old entries follows the first changes.
+    // After the first entry with changes, each node takes a snapshot that covers the old entries.
     await simulation.sleep(1000);
     for (const id of ids) await shops.deploy(id, 4, edited);
     assertEquals(await shops.stocks(), [600, 600, 600]);
@@ -94,7 +94,7 @@ Deno.test("upgrade: a leader that ran old entries with a different program stops
   });
 });
 
-Deno.test("upgrade: a member can be rolled back until all have run the new release for some time", async () => {
+Deno.test("upgrade: a member can be rolled back until all members have run the new release for some time", async () => {
   using simulation = new Simulation({ seed: 3 });
   await simulation.run(async () => {
     const shops = new Shops(simulation);
@@ -177,7 +177,7 @@ Deno.test("upgrade: a leader that replays old entries requests the other replica
   });
 });
 
-Deno.test("upgrade: a leader makes progress when it is the only node without a snapshot, and replays old entries", async () => {
+Deno.test("upgrade: a leader makes progress even if it is the only node that replays old entries instead of loading a snapshot", async () => {
   using simulation = new Simulation({ seed: 7 });
   await simulation.run(async () => {
     const shops = new Shops(simulation);
@@ -189,7 +189,7 @@ Deno.test("upgrade: a leader makes progress when it is the only node without a s
     for (const id of ["n2", "n3"]) await shops.deploy(id, 4, first);
     await shops.server("n1").call.sell(1);
     await simulation.sleep(1000);
-    // These two start from a snapshot, and have no digests of earlier states.
+    // These two nodes start from a snapshot, so they have no digests of earlier states.
     for (const id of ["n2", "n3"]) await shops.deploy(id, 4, first);
     shops.maxRaftState = -1;
     await shops.deploy("n1", 4, first);

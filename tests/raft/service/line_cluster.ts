@@ -1,5 +1,5 @@
 /**
- * The service that the tests of this folder use: a line of words.
+ * The service that the tests in this folder use. Its state is a list of words, called a line.
  *
  * @module
  */

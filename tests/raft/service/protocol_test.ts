@@ -1,4 +1,4 @@
-/** The protocol between clients and nodes; commands and answers are strings here. */
+/** Tests the protocol between clients and nodes. Commands and answers are strings in these tests. */
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { CborError, type CborValue, encodeCbor } from "../../../raft/encoding/cbor.ts";
 import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";

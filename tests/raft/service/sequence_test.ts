@@ -6,12 +6,12 @@ import { firstSequence, sequenceAfterLoss, skippedNumbers } from "../../../raft/
 const dayMs = 86_400_000;
 const nowMs = Date.UTC(2027, 0);
 
-Deno.test("sequence: the formulas are replicated, so they never change", () => {
+Deno.test("sequence: the formulas give fixed values, because they affect the replicated state", () => {
   assertEquals(firstSequence(nowMs), 115_120_742_400_000);
   assertEquals(sequenceAfterLoss(7, nowMs - dayMs, nowMs), 115_120_742_400_000 + 2 ** 39);
 });
 
-Deno.test("sequence: the later restore wins, whichever backup it uses, even against a cluster that started empty", () => {
+Deno.test("sequence: a restore gets higher numbers than an earlier restore or new cluster, whichever backup it uses", () => {
   const first = firstSequence(nowMs - 90 * dayMs);
   for (const sequence of [0, first, sequenceAfterLoss(first, nowMs - 9 * dayMs, nowMs - 8 * dayMs)]) {
     const yesterdays = sequenceAfterLoss(sequence + 100, nowMs - dayMs, nowMs);

@@ -10,7 +10,7 @@ function newTable(options?: SessionOptions): Table {
   return new SessionTable<string>((result) => result.length, options);
 }
 
-/** Creates a table with one session, 1. */
+/** Creates a table with one session, whose id is 1. */
 function tableWithSession(options?: SessionOptions): Table {
   const table = newTable(options);
   table.open(1, 0);
@@ -18,8 +18,8 @@ function tableWithSession(options?: SessionOptions): Table {
 }
 
 /**
- * Executes a command with this result unless it was executed before. Returns the kept result; null if the table no
- * longer has it, or the session has expired.
+ * Executes a command with the given result, unless the command was executed before. Returns the stored result, or null
+ * if the table no longer has the result or the session has expired.
  */
 function execute(table: Table, id: number, serial: number, lowest: number, result: string, nowMs = 0): string | null {
   const session = table.find(id, lowest, nowMs);
@@ -55,7 +55,7 @@ function reload(table: Table, options?: SessionOptions): Table {
   return copy;
 }
 
-Deno.test("SessionTable: a retried command gets the stored result, in any order", () => {
+Deno.test("SessionTable: a retried command gets the stored result, whatever the order of the commands", () => {
   const table = tableWithSession();
   for (const serial of [3, 1, 4, 2]) assertEquals(execute(table, 1, serial, 1, `r${serial}`), `r${serial}`);
   for (const serial of [1, 2, 3, 4]) assertEquals(execute(table, 1, serial, 1, "again"), `r${serial}`);
@@ -73,7 +73,7 @@ Deno.test("SessionTable: results below the lowest outstanding serial number are 
   assertEquals(rowsOf(table), [[1, 0, 2 ** 47, {}]]);
 });
 
-Deno.test("SessionTable: sessions that are idle for too long expire, active ones stay", () => {
+Deno.test("SessionTable: sessions that are idle for too long expire, and active sessions stay", () => {
   const table = newTable({ idleMs: 100 });
   for (const [id, nowMs] of [[1, 0], [2, 10], [3, 20]] as const) table.open(id, nowMs);
   execute(table, 1, 1, 1, "r", 50);
@@ -95,7 +95,7 @@ Deno.test("SessionTable: when the table is full, the least recently used session
   assertEquals(rowsOf(table).map(([id]) => id), [1, 3]);
 });
 
-Deno.test("SessionTable: above the byte limit, sessions expire in LRU order, but never the newest", () => {
+Deno.test("SessionTable: above the byte limit, sessions expire in LRU order, but the newest session never does", () => {
   const options = { maxResultBytes: 100 };
   let table = newTable(options);
   for (const id of [1, 2, 3]) table.open(id, id);
@@ -123,7 +123,7 @@ Deno.test("SessionTable: above the byte limit, sessions expire in LRU order, but
   assertEquals(table.size, 2, "an expired session releases the bytes of its results");
 });
 
-Deno.test("SessionTable: random commands give equal tables, even when one is saved and loaded in between", () => {
+Deno.test("SessionTable: two tables stay equal under random commands, even if one is repeatedly saved and loaded", () => {
   for (let seed = 1; seed <= 40; seed++) {
     const options = { maxSessions: 20, idleMs: 300, maxResultBytes: 60 };
     const random = new SeededRandom(seed);

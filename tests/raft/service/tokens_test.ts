@@ -72,7 +72,7 @@ Deno.test("tokens: a lookup needs both name and secret, and the secret is not st
   assertEquals(JSON.stringify(table.toCbor()).includes("secret"), false);
 });
 
-Deno.test("tokens: a snapshot contains the tokens; without any, it keeps the format that predates them", async () => {
+Deno.test("tokens: a snapshot contains the tokens, and uses the older format if there are no tokens", async () => {
   const machine = new Sessions(new Line());
   const before = [...machine.slices()][0];
   const context = { clusterTimeMs: 1, index: 1, term: 1 };
@@ -91,7 +91,7 @@ Deno.test("tokens: a snapshot contains the tokens; without any, it keeps the for
   }
 });
 
-Deno.test("tokens: servers on other machines need TLS", () => {
+Deno.test("tokens: sending a token to another machine requires TLS", () => {
   const tls = { cert: "c", key: "k", ca: "a" };
   assertEquals(exposureProblem(["127.0.0.1:1", "localhost:1", "[::1]:1"], undefined), null);
   assertEquals(exposureProblem(["10.0.0.1:1"], tls), null);

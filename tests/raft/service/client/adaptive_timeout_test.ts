@@ -1,7 +1,7 @@
 import { assertEquals } from "@std/assert";
 import { AdaptiveTimeout } from "../../../../raft/service/client/server_choice.ts";
 
-Deno.test("timeout: fast answers keep the minimum; a slow answer raises it to twice its latency, which then decays", () => {
+Deno.test("timeout: stays at the minimum after fast answers, rises to twice the latency of a slow answer, and then decays", () => {
   const timeout = new AdaptiveTimeout(2_000);
   const waits = (nowMs: number) => [timeout.suspicionMs(nowMs), timeout.disconnectMs(nowMs)];
   timeout.answered(99, 0);
@@ -13,7 +13,7 @@ Deno.test("timeout: fast answers keep the minimum; a slow answer raises it to tw
   assertEquals(waits(21_000), [200, 2_000]);
 });
 
-Deno.test("timeout: a false alarm delays the next leader check, but not the disconnect", () => {
+Deno.test("timeout: if a silent server is still the leader, the next leader check is delayed, but the disconnect is not", () => {
   const timeout = new AdaptiveTimeout(2_000);
   timeout.recordFalseAlarm(250, 0);
   assertEquals([timeout.suspicionMs(0), timeout.disconnectMs(0)], [500, 2_000]);

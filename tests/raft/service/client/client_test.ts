@@ -12,7 +12,7 @@ import { RollingReplacement } from "../../../support/rolling_replacement.ts";
 import { ManualClock } from "../../../support/manual_clock.ts";
 import { Line, LineCluster, protocol } from "../line_cluster.ts";
 
-Deno.test("service client: a refused command does not fail the others in its batch", async () => {
+Deno.test("service client: a refused command does not fail the other commands in its batch", async () => {
   using simulation = new Simulation({ seed: 1 });
   await simulation.run(async () => {
     const cluster = new LineCluster(simulation);
@@ -67,7 +67,7 @@ Deno.test("service client: an invalid result fails the call", async () => {
   });
 });
 
-Deno.test("service client: results that are too large for one reply arrive in several, and each command runs once", async () => {
+Deno.test("service client: results that are too large for one reply arrive in several replies, and each command runs once", async () => {
   const line = new Line();
   const machine = Object.assign(line, {
     protocol: { ...protocol, result: { ...protocol.result, bytesOf: (text: string) => text.length } },
@@ -83,7 +83,7 @@ Deno.test("service client: results that are too large for one reply arrive in se
   assertEquals(line.words, words);
 });
 
-Deno.test("service client: learns of new servers while connected to an old one, and uses them when that one fails", async () => {
+Deno.test("service client: learns of new servers while connected, and uses them when its current server fails", async () => {
   const cluster = new LineCluster(new Simulation({ seed: 1 }), {});
   const members = new RollingReplacement(cluster);
   await cluster.simulation.run(async () => {
@@ -104,7 +104,7 @@ Deno.test("service client: learns of new servers while connected to an old one, 
   }, { timeoutMs: 600_000 });
 });
 
-Deno.test("service client: the outdated member list of a long-replaced server does not override the current one", async () => {
+Deno.test("service client: an outdated member list from a replaced server does not override the current list", async () => {
   const cluster = new LineCluster(new Simulation({ seed: 1 }), {});
   const members = new RollingReplacement(cluster);
   await cluster.simulation.run(async () => {

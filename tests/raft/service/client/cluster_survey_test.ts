@@ -2,7 +2,10 @@
 import { assertEquals } from "@std/assert";
 import { findRival, type RivalCluster } from "../../../../raft/service/client/cluster_survey.ts";
 
-/** The client has reached cluster "a". The other servers are in these clusters; "silent" does not answer. */
+/**
+ * Runs `findRival` for a client that has reached cluster "a". The other servers are in the given clusters. The id
+ * "silent" stands for a server that does not answer.
+ */
 function rivalAmong(...clusterIds: string[]): Promise<RivalCluster | null> {
   return findRival({ clusterId: "a" }, clusterIds.map((_, at) => String(at)), (address) => {
     const clusterId = clusterIds[Number(address)] ?? "";
@@ -10,7 +13,7 @@ function rivalAmong(...clusterIds: string[]): Promise<RivalCluster | null> {
   });
 }
 
-Deno.test("cluster survey: a rival wins only with more addresses, so a tie does not lock the client out", async () => {
+Deno.test("cluster survey: another cluster wins only if it answers at more addresses, so a tie does not block the client", async () => {
   assertEquals(await rivalAmong("a", "b"), null);
   assertEquals(await rivalAmong("", "silent"), null);
   assertEquals(await rivalAmong("b", "silent"), { clusterId: "b", addresses: ["0"], isLarger: false });

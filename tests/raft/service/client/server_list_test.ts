@@ -7,7 +7,7 @@ function take(servers: ServerList, count: number): string {
   return Array.from({ length: count }, () => servers.next()).join(" ");
 }
 
-Deno.test("ServerList: tries the given servers in turn, and others only if none of those can be reached", () => {
+Deno.test("ServerList: tries the given servers in turn, and other members only if no given server is reachable", () => {
   const servers = new ServerList(["a", "b"], 1);
   assertEquals(take(servers, 5), "b a b a b");
   servers.setMembers("id", ["a", "c", "d"]);
@@ -38,7 +38,7 @@ Deno.test("ServerList: a server that is no longer a member is skipped, except in
   assertEquals([take(servers, 7), take(servers, 3), take(servers, 2)], ["b b b b b b b", "a b d", "b b"]);
 });
 
-Deno.test("ServerList: an outdated member list from a former member does not replace the current one", () => {
+Deno.test("ServerList: an outdated member list from a former member does not replace the current list", () => {
   const servers = new ServerList(["a"], 0);
   servers.setMembers("id", ["c", "d"]);
   servers.addMembers("id", ["a", "b"]);
@@ -66,6 +66,10 @@ Deno.test("ServerList: a client moves to an unrelated cluster only if all given 
   const servers = new ServerList(["a", "b"], 0);
   servers.settle("one");
   assertEquals([servers.isInCluster("a", "two"), servers.isInCluster("a", "two")], [false, false]);
-  assertEquals([servers.isInCluster("a", "one"), servers.isInCluster("b", "two")], [true, false], "a is back");
+  assertEquals(
+    [servers.isInCluster("a", "one"), servers.isInCluster("b", "two")],
+    [true, false],
+    "server a is back in the first cluster",
+  );
   assertEquals([servers.isInCluster("a", "two"), servers.isInCluster("c", "two")], [true, false]);
 });

@@ -1,5 +1,6 @@
 /**
- * A command that a leader has put into one entry twice: rejected since cluster version 7, and tolerated before that.
+ * Tests log entries in which a leader has included the same command twice. Since cluster version 7, such an entry is
+ * rejected. Before that version it is tolerated.
  */
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { ShapeError } from "../../../../raft/encoding/fields.ts";
@@ -53,13 +54,13 @@ Deno.test("duplicates: a duplicate is a serial number with two results in the sa
   assertEquals(findDuplicate([ran(0, 0, "a"), ran(0, 0, "b")]), null);
 });
 
-Deno.test("duplicates: since version 7 the entry is void", () => {
+Deno.test("duplicates: since version 7, an entry with a duplicate has no effect", () => {
   const { sessions, events, result, since } = applied(true, ran(1, 1, "a", "b"), ran(1, 2, "c"));
   assertEquals([result, since, events], [{ kind: "changes", results: null }, 7, []]);
   assertEquals([sessions.sequence, sessions.known.peek(1)?.results()], [1, []]);
 });
 
-Deno.test("duplicates: an older entry takes effect and is reported, and the session keeps one result", () => {
+Deno.test("duplicates: before version 7, an entry with a duplicate takes effect and is reported, and one result is kept", () => {
   for (const [serial, kept] of [[1, ["a", "b"]], [2, ["a", "c"]]] as const) {
     const { sessions, events, result, since } = applied(false, ran(1, 1, "a", "b"), ran(1, serial, "c"));
     assertEquals([result, since], [{ kind: "changes", results: [["a", "b"], ["c"]] }, 4]);
@@ -79,7 +80,7 @@ function snapshotOf(count: number, numbers: number[], results: string[], lastId 
   ];
 }
 
-Deno.test("duplicates: a snapshot that lists a serial number twice is repaired, but only after speculative entries", () => {
+Deno.test("duplicates: a snapshot that lists a serial number twice is repaired, but only if it follows a speculative entry", () => {
   const [numbers, results] = [[5, nowMs, 1, 3, 1, 1, 2], ["second", "first", "next"]];
   const { sessions, events } = restored(snapshotOf(1, numbers, results));
   assertEquals(sessions.known.peek(5)?.results(), [[1, "first"], [2, "next"]]);
@@ -88,7 +89,7 @@ Deno.test("duplicates: a snapshot that lists a serial number twice is repaired, 
   assertThrows(() => restored(snapshotOf(1, [5, nowMs, 1, 2, 2, 1], ["b", "a"])), ShapeError, "out of order");
 });
 
-Deno.test("duplicates: a snapshot whose writer got out of step keeps every executed command, and no wrong result", () => {
+Deno.test("duplicates: repairing a snapshot with misaligned fields keeps every executed command and no wrong result", () => {
   let opened = 0;
   for (let seed = 1; seed <= 300; seed++) {
     const random = new SeededRandom(seed);

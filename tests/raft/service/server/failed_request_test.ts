@@ -1,4 +1,4 @@
-/** An exception while a request is being answered fails only that request, on one node. */
+/** An exception that is thrown while a request is being answered fails only that request, and affects only one node. */
 import { assertEquals, assertMatch, assertRejects } from "@std/assert";
 import type { CborValue } from "../../../../raft/encoding/cbor.ts";
 import { CallError } from "../../../../raft/service/client/call_error.ts";
@@ -9,7 +9,7 @@ import { fetchView } from "../../../../raft/service/views.ts";
 import { Simulation } from "../../../../raft/testing/simulation.ts";
 import { Line, LineCluster, protocol } from "../line_cluster.ts";
 
-/** A line that throws on some words, or returns results and answers that cannot be sent. */
+/** A {@link Line} machine that throws on some words, or returns results and answers that cannot be sent. */
 class FaultyLine extends Line {
   #polls = 0;
   readonly waiting: Waiting<string, string> = {
@@ -70,7 +70,7 @@ for (
     ["huge", /a reply of \d+ bytes: 8388608 is the limit/],
   ] as const
 ) {
-  Deno.test(`a failed request: the query "${word}" fails alone, with the reason`, () =>
+  Deno.test(`a failed request: the query "${word}" fails with a reason, and other queries succeed`, () =>
     inCluster(async ({ client, failures }) => {
       const [before, failing, after] = ["a", word, "b"].map((query) => client.read(query));
       const error = await assertRejects(() => failing!, CallError);
@@ -105,7 +105,7 @@ Deno.test("a failed request: without a session, its commands are not retried", (
     assertEquals([await Promise.all(outcomes), await client.read("b")], [["unknown", "unknown"], "1"]);
   }));
 
-Deno.test("a failed request: a kept result that cannot be encoded does not stop snapshots or restarts", () =>
+Deno.test("a failed request: a stored result that cannot be encoded does not stop snapshots or restarts", () =>
   inCluster(async ({ cluster, client }) => {
     await assertRejects(() => cluster.client().execute("surrogate"), CallError);
     for (let count = 0; count < 30; count++) await client.execute("x".repeat(200));

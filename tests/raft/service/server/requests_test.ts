@@ -11,7 +11,10 @@ import { protocol } from "../line_cluster.ts";
 
 type Node = Served<string, string, string, string>;
 
-/** Returns the reply of a node whose commands and reads have these outcomes; null while there is none. */
+/**
+ * Returns the reply of a node whose commands and reads have the given outcomes, or null if the node has not replied
+ * yet.
+ */
 function replyOf(
   request: ServiceRequest<string, string>,
   node: {
@@ -57,7 +60,7 @@ Deno.test("requests: the reply reports a command's outcome", () => {
   assertEquals(replyTo({ kind: "unknown", reason: "stopped" }), [2, "this server does not know the outcome: stopped"]);
 });
 
-Deno.test("requests: a request that is invalid here may be valid for a leader of a later version", () => {
+Deno.test("requests: only an up-to-date leader rejects an invalid request, and other nodes redirect it", () => {
   const request = { kind: "badRequest", problem: "why" } as const;
   assertEquals(replyOf(request, {}), [4, "why"]);
   assertEquals(replyOf(request, { leader: "n2" }), [3, "notLeader n2"]);
@@ -74,7 +77,7 @@ Deno.test("requests: the reply reports a read's outcome", () => {
   assertEquals(replyTo({ ...notDone, reason: "notCaughtUp" }), [3, "notCaughtUp n2"]);
 });
 
-Deno.test("requests: a long poll waits only if it has no answer yet, and only after a leader has confirmed the node", () => {
+Deno.test("requests: a long poll waits only if it has no answer yet, and only after a linearizable read has succeeded", () => {
   const waiters: Waiter<string>[] = [];
   let available: string | null = null;
   let hasCapacity = true;

@@ -70,7 +70,7 @@ Deno.test("Sessions: a command runs once, whatever batch it is in", () => {
   assertEquals(machine.apply(batch(1, 2, 2, "b"), at(0)), results("2"));
   assertEquals(machine.apply(batch(1, 1, 1, "a", "b"), at(0)), results(null, "2"), "the first result was dropped");
   assertEquals(wordsOf(machine), "a b c d");
-  assertEquals(machine.apply(batch(7, 1, 1, "x"), at(0)), expired, "it was never opened");
+  assertEquals(machine.apply(batch(7, 1, 1, "x"), at(0)), expired, "the session was never opened");
   assertEquals([wordsOf(machine), machine.size, machine.sequence], ["a b c d", 1, 5]);
 });
 
@@ -101,7 +101,7 @@ Deno.test("Sessions: without a session a command runs each time it arrives", () 
   assertEquals([machine.size, machine.sequence], [0, 2]);
 });
 
-Deno.test("Sessions: a batch whose serial numbers are too high is rejected as a original, which limits the kept results", () => {
+Deno.test("Sessions: a batch whose serial numbers are too high is rejected as a whole, which bounds the stored results", () => {
   const machine = newMachine();
   machine.apply(open, at(0));
   assertEquals(machine.apply(batch(1, maxOutstanding, 1, "a", "b"), at(0)), expired);
@@ -110,7 +110,7 @@ Deno.test("Sessions: a batch whose serial numbers are too high is rejected as a 
   assertEquals(wordsOf(machine), "a b");
 });
 
-Deno.test("Sessions: idle sessions expire before the next command, by cluster time, which never decreases", () => {
+Deno.test("Sessions: idle sessions expire according to cluster time, and cluster time never decreases", () => {
   const times: number[] = [];
   const line = new Line();
   const inner = Object.assign(line, {
@@ -143,7 +143,7 @@ Deno.test("Sessions: large answers cut the reply short, and further queries are 
   assertEquals(newMachine().query(["a", "b", "c", "d", "e"]).length, 5);
 });
 
-Deno.test("Sessions: the digest is that of the inner machine, if it has one", () => {
+Deno.test("Sessions: the digest is that of the inner machine, if the inner machine has a digest", () => {
   assertEquals(newMachine().digest, undefined);
   assertEquals(new Sessions(Object.assign(new Line(), { digest: () => 7 })).digest?.(), 7);
   const machine = newMachine();

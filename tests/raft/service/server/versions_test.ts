@@ -44,7 +44,7 @@ async function upgrade(seed: number, run: (world: Upgrade) => Promise<void>): Pr
   await simulation.run(() => run(new Upgrade(simulation)));
 }
 
-Deno.test("versions: only the new command is rejected until the last member supports it", async () => {
+Deno.test("versions: a new command is rejected until all members support it, while other commands succeed", async () => {
   await upgrade(1, async (world) => {
     await world.start(3, ...names);
     assertEquals(await world.client.execute("a"), "1");
@@ -52,7 +52,7 @@ Deno.test("versions: only the new command is rejected until the last member supp
     await world.start(4, "n1");
     await world.start(4, "n2");
     await world.cluster.until("a new leader", () => ["n1", "n2"].includes(world.cluster.leader() ?? ""), 20_000);
-    // Both are in one batch, but each gets its own outcome.
+    // Both commands are in one batch, but each gets its own outcome.
     const [refused, done] = [world.refused("v4"), world.client.execute("b")];
     assertEquals(
       await refused,
@@ -72,7 +72,7 @@ Deno.test("versions: only the new command is rejected until the last member supp
   });
 });
 
-Deno.test("versions: a member that is down blocks the upgrade; once all have answered, they are not checked again", async () => {
+Deno.test("versions: a member that is down blocks the upgrade, but members are not checked again after the upgrade", async () => {
   await upgrade(2, async (world) => {
     await world.start(3, ...names);
     await world.client.execute("a");
@@ -89,7 +89,7 @@ Deno.test("versions: a member that is down blocks the upgrade; once all have ans
   });
 });
 
-Deno.test("versions: a node that was downgraded too late stores and votes, serves nothing, and reports which version to start", async () => {
+Deno.test("versions: a node downgraded below the cluster version stores entries and votes, but serves nothing and says why", async () => {
   for (const seed of [3, 4, 5]) {
     await upgrade(seed, async (world) => {
       await world.start(4, ...names);
@@ -107,7 +107,7 @@ Deno.test("versions: a node that was downgraded too late stores and votes, serve
           "stores the entries that it receives, but serves nothing",
       );
       assertEquals(world.cluster.machines.get("n2")?.words.includes("v4"), false);
-      // Restart it, so that it loads its stored data.
+      // Restart n2, so that it loads its stored data.
       await world.start(3, "n2");
       await world.client.execute("b");
       assertEquals(world.status("n2").state, "waiting");
