@@ -6,8 +6,8 @@
 
 /**
  * Returns the variable that a command destructures from the state and then assigns to, or null if there is none. An
- * example is `({ visits }, by) => visits += by`. Such an assignment does not change the state, whereas `({ list }) =>
- * list.push(1)` does.
+ * example is `({ visits }, by) => visits += by`. Such an assignment does not change the state, whereas
+ * `({ list }) => list.push(1)` does.
  */
 export function assignedVariable(source: string): string | null {
   const [, names = ""] = /^[^(]*\(\s*\{([^{}]*)\}/.exec(source) ?? [];

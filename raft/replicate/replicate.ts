@@ -100,10 +100,10 @@ export interface Replicated<State, Commands> extends AsyncDisposable {
    */
   read<Answer>(look: ReadFunction<State, Answer>, options?: ServiceReadOptions): Promise<CopiedAnswer<Answer>>;
   /**
-   * Yields the current answer, as {@link read} returns it, and a new answer after each change that affects it. Changes in
-   * quick succession may yield a single answer. Rejects with a {@link CallError} when the node has been partitioned for
-   * longer than the call timeout, because the last answer may then be out of date. Finishes when the node is closed or
-   * `signal` is aborted.
+   * Yields the current answer, as {@link read} returns it, and a new answer after each change that affects it. Changes
+   * in quick succession may yield a single answer. Rejects with a {@link CallError} when the node has been partitioned
+   * for longer than the call timeout, because the last answer may then be out of date. Finishes when the node is closed
+   * or `signal` is aborted.
    */
   follow<Answer>(
     look: ReadFunction<State, Answer>,

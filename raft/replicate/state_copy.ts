@@ -254,7 +254,7 @@ export class StateCopy {
       throw new CallError(
         "notDone",
         "timeout",
-        `no answer within ${Math.round(timeoutMs)} ms; the state is not loaded yet, and the next read continues`,
+        `no answer within ${Math.round(timeoutMs)} ms; the state is not loaded yet, and the next read resumes loading`,
       );
     }
     if (signal?.aborted) throw new CallError("notDone", "aborted", "its signal was aborted", { cause: signal.reason });

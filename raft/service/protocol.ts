@@ -35,7 +35,7 @@
  *          | [8, text]                                      too many long polls at this node
  *          | [9, number]                                    not executed: another group serves the shard, as of the
  *                                                           configuration with this number
- *          | [10, text]                                     not executed: the client has no token that allows the request
+ *          | [10, text]                                     not executed: the client lacks a sufficient token
  *          | [11, text]                                     may have been executed, but the node cannot reply; do not retry.
  *                                                           Sent only to clients of version 7 or later.
  *                                                           Older clients get [0, [null]] instead.

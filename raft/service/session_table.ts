@@ -26,8 +26,9 @@ const sessionIdleMs = 60 * 60 * 1000;
 export const maxSessions = 200_000;
 
 /**
- * Maximum number of outstanding commands in a session. Every serial number must satisfy `serial < lowestSerial +
- * maxOutstanding`, which bounds the number of results that a session stores. The limit must be the same on all nodes.
+ * Maximum number of outstanding commands in a session. Every serial number must satisfy
+ * `serial < lowestSerial + maxOutstanding`, which bounds the number of results that a session stores. The limit must be
+ * the same on all nodes.
  */
 export const maxOutstanding = 8192;
 

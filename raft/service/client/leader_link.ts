@@ -402,7 +402,7 @@ export class LeaderLink {
         client.close("the server is in another cluster");
         throw new Error(`${found}; check the data directory of ${address}`);
       }
-      console.warn(`Balsa: ${found}. This client uses the first; give it the addresses of one cluster`);
+      console.warn(`Balsa: ${found}. This client uses the first cluster. Give it only addresses of one cluster`);
     }
     chosen.clusterId = server.clusterId;
   }

@@ -21,19 +21,16 @@ function test(name: string, body: (cluster: Cluster, node: App) => Promise<void>
   });
 }
 
-test(
-  "a plain state of 30 MB loads completely, because each read resumes where the previous read timed out",
-  async (cluster, node) => {
-    for (let page = 0; page < 30; page++) await node.call.add(1_000_000);
-    const web = cluster.client("web", { timeoutMs: 1000 });
-    cluster.simulation.network.setLinkBandwidth("n1", "web", 10_000_000);
-    const found: unknown[] = [];
-    while (found.length < 10 && found.at(-1) !== 30) {
-      found.push(await web.read(({ pages }) => pages.length).catch((error) => error.reason));
-    }
-    assertEquals([found[0], found.at(-1)], ["timeout", 30]);
-  },
-);
+test("a plain state of 30 MB loads, because each read resumes after the last timeout", async (cluster, node) => {
+  for (let page = 0; page < 30; page++) await node.call.add(1_000_000);
+  const web = cluster.client("web", { timeoutMs: 1000 });
+  cluster.simulation.network.setLinkBandwidth("n1", "web", 10_000_000);
+  const found: unknown[] = [];
+  while (found.length < 10 && found.at(-1) !== 30) {
+    found.push(await web.read(({ pages }) => pages.length).catch((error) => error.reason));
+  }
+  assertEquals([found[0], found.at(-1)], ["timeout", 30]);
+});
 
 test("50 clients that start while the state changes each load it once", async (cluster, node) => {
   for (let page = 0; page < 2; page++) await node.call.add(600_000);
@@ -48,23 +45,20 @@ test("50 clients that start while the state changes each load it once", async (c
   assert(cluster.simulation.network.counters.bytes - before < 51 * 1_200_000);
 });
 
-test(
-  "follow() fails within its timeout if the cluster is unreachable, but not if the cluster is idle",
-  async (cluster, node) => {
-    // Bootstrapping takes about as long as the client's timeout.
-    await node.call.count();
-    const counts = cluster.client("web", { timeoutMs: 1000 }).follow(({ count }) => count);
-    await counts.next();
-    const failedMs = assertRejects(() => counts.next(), CallError, "no node answers").then(() =>
-      cluster.simulation.nowMs
-    );
-    await cluster.simulation.sleep(30_000);
-    const cutMs = cluster.simulation.nowMs;
-    cluster.simulation.network.disconnect("web");
-    const afterMs = await failedMs - cutMs;
-    assert(afterMs > 500 && afterMs <= 1250, `${afterMs} ms`);
-  },
-);
+test("follow() times out if the cluster is unreachable, but not if the cluster is idle", async (cluster, node) => {
+  // Bootstrapping takes about as long as the client's timeout.
+  await node.call.count();
+  const counts = cluster.client("web", { timeoutMs: 1000 }).follow(({ count }) => count);
+  await counts.next();
+  const failedMs = assertRejects(() => counts.next(), CallError, "no node answers").then(() =>
+    cluster.simulation.nowMs
+  );
+  await cluster.simulation.sleep(30_000);
+  const cutMs = cluster.simulation.nowMs;
+  cluster.simulation.network.disconnect("web");
+  const afterMs = await failedMs - cutMs;
+  assert(afterMs > 500 && afterMs <= 1250, `${afterMs} ms`);
+});
 
 test("read() and follow() resynchronize after the cluster is replaced", async (cluster, node) => {
   for (let call = 0; call < 5; call++) await node.call.count();
