@@ -1,8 +1,8 @@
 /**
- * Internal entry point: the names of this layer that the shell needs and the root module does not export.
+ * Internal entry point. It exports the names from this layer that the shell needs but the root module does not export.
  *
- * Unstable: it is not among the package's exports and may change in any release. If the shell needs another name, export it here
- * from the file that declares it, instead of publishing it in `mod.ts`.
+ * This module is unstable. It is not among the package's exports and may change in any release. If the shell needs
+ * another name, export that name here from the file that declares it, instead of publishing it in `mod.ts`.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * The public server of the key/value store. It assembles `server/` and, for a sharded store's controller, `shards/controller/`.
+ * The public server of the key/value store. It combines the parts in `server/`. The controller of a sharded store also
+ * uses `shards/controller/`.
  *
  * @module
  */
@@ -25,12 +26,13 @@ export type MemoryServerOptions =
   & ConstructorParameters<typeof MemoryPlatform>[0];
 
 /**
- * The only member of an in-memory cluster. With a nonzero port in `peers`, it would wait for other nodes to connect.
+ * The options of the only member of an in-memory cluster. The port in `peers` is 0, because otherwise the node would
+ * wait for other nodes to connect.
  */
 const memoryServer = { id: "n1", listen: "127.0.0.1:1", peers: { n1: "127.0.0.1:0" }, dataDir: "n1" };
 
 /**
- * A running server. `peers` names the members of its cluster; writes and linearizable reads need a majority of them.
+ * A running server. The `peers` option lists the members of its cluster. Writes and linearizable reads need a majority of them.
  *
  * @example Three servers in one program, to try things out
  * ```ts
@@ -71,12 +73,12 @@ export class KvServer implements AsyncDisposable {
   }
 
   /**
-   * Opens the data directory and the port, restores the state and joins the cluster. Resolves when the server runs, which
-   * may be before the cluster has a leader. Rejects if the options are invalid, the directory belongs to another node or
-   * process, or the port is in use; the message says what to change.
+   * Opens the data directory and the port, restores the state and joins the cluster. Resolves when the server is
+   * running, which may be before the cluster has a leader. Rejects if the options are invalid, the directory belongs to
+   * another node or process, or the port is in use. The error message says what to change.
    */
   static async start(options: KvServerOptions): Promise<KvServer> {
-    // docs/shards.md: a controller is started as an ordinary node with this cluster name.
+    // A shard controller is started as an ordinary node with this cluster name; see docs/shards.md.
     const role = options.clusterName === controllerClusterName ? controllerRole : undefined;
     return new KvServer(options, await startKvService(options, role));
   }
@@ -101,7 +103,10 @@ export class KvServer implements AsyncDisposable {
     return KvServer.start({ ...options, ...memoryServer, platform });
   }
 
-  /** Returns a Clerk for this server's cluster, with the addresses of all members and the server's platform. */
+  /**
+   * Returns a Clerk for this server's cluster. The Clerk knows the addresses of all members and uses the server's
+   * platform.
+   */
   clerk(options: ClerkOptions = {}): Clerk {
     const { id, peers, join = [], clusterName = "balsa", platform = realPlatform, tls, token } = this.#options;
     const { network, clock, random } = platform;

@@ -22,9 +22,9 @@ export const keepVersionsSince = 6;
 export const keyOverheadBytes = 144;
 
 /**
- * The maximum quota of a store, and its quota until a leader sets one (`kv/server/leader_tasks.ts`). The quota covers
- * the bytes of all keys and values, plus {@link keyOverheadBytes} per key. Writes that would exceed it fail.
- * Replicated.
+ * The maximum quota of a store, in bytes. It is also the quota until a leader sets another value (see
+ * `kv/server/leader_tasks.ts`). The quota covers the bytes of all keys and values, plus {@link keyOverheadBytes} per
+ * key. Writes that would exceed the quota fail. Replicated.
  */
 export const maxStoreBytes = 2 * 1024 * 1024 * 1024;
 
@@ -34,10 +34,10 @@ export const largestNumber = 2 ** 48;
 /** Maximum number of comparisons and writes in a transaction, counting both branches. Replicated. */
 export const maxTransactionOperations = 128;
 
-/** Maximum number of keys that one command deletes, so that it takes only a few milliseconds. Replicated. */
+/** Maximum number of keys that one command deletes. The limit keeps a command to a few milliseconds. Replicated. */
 export const maxDeletedKeys = 10_000;
 
-/** Minimum and maximum lease of a lock, in milliseconds of cluster time. Replicated. */
+/** Minimum and maximum lease duration of a lock, in milliseconds of cluster time. Replicated. */
 export const minLeaseMs = 100;
 export const maxLeaseMs = 60 * 60 * 1000;
 
@@ -50,11 +50,12 @@ export const maxLocks = 100_000;
  */
 export const maxAnswerChanges = 8_192;
 
-/** Maximum number of waiting watches per node. */
+/** Maximum number of watches that can wait for changes on one node. */
 export const maxWaitingWatches = 10_000;
 
 /**
- * The long-poll timeout of a Clerk's watch, in milliseconds. It bounds how long a watch stays with a partitioned node.
+ * The long-poll timeout of a Clerk's watch, in milliseconds. It limits how long a watch can be stuck on a partitioned
+ * node.
  */
 export const clerkWatchWaitMs = 5_000;
 
@@ -81,22 +82,22 @@ export const defaultPageKeys = 1_000;
 export const maxPageKeys = 10_000;
 
 /**
- * Maximum bytes of keys and values in a page of a range. Greater than `maxKeyBytes + maxValueBytes`, so that every
- * entry fits.
+ * Maximum bytes of keys and values in a page of a range. This is greater than `maxKeyBytes + maxValueBytes`, so that
+ * any single entry fits.
  */
 export const maxPageBytes = 4 * 1024 * 1024;
 
-/** Maximum number of keys that one `sizes` query visits, so that it takes only a few milliseconds. */
+/** Maximum number of keys that one `sizes` query visits. The limit keeps a query to a few milliseconds. */
 export const maxSizedKeys = 10_000;
 
 /** Thresholds of a store's snapshot. A frame is one CBOR value, so it must stay below 65,536 items. */
 export const snapshotThresholds = defineThresholds("kvSnapshot", {
   /** Target size of a frame, in bytes; a single large value may exceed it. */
   frameBytes: { normal: 64 * 1024, tiny: 16 },
-  /** Maximum entries per frame; each is three items. */
+  /** Maximum entries per frame. Each entry is three CBOR items. */
   frameEntries: { normal: 4096, tiny: 1 },
   /** Maximum locks per frame, which limits the frame to about 512 KiB. */
   frameLocks: { normal: 128, tiny: 1 },
-  /** Maximum leases per frame; each is three items. */
+  /** Maximum leases per frame. Each lease is three CBOR items. */
   frameLeases: { normal: 4096, tiny: 1 },
 });

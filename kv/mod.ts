@@ -5,7 +5,7 @@
  * values are strings or bytes of up to 1 MiB. A missing key reads as "". Each write of a Clerk takes effect exactly once, even
  * when messages are lost or servers fail.
  *
- * @example A cluster of one, and a Clerk
+ * @example A single-node cluster and a Clerk
  * ```ts
  * import { Clerk, KvServer } from "@balsa/balsa";
  *

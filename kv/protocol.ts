@@ -1,10 +1,16 @@
 /**
- * The protocol between clients and servers. This page and those it refers to are enough to write a client in any language.
+ * The protocol between clients and servers. This comment and the files that it refers to are enough to write a client
+ * in any language.
  *
- * The underlying layers are TCP; framing and the encoding of items (`raft/wire/frame.ts`, `raft/encoding/cbor.ts`); the
- * handshake with role "client" (`raft/wire/hello.ts`); numbered, pipelined requests and replies (`raft/wire/rpc.ts`);
- * and the service protocol that all replicated state machines share, with sessions, batches and leader discovery
- * (`raft/service/protocol.ts`). This page defines the store's own commands, results, queries and answers.
+ * The protocol builds on these layers, from the bottom up:
+ * - TCP.
+ * - Framing and the encoding of items (`raft/wire/frame.ts`, `raft/encoding/cbor.ts`).
+ * - The handshake, with the role "client" (`raft/wire/hello.ts`).
+ * - Numbered, pipelined requests and replies (`raft/wire/rpc.ts`).
+ * - The service protocol that all replicated state machines share. It provides sessions, batches and leader discovery
+ *   (`raft/service/protocol.ts`).
+ *
+ * This file defines the store's own commands, results, queries and answers.
  *
  * A *key* or a lock name is a CBOR text string of 1 to 4,096 bytes. A *value* is a CBOR text string or byte string of
  * up to 1 MiB; the two types are never converted into each other. All numbers are integers up to 2^48.
@@ -12,28 +18,28 @@
  * | command | bytes | returns |
  * |---|---|---|
  * | put | `[1, key, value]` | the key's new version; a new key starts at 1, or above the versions of all deleted keys |
- * | append | `[2, key, value]` | the same |
- * | putIfVersion | `[3, key, value, version]`; version 0 is a missing key | the same |
+ * | append | `[2, key, value]` | the key's new version |
+ * | putIfVersion | `[3, key, value, version]`; version 0 expects a missing key | the key's new version |
  * | delete | `[4, key]` | 1 if the key existed, otherwise 0 |
- * | transaction | `[5, [comparison, …], [command, …], [command, …]]`: put, append, delete, increment, putWithLease | 1 if all comparisons held, otherwise 0 |
- * | deletePrefix | `[7, prefix, limit]`; limit 1 to 10,000 | the number of deleted keys |
+ * | transaction | `[5, [comparison, …], [command, …], [command, …]]`; each command is a put, append, delete, increment or putWithLease | 1 if all comparisons held, otherwise 0 |
+ * | deletePrefix | `[7, prefix, limit]`; `limit` is 1 to 10,000 | the number of deleted keys |
  * | increment | `[8, key, by]` | the sum |
- * | acquireLock | `[9, name, leaseMs]`; 100 ms to an hour | the lock's token |
+ * | acquireLock | `[9, name, leaseMs]`; `leaseMs` is 100 ms to an hour | the lock's token |
  * | renewLock | `[10, name, token]` | 0 |
  * | releaseLock | `[11, name, token]` | 0 |
- * | grantLease | `[12, ttlMs]`; 100 ms to 31 days | the lease's id |
+ * | grantLease | `[12, ttlMs]`; `ttlMs` is 100 ms to 31 days | the lease's id |
  * | keepLeaseAlive | `[13, lease]` | 0 |
  * | revokeLease | `[14, lease]` | the number of deleted keys |
  * | putWithLease | `[15, key, value, lease]` | the key's new version |
  * | rename | `[16, key, to]` | the new version of `to` |
  * | expireLeases | `[17]` | the number of deleted keys |
  * | connectWrite | `[18, [[key, version], …], [mutation, …]]` | the version of the written keys |
- * | setQuota | `[19, bytes]`; from leaders only | 0 |
- * | keepVersions | `[20, above]`; from leaders only | 0 |
+ * | setQuota | `[19, bytes]`; only the leader may propose it | 0 |
+ * | keepVersions | `[20, above]`; only the leader may propose it | 0 |
  *
  * | comparison | bytes |
  * |---|---|
- * | the key has this version, 0 if it is missing | `[1, key, version]` |
+ * | the key has this version (a missing key has version 0) | `[1, key, version]` |
  * | the key exists and has this value | `[2, key, value]` |
  *
  * A result is the number that the command returns, or a failure. A command that fails changes nothing. The form
@@ -41,7 +47,7 @@
  *
  * | failure | bytes |
  * |---|---|
- * | the write failed | `[1, reason]`: 0 text appended to bytes, or bytes to text; 1 the value would be too large; 2 the store is full; 3 not a whole number; 4 the number would be out of range; 5 no such lease; 6 the lease has 10,000 keys |
+ * | the write failed | `[1, reason]` |
  * | a write in a transaction failed | `[2, position, reason]` |
  * | the key has a different version | `[3, version]` |
  * | the key is missing | `[4]` |
@@ -50,30 +56,41 @@
  * | a check of a connectWrite did not hold | `[7]` |
  * | a connectWrite was rejected | `[8, message]` |
  *
+ * | reason | meaning |
+ * |---|---|
+ * | 0 | a string was appended to bytes, or bytes to a string |
+ * | 1 | the value would be too large |
+ * | 2 | the store is full |
+ * | 3 | the value to increment is not an integer |
+ * | 4 | the number would be out of range |
+ * | 5 | the lease does not exist |
+ * | 6 | the lease already has 10,000 keys |
+ *
  * | query | bytes | answer |
  * |---|---|---|
  * | get | `[1, key]` | `[value, version]`; `["", 0]` for a missing key |
  * | range | `[2, prefix, from, to \| null, cursor \| null, limit, reverse, keysOnly]` | `[1, [[key, version, value], …], cursor \| null, index]` |
  * | count | `[3, prefix, from, to \| null]` | `[2, count]` |
- * | sizes | `[9, prefix, separators, cursor \| null]`; since version 6 | `[8, [[prefix, keys, bytes], …], cursor \| null]` |
- * | lock | `[4, name]` | `[3, token, remainingMs]`; both 0 if it is free |
+ * | sizes | `[9, prefix, separators, cursor \| null]`; since cluster version 6 | `[8, [[prefix, keys, bytes], …], cursor \| null]` |
+ * | lock | `[4, name]` | `[3, token, remainingMs]`; both are 0 if the lock is free |
  * | lease | `[5, lease]` | as for `leases`, with at most one lease |
  * | leases | `[6, after, limit]` | `[4, [[lease, ttlMs, remainingMs, keys], …]]` |
  * | watch | `[7, isPrefix, key, index, offset, maxBytes]` | `[5, [[index, key, version, value], …], index, offset, isAll]`, or `[6, firstIndex]` |
  * | connect | `[8, [range, …], [[key, version], …]]` | `[7, [[[entry, …]], …]]` |
  *
  * The table of `Deno.openKv` is separate from the store's keys. `kv/state/open_kv/messages.ts` defines its mutations,
- * ranges and entries, and `kv/operations/connect.ts` defines the order of their fields. The limits of a query's ranges
- * must add up to at most 1,000.
+ * ranges and entries, and `kv/operations/connect.ts` defines the order of their fields. Each range of a query has a
+ * `limit`, and these limits must add up to at most 1,000.
  *
- * A range contains the keys that start with `prefix`, are >= `from`, and are < `to` unless `to` is null. Keys are
- * ordered by UTF-16 code units. With `keysOnly`, every value is "". To get the next page, send the `cursor` of the
- * previous page. `index` is the number of commands that the store has executed.
+ * A range contains the keys that start with `prefix`, from `from` (inclusive) up to `to` (exclusive). If `to` is null,
+ * there is no upper bound. Keys are ordered by UTF-16 code units. With `keysOnly`, every value is "". To get the next
+ * page, send the `cursor` of the previous page. `index` is the number of commands that the store has executed.
  *
  * A client watches by long polling: it sends the same query repeatedly, each time with the `index` and `offset` of the
- * previous answer. Start with 0 and 0 to get only future changes. A deleted key has version 0 and value "". An answer
- * has at most 8,192 changes; with it, the client has all changes of the commands below `index`. The answer `[6,
- * firstIndex]` means that this server has discarded the changes before `firstIndex`; other servers may still have them.
+ * previous answer. To get only future changes, start with both set to 0. A deleted key has version 0 and value "". An
+ * answer has at most 8,192 changes. After an answer, the client has all changes made by commands before `index`. The
+ * answer `[6, firstIndex]` means that this server has discarded the changes before `firstIndex`. Other servers may
+ * still have them.
  *
  * @module
  */
@@ -90,8 +107,8 @@ export const kvProtocol: Protocol<Operation, Outcome, KvQuery, KvAnswer> = {
   result: outcomeShape,
   query: queries,
   answer: answerShape,
-  // Deleting 1,000 keys takes a millisecond. A value can fill a reply, and the client would then have to resend the rest of
-  // the batch to get its results.
+  // `deletePrefix` is slow, because deleting 1,000 keys takes a millisecond. An operation that returns a value can fill
+  // a reply, and the client would then have to resend the rest of the batch to get the remaining results.
   isLong: (operation) => operation.kind === "deletePrefix" || returnsValue(operation),
   scopeOf,
   sinceOf: (operation) => operations.sinceOf(operation),
@@ -100,8 +117,8 @@ export const kvProtocol: Protocol<Operation, Outcome, KvQuery, KvAnswer> = {
 };
 
 /**
- * Returns the keys and prefixes that an access token must cover. Empty for leases, because revoking a lease can delete
- * any key.
+ * Returns the keys and prefixes that an access token must cover. For leases the list is empty, which requires an
+ * unrestricted token, because revoking a lease can delete any key.
  */
 function scopeOf(item: Operation | KvQuery): readonly string[] {
   if (!isQuery(item)) return scopeOfOperation(item);
@@ -115,9 +132,9 @@ export interface KvStatus extends Omit<ServiceStatus, "figures"> {
   readonly keys: number;
   /** The memory used by all keys and values, in bytes. */
   readonly storeBytes: number;
-  /** The quota in bytes; writes that would exceed it fail. 0 if the server does not report it. */
+  /** The quota in bytes, or 0 if the server does not report it. Writes that would exceed the quota fail. */
   readonly quotaBytes: number;
-  /** A hash of all keys and values; equal on servers with the same `lastApplied`. */
+  /** A hash of all keys and values. Servers with the same `lastApplied` have the same hash. */
   readonly hash: string;
 }
 

@@ -11,12 +11,12 @@ import { utf8Bytes } from "../raft/encoding/fields.ts";
  */
 export type Value = string | Uint8Array;
 
-/** The hash of an empty value: the offset basis of FNV-1a. */
+/** The hash of an empty value, which is the offset basis of FNV-1a. */
 export const emptyHash = 0x811c9dc5 | 0;
 
 /**
- * Continues a signed 32-bit FNV-1a hash over the UTF-16 code units of a string, or over bytes. Hashing two chunks in
- * sequence equals hashing their concatenation, so an append only needs to hash the suffix.
+ * Updates a signed 32-bit FNV-1a hash with the UTF-16 code units of a string, or with bytes. Hashing two chunks in
+ * sequence gives the same result as hashing their concatenation, so an append only needs to hash the suffix.
  */
 export function continueHash(hash: number, value: Value): number {
   const length = value.length;
@@ -41,7 +41,10 @@ interface Measure {
   readonly hash: number;
 }
 
-/** Returns the size of a value and the continued hash, in one pass that costs no more than the hash alone. */
+/**
+ * Returns the size of a value, and `hash` updated with the value. Both are computed in one pass, which costs no more
+ * than hashing alone.
+ */
 export function measure(hash: number, value: Value): Measure {
   if (typeof value !== "string") return { bytes: value.length, hash: continueHash(hash, value) };
   const { length } = value;

@@ -5,11 +5,11 @@
  * | key | meaning |
  * |---|---|
  * | `barrier/NAME/in/ID` | a participant that has entered and not left |
- * | `barrier/NAME/open` | all participants have entered; the value identifies the round. Deleted when all have left |
+ * | `barrier/NAME/open` | exists from when all participants have entered until all have left; its value identifies the round |
  *
  * No participant enters while the barrier is open, so rounds do not overlap. Only a participant that has entered can
- * open the barrier, and only one that knows the current round can close it, so a delayed request cannot disturb the
- * next round.
+ * open the barrier, and only a participant that knows the current round can close it. A delayed request therefore
+ * cannot disturb the next round.
  *
  * @module
  */
@@ -20,7 +20,7 @@ import { poll } from "./shared_time.ts";
 import { key as keyLimits } from "../operations/operation.ts";
 import { textProblem } from "../../raft/encoding/fields.ts";
 
-/** The timeout for deleting the participant's key after a failed {@link Barrier.enter}, in milliseconds. */
+/** Timeout, in milliseconds, for deleting the participant's key after {@link Barrier.enter} has failed. */
 const withdrawTimeoutMs = 5_000;
 
 /**
@@ -55,7 +55,7 @@ export class Barrier {
   /** The round that this participant has entered; null if it has not entered. */
   #round: string | null = null;
 
-  /** Creates a participant of the barrier `name`, which opens when `participants` have entered. */
+  /** Creates a participant of the barrier `name`. The barrier opens when `participants` participants have entered. */
   constructor(clerk: Clerk, name: string, participants: number) {
     const problem = textProblem(name, { ...keyLimits, name: "the name" });
     if (problem !== null) throw new ClerkError("invalid", `Cannot create a barrier: ${problem}`);
@@ -70,8 +70,10 @@ export class Barrier {
   }
 
   /**
-   * Enters and waits for the other participants, indefinitely unless `timeoutMs` is set. Rejects with a
-   * {@link ClerkError}, such as "timeout". This participant has then not entered, unless the code is "unknown".
+   * Enters the barrier and waits for the other participants. Waits indefinitely unless `timeoutMs` is set.
+   *
+   * On failure, rejects with a {@link ClerkError}, such as "timeout". If its code is "unknown", this participant may
+   * have entered. With any other code, it has not entered.
    */
   async enter(options: CallOptions = {}): Promise<void> {
     if (this.#round !== null) throw this.#invalid("enter", "this participant has entered; leave first");
@@ -89,7 +91,10 @@ export class Barrier {
     }
   }
 
-  /** Leaves and waits for the others to leave. The timeout works as in {@link enter}. If it rejects, call it again. */
+  /**
+   * Leaves the barrier and waits for the other participants to leave. The timeout works as in {@link enter}. If this
+   * method rejects, call it again.
+   */
   async leave(options: CallOptions = {}): Promise<void> {
     const round = this.#round;
     if (round === null) throw this.#invalid("leave", "this participant has not entered");
@@ -110,7 +115,10 @@ export class Barrier {
     this.#round = null;
   }
 
-  /** Deletes the barrier's keys, which removes all participants. Waiting participants keep waiting, for a new round. */
+  /**
+   * Deletes the barrier's keys, which removes all participants. Participants that are waiting continue to wait until a
+   * new round opens.
+   */
   async clear(options: CallOptions = {}): Promise<void> {
     await this.#clerk.deletePrefix(this.#prefix, options);
     this.#round = null;
@@ -132,7 +140,7 @@ export class Barrier {
     return this.#clerk.count({ prefix: `${this.#prefix}in/`, ...limits });
   }
 
-  /** Enters unless the barrier is open. Returns whether it entered. */
+  /** Enters unless the barrier is open. Returns whether this participant entered. */
   #tryEnter(limits: CallOptions): Promise<boolean> {
     return this.#clerk.transaction({
       compare: [{ key: this.#openKey, absent: true }],
@@ -140,7 +148,9 @@ export class Barrier {
     }, limits);
   }
 
-  /** Opens the barrier if all have entered. Returns the round, or undefined while the barrier is closed. */
+  /**
+   * Opens the barrier if all participants have entered. Returns the round, or undefined while the barrier is closed.
+   */
   async #roundIfOpen(limits: CallOptions): Promise<string | undefined> {
     const round = await this.#clerk.get(this.#openKey, limits);
     if (round !== "") return round;
@@ -153,7 +163,8 @@ export class Barrier {
   }
 
   /**
-   * Withdraws after `failure` and rethrows it. If the barrier has opened in the meantime, returns the round instead.
+   * Removes this participant after `enter` has failed, and rethrows `failure`. If the barrier has opened in the
+   * meantime, returns the round instead.
    */
   async #withdraw(failure: unknown): Promise<string> {
     const limits = { timeoutMs: withdrawTimeoutMs };

@@ -62,7 +62,7 @@ export interface StoreCallsOptions extends Pick<ClerkOptions, "connect" | "onWai
   readonly random: Random;
 }
 
-/** The calls to one replicated store: a whole cluster, or a single shard. */
+/** The client methods for one replicated store, which is either a whole cluster or a single shard. */
 export class StoreCalls extends KeyCalls {
   /** This client's clock. */
   readonly clock: Clock;
@@ -71,7 +71,7 @@ export class StoreCalls extends KeyCalls {
   readonly #service: ServiceClient<Operation, Outcome, KvQuery, KvAnswer>;
   readonly #hasSessions: boolean;
 
-  /** `addresses` are servers of the store. Connects lazily, on the first call. */
+  /** `addresses` lists servers of the store. Connects lazily, on the first call. */
   constructor(addresses: readonly string[], options: StoreCallsOptions) {
     super();
     const { clusterName, network, clock, random, timeoutMs, attemptTimeoutMs, connect, onWaiting, token } = options;
@@ -94,9 +94,9 @@ export class StoreCalls extends KeyCalls {
   }
 
   /**
-   * Grants a lease with a TTL of `ttlMs` (100 to 2,678,400,000) in cluster time, and returns its id. Keys that are put
-   * with the lease are deleted atomically when it is revoked or expires. The caller must renew it with
-   * {@link keepLeaseAlive}; {@link lease} does so automatically.
+   * Grants a lease and returns its id. `ttlMs` is the TTL in milliseconds of cluster time, from 100 to 2,678,400,000.
+   * Keys that are put with the lease are deleted atomically when the lease is revoked or expires. The caller must renew
+   * the lease with {@link keepLeaseAlive}, or use {@link lease}, which renews automatically.
    */
   grantLease(ttlMs: number, options: CallOptions = {}): Promise<number> {
     return this.execute({ kind: "grantLease", ttlMs }, options, numberOf);
@@ -108,7 +108,8 @@ export class StoreCalls extends KeyCalls {
   }
 
   /**
-   * Revokes a lease, deletes its keys and returns their number. Fails with "unknownLease" if the lease is not alive.
+   * Revokes a lease, deletes its keys and returns the number of deleted keys. Fails with "unknownLease" if the lease
+   * does not exist, has expired or was revoked.
    */
   revokeLease(lease: number, options: CallOptions = {}): Promise<number> {
     return this.execute({ kind: "revokeLease", lease }, options, numberOf);
@@ -131,7 +132,7 @@ export class StoreCalls extends KeyCalls {
   }
 
   /**
-   * Grants a lease and renews it in the background until it is released; its `signal` is aborted if it is lost.
+   * Grants a lease and renews it in the background until it is released. If the lease is lost, its `signal` is aborted.
    *
    * @example A key that exists as long as this program runs
    * ```ts
@@ -193,7 +194,8 @@ export class StoreCalls extends KeyCalls {
     const range = (query: RangeOptions): Promise<Page<RangeEntry>> =>
       this.range({ ...query, timeoutMs: Infinity, scope });
     /**
-     * Runs `read`. If the cluster was replaced, watch positions are invalid, so runs `instead` against the new cluster.
+     * Runs `read`. If that fails because the cluster was replaced, the watch positions are no longer valid. In that
+     * case, calls the `instead` function against the new cluster.
      */
     const inScope = async <Result>(read: () => Promise<Result>, instead: () => Promise<Result>): Promise<Result> => {
       try {
@@ -226,8 +228,8 @@ export class StoreCalls extends KeyCalls {
  * first one.
  *
  * A call times out after 10 seconds unless `timeoutMs` is set. Calls that wait for other clients, such as a watch, a
- * lock or a barrier, have no timeout by default. Calls fail with a {@link ClerkError}, whose code distinguishes a write
- * that was definitely not executed from one that may have been ("unknown").
+ * lock or a barrier, have no timeout by default. Calls fail with a {@link ClerkError}. The code "unknown" means that a
+ * write may have been executed. Any other code means that it was definitely not executed.
  *
  * @example A single-node cluster and a Clerk
  * ```ts
@@ -256,8 +258,8 @@ export class Clerk extends StoreCalls implements AsyncDisposable {
   readonly #closing = new AbortController();
 
   /**
-   * `addresses` are servers of the cluster, as `HOST:PORT`: at least one, preferably all. Connects lazily, on the first
-   * call.
+   * `addresses` lists servers of the cluster as `HOST:PORT`. Give at least one server, and preferably all of them.
+   * Connects lazily, on the first call.
    */
   constructor(addresses: readonly string[], options: ClerkOptions = {}) {
     const network = networkWith(options.tls, options.network ?? realPlatform.network);
@@ -278,8 +280,9 @@ export class Clerk extends StoreCalls implements AsyncDisposable {
 
   /**
    * Yields all keys that start with `prefix`, in order and with their values, from a consistent snapshot taken after
-   * the call. A follower serves the snapshot if one is available, and discards it after 30 seconds without a request.
-   * If the cluster uses access tokens, this requires the `read` right for the prefix.
+   * the call. If a follower is available, it serves the snapshot. The server discards the snapshot if it receives no
+   * request for it for 30 seconds. If the cluster uses access tokens, this call requires the `read` right for the
+   * prefix.
    */
   async *snapshot({ prefix = "", signal, onOpenKvEntry }: SnapshotOptions = {}): AsyncGenerator<RangeEntry> {
     const limits = { signal: anyOf(this.#closing.signal, signal), clusterName: this.#clusterName, token: this.#token };
@@ -309,8 +312,8 @@ export class Clerk extends StoreCalls implements AsyncDisposable {
   }
 
   /**
-   * Atomically writes entries to the table of `Deno.openKv`: at most 1,000 entries and 800 KiB in total. Use it to
-   * import the entries of a {@link snapshot}.
+   * Atomically writes entries to the table that stores the data of `Deno.openKv`. One call can write at most 1,000
+   * entries and 800 KiB. Use this method to import the entries of a {@link snapshot}.
    */
   putOpenKvEntries(entries: readonly OpenKvEntry[], options: CallOptions = {}): Promise<void> {
     const mutations = entries.map(setMutationOf);
@@ -322,7 +325,10 @@ export class Clerk extends StoreCalls implements AsyncDisposable {
     });
   }
 
-  /** Returns the status of the server at `address`, which may be any server. Rejects with "timeout" if it does not answer. */
+  /**
+   * Returns the status of the server at `address`, which may be any server. Rejects with "timeout" if that server does
+   * not answer.
+   */
   async status(address: string, options: CallOptions = {}): Promise<KvStatus> {
     if (typeof address !== "string" || address === "") {
       const given = address === "" ? "empty" : describeType(address);
@@ -361,7 +367,7 @@ export class Clerk extends StoreCalls implements AsyncDisposable {
   }
 }
 
-/** Returns a copy of the addresses; throws a {@link ClerkError} if there are none. */
+/** Returns a copy of the addresses. Throws a {@link ClerkError} unless they are a non-empty array of strings. */
 function checkedServers(addresses: readonly string[]): readonly string[] {
   if (!Array.isArray(addresses) || addresses.some((address) => typeof address !== "string")) {
     const given = describeType(addresses);

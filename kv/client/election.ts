@@ -1,5 +1,6 @@
 /**
- * Leader election among the clients of a cluster: at most one leads at a time, and the others can find out which one.
+ * Leader election among the clients of a cluster. At most one client leads at a time, and all clients can find out who
+ * the leader is.
  *
  * An election consists of a lock, whose holder is the leader, and a key with the value that the leader proclaims. The
  * key also holds the leader's fencing token, so that a delayed write from a former leader can be recognized.
@@ -17,11 +18,11 @@ import { describeType, textProblem } from "../../raft/encoding/fields.ts";
 /** Prefix of the names of an election's lock and key. */
 const prefix = "election/";
 
-/** The leader of an election, as others see it. */
+/** The leader of an election, as other clients see it. */
 export interface ElectionLeader {
   /** The value that the leader proclaimed last. */
   readonly value: string;
-  /** The leader's fencing token; greater than the tokens of all former leaders. */
+  /** The leader's fencing token, which is greater than the tokens of all former leaders. */
   readonly token: number;
 }
 
@@ -29,7 +30,7 @@ export interface ElectionLeader {
 export interface Lead {
   /** Aborted when this client loses leadership or the caller's signal is aborted. The work must then stop. */
   readonly signal: AbortSignal;
-  /** The fencing token for resources to check; greater than the tokens of all former leaders. */
+  /** The fencing token, which protected resources should check. It is greater than the tokens of all former leaders. */
   readonly token: number;
 }
 
@@ -67,8 +68,8 @@ export class Election {
   readonly #lock: Lock;
 
   /**
-   * Refers to the election `name` in the cluster of `clerk`. A leader that fails to renew its lock for `leaseMs` is
-   * deposed.
+   * Creates a handle for the election `name` in the cluster of `clerk`. A leader that fails to renew its lock for
+   * `leaseMs` loses leadership.
    */
   constructor(clerk: Clerk, name: string, options: LockOptions = {}) {
     const problem = textProblem(name, { ...keyLimits, name: "the name" });
@@ -80,8 +81,9 @@ export class Election {
 
   /**
    * Waits until no other client leads, runs `work` as the leader, resigns, and returns the result of `work`. If
-   * leadership is lost in the meantime, the signal is aborted, and `work` is responsible for stopping. Rejects as
-   * {@link campaign} does, or with the error that `work` throws. `timeoutMs` applies to the campaign, not to the work.
+   * leadership is lost in the meantime, the signal is aborted, and `work` is responsible for stopping. Rejects with the
+   * same errors as {@link campaign}, or with the error that `work` throws. `timeoutMs` applies to the campaign, not to
+   * the work.
    */
   async lead<Result>(work: (lead: Lead) => Result | Promise<Result>, options: LeadOptions = {}): Promise<Result> {
     const { value = "", ...limits } = options;
@@ -90,9 +92,9 @@ export class Election {
   }
 
   /**
-   * Waits until no other client leads, indefinitely unless `timeoutMs` is set. Then becomes the leader and proclaims
-   * `value`, until the caller resigns or disposes of the result. Rejects as `Lock.acquire` does, or with "lockLost" if
-   * the lock was lost before `value` was proclaimed.
+   * Waits until no other client leads, then becomes the leader and proclaims `value`. Waits indefinitely unless
+   * `timeoutMs` is set. This client leads until the caller resigns or disposes of the result. Rejects with the same
+   * errors as `Lock.acquire`, or with "lockLost" if the lock was lost before `value` was proclaimed.
    */
   async campaign(value: string, options: CallOptions = {}): Promise<Leadership> {
     checkProclamation(this.name, value);
@@ -112,8 +114,9 @@ export class Election {
   }
 
   /**
-   * Returns the leader, or null if there is none or it has not proclaimed a value yet. A dead leader is returned until its
-   * lease expires in cluster time, which advances with the commands of all clients.
+   * Returns the leader, or null if there is no leader or the leader has not proclaimed a value yet. A leader that has
+   * crashed is still returned until its lease expires. Leases are measured in cluster time, which advances when any
+   * client sends a command.
    */
   async leader(options: CallOptions = {}): Promise<ElectionLeader | null> {
     const { name } = this.#lock;
@@ -128,8 +131,8 @@ export class Election {
   }
 
   /**
-   * Yields the current leader, then each new one; a short-lived leader may be skipped. Rejects with "aborted" when
-   * `signal` is aborted.
+   * Yields the current leader, and then each new leader. A short-lived leader may be skipped. Rejects with "aborted"
+   * when `signal` is aborted.
    */
   async *observe(options: { readonly signal?: AbortSignal } = {}): AsyncIterableIterator<ElectionLeader | null> {
     const attempt = `observe election ${JSON.stringify(this.name)}`;
@@ -146,7 +149,7 @@ export class Election {
     }
   }
 
-  /** Without writes, cluster time does not advance and no lease expires. This sends a no-op command to advance it. */
+  /** Sends a no-op command to advance cluster time. Without writes, cluster time stands still and no lease expires. */
   async #advanceTime(limits: CallOptions): Promise<void> {
     const { name } = this.#lock;
     const { token, remainingMs } = await this.#clerk.lockState(name, limits);
@@ -160,9 +163,9 @@ export class Election {
   #lease = { token: 0, remainingMs: 0, sinceMs: 0 };
 }
 
-/** An election that this client has won; it leads until it resigns or loses its lock. */
+/** The leadership of an election that this client has won. It lasts until the client resigns or loses its lock. */
 export class Leadership implements AsyncDisposable {
-  /** The fencing token for resources to check; greater than the tokens of all former leaders. */
+  /** The fencing token, which protected resources should check. It is greater than the tokens of all former leaders. */
   readonly token: number;
   readonly #clerk: Clerk;
   readonly #name: string;
@@ -187,14 +190,14 @@ export class Leadership implements AsyncDisposable {
     return this.#held.isHeld;
   }
 
-  /** Aborted when the lock is lost before {@link resign}: work that only the leader may do must stop. */
+  /** Aborted if the lock is lost before {@link resign} is called. Any work that requires leadership must then stop. */
   get signal(): AbortSignal {
     return this.#held.signal;
   }
 
   /**
-   * Proclaims a new value. Rejects with "lockLost" if this client is no longer the leader, or with any error of a
-   * write.
+   * Proclaims a new value. Rejects with "lockLost" if this client is no longer the leader. It can also fail for the
+   * same reasons as any other write.
    */
   async proclaim(value: string, options: CallOptions = {}): Promise<void> {
     checkProclamation(this.#name, value);

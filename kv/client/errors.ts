@@ -11,13 +11,13 @@ import { replacedMessage } from "../../raft/service/client/cluster_scope.ts";
 
 /** A machine-readable reason why a call failed. */
 export type ClerkErrorCode =
-  /** The call timed out: a read was not answered, a write was not executed and never will be. */
+  /** The call timed out. If it was a write, it was not executed and never will be. */
   | "timeout"
-  /** The call's signal was aborted: a write was not executed and never will be. */
+  /** The call's signal was aborted. If the call was a write, it was not executed and never will be. */
   | "aborted"
-  /** The Clerk was closed: a write was not executed and never will be. */
+  /** The Clerk was closed. If the call was a write, it was not executed and never will be. */
   | "closed"
-  /** The call timed out because the leader's disk is full: a write was not executed and never will be. */
+  /** The call timed out because the leader's disk is full. The write was not executed and never will be. */
   | "diskFull"
   /** The write may have been executed, or may be executed later. Retrying may execute it twice. */
   | "unknown"
@@ -31,11 +31,14 @@ export type ClerkErrorCode =
   | "storeFull"
   /** Not executed: the value to increment is not a decimal integer. */
   | "notANumber"
-  /** Not executed: the number would exceed plus or minus 2^48. */
+  /** Not executed: the absolute value of the result would exceed 2^48. */
   | "outOfRange"
-  /** Never sent: the keys of a transaction belong to different shards. */
+  /** Not sent to a server: the keys of the transaction belong to different shards. */
   | "crossShard"
-  /** A watch cannot continue, because all servers have discarded the next changes. See {@link CompactedError}. */
+  /**
+   * A watch cannot continue, because all servers have discarded the changes that it needs next. See
+   * {@link CompactedError}.
+   */
   | "compacted"
   /** All servers have reached their limit of waiting watches. */
   | "tooManyWatches"
@@ -55,7 +58,7 @@ export type ClerkErrorCode =
   /** Not executed: the key, the value or an option is invalid. */
   | "invalid";
 
-/** The failure of a Clerk's call. Only code "unknown" leaves open whether a write was executed. */
+/** The failure of a Clerk's call. A failed write was definitely not executed, unless the code is "unknown". */
 export class ClerkError extends Error {
   /** The class name, for logs. */
   override readonly name = "ClerkError";
@@ -69,7 +72,10 @@ export class ClerkError extends Error {
   }
 }
 
-/** A watch cannot continue, because all servers have discarded the next changes, or the cluster was replaced. */
+/**
+ * A watch cannot continue, because all servers have discarded the changes that it needs next, or because the cluster
+ * was replaced.
+ */
 export class CompactedError extends ClerkError {
   /** The first log index from which a server still has all changes. */
   readonly firstIndex: number;
@@ -114,7 +120,7 @@ export function operationError(failure: Exclude<Outcome, number>, operation: Ope
   }
 }
 
-/** Translates a {@link CallError} for the Clerk's caller. */
+/** Converts a {@link CallError} to the {@link ClerkError} that the caller receives. */
 export function callFailure({ outcome, reason, message, cause }: CallError, item: unknown): ClerkError {
   const options = cause === undefined ? {} : { cause };
   const call = item as Operation | KvQuery;

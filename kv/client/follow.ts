@@ -1,5 +1,5 @@
 /**
- * Follows one key: a watch that yields the current value and then each change, in the form that reads return.
+ * Follows one key. This is a watch that yields the current value and then each new value, as a `ReadResult`.
  *
  * @module
  */
@@ -15,7 +15,7 @@ export async function* follow(createWatch: () => Watch): AsyncIterableIterator<R
   let last: ReadResult | null = null;
   for await (const event of watch) {
     const state = stateOf(event);
-    // A later snapshot replaces compacted changes, which may all have been to other keys.
+    // After a compaction, the watch yields another snapshot. This key may not have changed in the meantime.
     const isUnchanged = event.kind === "snapshot" && state.version === last?.version &&
       valuesEqual(state.value, last.value);
     last = state;

@@ -48,7 +48,10 @@ function problemOf(part: unknown, isInArray: boolean): string | null {
   }
 }
 
-/** Parses the JSON in a key; null if the key is missing. Throws a {@link ClerkError} if the key holds anything else. */
+/**
+ * Parses a key's value as JSON. Returns null if the key is missing. Throws a {@link ClerkError} if the value is not
+ * JSON.
+ */
 export function fromJson<Type>(key: string, { value, version }: ReadResult): Type | null {
   if (version === 0) return null;
   const attempt = `Cannot get ${JSON.stringify(key)} as JSON`;

@@ -44,7 +44,7 @@ import type { KvQuery } from "../operations/queries.ts";
 /** Calls for keys and locks. */
 export abstract class KeyCalls {
   /**
-   * Executes an operation; all writes go through here. `toResult` converts the outcome to the caller's result.
+   * Executes an operation. All writes use this method. `toResult` converts the outcome to the caller's result.
    *
    * @internal
    */
@@ -55,7 +55,7 @@ export abstract class KeyCalls {
   ): Promise<Result>;
 
   /**
-   * Sends a query; all reads except watches go through here.
+   * Sends a query. All reads except watches use this method.
    *
    * @internal
    */
@@ -109,9 +109,10 @@ export abstract class KeyCalls {
   }
 
   /**
-   * Replaces the value of a key if its version is `version`; version 0 creates a missing key. With a session the write is
-   * executed exactly once, even if it was sent several times. The result is "maybe" only if the outcome cannot be known: the
-   * call timed out, was aborted or closed after it was sent, or its session has expired.
+   * Replaces the value of a key if the key's version is `version`. Pass version 0 to create a missing key. With a
+   * session, the write is executed exactly once, even if it was sent several times. The result is "maybe" only if the
+   * outcome cannot be known. That happens if the session has expired, or if the call timed out, was aborted or had its
+   * Clerk closed after the write was sent.
    *
    * @example A counter without lost updates
    * ```ts
@@ -147,25 +148,25 @@ export abstract class KeyCalls {
   }
 
   /**
-   * Atomically moves a key's value to the key `to`, overwriting it, and deletes the source key. The lease, if any,
-   * moves with the value. Returns whether the source key existed.
+   * Atomically moves the value of `key` to the key `to`, and deletes `key`. Any existing value of `to` is overwritten.
+   * If `key` has a lease, the lease moves with the value. Returns whether `key` existed.
    */
   rename(key: string, to: string, options: CallOptions = {}): Promise<boolean> {
     return this.execute({ kind: "rename", key, to }, options, keyExisted);
   }
 
   /**
-   * Deletes a key and returns whether it existed. If the key is recreated, its version continues above the previous
-   * one.
+   * Deletes a key and returns whether it existed. If the key is created again, its new version is higher than the
+   * version that it had before.
    */
   delete(key: string, options: CallOptions = {}): Promise<boolean> {
     return this.execute({ kind: "delete", key }, options, isOne);
   }
 
   /**
-   * Deletes all keys that start with `prefix`, and returns their number. Deletes in batches of 1,000 keys, each atomic
-   * and executed exactly once; other clients may read and write between batches. If the call fails, some keys may
-   * already have been deleted.
+   * Deletes all keys that start with `prefix`, and returns the number of deleted keys. Deletes in batches of 1,000
+   * keys. Each batch is atomic and executed exactly once, but other clients may read and write between batches. If the
+   * call fails, some keys may already have been deleted.
    */
   async deletePrefix(prefix: string, options: CallOptions = {}): Promise<number> {
     const limit = deletedKeysPerCommand;
@@ -177,16 +178,18 @@ export abstract class KeyCalls {
   }
 
   /**
-   * Adds to the integer that a key holds as a string, and returns the sum; a missing key counts as 0. Fails with
-   * "notANumber" if the key holds anything else, and with "outOfRange" if the sum would exceed plus or minus 2^48.
+   * Adds `by` to the integer that a key holds as a decimal string, and returns the sum. A missing key counts as 0.
+   * Fails with "notANumber" if the key holds anything else, and with "outOfRange" if the absolute value of the sum
+   * would exceed 2^48.
    */
   increment(key: string, by = 1, options: CallOptions = {}): Promise<number> {
     return this.execute({ kind: "increment", key, by }, options, numberOf);
   }
 
   /**
-   * Replaces a key's value if it equals `expected`, where null means a missing key; returns whether it did. Unlike
-   * {@link putIfVersion} it does not notice a value that was changed and changed back.
+   * Replaces a key's value if it equals `expected`, and returns whether the value was replaced. Pass null to expect a
+   * missing key. Unlike {@link putIfVersion}, this method does not detect that a value was changed and then changed
+   * back.
    */
   compareAndSet(
     key: string,
@@ -199,9 +202,9 @@ export abstract class KeyCalls {
   }
 
   /**
-   * Executes the writes of `then` if all comparisons hold, otherwise those of `else`, atomically. Returns whether the
-   * comparisons held. If one of the writes fails, with "wrongType" for instance, the transaction fails with the same code
-   * and changes nothing.
+   * Atomically executes the writes in `then` if all comparisons hold, and the writes in `else` otherwise. Returns
+   * whether the comparisons held. If one of the writes fails, for example with "wrongType", the transaction fails with
+   * the same code and changes nothing.
    *
    * @example Moving a coin from one account to another, if the balance allows
    * ```ts
@@ -227,7 +230,8 @@ export abstract class KeyCalls {
 
   /**
    * Returns a page of keys with their values and versions; see {@link RangeOptions}. Each page is consistent, but the
-   * next page may reflect a later state, which its `index` reveals. Keys are ordered by their UTF-16 code units.
+   * next page may reflect a later state of the store, in which case it has a higher `index`. Keys are ordered by their
+   * UTF-16 code units.
    */
   range(options: RangeOptions = {}): Promise<Page<RangeEntry>> {
     return this.#page(options, false);
@@ -260,8 +264,8 @@ export abstract class KeyCalls {
 
   /**
    * Returns the memory usage of keys, grouped by prefix, largest first. Each group's prefix ends at the first separator
-   * after `prefix`; keys without a separator are counted under `prefix` itself. The servers sum a few thousand keys per
-   * request, so concurrent writes may or may not be included.
+   * after `prefix`. Keys without a separator are counted under `prefix` itself. Each request covers only a few thousand
+   * keys, so the result may or may not include concurrent writes.
    *
    * @example Finding the largest prefixes
    * ```ts
@@ -328,8 +332,8 @@ export abstract class KeyCalls {
   }
 
   /**
-   * Returns the parsed JSON of a key, null if it is missing; see {@link putJson}. Does not check that it is a `Type`. Fails
-   * with "wrongType" if the key holds bytes or text that is not JSON.
+   * Returns a key's value parsed as JSON, or null if the key is missing; see {@link putJson}. Does not check that the
+   * value is a `Type`. Fails with "wrongType" if the key holds bytes, or a string that is not JSON.
    */
   async getJson<Type = unknown>(key: string, options: GetOptions = {}): Promise<Type | null> {
     return fromJson(key, await this.getValue(key, options));
@@ -345,20 +349,24 @@ export abstract class KeyCalls {
     throw new ClerkError("wrongType", `Cannot get ${JSON.stringify(key)} as bytes: it holds text; use get`);
   }
 
-  /** Returns the value of a key, a string or bytes, and its version; "" and 0 if the key is missing. */
+  /**
+   * Returns a key's value (a string or bytes) and its version. For a missing key, the value is "" and the version is 0.
+   */
   getValue(key: string, options: GetOptions = {}): Promise<ReadResult> {
     return this.ask({ kind: "get", key }, options, readResult);
   }
 
   /**
    * Watches a key, or all keys with a prefix. Yields each change exactly once, in log order and without gaps, even if
-   * connections break or the leader changes. It requests more changes only after all received ones have been consumed,
-   * so a slow consumer delays only itself. If the consumer falls so far behind that all servers have discarded the next
-   * change, it gets a `CompactedError`, or a snapshot if the options request one. A server keeps 65,536 changes or 32
-   * MiB, and none from before the last snapshot that it restored.
+   * connections break or the leader changes. The watch requests more changes only after the consumer has taken all
+   * earlier changes, so a slow consumer delays only itself.
    *
-   * The iteration rejects with "aborted" when the signal is aborted, and with "closed" when the Clerk is closed. Changes
-   * before `started` resolves may be missed.
+   * If the consumer falls so far behind that all servers have discarded the next change, it gets a `CompactedError`, or
+   * a snapshot if the options request one. A server keeps at most 65,536 changes or 32 MiB of changes. It has no
+   * changes from before the last snapshot that it restored.
+   *
+   * The iteration rejects with "aborted" when the signal is aborted, and with "closed" when the Clerk is closed.
+   * Changes that are made before `started` resolves may be missed.
    *
    * @example A local copy of some keys, kept up to date
    * ```ts

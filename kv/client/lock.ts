@@ -1,5 +1,5 @@
 /**
- * A distributed lock: at most one holder at a time, each with a fencing token.
+ * A distributed lock. It has at most one holder at a time, and each holder gets a fencing token.
  *
  * The holder has a lease, which is renewed as long as the lock is held and the cluster answers. A holder that crashes,
  * hangs or is partitioned loses the lock when the lease expires, so that others can acquire it. The holder may not
@@ -57,7 +57,7 @@ export class Lock {
   readonly #clerk: LockClerk;
   readonly #leaseMs: number;
 
-  /** Refers to the lock `name` in the cluster of `clerk`. */
+  /** Creates a handle for the lock `name` in the cluster of `clerk`. */
   constructor(clerk: LockClerk, name: string, options: LockOptions = {}) {
     this.#clerk = clerk;
     this.name = name;
@@ -65,10 +65,12 @@ export class Lock {
   }
 
   /**
-   * Waits until the lock is free and acquires it, indefinitely unless `timeoutMs` is set. Waiting clients get the lock
-   * in no particular order. Rejects with a {@link ClerkError}: "timeout", "aborted", "closed", or "unknown" if the lock
-   * may have been acquired without this client learning the token. In that case the lock becomes free when its lease
-   * expires.
+   * Waits until the lock is free and acquires it. Waits indefinitely unless `timeoutMs` is set. Waiting clients get the
+   * lock in no particular order.
+   *
+   * On failure, rejects with a {@link ClerkError} with the code "timeout", "aborted", "closed" or "unknown". The code
+   * "unknown" means that this client may have acquired the lock without learning the token. In that case, the lock
+   * becomes free when its lease expires.
    */
   async acquire(options: CallOptions = {}): Promise<HeldLock> {
     const { clock } = this.#clerk;
@@ -76,8 +78,8 @@ export class Lock {
     let heldUntilMs = 0;
     const pollOptions = { ...options, attempt, timeoutReason: "another client holds it", nextMs: () => heldUntilMs };
     return await poll(this.#clerk, pollOptions, async (limits) => {
-      // Reading the lock's state is cheaper than trying to acquire it. But cluster time advances only with commands, so
-      // once the lease should have expired, only an attempt reveals whether it has.
+      // Reading the lock's state is cheaper than trying to acquire the lock. However, cluster time advances only with
+      // commands. Once the lease is due to expire, only an attempt to acquire the lock shows whether it has expired.
       const isHeld = clock.monotonicMs() < heldUntilMs && (await this.#clerk.lockState(this.name, limits)).token !== 0;
       const result = isHeld ? null : await this.#attempt(limits);
       if (result instanceof HeldLock) return result;
@@ -97,7 +99,7 @@ export class Lock {
     const { signal, ...limits } = options;
     this.#throwIfAborted(signal);
     const sentAtMs = clock.monotonicMs();
-    // Do not pass the signal: the lock may be acquired after an abort, and must then be released.
+    // Do not pass the signal on. The cluster may grant the lock after an abort, and this client must then release it.
     const scope = new ClusterScope();
     const acquiring = this.#clerk.acquireLock(this.name, this.#leaseMs, { ...limits, scope });
     const result = await this.#orAborted(acquiring, signal, scope);
@@ -150,7 +152,7 @@ export class Lock {
 export class HeldLock extends RenewedLease {
   /** The lock's name. */
   readonly name: string;
-  /** The fencing token; greater than all tokens that this cluster has issued before, for any lock. */
+  /** The fencing token. It is greater than all tokens that this cluster has issued before, for any lock. */
   readonly token: number;
 
   /** Created by {@link Lock}. `sentAtMs` is when the lock was requested, in monotonic milliseconds. */

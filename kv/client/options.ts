@@ -18,16 +18,25 @@ import type { ClusterScope } from "../../raft/service/client/cluster_scope.ts";
 /** Default timeout of a call, in milliseconds. */
 export const defaultTimeoutMs = 10_000;
 
-/** Default time that a server has to answer before the Clerk tries another, in milliseconds. */
+/**
+ * Default timeout of one attempt, in milliseconds. If a server does not answer in time, the Clerk tries another server.
+ */
 export const defaultAttemptTimeoutMs = 2_000;
 
 /** Settings of a Clerk; all have defaults. */
 export interface ClerkOptions {
-  /** The cluster's name; the Clerk refuses servers of another cluster. Any cluster by default. */
+  /**
+   * The cluster's name. The Clerk refuses servers of a cluster with another name. By default, it accepts any cluster.
+   */
   readonly clusterName?: string;
-  /** The default timeout of each call, in milliseconds; 10,000 by default, Infinity for none. */
+  /**
+   * The default timeout of each call, in milliseconds. It is 10,000 unless set. Use Infinity to disable the timeout.
+   */
   readonly timeoutMs?: number;
-  /** Time that a server has to answer before the Clerk tries another, in milliseconds; 2000 by default. */
+  /**
+   * Timeout of one attempt, in milliseconds; 2000 by default. If a server does not answer in time, the Clerk tries
+   * another server.
+   */
   readonly attemptTimeoutMs?: number;
   /**
    * Whether writes use a session, so that each is executed exactly once; true by default. A Clerk without sessions
@@ -37,34 +46,37 @@ export interface ClerkOptions {
   readonly sessions?: boolean;
   /** Closes the Clerk when aborted. */
   readonly signal?: AbortSignal | undefined;
-  /** Called about once a second while calls wait without an answer, with the reason. Must not throw. */
+  /**
+   * Called about once a second while calls are waiting for an answer. The argument gives the reason. Must not throw.
+   */
   readonly onWaiting?: (state: ClientWaiting) => void;
-  /** Network; the system's by default. */
+  /** The network to use. Defaults to the real network. */
   readonly network?: Network;
   /** The certificates, if the cluster uses TLS. */
   readonly tls?: TlsOptions | undefined;
   /** Access token from `TokensClient.add`, if the cluster has tokens. */
   readonly token?: string | undefined;
   /**
-   * Opens connections to servers; by default the Clerk opens its own on {@link network}.
+   * Opens connections to servers. By default, the Clerk opens its own connections on {@link network}.
    *
    * @internal
    */
   readonly connect?: Connect;
-  /** Clock; the system's by default. */
+  /** The clock to use. Defaults to the system clock. */
   readonly clock?: Clock;
-  /** The source of random numbers, for backoff jitter; the system's by default. */
+  /** The source of random numbers for backoff jitter. Defaults to the system's generator. */
   readonly random?: Random;
 }
 
 /** Settings of one call. */
 export interface CallOptions {
-  /** Timeout of the call, in milliseconds; the Clerk's by default. */
+  /** Timeout of the call, in milliseconds. Defaults to the Clerk's timeout. */
   readonly timeoutMs?: number;
   /** Cancels the call when aborted. */
   readonly signal?: AbortSignal | undefined;
   /**
-   * When the timeout started, in monotonic milliseconds, if this call is part of a longer one. Now by default.
+   * If this call is part of a longer call, the time at which the timeout started, in monotonic milliseconds. Defaults
+   * to the current time.
    *
    * @internal
    */
@@ -109,9 +121,9 @@ export interface GetOptions extends CallOptions {
 export type PutIfVersionResult =
   /** Written. `version` is the key's new version: the expected version plus 1, or the first version of a new key. */
   | { readonly kind: "ok"; readonly version: number }
-  /** Not written: the key has this version (>= 1) instead of the expected one. */
+  /** Not written: the key has a different version than expected. `version` is its actual version, at least 1. */
   | { readonly kind: "versionMismatch"; readonly version: number }
-  /** Not written: the key is missing, and a version >= 1 was expected. */
+  /** Not written: the caller expected a version of at least 1, but the key is missing. */
   | { readonly kind: "noKey" }
   /** The outcome is unknown. Read the key to see its current value. */
   | { readonly kind: "maybe" };
@@ -142,8 +154,8 @@ export interface SnapshotOptions extends Pick<CallOptions, "signal"> {
   /** Returns only keys with this prefix. */
   readonly prefix?: string;
   /**
-   * Called, after all other keys, for each key that was written through `Deno.openKv`. Without this option those keys
-   * are skipped.
+   * Called for each key that was written through `Deno.openKv`, after all other keys have been yielded. Without this
+   * option, the keys of `Deno.openKv` are skipped.
    */
   readonly onOpenKvEntry?: (entry: OpenKvEntry) => void;
 }
@@ -162,7 +174,7 @@ export interface RangeOptions extends KeyRange, GetOptions {
 export interface KeyAndVersion {
   /** The key. */
   readonly key: string;
-  /** Its version; >= 1. */
+  /** The key's version, at least 1. */
   readonly version: number;
 }
 
@@ -178,28 +190,31 @@ export interface Page<Entry> {
 
 /** A condition of a transaction: a key's version, its value, or that it is missing. */
 export type TransactionComparison =
-  /** The key has this version; 0 if it is missing. */
+  /** The key has this version. A missing key has version 0. */
   | { readonly key: string; readonly version: number }
   /** The key exists and has this value, of the same type. */
   | { readonly key: string; readonly value: string | Uint8Array }
   /** The key is missing. */
   | { readonly key: string; readonly absent: true };
 
-/** A transaction: comparisons, and the writes for each outcome. At most 128 comparisons and writes in total. */
+/**
+ * A transaction consists of comparisons and two branches of writes. It may have at most 128 comparisons and writes in
+ * total.
+ */
 export interface Transaction {
   /** The conditions; none by default. */
   readonly compare?: readonly TransactionComparison[];
   /** Writes to execute in this order if all comparisons hold. */
   readonly then?: readonly KeyWrite[];
-  /** Writes to execute in this order otherwise. */
+  /** Writes to execute in this order if any comparison fails. */
   readonly else?: readonly KeyWrite[];
 }
 
 /** The result of an attempt to acquire a lock. */
 export type AcquireResult =
-  /** Acquired. The fencing token is greater than all earlier ones. */
+  /** The lock was acquired. The fencing token is greater than all earlier tokens. */
   | { readonly kind: "acquired"; readonly token: number }
-  /** Another client holds it for `remainingMs` of cluster time, unless it renews the lease. */
+  /** Another client holds the lock. Its lease expires after `remainingMs` of cluster time unless it is renewed. */
   | { readonly kind: "held"; readonly remainingMs: number };
 
 /** Converts a transaction to its operation. Throws a {@link ClerkError} if it is malformed. */
@@ -226,7 +241,7 @@ function comparisonOf(comparison: TransactionComparison): Comparison {
   return { kind: "version", key, version: "version" in comparison ? comparison.version : 0 };
 }
 
-/** Converts a range of keys to its form in queries. */
+/** Converts a range of keys to the form that queries use. */
 export function selectionOf({ prefix = "", from = "", to }: KeyRange): KeySelection {
   return { prefix, from, to: to ?? null };
 }

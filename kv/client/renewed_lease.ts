@@ -11,7 +11,7 @@ import type { CallOptions } from "./options.ts";
 import type { Clock, Timer } from "../../raft/ports/clock.ts";
 import type { ClusterScope } from "../../raft/service/client/cluster_scope.ts";
 
-/** The lease is renewed when this fraction of its duration has elapsed. The rest is left for retries. */
+/** The fraction of a lease's duration after which the lease is renewed. The remaining time is left for retries. */
 const renewalShare = 1 / 3;
 
 interface RenewedLeaseOptions {
@@ -30,7 +30,7 @@ interface RenewedLeaseOptions {
   readonly lost: (reason: string) => ClerkError;
 }
 
-/** A lease that is held: renewed until it is released or lost. */
+/** A held lease. It is renewed until it is released or lost. */
 export abstract class RenewedLease implements AsyncDisposable {
   readonly #options: RenewedLeaseOptions;
   readonly #lost = new AbortController();
@@ -123,7 +123,7 @@ export abstract class RenewedLease implements AsyncDisposable {
     } catch (error) {
       // The new cluster may already have granted the lock to another client.
       if (scope?.isReplaced) this.#expiresAtMs = -Infinity;
-      // The timeout of `renew` was all the remaining time, so there is no time to retry.
+      // `renew` was given all the remaining time as its timeout, so there is no time left to retry.
       if (!this.#isReleased) this.#lose(error instanceof Error ? error.message : String(error));
     }
   }
@@ -145,11 +145,14 @@ export interface LeaseClerk {
   revokeLease(lease: number, options?: CallOptions): Promise<number>;
 }
 
-/** See `Clerk.lease`. Keys that are put with its id exist as long as it is held; {@link release} deletes them. */
+/**
+ * A lease from `Clerk.lease`. Keys that are put with its id exist as long as the lease is held. {@link release} deletes
+ * them.
+ */
 export class HeldLease extends RenewedLease {
-  /** The id, for the option `lease` of `Clerk.put`. */
+  /** The lease's id. Pass it to `Clerk.put` as the `lease` option. */
   readonly id: number;
-  /** How long it lasts without a renewal, in milliseconds. */
+  /** How long the lease lasts without a renewal, in milliseconds. */
   readonly ttlMs: number;
 
   /** Created by `Clerk.lease`. `sentAtMs` is when the lease was requested, in monotonic milliseconds. */
@@ -168,7 +171,7 @@ export class HeldLease extends RenewedLease {
   }
 }
 
-/** Awaits a call on a lease. Returns false if it fails with "unknownLease". */
+/** Awaits a call that renews or revokes a lease. Returns false if the call fails with "unknownLease". */
 async function wasAlive(call: Promise<unknown>): Promise<boolean> {
   try {
     await call;

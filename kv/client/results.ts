@@ -10,23 +10,23 @@ import type { KvAnswer } from "../operations/answers.ts";
 import { type Operation, operationText } from "../operations/mod.ts";
 
 /**
- * Converts an operation's outcome to the caller's result, or throws. `isRepeated` is true if it was resent without a
- * session.
+ * Converts an operation's outcome to the caller's result, or throws. `isRepeated` is true if the operation was resent
+ * without a session.
  */
 export type ToResult<Result> = (outcome: Outcome, operation: Operation, isRepeated: boolean) => Result;
 
-/** For writes without a result. */
+/** Checks the outcome of a write that returns nothing, and throws if the write failed. */
 export function done(outcome: Outcome, operation: Operation): void {
   if (typeof outcome !== "number") throw operationError(outcome, operation);
 }
 
-/** For writes that return a number. */
+/** Converts the outcome of a write that returns a number. */
 export function numberOf(outcome: Outcome, operation: Operation): number {
   if (typeof outcome === "number") return outcome;
   throw operationError(outcome, operation);
 }
 
-/** For writes that return a value. */
+/** Converts the outcome of a write that returns a key's value. */
 export function valueOf(outcome: Outcome, operation: Operation): ReadResult {
   if (typeof outcome === "number") {
     throw new ClerkError("invalid", `Cannot ${operationText(operation)}: the server returned a number, not a value`);
@@ -35,43 +35,43 @@ export function valueOf(outcome: Outcome, operation: Operation): ReadResult {
   return { value: outcome.value, version: outcome.version };
 }
 
-/** For writes that return 1 for true and 0 for false. */
+/** Converts the outcome of a write that returns 1 for true and 0 for false. */
 export function isOne(outcome: Outcome, operation: Operation): boolean {
   return numberOf(outcome, operation) === 1;
 }
 
-/** For writes that need an existing key: returns whether the key existed. */
+/** Returns whether the key existed, given the outcome of a write that needs an existing key. */
 export function keyExisted(outcome: Outcome, operation: Operation): boolean {
   return typeof outcome === "object" && outcome.kind === "noKey" ? false : numberOf(outcome, operation) > 0;
 }
 
-/** For writes by a lock's holder: returns whether it still held the lock. */
+/** Returns whether the caller still held the lock, given the outcome of a renewal or release. */
 export function isHeld(outcome: Outcome, operation: Operation): boolean {
   return typeof outcome === "object" && outcome.kind === "lockNotHeld" ? false : numberOf(outcome, operation) === 0;
 }
 
-/** For attempts to acquire a lock. */
+/** Converts the outcome of an attempt to acquire a lock. */
 export function acquireResult(outcome: Outcome, operation: Operation): AcquireResult {
   return typeof outcome === "object" && outcome.kind === "lockHeld"
     ? { kind: "held", remainingMs: outcome.remainingMs }
     : { kind: "acquired", token: numberOf(outcome, operation) };
 }
 
-/** For `putIfVersion`. */
+/** Converts the outcome of a `putIfVersion`. */
 export function putIfVersionResult(outcome: Outcome, operation: Operation, isRepeated: boolean): PutIfVersionResult {
   if (typeof outcome === "number") return { kind: "ok", version: outcome };
   if (outcome.kind !== "versionMismatch" && outcome.kind !== "noKey") throw operationError(outcome, operation);
-  // The first attempt may have succeeded, and the retry may have found the version that it wrote.
+  // The first attempt may have succeeded. The retry would then have failed because that attempt changed the version.
   return isRepeated ? { kind: "maybe" } : outcome;
 }
 
-/** For reads of a key. */
+/** Converts the answer to a `get` query. */
 export function readResult(answer: KvAnswer): ReadResult {
   if (!("kind" in answer)) return answer;
   throw new ClerkError("invalid", `Cannot get the key: the server sent an unexpected answer of kind ${answer.kind}`);
 }
 
-/** Every answer except the answer to a get, which has no `kind`. */
+/** Every answer except the answer to a `get` query, which has no `kind`. */
 type TaggedAnswer = Extract<KvAnswer, { readonly kind: string }>;
 
 /** Returns the answer if it is of this kind; throws a {@link ClerkError} otherwise. */

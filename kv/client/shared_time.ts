@@ -13,9 +13,9 @@ export type SharedDeadline<Options extends CallOptions> =
   & Required<Pick<CallOptions, "timeoutMs" | "sinceMs">>;
 
 /**
- * Returns options for the requests of a longer call, which share its deadline. A timeout error then reports the whole
- * timeout, not the remainder that was left for the last request. `defaultMs` applies if `timeoutMs` is not set; it is
- * Infinity for calls that wait for other clients. Throws a {@link ClerkError} if the timeout is invalid.
+ * Returns options that make all requests of a longer call share one deadline. A timeout error then reports the whole
+ * timeout, not the remainder that was left for the last request. `defaultMs` applies if `timeoutMs` is not set. Calls
+ * that wait for other clients use Infinity as `defaultMs`. Throws a {@link ClerkError} if the timeout is invalid.
  */
 export function sharedDeadline<Options extends CallOptions>(
   options: Options,

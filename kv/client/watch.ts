@@ -1,10 +1,11 @@
 /**
  * Watching keys: their changes as an async iterator.
  *
- * The state of a watch is a position in the log: all changes before it have been delivered. The watch requests later
- * changes from any server, and only after the consumer has taken all earlier ones. Lost connections, leader changes and
- * slow consumers are therefore harmless, unless a consumer falls so far behind that all servers have discarded the next
- * change. The watch then either fails or yields a snapshot of the keys, depending on its options.
+ * The state of a watch is a position in the log. All changes before that position have been delivered. The watch can
+ * request later changes from any server, and does so only after the consumer has taken all earlier changes. Lost
+ * connections, leader changes and slow consumers are therefore harmless, unless a consumer falls so far behind that all
+ * servers have discarded the next change. The watch then either fails or yields a snapshot of the keys, depending on
+ * its options.
  *
  * @module
  */
@@ -39,9 +40,9 @@ export interface WatchOptions {
 }
 
 /**
- * An event of a watch. Each change is reported once, in log order. One log entry may have several changes: from a
- * transaction, which changes each key at most once, or from writes that were sent together. The changes of an entry are
- * yielded only after all of them have arrived.
+ * An event of a watch. Each change is reported once, in log order. One log entry has several changes if it holds a
+ * transaction or a batch of writes. A transaction changes each key at most once. The changes of an entry are yielded
+ * only after all of them have arrived.
  */
 export type WatchEvent =
   /** A key was written. */
@@ -49,13 +50,13 @@ export type WatchEvent =
     readonly kind: "put";
     /** The key. */
     readonly key: string;
-    /** Its value. */
+    /** The key's new value. */
     readonly value: string | Uint8Array;
-    /** Its version; 1 for a new key. */
+    /** The key's new version; 1 for a new key. */
     readonly version: number;
-    /** Index of the log entry that wrote it. */
+    /** Index of the log entry that wrote the key. */
     readonly index: number;
-    /** Whether this is the entry's last change: a new watch from `index + 1` then misses nothing. */
+    /** Whether this is the last change of its log entry. If so, a new watch from `index + 1` misses nothing. */
     readonly isLast: boolean;
   }
   /** A key was deleted. */
@@ -63,9 +64,9 @@ export type WatchEvent =
     readonly kind: "delete";
     /** The key. */
     readonly key: string;
-    /** Index of the log entry that deleted it. */
+    /** Index of the log entry that deleted the key. */
     readonly index: number;
-    /** Whether this is the entry's last change, as for "put". */
+    /** Whether this is the last change of its log entry. If so, a new watch from `index + 1` misses nothing. */
     readonly isLast: boolean;
   }
   /** A consistent snapshot of all watched keys. It supersedes all earlier events. */
@@ -77,7 +78,7 @@ export type WatchEvent =
     readonly index: number;
   };
 
-/** The position belongs to a cluster that has been replaced. */
+/** The result of reading changes at a position that belongs to a cluster that has been replaced. */
 interface ReplacedReading {
   readonly kind: "compacted";
   /** The current position in the new cluster. */
@@ -105,12 +106,12 @@ export class Watch implements AsyncIterableIterator<WatchEvent>, AsyncDisposable
   readonly #closing = new AbortController();
   readonly #signal: AbortSignal;
   #position: WatchPosition = fromNow;
-  /** The changes received so far of an incomplete log entry. */
+  /** The changes received so far from a log entry that has not arrived completely. */
   #partial: readonly KeyChange[] = [];
-  /** Received events; those from `#at` on have not been yielded yet. */
+  /** The received events. The events from position `#at` onward have not been yielded yet. */
   #events: WatchEvent[] = [];
   #at = 0;
-  /** Settles with the last call of {@link next}, so that calls run one at a time. */
+  /** Settles when the latest call of {@link next} settles. Each call waits for it, so that calls run one at a time. */
   #lastCall: Promise<unknown>;
   #isDone = false;
 
@@ -128,12 +129,12 @@ export class Watch implements AsyncIterableIterator<WatchEvent>, AsyncDisposable
     this.#source = sourceOf(selection);
     this.#signal = anyOf(this.#closing.signal, signal);
     this.started = this.#start(fromIndex);
-    // A failure also rejects the first `next`, so it need not be handled here.
+    // If the start fails, the first call of `next` also rejects, so the error need not be handled here.
     this.started.catch(() => {});
     this.#lastCall = this.started;
   }
 
-  /** Returns the next event. Rejects with a {@link ClerkError}, after which the watch is closed. */
+  /** Returns the next event. On failure, rejects with a {@link ClerkError} and closes the watch. */
   next(): Promise<IteratorResult<WatchEvent, undefined>> {
     const result = this.#lastCall.then(() => this.#next());
     this.#lastCall = result.catch(() => {
@@ -227,7 +228,10 @@ function problemOf({ isPrefix, key }: WatchSelection, fromIndex: number | undefi
   return problem ?? textProblem(key, isPrefix ? prefixLimits : keyLimits);
 }
 
-/** The number of attempts to read a snapshot if the servers discard the changes between two of its pages. */
+/**
+ * Maximum number of attempts to read a snapshot. An attempt fails if the servers discard the changes that were made
+ * between two pages.
+ */
 const maxAttempts = 5;
 
 /** A consistent snapshot of the keys of a selection. */
@@ -241,9 +245,9 @@ export interface WatchedState {
 /**
  * Reads a consistent snapshot of the watched keys, page by page. `ask` reads changes, and `range` reads a page.
  *
- * Other clients may write between two pages, so the pages may show different states. To bring them all up to the latest
- * one, this replays the intervening changes from the history. A page may already contain some of those changes, which
- * is harmless because the last change of each key wins.
+ * Other clients may write between two pages, so the pages may show different states. To bring all pages up to the
+ * latest state, this function replays the intervening changes from the history. A page may already contain some of
+ * those changes, which is harmless because the last change of each key wins.
  */
 export async function readWatched(
   ask: WatchSource["ask"],
@@ -264,8 +268,8 @@ async function readOnce(
   { isPrefix, key }: WatchSelection,
   signal: AbortSignal,
 ): Promise<WatchedState | null> {
-  // Send the prefix for a single key too: access tokens are checked against it.
-  // A key of the maximum size is not a prefix of any other key, and an upper bound after it would be too long.
+  // Send a prefix even for a single key, because the server checks access tokens against the prefix. For a key of the
+  // maximum size, omit the upper bound. It would be too long, and no other key can start with such a key.
   const keys = { prefix: key, ...(isPrefix || utf8Bytes(key) === maxKeyBytes ? {} : { to: `${key}\0` }) };
   const pages: Page<RangeEntry>[] = [];
   for (let cursor: string | null = null;;) {
@@ -291,7 +295,10 @@ async function readOnce(
   return { entries: sorted, index };
 }
 
-/** Returns the changes of the commands `from` to `to`; null if the servers have discarded some of them. */
+/**
+ * Returns the changes made by the commands numbered `from` through `to`, or null if the servers have discarded some of
+ * those changes.
+ */
 async function changesUpTo(
   ask: WatchSource["ask"],
   { from, to }: { readonly from: number; readonly to: number },

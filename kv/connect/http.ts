@@ -49,11 +49,11 @@ import { defineThresholds } from "../../raft/ports/thresholds.ts";
 import { ServiceClient } from "../../raft/service/client/client.ts";
 import type { ServiceClientOptions } from "../../raft/service/client/options.ts";
 
-// The limits of Deno's client, with the error messages of denokv. A write is validated before it enters the log; the
-// table does not check these limits again.
+// The following limits are those of Deno's client, and the error messages are those of denokv. A write is validated
+// before it enters the log. The table does not check these limits again.
 
 const maxKeyBytes = 2048;
-/** A range may end after the longest key. */
+/** The end of a range may be one byte longer than the longest key, so that the range can include that key. */
 const maxRangeKeyBytes = maxKeyBytes + 1;
 const maxValueBytes = 64 * 1024;
 const maxChecks = 100;
@@ -124,7 +124,7 @@ export interface Reply {
 export interface WatchStep {
   /** A frame for the client; null if nothing has changed. */
   readonly frame: Uint8Array | null;
-  /** The versions that the client has now seen; the input of the next step. */
+  /** The versions that the client has now seen. They are the input of the next step. */
   readonly seen: readonly Check[];
 }
 
@@ -133,7 +133,7 @@ const thresholds = defineThresholds("connectGateway", {
   keysPerFetch: { normal: 32, tiny: 1 },
 });
 
-/** Answers a call, `atomic_write` or `snapshot_read`. */
+/** Answers an `atomic_write` or `snapshot_read` call. */
 export async function answer(store: ConnectStore, call: string, body: Uint8Array): Promise<Reply> {
   try {
     if (call === "atomic_write") return await answerWrite(store, atomicWrite.decode(body));
@@ -162,7 +162,7 @@ export function readWatch(body: Uint8Array): Watch | Reply {
 export async function watchStep(store: ConnectStore, { keys }: Watch, seen: readonly Check[]): Promise<WatchStep> {
   const { ranges } = await store.read({ ranges: keys.map(({ key }) => rangeOf(key)), unless: seen });
   if (ranges.length === 0) return { frame: null, seen };
-  // Send all keys each time: Deno reports a key as missing if the message marks it as unchanged.
+  // Send all keys each time, because Deno reports a key as missing if the message marks it as unchanged.
   const outputs = ranges.map(({ values: [entry = null] }) => ({ changed: true, entry }));
   const message = watchOutput.encode({ status: readSuccess, keys: outputs });
   const frame = new Uint8Array(4 + message.length);
@@ -187,8 +187,8 @@ async function answerRead(store: ConnectStore, read: SnapshotRead): Promise<Repl
 
 /**
  * Returns a consistent snapshot of the ranges. Values that do not fit into the first answer are fetched afterwards, in
- * batches. If one of them was overwritten in the meantime, the read restarts. It terminates in practice: the first
- * answer contains the most recently written values, so the missing ones are those that rarely change.
+ * batches. If one of them was overwritten in the meantime, the read restarts. In practice the loop terminates, because
+ * the first answer contains the most recently written values, and the omitted values rarely change.
  */
 async function readRanges(store: ConnectStore, ranges: readonly ReadRange[]): Promise<readonly ReadRangeOutput[]> {
   const known = new Map<string, KvEntry>();
@@ -245,25 +245,26 @@ export interface ConnectHandlerOptions {
 /** The only supported protocol version, which is the newest. */
 const protocolVersion = 3;
 
-/** The path of the calls. Deno does not accept a trailing slash. */
+/** The URL path under which calls are served. Deno does not accept a trailing slash. */
 const endpoint = `/v${protocolVersion}`;
 
-/** The id of the only database; must be a UUID. */
+/** The id of the only database. It must be a UUID. */
 const databaseId = "00000000-0000-0000-0000-000000000000";
 
 /**
- * How long a client may cache the metadata, in milliseconds. Below 5 minutes, Node's client requests it before each
- * call.
+ * Time, in milliseconds, for which a client may cache the metadata. If this is less than 5 minutes, Node's client
+ * requests the metadata before each call.
  */
 const metadataMs = 3_600_000;
 
-/** The interval for polling watched keys, and the interval of empty keep-alive frames, in milliseconds. */
+/** Polling interval for watched keys, in milliseconds. */
 const watchPollMs = 50;
+/** Keepalive interval of a watch, in milliseconds. The gateway sends an empty frame if it has sent nothing for this long. */
 const watchPingMs = 5_000;
 
 /**
- * Maximum number of watches per connection. A program uses one connection for all its calls, and Deno serves 200
- * concurrent streams on it; further calls would block forever.
+ * Maximum number of watches per connection. A program uses one connection for all its calls, and Deno serves at most
+ * 200 concurrent streams per connection. If watches used all of them, further calls would block forever.
  */
 const maxWatches = 150;
 
@@ -282,8 +283,8 @@ export function connectHandler(
   return async (request, origin) => {
     const { pathname } = new URL(request.url);
     if (request.method !== "POST") return responseTo({ status: 405, body: "This is the address for Deno.openKv.\n" });
-    // Required even if any value is accepted, because a cross-origin web page cannot send this header without
-    // permission.
+    // The header is required even if any token is accepted. This keeps out cross-origin web pages, which cannot send
+    // this header without permission.
     const token = /^Bearer (.+)$/i.exec(request.headers.get("authorization") ?? "")?.[1];
     if (token === undefined || (accessToken !== "" && token !== accessToken)) {
       return responseTo({ status: 401, body: "Invalid access token." });
@@ -310,7 +311,10 @@ function responseTo({ status, body }: Reply): Response {
   return new Response(body as BodyInit, { status, headers: { "content-type": type } });
 }
 
-/** Returns the endpoint for a client's calls. Any status other than 200 terminates the client's program. */
+/**
+ * Answers the metadata request, which tells a client where to send its calls. Any status other than 200 terminates the
+ * client's program.
+ */
 async function metadata(request: Request, token: string): Promise<Response> {
   const { supportedVersions } = await request.json().catch(() => null) ?? {};
   if (!Array.isArray(supportedVersions) || !supportedVersions.includes(protocolVersion)) {
@@ -332,7 +336,9 @@ async function metadata(request: Request, token: string): Promise<Response> {
 class WatchCounts {
   readonly #counts = new Map<string | undefined, number>();
 
-  /** Counts a new watch and returns a function that releases it; null if the connection has too many. */
+  /**
+   * Counts a new watch and returns a function that releases it. Returns null if the connection has too many watches.
+   */
   acquire(connection: string | undefined): (() => void) | null {
     const count = this.#counts.get(connection) ?? 0;
     if (connection !== undefined && count >= maxWatches) return null;
@@ -391,11 +397,11 @@ async function* watchFrames(store: ConnectStore, watch: Watch): AsyncGenerator<U
 /** Options of the client; all have defaults. */
 export type ConnectClientOptions = Partial<ServiceClientOptions>;
 
-/** The table of `Deno.openKv` in a cluster. */
+/** A client for the table in which a cluster stores the data of `Deno.openKv`. */
 export class ConnectClient implements ConnectStore, AsyncDisposable {
   readonly #client: ServiceClient<Operation, Outcome, KvQuery, KvAnswer>;
 
-  /** `servers` are nodes of the cluster, as `HOST:PORT`: at least one. Connects lazily, on the first call. */
+  /** `servers` lists at least one node of the cluster, as `HOST:PORT`. Connects lazily, on the first call. */
   constructor(servers: readonly string[], options: ConnectClientOptions = {}) {
     this.#client = new ServiceClient(servers, kvProtocol, { network: realPlatform.network, ...options });
   }
@@ -433,7 +439,7 @@ export class ConnectDoor implements AsyncDisposable {
   readonly #client: ConnectClient;
 
   /**
-   * `servers` are nodes of the cluster, as `HOST:PORT`: at least one. Connects immediately, so that `onWaiting` is
+   * `servers` lists at least one node of the cluster, as `HOST:PORT`. Connects immediately, so that `onWaiting` is
    * called if no server answers.
    */
   constructor(servers: readonly string[], options: ConnectClientOptions & ConnectHandlerOptions = {}) {

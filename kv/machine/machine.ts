@@ -1,5 +1,6 @@
 /**
- * The key/value store as a state machine for the service layer: keys, locks and leases, and the latest changes for watches.
+ * The key/value store as a state machine for the service layer. It holds keys, locks and leases, and keeps the latest
+ * changes for watches.
  *
  * @module
  */
@@ -26,9 +27,9 @@ import type { OpenKvEntry } from "../state/open_kv/table.ts";
 
 /** Settings of a {@link KvMachine}; only tests change the defaults. */
 export type KvMachineOptions = StoreOptions & LockTableOptions & LeaseTableOptions & WatchHistoryOptions & {
-  /** Used for the remaining time of leases in answers, and for the timeouts of watches. */
+  /** The clock for computing the remaining time of leases in answers, and for the timeouts of watches. */
   readonly clock?: Clock;
-  /** The bytes of keys and values that fit into the memory of this process. */
+  /** The number of bytes of keys and values that fit into the memory of this process. */
   readonly fitBytes?: number;
 };
 
@@ -38,7 +39,10 @@ const thresholds = defineThresholds("kvScrub", {
    * keys is checked completely within 1,000 entries.
    */
   keys: { normal: 64, tiny: 1 },
-  /** The bytes of values checked at each checkpoint, so that a check takes 0.1 ms unless a single value is larger. */
+  /**
+   * The number of bytes of values checked at each checkpoint. With this limit a check takes 0.1 ms, unless a single
+   * value exceeds the limit.
+   */
   bytes: { normal: 64 * 1024, tiny: 16 },
 });
 
@@ -46,9 +50,11 @@ const thresholds = defineThresholds("kvScrub", {
 export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvAnswer> {
   /** See {@link kvProtocol}. */
   readonly protocol: typeof kvProtocol = kvProtocol;
-  /** The latest changes. Not part of the replicated state: other nodes may have a longer or shorter history. */
+  /**
+   * The latest changes. They are not part of the replicated state, so other nodes may have a longer or shorter history.
+   */
   readonly history: WatchHistory;
-  /** The waiting watches. */
+  /** The watches that are waiting for changes. */
   readonly waiting: Waiting<KvQuery, KvAnswer>;
   /** Called after each command and each restore, as long as there are leases or keys with an expiry time. */
   onLeases: (() => void) | null = null;
@@ -111,7 +117,10 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
     return table.size === 0 ? store.digest() : mixWord(store.digest(), table.digest);
   }
 
-  /** Returns a digest of the highest deleted version; 0 until monotonic key versions are enabled. */
+  /**
+   * Returns a digest of the highest version that any deleted key had. Returns 0 until monotonic key versions are
+   * enabled.
+   */
   newerDigest(): number {
     const { keepsVersions, deletedVersion } = this.#state.store;
     return keepsVersions ? mixWord(1, deletedVersion) : 0;
@@ -143,8 +152,8 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
   }
 
   /**
-   * Returns a snapshot of the current state, without expired locks. O(1) in the number of keys: the slices are encoded
-   * lazily.
+   * Returns a snapshot of the current state, without expired locks. The time taken does not depend on the number of
+   * keys, because the slices are encoded lazily.
    */
   snapshot(): Iterable<Uint8Array> {
     const { store, locks, leases, table, clusterTimeMs } = this.#state;
@@ -192,8 +201,8 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
   }
 
   /**
-   * Returns a lower bound on the cluster time at which a lease or a key of the table expires; Infinity if nothing
-   * expires.
+   * Returns a lower bound on the cluster time at which the next lease or `Deno.openKv` key expires. Returns Infinity if
+   * nothing expires.
    */
   nextExpiryMs(nowMs: number): number {
     const { leases, table } = this.#state;
@@ -270,13 +279,13 @@ export interface BackupContents {
   readonly locks: number;
   /** Number of leases. */
   readonly leases: number;
-  /** Number of keys that were written through `Deno.openKv`; `keys` does not contain them. */
+  /** Number of keys that were written through `Deno.openKv`. They are not counted in `keys`. */
   readonly openKvKeys: number;
 }
 
 /**
- * Restores a backup in memory, as a node would, and counts its contents. Returns null if it is a backup of a different
- * state machine. Throws if it is corrupt.
+ * Restores a backup in memory, as a node would, and counts its contents. Returns null if the backup belongs to a
+ * different state machine. Throws if the backup is corrupt.
  */
 export async function contentsOf({ chunks }: Backup): Promise<BackupContents | null> {
   const machine = new KvMachine();
@@ -292,8 +301,8 @@ export async function contentsOf({ chunks }: Backup): Promise<BackupContents | n
 
 /**
  * Streams the keys of a backup that start with `prefix`, in order and with their values, without keeping them in
- * memory. Afterwards, calls `onOpenKvEntry` for each key that was written through `Deno.openKv`. Throws if it is a
- * backup of a different state machine.
+ * memory. Afterwards, calls `onOpenKvEntry` for each key that was written through `Deno.openKv`. Throws if the backup
+ * belongs to a different state machine.
  */
 export async function* entriesOf(
   { chunks }: Backup,

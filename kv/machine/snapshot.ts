@@ -1,7 +1,8 @@
 /**
  * The snapshot format of the store. Equal states produce identical bytes.
  *
- * A snapshot is a sequence of frames (`raft/encoding/snapshot_frames.ts`), each with one of these items, in this order:
+ * A snapshot is a sequence of frames (see `raft/encoding/snapshot_frames.ts`). Each frame holds one item. The frames
+ * come in this order:
  *
  * | frame | item |
  * |---|---|
@@ -12,17 +13,17 @@
  * | attachments, any number | `[6, [key, lease, …]]`: the keys that are attached to leases, ascending over the whole snapshot |
  * | last, exactly one | `[3, keys, hash, locks, index, clusterTimeMs, leases, attachments, quota, deletedVersion]`: `keys`, `locks`, `leases` and `attachments` are counts |
  *
- * The table of `Deno.openKv` follows if it has keys (`kv/state/open_kv/table.ts`).
+ * If the table of `Deno.openKv` has keys, it follows these frames (see `kv/state/open_kv/table.ts`).
  *
  * A string value is a CBOR text string, and a binary value is a byte string. `hash` is `Store.hash()`. `index` and
- * `clusterTimeMs` belong to the last command, and are 0 if there was none. `quota` is `Store.quotaBytes`.
- * `deletedVersion` is present only if monotonic key versions are enabled; if it is absent, a quota of `maxStoreBytes`
- * is omitted too. Releases before cluster version 6 ignore `deletedVersion`, so they can open new backups. Frames are
- * about 64 KiB.
+ * `clusterTimeMs` belong to the last command, and are 0 if no command was executed. `quota` is `Store.quotaBytes`.
+ * `deletedVersion` is present only if monotonic key versions are enabled. If `deletedVersion` is absent and the quota
+ * equals `maxStoreBytes`, `quota` is omitted too. Releases before cluster version 6 ignore `deletedVersion`, so they
+ * can open new backups. Frames are about 64 KiB.
  *
  * The reader accepts chunks of any size. It rejects anything that the writer would not have written, except for
- * different frame sizes. The storage layer detects corrupt bytes with checksums; the hash detects wrong contents in
- * intact bytes.
+ * different frame sizes. The storage layer uses checksums to detect corrupt bytes. The hash detects a snapshot whose
+ * bytes are intact but whose contents are wrong.
  *
  * @module
  */
@@ -70,9 +71,9 @@ interface FrozenState {
   readonly quotaBytes: number;
   /** See `Store.deletedVersion`; null unless monotonic key versions are enabled. */
   readonly deletedVersion: number | null;
-  /** Sequence number of the last command; 0 before the first. */
+  /** Sequence number of the last command, or 0 if no command has been executed. */
   readonly index: number;
-  /** Cluster time of the last command; 0 before the first. */
+  /** Cluster time of the last command, or 0 if no command has been executed. */
   readonly clusterTimeMs: number;
 }
 
@@ -87,7 +88,7 @@ interface RestoredState {
   readonly clusterTimeMs: number;
 }
 
-/** Yields the frames of a snapshot. Each takes about a millisecond to encode. */
+/** Yields the frames of a snapshot. Each frame takes about a millisecond to encode. */
 export function* snapshotSlices(state: FrozenState): IterableIterator<Uint8Array> {
   const writer = new CborWriter(2 * thresholds.frameBytes);
   const frame = (item: CborValue): Uint8Array => frameOf(writer, () => writer.value(item));
@@ -114,7 +115,10 @@ export function* snapshotSlices(state: FrozenState): IterableIterator<Uint8Array
 /** A subset of the entries of a store. */
 type EntrySubset = Pick<OrderedMapView<StoreEntry>, "size" | "range">;
 
-/** Yields a partial snapshot for {@link entriesIn}: the header, the entry frames, and `[3, keys]` as the last frame. */
+/**
+ * Yields a partial snapshot for {@link entriesIn}. It consists of the header, the entry frames, and `[3, keys]` as the
+ * last frame.
+ */
 export function* excerptSlices(entries: EntrySubset): IterableIterator<Uint8Array> {
   const writer = new CborWriter(2 * thresholds.frameBytes);
   yield frameOf(writer, () => writer.value([magic, formatVersion]));
@@ -134,7 +138,7 @@ function* entrySlices(writer: CborWriter, entries: EntrySubset): IterableIterato
   };
   for (const pair of entries.range()) {
     const bytes = pair[0].length + pair[1].bytes + 10;
-    // Start a new frame for a large value instead of appending it to many small ones.
+    // Start a new frame for a large value instead of adding it to a frame that already has many small values.
     if (batchBytes > 0 && batchBytes + bytes > thresholds.frameBytes) yield flush();
     batch.push(pair);
     batchBytes += bytes;
@@ -157,7 +161,7 @@ function writeEntries(writer: CborWriter, batch: readonly (readonly [string, Sto
 
 type FrameOf = (item: CborValue) => Uint8Array;
 
-/** Yields the frames of the locks; returns the number of locks. */
+/** Yields the frames of the locks, and returns the number of locks. */
 function* lockSlices(frame: FrameOf, locks: Iterable<LockEntry>): Generator<Uint8Array, number> {
   let count = 0;
   let fields: CborValue[] = [];
@@ -196,9 +200,8 @@ export class ForeignStateError extends ShapeError {
 }
 
 /**
- * Streams the entries of a snapshot in key order, without building a store. Calls `onOpenKvEntry` for each entry of the
- * `Deno.openKv` table, which follows them. Throws a {@link ForeignStateError} for a snapshot of a different state
- * machine.
+ * Streams the entries of a snapshot in key order, without building a store. Afterwards, calls `onOpenKvEntry` for each
+ * entry of the `Deno.openKv` table. Throws a {@link ForeignStateError} for a snapshot of a different state machine.
  */
 export async function* entriesIn(
   chunks: AsyncIterable<Uint8Array>,
@@ -240,13 +243,13 @@ export async function* entriesIn(
   }
 }
 
-/** Reads a snapshot in chunks; throws a {@link ShapeError} or a CborError if it is invalid. */
+/** Reads a snapshot in chunks. Throws a {@link ShapeError} or a `CborError` if the snapshot is invalid. */
 export class SnapshotReader {
   readonly #store: Store;
   readonly #locks: LockTable;
   readonly #leases: LeaseTable;
   readonly #frames: FrameReader;
-  /** The kind of the previous frame; kinds come in a fixed order. */
+  /** The kind of the previous frame. The kinds must appear in a fixed order. */
   #kind = 0;
   #lastKey = "";
   #lastLock = "";

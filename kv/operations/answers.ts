@@ -20,7 +20,7 @@ export interface RangeEntry extends ReadResult {
 
 /** A page of a range. */
 export interface RangeAnswer {
-  /** Discriminates answers. */
+  /** The kind of answer. */
   readonly kind: "range";
   /** The entries in order. Their values are empty if only keys were requested. */
   readonly entries: readonly RangeEntry[];
@@ -42,7 +42,7 @@ export interface PrefixSize {
   readonly prefix: string;
   /** Number of keys. */
   readonly keys: number;
-  /** Their size in bytes, as counted towards the store's quota. */
+  /** The total size of these keys and their values in bytes, as counted towards the store's quota. */
   readonly bytes: number;
 }
 
@@ -59,8 +59,8 @@ export interface LockState {
   /** The holder's fencing token; 0 if the lock is free. */
   readonly token: number;
   /**
-   * The time until the lock expires, in milliseconds of cluster time; 0 if it is free. Cluster time advances only with
-   * commands, so this may be too high by the time elapsed since the last command.
+   * The time until the lock expires, in milliseconds of cluster time, or 0 if the lock is free. Cluster time advances
+   * only with commands, so this value does not account for the time that has passed since the last command.
    */
   readonly remainingMs: number;
 }
@@ -82,7 +82,7 @@ export interface LeaseState {
   readonly keys: number;
 }
 
-/** Leases in ascending order of id. A page with fewer than requested is the last one. */
+/** Leases in ascending order of id. A page with fewer leases than requested is the last page. */
 interface LeasesAnswer {
   readonly kind: "leases";
   readonly leases: readonly LeaseState[];
@@ -91,7 +91,7 @@ interface LeasesAnswer {
 /** Changes of keys, in order. */
 interface ChangesAnswer extends WatchPosition {
   readonly kind: "changes";
-  /** Together with earlier answers, these include all changes made by commands below `index`. */
+  /** The changes. This answer and the earlier answers together contain all changes made by commands before `index`. */
   readonly changes: readonly KeyChange[];
   /** Whether the client has caught up with the server. */
   readonly isAll: boolean;
@@ -178,7 +178,7 @@ const change = record<KeyChange>((io, it) => ({
   version: io.integer(it.version, version),
   value: io.value(it.value, value),
 }));
-/** Servers of earlier releases send more than `maxAnswerChanges`. */
+/** Servers of earlier releases may send more than `maxAnswerChanges` changes, so the limit here is higher. */
 const changeList = listOf("change", maxItems);
 const changes: Definition<ChangesAnswer> = {
   kind: "changes",
@@ -200,7 +200,7 @@ const compacted: Definition<CompactedAnswer> = {
 
 const all = { range, count, sizes, lock, leases, changes, compacted, connect: connectAnswer };
 
-/** Every answer except the answer to a get, which has no `kind`. */
+/** Every answer except the answer to a `get` query, which has no `kind`. */
 type TaggedAnswer = ItemOf<typeof all>;
 
 /** An answer of the store. */
@@ -208,7 +208,7 @@ export type KvAnswer = ReadResult | TaggedAnswer;
 
 const tagged = new OneOf<TaggedAnswer>("answer", Object.values(all) as readonly Definition<TaggedAnswer>[]);
 
-/** The encoding of answers: `[value, version]` for a get, `[code, …]` for all others. */
+/** The encoding of answers. The answer to a `get` query is `[value, version]`, and any other answer is `[code, …]`. */
 export const answerShape: Shape<KvAnswer> = {
   write(to, answer) {
     if ("kind" in answer) return tagged.write(to, answer);
@@ -248,7 +248,7 @@ export const answerShape: Shape<KvAnswer> = {
   },
 };
 
-/** Merges lists of sizes by adding up equal prefixes. Returns the largest first. */
+/** Merges lists of sizes by adding up the sizes of equal prefixes. The result is sorted by size, largest first. */
 export function mergedSizes(lists: Iterable<readonly PrefixSize[]>): PrefixSize[] {
   const merged = new Map<string, PrefixSize>();
   for (const list of lists) {
@@ -264,8 +264,9 @@ export function mergedSizes(lists: Iterable<readonly PrefixSize[]>): PrefixSize[
 const numbersBytes = 32;
 
 /**
- * The minimum size that is charged for a CBOR item. With it, the byte limit of a reply also limits the number of items:
- * all answers in a reply together stay below 65,536 items, so a client can skip the reply to a cancelled call.
+ * The minimum size that is counted for a CBOR item. This makes the byte limit of a reply also limit the number of
+ * items. All answers in a reply together stay below 65,536 items, which a client needs in order to skip the reply to a
+ * cancelled call.
  */
 const itemBytes = 64;
 

@@ -1,6 +1,6 @@
 /**
- * The operation and the query behind `Deno.openKv` (see `kv/connect/`). They use a table that is separate from the
- * store's keys.
+ * The operation and the query that implement `Deno.openKv` (see `kv/connect/`). They use a table that is separate from
+ * the store's keys.
  *
  * @module
  */
@@ -25,7 +25,7 @@ const number = (name: string, least = 0, most = Number.MAX_SAFE_INTEGER): Intege
 const bytes = (name: string, most: number): TextLimits => ({ name, least: 0, most });
 const list = (item: string, most: number): ListLimits => ({ name: `${item}s`, item, most });
 
-/** A key has at most 2,048 bytes. The exclusive end of a range may need one more. */
+/** A key has at most 2,048 bytes. The exclusive end of a range may need one more byte. */
 const key = bytes("the key", 2_049);
 const value = bytes("the value", 64 * 1024);
 const version = number("the version", -1, maxCounter);
@@ -54,7 +54,7 @@ const mutation = record<Mutation>((io, it) => {
   };
 });
 
-/** An atomic write. Returns its version. */
+/** An atomic write. Returns the version of the keys that it wrote. */
 interface ConnectWrite extends Omit<AtomicWrite, "enqueues"> {
   readonly kind: "connectWrite";
 }
@@ -88,7 +88,7 @@ const readRange = record<ReadRange>((io, it) => ({
 
 /** Reads ranges of the table. */
 export interface ConnectQuery extends TableQuery {
-  /** Discriminates queries. */
+  /** The kind of query. */
   readonly kind: "connect";
 }
 
@@ -106,7 +106,7 @@ export const connectQuery: Definition<ConnectQuery> = {
   },
 };
 
-/** A write may append a versionstamp to a key of the maximum length. */
+/** A stored key can be longer than a key in a request, because a write may append a versionstamp to it. */
 const storedKey = bytes("the key", key.most + keySuffixBytes);
 
 const entry = record<KvEntry>((io, it) => ({
@@ -120,7 +120,7 @@ const range = record<ReadRangeOutput>((io, it) => ({ values: io.list(it.values, 
 
 /** The entries of the ranges. */
 export interface ConnectAnswer extends TableAnswer {
-  /** Discriminates answers. */
+  /** The kind of answer. */
   readonly kind: "connect";
 }
 

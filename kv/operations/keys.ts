@@ -13,9 +13,9 @@ const by: IntegerLimits = { name: "by", least: -largestNumber, most: largestNumb
 const newKey: TextLimits = { ...key, name: "the new key" };
 const limit: IntegerLimits = { name: "limit", least: 1, most: maxDeletedKeys };
 
-/** Replaces the value of a key. Returns its new version. */
+/** Replaces the value of a key. Returns the key's new version. */
 export interface Put {
-  /** Discriminates operations. */
+  /** The kind of operation. */
   readonly kind: "put";
   /** The key. */
   readonly key: string;
@@ -34,9 +34,9 @@ export const put: OperationDefinition<Put> = {
   apply: (state, it) => withLease(state, it.key, 0, state.store.put(it.key, it.value)),
 };
 
-/** Appends to a key's value; a missing key counts as empty. Returns its new version. */
+/** Appends to a key's value. A missing key counts as empty. Returns the key's new version. */
 export interface Append {
-  /** Discriminates operations. */
+  /** The kind of operation. */
   readonly kind: "append";
   /** The key. */
   readonly key: string;
@@ -55,7 +55,10 @@ export const append: OperationDefinition<Append> = {
   apply: ({ store }, it) => store.append(it.key, it.value),
 };
 
-/** Replaces the value of a key if it has the expected version; 0 means a missing key. Returns its new version. */
+/**
+ * Replaces the value of a key if the key has the expected version. Version 0 expects a missing key. Returns the key's
+ * new version.
+ */
 interface PutIfVersion {
   readonly kind: "putIfVersion";
   readonly key: string;
@@ -82,7 +85,7 @@ export const putIfVersion: OperationDefinition<PutIfVersion> = {
 
 /** Deletes a key. Returns 1 if it existed, otherwise 0. */
 export interface Delete {
-  /** Discriminates operations. */
+  /** The kind of operation. */
   readonly kind: "delete";
   /** The key. */
   readonly key: string;
@@ -126,7 +129,7 @@ export const deletePrefix: OperationDefinition<DeletePrefix> = {
 
 /** Adds to the decimal integer that a key holds; a missing key counts as 0. Returns the sum. */
 export interface Increment {
-  /** Discriminates operations. */
+  /** The kind of operation. */
   readonly kind: "increment";
   /** The key. */
   readonly key: string;
@@ -150,7 +153,7 @@ export const increment: OperationDefinition<Increment> = {
  * revoked. Returns the key's new version.
  */
 export interface PutWithLease {
-  /** Discriminates operations. */
+  /** The kind of operation. */
   readonly kind: "putWithLease";
   /** The key. */
   readonly key: string;

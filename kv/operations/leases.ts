@@ -75,8 +75,8 @@ export const revokeLease: OperationDefinition<RevokeLease> = {
 
 /**
  * Deletes the keys of expired leases and the expired keys of `Deno.openKv`. Returns the number of deleted keys. The
- * leader proposes this when the earliest expiry is due. Proposing it too early or twice is harmless, since cluster time
- * determines what has expired.
+ * leader proposes this operation when the earliest expiry time is reached. Proposing it too early or twice is harmless,
+ * since cluster time determines what has expired.
  */
 interface ExpireLeases {
   readonly kind: "expireLeases";

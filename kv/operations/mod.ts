@@ -1,8 +1,8 @@
 /**
  * The table of all operations. `CONTRIBUTING.md` explains how to add one.
  *
- * Operation codes are independent of the codes of shard group commands (`kv/shards/commands.ts`): an operation is always
- * nested inside a command.
+ * Operation codes are independent of the codes of shard group commands (`kv/shards/commands.ts`), because an operation
+ * is always nested inside a command.
  *
  * @module
  */
@@ -57,7 +57,10 @@ export function execute(state: KvState, operation: Operation, context: CommandCo
   return definition.apply(state, operation, context);
 }
 
-/** Returns the keys and prefixes that an access token must cover; empty if only an unrestricted token allows the operation. */
+/**
+ * Returns the keys and prefixes that an access token must cover to allow the operation. An empty list means that the
+ * operation requires an unrestricted token.
+ */
 export function scopeOfOperation(operation: Operation): readonly string[] {
   const scope = byKind.get(operation.kind)?.scope;
   if (scope === "keys") return operations.keysOf(operation);
@@ -66,12 +69,15 @@ export function scopeOfOperation(operation: Operation): readonly string[] {
 
 const returningValues = new Set(operationDefinitions.filter((one) => one.maxResultBytes > 0).map(({ kind }) => kind));
 
-/** Returns whether the result of an operation can be a value. */
+/** Returns whether an operation can return a key's value rather than a number. */
 export function returnsValue({ kind }: Operation): boolean {
   return returningValues.has(kind);
 }
 
-/** Returns a reason to reject a client's request if it contains a leader-only operation; otherwise null. */
+/**
+ * If a client's request contains an operation that only the leader may propose, returns the reason for rejecting it.
+ * Otherwise returns null.
+ */
 export function rejectInternalOperation(request: ServiceRequest<Operation, unknown>): string | null {
   if (request.kind !== "execute" || request.command.kind === "open" || request.command.kind === "tokens") return null;
   const refused = request.command.commands.find((one) => one !== null && byKind.get(one.kind)?.leaderOnly);

@@ -1,7 +1,7 @@
 /**
- * The type of an operation's definition, and the limits of common fields. Each operation is defined in one place: its
- * type, its fields with their limits, and its effect. The encoding, the validation of arguments and the keys that
- * select its shard are derived from that definition.
+ * The `OperationDefinition` type, and the limits of fields that several operations share. Each operation is defined in
+ * one place, which gives its type, its fields with their limits, and its effect. The encoding, the validation of
+ * arguments and the keys that select its shard are derived from that definition.
  *
  * @module
  */
@@ -28,9 +28,9 @@ export interface KvState {
 
 /** Describes an operation or a query for messages that begin with "Cannot". */
 export interface Described {
-  /** A verb phrase for the action; the kind by default. */
+  /** A verb phrase for the action. Defaults to the `kind` of the operation or query. */
   readonly verb?: string;
-  /** The property that holds the object of the verb; "key" by default. */
+  /** The name of the property whose value follows the verb in the message. Defaults to "key". */
   readonly names?: string;
 }
 
@@ -43,26 +43,35 @@ export function describe({ verb, names = "key" }: Described, item: { readonly ki
 }
 
 /**
- * The definition of an operation. One that returns a value, not a number, has the type `OperationDefinition<Item, Outcome>`.
- * `tests/kv/operations/definitions_test.ts` checks what the types cannot.
+ * The definition of an operation. If the operation returns a value rather than a number, use the type
+ * `OperationDefinition<Item, Outcome>`. `tests/kv/operations/definitions_test.ts` checks the rules that the types
+ * cannot express.
  */
 export interface OperationDefinition<Item extends { readonly kind: string }, Result extends Outcome = NumericOutcome>
   extends Definition<Item>, Described {
   /**
-   * The first cluster version that has the operation; 0 for those of the first release. A new operation needs a new version
-   * (`raft/core/version.ts`), or it would reach replicas that cannot decode it.
+   * The first cluster version that supports the operation, or 0 if the first release already had it. A new operation
+   * needs a new cluster version (see `raft/core/version.ts`). Otherwise it would reach replicas that cannot decode it.
    */
   readonly since: number;
   /**
-   * The data that it reads or writes. This decides which access tokens allow it, and how a sharded store routes it.
-   * - "keys": only the keys and locks in its fields with the limits {@link key} or {@link lockName}. They select the shard.
-   * - "prefix": the keys that begin with its `prefix`, which are in all shards.
-   * - "store": anything else. Tokens that are restricted to a prefix do not allow it.
+   * The data that the operation reads or writes. This decides which access tokens allow the operation, and how a
+   * sharded store routes it.
+   * - "keys": only the keys and locks that it names. These are the fields declared with the limits {@link key} or
+   *   {@link lockName}, and they select the shard.
+   * - "prefix": the keys that begin with its `prefix`. These keys can be in any shard.
+   * - "store": anything else. Tokens that are restricted to a prefix do not allow such an operation.
    */
   readonly scope: "keys" | "store" | (Item extends { readonly prefix: string } ? "prefix" : never);
-  /** The maximum size of the value that it returns, in bytes, at most `maxValueBytes`; 0 if it returns a number. */
+  /**
+   * Maximum size, in bytes, of the value that the operation returns. It must not exceed `maxValueBytes`. Use 0 if the
+   * operation returns a number.
+   */
   readonly maxResultBytes: ValueResult extends Result ? number : 0;
-  /** Whether only the leader may propose it (`kv/server/leader_tasks.ts`), not clients; false by default. */
+  /**
+   * If true, only the leader may propose the operation (see `kv/server/leader_tasks.ts`), and clients may not. False by
+   * default.
+   */
   readonly leaderOnly?: true;
   /**
    * Executes the operation and returns its outcome. It must be deterministic, must not throw, and must change nothing if it
@@ -71,22 +80,22 @@ export interface OperationDefinition<Item extends { readonly kind: string }, Res
   apply(state: KvState, item: Item, context: CommandContext): Result;
 }
 
-/** A key. It selects the shard. */
+/** The limits of a key. A field with these limits selects the shard. */
 export const key: TextLimits = { name: "the key", least: 1, most: maxKeyBytes, isKey: true };
-/** The name of a lock. It selects the shard. */
+/** The limits of a lock name. A field with these limits selects the shard. */
 export const lockName: TextLimits = { name: "the name", least: 1, most: maxKeyBytes, isKey: true };
-/** A key prefix or a range bound; may be "". */
+/** The limits of a key prefix or a range bound. Both may be empty. */
 export const prefix: TextLimits = { name: "the prefix", least: 0, most: maxKeyBytes };
-/** A value. */
+/** The limits of a value. */
 export const value: TextLimits = { name: "the value", least: 0, most: maxValueBytes, advice: ", or use putJson" };
-/** The expected version of a key. */
+/** The limits of a key's expected version. */
 export const version: IntegerLimits = {
   name: "the version",
   least: 0,
   most: maxCounter,
   advice: "use 0 for a missing key, or the version that a read has returned",
 };
-/** The fencing token of a lock. */
+/** The limits of a lock's fencing token. */
 export const token: IntegerLimits = { name: "token", least: 1, most: maxCounter };
-/** The id of a lease. */
+/** The limits of a lease id. */
 export const lease: IntegerLimits = { name: "lease", least: 1, most: maxCounter };

@@ -1,6 +1,7 @@
 /**
- * The queries of the store. Like an operation, each is defined in one place. To add a query, define it, add it to the
- * table `all`, define its answer in `answers.ts` unless an existing one fits, and add a method to the Clerk.
+ * The queries of the store. Like an operation, each query is defined in one place. To add a query, define it here and
+ * add it to the `all` table. Then define its answer in `answers.ts`, unless an existing answer fits, and add a method
+ * to the Clerk.
  *
  * @module
  */
@@ -20,7 +21,7 @@ const thresholds = defineThresholds("kvQueries", {
   pageBytes: { normal: maxPageBytes, tiny: 32 },
   /** Maximum number of keys that one `sizes` query visits. */
   sizedKeys: { normal: maxSizedKeys, tiny: 1 },
-  /** A `sizes` answer is cut off once its prefixes exceed this many bytes. */
+  /** Maximum bytes of prefixes in a `sizes` answer. The page ends once this limit is exceeded. */
   sizedBytes: { normal: 1024 * 1024, tiny: 16 },
 });
 
@@ -58,7 +59,7 @@ export interface KeySelection {
   readonly prefix: string;
   /** The inclusive lower bound. */
   readonly from: string;
-  /** The exclusive upper bound; null for none. */
+  /** The exclusive upper bound, or null if there is no upper bound. */
   readonly to: string | null;
 }
 
@@ -67,7 +68,7 @@ const to = { ...prefix, name: "to" };
 
 /** Reads a page of a range from a single state of the store. */
 export interface RangeQuery extends KeySelection {
-  /** Discriminates queries. */
+  /** The kind of query. */
   readonly kind: "range";
   /** The `cursor` of the previous page; null for the first page. */
   readonly cursor: string | null;
@@ -122,7 +123,7 @@ interface SizesQuery {
   readonly kind: "sizes";
   /** Only keys with this prefix are counted. */
   readonly prefix: string;
-  /** Each of these characters is a separator. Keys without a separator form the group `prefix`. */
+  /** Each of these characters is a separator. Keys without a separator are counted under `prefix` itself. */
   readonly separators: string;
   /** The `cursor` of the previous answer; null in the first query. */
   readonly cursor: string | null;
@@ -157,7 +158,7 @@ const lock: QueryDefinition<LockQuery> = {
   answer({ locks, clusterTimeMs }, it) {
     const held = locks.held(it.name, clusterTimeMs);
     if (held === null) return { kind: "lock", token: 0, remainingMs: 0 };
-    // After restoring a snapshot that has no cluster time, clusterTimeMs may predate the acquisition of the lock.
+    // If the restored snapshot had no cluster time, `clusterTimeMs` may be earlier than the time the lock was acquired.
     const remainingMs = Math.min(held.leaseMs, held.expiresAtMs - clusterTimeMs);
     return { kind: "lock", token: held.token, remainingMs };
   },
@@ -215,7 +216,7 @@ const leases: QueryDefinition<LeasesQuery> = {
  * backpressure, and lets the client resume on any other node.
  */
 export interface WatchQuery extends WatchSelection, WatchPosition {
-  /** Discriminates queries. */
+  /** The kind of query. */
   readonly kind: "watch";
   /** The maximum size of the answer in bytes. An answer with a single change may exceed it. */
   readonly maxBytes: number;
@@ -309,7 +310,7 @@ function sizesOf({ store }: ReadableState, { prefix, separators, cursor }: Sizes
   const [first, until] = boundsOf({ prefix, from: "", to: null });
   const groups = new Map<string, { prefix: string; keys: number; bytes: number }>();
   let [seen, answerBytes, last] = [0, 0, cursor];
-  // Access tokens are checked against the prefix, so a cursor must not escape it.
+  // Access tokens are checked against the prefix, so a cursor must not give access to keys outside the prefix.
   const from = cursor === null || cursor < first ? first : `${cursor}\0`;
   for (const [key, entry] of store.entries.range(from, until)) {
     if (seen++ === thresholds.sizedKeys || answerBytes > thresholds.sizedBytes) {
@@ -328,7 +329,10 @@ function sizesOf({ store }: ReadableState, { prefix, separators, cursor }: Sizes
   return { kind: "sizes", sizes: [...groups.values()], cursor: null };
 }
 
-/** Returns `key` up to and including the first separator after `prefix`, or `prefix` if there is none. Compares code points. */
+/**
+ * Returns `key` up to and including the first separator after `prefix`. Returns `prefix` if there is no such separator.
+ * Characters are compared as code points.
+ */
 function groupOf(key: string, prefix: string, separators: string): string {
   let end = prefix.length;
   for (const character of key.slice(end)) {

@@ -1,5 +1,6 @@
 /**
- * Operations with which the leader changes the replicated settings of the store: its quota, and monotonic key versions.
+ * Operations that the leader uses to change the replicated settings of the store: the quota, and whether key versions
+ * are monotonic.
  *
  * @module
  */
@@ -37,7 +38,7 @@ const above: IntegerLimits = { name: "above", least: 0, most: maxCounter };
 /** Enables monotonic key versions: no key has the same version twice. See `Store.keepVersions`. Returns 0. */
 interface KeepVersions {
   readonly kind: "keepVersions";
-  /** New keys start above this version. */
+  /** The versions of new keys start above this version. */
   readonly above: number;
 }
 

@@ -30,7 +30,7 @@ const keyWrites: readonly OperationDefinition<KeyWrite>[] = [put, append, delete
 const keyWriteShape: OneOf<KeyWrite> = new OneOf<KeyWrite>("operation of a transaction", keyWrites);
 const byKind = new Map(keyWrites.map((definition) => [definition.kind, definition]));
 
-/** The key has this version, 0 if it is missing. */
+/** The key has this version. A missing key has version 0. */
 interface VersionIs {
   readonly kind: "version";
   readonly key: string;
@@ -60,17 +60,17 @@ const valueIs: Definition<ValueIs> = {
 const comparisonShape: OneOf<Comparison> = new OneOf<Comparison>("comparison", [versionIs, valueIs]);
 
 /**
- * Executes the writes in `then` if all comparisons hold, otherwise those in `else`. Changes nothing if a write fails.
- * Returns 1 if the comparisons held, otherwise 0.
+ * Executes the writes in `then` if all comparisons hold, and the writes in `else` otherwise. Changes nothing if a write
+ * fails. Returns 1 if the comparisons held, otherwise 0.
  */
 export interface Transaction {
-  /** Discriminates operations. */
+  /** The kind of operation. */
   readonly kind: "transaction";
   /** The conditions. `comparisons`, `then` and `else` have at most `maxTransactionOperations` items in total. */
   readonly comparisons: readonly Comparison[];
-  /** Executed in this order if all comparisons hold. */
+  /** The writes to execute, in order, if all comparisons hold. */
   readonly then: readonly KeyWrite[];
-  /** Executed in this order otherwise. */
+  /** The writes to execute, in order, if any comparison fails. */
   readonly else: readonly KeyWrite[];
 }
 
@@ -102,7 +102,10 @@ export const transaction: OperationDefinition<Transaction> = {
   apply: transact,
 };
 
-/** If a write fails, undoes the earlier writes in reverse order, so that the transaction changes nothing. */
+/**
+ * Executes a transaction. If a write fails, undoes the earlier writes in reverse order, so that the transaction changes
+ * nothing.
+ */
 function transact(state: KvState, it: Transaction, context: CommandContext): NumericOutcome {
   const { store, leases } = state;
   const { deletedVersion } = store;

@@ -10,11 +10,9 @@ import type { Platform } from "../../raft/mod.ts";
 import { defaultUpgradeAfterMs, type VersionObstacle } from "../../raft/node/members_port.ts";
 import type { Clock, Timer } from "../../raft/ports/clock.ts";
 
-/**
- * The maximum interval between two checks, needed because wall clocks can jump, and the interval while a lease is
- * overdue. Both in milliseconds.
- */
+/** Maximum interval between two checks, in milliseconds. A maximum is needed because wall clocks can jump. */
 const maxCheckIntervalMs = 1000;
+/** Interval between two checks, in milliseconds, while an expired lease has not been removed yet. */
 const overdueIntervalMs = 50;
 
 interface LeaseExpirerOptions {
@@ -37,8 +35,8 @@ interface LeaseExpirerOptions {
  * cluster time at execution determines which leases have expired, so a proposal that is early, duplicated or from a
  * former leader is harmless.
  *
- * The timer runs on every member, since any of them may be the leader when it fires. It is stopped while there are no
- * leases.
+ * The timer runs on every member, since any member may be the leader when the timer fires. The timer is stopped while
+ * there are no leases.
  */
 export class LeaseExpirer {
   readonly #options: LeaseExpirerOptions;
@@ -98,14 +96,14 @@ const mebibyte = 1024 * 1024;
 
 /**
  * The default size of V8's young generation. It counts towards the heap limit, so long-lived objects must fit into the
- * rest.
+ * rest of the heap.
  */
 const youngGenerationBytes = 96 * mebibyte;
 /** Memory that a node needs besides its keys. */
 const programBytes = 16 * mebibyte;
 /**
- * The share of memory used for keys. The rest is for overwritten values that await garbage collection or that a
- * snapshot still uses.
+ * The fraction of memory that is used for keys. The rest is reserved for overwritten values, which stay in memory until
+ * no snapshot uses them and they are garbage collected.
  */
 const keysShare = 0.6;
 
@@ -120,7 +118,7 @@ export function quotaFor({ heapLimitBytes = getHeapStatistics().heap_size_limit 
 }
 
 interface QuotaUpdaterOptions {
-  /** The quota that fits this node. */
+  /** The quota that fits into this node's memory, in bytes. */
   readonly quotaBytes: number;
   /** Returns the current quota. */
   readonly current: () => number;
@@ -158,7 +156,7 @@ export class QuotaUpdater {
 
 // Monotonic key versions require a cluster version that older releases do not support.
 
-/** How often a leader checks whether it can enable monotonic key versions, in milliseconds. */
+/** Interval, in milliseconds, at which a leader checks whether it can enable monotonic key versions. */
 const upgradeCheckMs = 5_000;
 
 interface VersionUpgraderOptions {
@@ -170,13 +168,16 @@ interface VersionUpgraderOptions {
   /** Proposes a command that calls `Store.keepVersions` on all replicas. */
   readonly propose: (above: number, onSettled: () => void) => void;
   readonly clock: Clock;
-  /** How long all members must have supported the cluster version; {@link defaultUpgradeAfterMs} by default. */
+  /**
+   * How long all members must have supported the cluster version before it is raised. Defaults to
+   * {@link defaultUpgradeAfterMs}.
+   */
   readonly upgradeAfterMs?: number | undefined;
 }
 
 /**
  * Enables monotonic key versions while this node is the leader. A new cluster already has the required cluster version,
- * so the leader's entry precedes all client writes.
+ * so the entry that enables them precedes all client writes.
  */
 export class VersionUpgrader {
   readonly #options: VersionUpgraderOptions;
@@ -207,7 +208,7 @@ export class VersionUpgrader {
       else if (failure !== null) retryAfter(Math.min(upgradeCheckMs, Math.max(retryMs, upgradeAfterMs)));
       else {
         const above = due() ?? 0;
-        // Retry later in case the entry is lost, or immediately if keys were deleted just before it.
+        // Retry later in case the entry is lost. If keys were deleted just before the entry, retry immediately.
         propose(above, () => retryAfter(due() === above ? retryMs : 0));
       }
     });

@@ -3,8 +3,9 @@
  * therefore the same on all servers. Servers that share a directory save each backup only once, and a restarted server
  * skips a backup that already exists.
  *
- * Several clusters may share a directory, too. The cluster id in a file's header determines its owner, never the file
- * name alone: one cluster's state is never saved under another's name, and another cluster's files are never deleted.
+ * Several clusters may share a directory, too. A file belongs to the cluster whose id is in its header, regardless of
+ * the file name. The scheduler never saves one cluster's state under the name of another cluster, and never deletes
+ * another cluster's files.
  *
  * @module
  */
@@ -28,14 +29,15 @@ export interface BackupSchedule {
 type SavingService = Pick<Service<unknown, unknown, unknown, unknown>, "address" | "status" | "tell" | "metrics">;
 
 /**
- * The polling interval while the server has not joined a cluster, and the maximum delay before a retry, in
- * milliseconds.
+ * `joinPollMs` is the polling interval while the server has not joined a cluster. `maxRetryMs` is the maximum delay
+ * before a failed backup is retried.
  */
 const [joinPollMs, maxRetryMs] = [1_000, 60_000];
 /** The maximum jitter added to a backup's due time, in milliseconds. */
 const maxJitterMs = 600_000;
 /**
- * The maximum interval between two checks of the directory, in milliseconds. Other programs may delete files from it.
+ * Maximum interval between two checks of the directory, in milliseconds. Regular checks are needed because other
+ * programs may delete backups.
  */
 const maxCheckIntervalMs = 3_600_000;
 
@@ -86,7 +88,7 @@ export class BackupScheduler {
     if (!this.#closing.signal.aborted) this.#timer = this.#clock.after(pauseMs, () => this.#checking = this.#check());
   }
 
-  /** Returns the milliseconds until the next check. */
+  /** Saves a backup if one is due. Returns the time until the next check, in milliseconds. */
   async #saveIfDue(): Promise<number> {
     const { directory } = this.#schedule;
     const cluster = this.#service.status().clusterId;
@@ -94,8 +96,8 @@ export class BackupScheduler {
     const clock = this.#clock;
     const dueMs = Math.floor(clock.wallMs() / this.#everyMs) * this.#everyMs;
     const due = backupName(cluster, dueMs);
-    // Backups dated in the future come from a wrong clock and rank as the oldest. The exception is the next due backup,
-    // which another server may already have saved.
+    // A backup that is dated in the future was saved with a wrong clock, and ranks as the oldest. The exception is the
+    // next scheduled backup, which another server may already have saved.
     const next = backupName(cluster, dueMs + this.#everyMs);
     const rank = (name: string): string => name > next ? "" : name;
     const newestFirst = (a: string, b: string): number => rank(a) < rank(b) ? 1 : rank(a) > rank(b) ? -1 : 0;
@@ -113,8 +115,8 @@ export class BackupScheduler {
       this.#service.tell?.("backupSaved", `saved ${directory}/${due}`);
       await this.#deleteOld([...new Set([due, ...found])].sort(newestFirst));
     }
-    // With jitter, one of the servers that share the directory saves the next backup first, and the others usually find
-    // it.
+    // If several servers share the directory, jitter makes one of them save the next backup first. The other servers
+    // then usually find that backup and skip their own.
     const jitterMs = this.#random.next() * Math.min(maxJitterMs, this.#everyMs / 10);
     return Math.min(maxCheckIntervalMs, dueMs + this.#everyMs - clock.wallMs() + jitterMs);
   }
@@ -143,15 +145,15 @@ export class BackupScheduler {
   }
 
   /**
-   * Returns the names of this cluster's backups. Earlier releases could save another cluster's state under such a name.
-   * Such a file is renamed, so that it is not counted, deleted or restored by accident.
+   * Returns the names of this cluster's backups. Earlier releases could save another cluster's state under this
+   * cluster's name. This method renames such a file, so that it is not counted, deleted or restored by accident.
    */
   async #ownBackups(cluster: string): Promise<string[]> {
     const { directory } = this.#schedule;
     const own: string[] = [];
     for (const name of (await readdir(directory)).filter((name) => isBackupOf(cluster, name))) {
       const path = `${directory}/${name}`;
-      // A file that cannot be read is reported when it is opened.
+      // If the file cannot be read, the error is reported later, when `#findNewest` opens it.
       const holder = await clusterIdOfBackup(path).catch(() => null) ?? cluster;
       if (holder === cluster) {
         own.push(name);
@@ -180,7 +182,10 @@ export class BackupScheduler {
     this.#newest = null;
   }
 
-  /** Deletes all but the newest `keep` backups. Called only after a successful save, so at least one is intact. */
+  /**
+   * Deletes all but the newest `keep` backups. It is called only after a successful save, so at least one intact backup
+   * remains.
+   */
   async #deleteOld(names: readonly string[]): Promise<void> {
     const { directory, keep = 14 } = this.#schedule;
     for (const name of names.slice(keep)) await rm(`${directory}/${name}`, { force: true });

@@ -19,8 +19,9 @@ export type KvServerOptions = ServiceOptions & {
   /** Saves backups periodically; off by default. */
   readonly backups?: BackupSchedule | undefined;
   /**
-   * After an upgrade from a release without monotonic key versions, the leader enables them once all members have run
-   * the new release for this long, in milliseconds; 10 minutes by default. Until then, members can be downgraded.
+   * Delay, in milliseconds, before monotonic key versions are enabled after an upgrade from a release without them.
+   * Defaults to 10 minutes. The delay starts once all members run the new release. Until it ends, members can be
+   * downgraded.
    */
   readonly upgradeAfterMs?: number | undefined;
 };
@@ -28,7 +29,7 @@ export type KvServerOptions = ServiceOptions & {
 /** The replicated service of the store. */
 export type KvService = Service<Operation, Outcome, KvQuery, KvAnswer>;
 
-/** A task that runs until it is closed, which happens before the service stops. */
+/** A task that runs until it is closed. The server closes its tasks before it stops the service. */
 export interface BackgroundTask {
   close(): void | Promise<void>;
 }
@@ -42,15 +43,15 @@ export interface LeaderContext {
 
 /** The parts of a server that a {@link ServerRole} reads. */
 export interface RoleContext {
-  /** A function, because restoring a snapshot replaces the store. */
+  /** Returns the store. This is a function because restoring a snapshot replaces the store. */
   readonly store: () => Store;
-  /** Null until the service has started; the first request can arrive before that. */
+  /** Returns the service, or null if it has not started yet. The first request can arrive before it has started. */
   readonly service: () => KvService | null;
 }
 
-/** Specializes a server for one use of the store. */
+/** Adapts a server to a special use of the store, such as the shard controller. */
 export interface ServerRole {
-  /** These replace the store's rules for accepting requests. */
+  /** The rules for accepting requests. They replace the store's default rules. */
   readonly rules: ServiceRules<Operation, KvQuery>;
   /** Starts the role's own background tasks. */
   startTasks(leader: LeaderContext): BackgroundTask[];
@@ -62,7 +63,7 @@ export interface RunningKvService {
   readonly tasks: readonly BackgroundTask[];
 }
 
-/** Starts a server of the store, in the role that `createRole` returns, if given. */
+/** Starts a server of the store. If `createRole` is given, the server takes the role that it returns. */
 export async function startKvService(
   options: KvServerOptions,
   createRole?: (context: RoleContext) => ServerRole,

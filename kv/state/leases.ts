@@ -4,10 +4,10 @@
  * The table is a deterministic function of the log. A lease's id is the sequence number of the command that granted it.
  * A lease expires in cluster time and cannot be renewed afterwards. The leader then proposes `expireLeases` to delete
  * its keys (see `kv/server/leader_tasks.ts`). One command deletes at most `maxDeletedKeys` keys. A lease cannot have
- * more than that, so its keys are deleted atomically.
+ * more keys than that, so all its keys are deleted atomically.
  *
- * A key is attached to at most one lease. Deleting the key detaches it, and so does a put or putIfVersion without a
- * lease; append and increment do not.
+ * A key is attached to at most one lease. Deleting the key detaches it from its lease, and so does a `put` or
+ * `putIfVersion` without a lease. `append` and `increment` leave the key attached.
  *
  * @module
  */
@@ -16,7 +16,10 @@ import { OrderedMap, type OrderedMapView } from "../../raft/collections/ordered_
 import { defineThresholds } from "../../raft/ports/thresholds.ts";
 
 const thresholds = defineThresholds("kvLeases", {
-  /** Maximum number of leases plus keys that one command expires; a single lease may exceed it. Replicated. */
+  /**
+   * Maximum number of leases and keys, counted together, that one command expires. A single lease with its keys may
+   * exceed this limit. Replicated.
+   */
   expiryBatch: { normal: maxDeletedKeys, tiny: 1 },
 });
 
@@ -24,7 +27,7 @@ const thresholds = defineThresholds("kvLeases", {
 export interface LeaseTableOptions {
   /** See `kv/limits.ts`. */
   readonly maxLeases?: number;
-  /** Maximum number of keys per lease, and of keys that one command deletes. */
+  /** Maximum number of keys per lease. It is also the maximum number of keys that one command deletes. */
   readonly maxKeysPerLease?: number;
 }
 
@@ -34,7 +37,7 @@ export interface Lease {
   readonly id: number;
   /** The time to live, in milliseconds of cluster time. */
   readonly ttlMs: number;
-  /** The lease is alive while cluster time < expiresAtMs. */
+  /** The cluster time at which the lease expires, in milliseconds. */
   readonly expiresAtMs: number;
   /** Number of keys that are attached to it. */
   readonly keyCount: number;
@@ -69,7 +72,7 @@ export interface FrozenLeases {
 export class LeaseTable {
   readonly #maxLeases: number;
   readonly #maxKeys: number;
-  /** Insertion order is ascending order of id, since ids only increase. */
+  /** The leases by id. Ids only increase, so the map's insertion order is also ascending order of id. */
   readonly #leases = new Map<number, TimedLease>();
   /** Maps each attached key to its lease id. */
   readonly #byKey = new OrderedMap<number>();
@@ -96,14 +99,17 @@ export class LeaseTable {
     return this.#alive(id, nowMs);
   }
 
-  /** Yields the leases that are alive at this cluster time and have an id > `after`, in ascending order of id. */
+  /**
+   * Yields the leases that are alive at this cluster time and have an id greater than `after`, in ascending order of
+   * id.
+   */
   *list(after: number, nowMs: number): IterableIterator<Lease> {
     for (const lease of this.#leases.values()) {
       if (lease.id > after && nowMs < lease.expiresAtMs) yield lease;
     }
   }
 
-  /** Grants a lease; returns false if there are too many. `id` must be greater than all earlier ids. */
+  /** Grants a lease. Returns false if there are too many leases. `id` must be greater than all earlier ids. */
   grant(id: number, ttlMs: number, nowMs: number): boolean {
     if (this.#leases.size >= this.#maxLeases) return false;
     this.load(id, ttlMs, nowMs + ttlMs);
@@ -118,19 +124,19 @@ export class LeaseTable {
     return true;
   }
 
-  /** Returns "ok" if the key can be attached to the lease, otherwise the reason. */
+  /** Returns "ok" if the key can be attached to the lease, or else the reason why it cannot. */
   checkAttach(id: number, key: string, nowMs: number): "ok" | "unknownLease" | "leaseFull" {
     const lease = this.#alive(id, nowMs);
     if (lease === null) return "unknownLease";
     return lease.keys.size < this.#maxKeys || lease.keys.has(key) ? "ok" : "leaseFull";
   }
 
-  /** Returns the id of the lease that a key is attached to; 0 for none. */
+  /** Returns the id of the lease that a key is attached to, or 0 if the key has no lease. */
   leaseOf(key: string): number {
     return this.#byKey.size === 0 ? 0 : this.#byKey.get(key) ?? 0;
   }
 
-  /** Attaches a key to a lease, detaching it from its previous one. With id 0, only detaches it. */
+  /** Attaches a key to a lease, and detaches the key from its previous lease. If `id` is 0, only detaches the key. */
   attach(key: string, id: number): void {
     const before = this.leaseOf(key);
     if (before === id) return;
@@ -143,7 +149,7 @@ export class LeaseTable {
     }
   }
 
-  /** Removes a lease and returns its keys, sorted; null if it is not alive. */
+  /** Removes a lease and returns its keys in sorted order. Returns null if the lease is not alive. */
   revoke(id: number, nowMs: number): readonly string[] | null {
     const lease = this.#alive(id, nowMs);
     return lease === null ? null : this.#remove(lease);
@@ -208,7 +214,7 @@ export class LeaseTable {
 
   #remove(lease: TimedLease): readonly string[] {
     this.#leases.delete(lease.id);
-    // Sorted, since the order of insertion may differ between replicas after a restore.
+    // Sort the keys, because their insertion order may differ between replicas after a restore.
     const keys = [...lease.keys].sort((a, b) => a < b ? -1 : 1);
     for (const key of keys) this.#byKey.delete(key);
     return keys;

@@ -6,7 +6,8 @@
  *
  * The table is a deterministic function of the log. A lock is released when its lease expires in cluster time, which
  * advances only with log entries. An attempt to acquire a lock is a log entry too, so waiting clients advance the time
- * themselves. Expired locks stay in the table until the next sweep, but are invisible to commands and queries.
+ * themselves. Expired locks stay in the table until the next sweep removes them, but commands and queries do not see
+ * them.
  *
  * @module
  */
@@ -34,7 +35,7 @@ export interface LockEntry {
   readonly token: number;
   /** The lease duration, in milliseconds of cluster time. */
   readonly leaseMs: number;
-  /** The lock is held while cluster time < expiresAtMs. */
+  /** The cluster time at which the lock expires, in milliseconds. */
   readonly expiresAtMs: number;
 }
 
@@ -45,7 +46,7 @@ const full: NumericOutcome = { kind: "failed", reason: "storeFull" };
 export class LockTable {
   readonly #maxLocks: number;
   readonly #locks = new OrderedMap<LockEntry>();
-  /** Size of the table at which expired locks are removed. */
+  /** The table size that triggers the next sweep, which removes expired locks. */
   #sweepAt = thresholds.sweepSlack;
   /** No lease in the table expires before this cluster time. */
   #firstExpiryMs = Infinity;

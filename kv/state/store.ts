@@ -5,15 +5,15 @@
  * version. Appending a string to bytes, or bytes to a string, fails.
  *
  * **Key versions are monotonic**: no key has the same version twice. Otherwise a conditional write could overwrite a
- * key that was deleted and recreated after the client read it (the ABA problem). A new key starts above the highest
- * version of any deleted key. The store therefore needs one number instead of a tombstone per key, and versions start
- * at 1 until something is deleted. Before cluster version 6, every new key starts at 1; {@link Store.keepVersions}
- * switches to the new rule at the same log entry on all replicas.
+ * key that was deleted and recreated after the client read it (the ABA problem). The version of a new key starts above
+ * the highest version of any deleted key. The store therefore needs one number instead of a tombstone per key, and
+ * versions start at 1 until something is deleted. Before cluster version 6, every new key starts at version 1.
+ * {@link Store.keepVersions} switches to the new rule at the same log entry on all replicas.
  *
- * The cost of an append depends on the length of the suffix, not of the value. Strings rely on the engine's ropes, and
- * the UTF-8 length and the hash are updated incrementally. Byte values grow in a buffer with spare capacity: an entry
- * is a view of a prefix of the buffer, and the next entry may be a longer view of the same buffer, because written
- * bytes never change.
+ * The cost of an append depends on the length of the suffix, not on the length of the value. For strings, this relies
+ * on the JavaScript engine's rope representation. The UTF-8 length and the hash are updated incrementally. A byte value
+ * grows in a buffer with spare capacity, and an entry holds a subarray from the start of that buffer. The next entry
+ * can hold a longer subarray of the same buffer, because bytes never change once they are written.
  *
  * @module
  */
@@ -28,17 +28,20 @@ import { defineThresholds } from "../../raft/ports/thresholds.ts";
 // The outcome of an operation is a number, a value or a failure. It is sent to the client, and cached in the client's
 // session to deduplicate retries.
 
-/** The reasons why a write to one key can fail. The index is the code on the wire, so only append to this list. */
+/**
+ * The reasons why a write to one key can fail. A reason's position in this list is its code on the wire, so add new
+ * reasons only at the end.
+ */
 const writeFailures = [
   /** A string was appended to bytes, or bytes to a string. */
   "wrongType",
   /** The value would exceed `maxValueBytes`. */
   "valueTooLarge",
-  /** The keys and values would exceed the quota, or there are `maxLocks` locks or `maxLeases` leases. */
+  /** The keys and values would exceed the quota, or the store already has `maxLocks` locks or `maxLeases` leases. */
   "storeFull",
   /** The value to increment is not a decimal integer. */
   "notANumber",
-  /** The number would exceed plus or minus 2^48. */
+  /** The absolute value of the result would exceed 2^48. */
   "outOfRange",
   /** The lease does not exist, has expired or was revoked. */
   "unknownLease",
@@ -55,11 +58,11 @@ export type OperationFailure =
   | { readonly kind: "failed"; readonly reason: WriteFailure }
   /** The transaction's write at this zero-based position failed. */
   | { readonly kind: "operationFailed"; readonly position: number; readonly reason: WriteFailure }
-  /** The key has this version (>= 1) instead of the expected one. */
+  /** The key has a different version than expected. `version` is its actual version, at least 1. */
   | { readonly kind: "versionMismatch"; readonly version: number }
   /** The operation requires a key that does not exist. */
   | { readonly kind: "noKey" }
-  /** The lock is held for `remainingMs` of cluster time, >= 1, unless it is renewed. */
+  /** The lock is already held. Unless it is renewed, it expires after `remainingMs` (at least 1) of cluster time. */
   | { readonly kind: "lockHeld"; readonly remainingMs: number }
   /** The lock is not held under this token. */
   | { readonly kind: "lockNotHeld" }
@@ -68,12 +71,12 @@ export type OperationFailure =
   /** An atomic write for `Deno.openKv` was rejected. The message is passed to the calling program. */
   | { readonly kind: "refused"; readonly message: string };
 
-/** A number if the operation succeeded; each operation documents its meaning. */
+/** A number if the operation succeeded, otherwise a failure. Each operation documents what its number means. */
 export type NumericOutcome = number | OperationFailure;
 
 /** The result of an operation that returns a value. Create it with {@link valueResult}. */
 export interface ValueResult extends ReadResult {
-  /** Distinguishes it from failures. */
+  /** Distinguishes this result from failures. */
   readonly kind: "value";
 }
 
@@ -81,22 +84,25 @@ export interface ValueResult extends ReadResult {
 export type Outcome = NumericOutcome | ValueResult;
 
 /**
- * Returns a value and its version as an outcome. Drops all other properties: replicas compare digests of outcomes, so an
- * outcome must equal the copy that is decoded from a snapshot.
+ * Returns a value and its version as an outcome, without any other properties. Replicas compare digests of outcomes, so
+ * an outcome must equal the copy that is decoded from a snapshot.
  */
 export function valueResult({ value, version }: ReadResult): ValueResult {
   return { kind: "value", value, version };
 }
 
-/** A key's value. Immutable, so that views of the store may share it. */
+/** A key's value. Immutable, so that snapshots of the store may share it. */
 export interface StoreEntry {
   /** The value. Do not mutate the bytes. */
   readonly value: string | Uint8Array;
-  /** Incremented by each write; >= 1, and greater than all versions of deleted keys with this name. */
+  /**
+   * The key's version, which each write increments. It is at least 1, and greater than any version that the key had
+   * before it was deleted.
+   */
   readonly version: number;
-  /** The size of the value in bytes (UTF-8 for a string); <= maxValueBytes. */
+  /** The size of the value in bytes (UTF-8 for a string), at most `maxValueBytes`. */
   readonly bytes: number;
-  /** {@link continueHash} over the value. */
+  /** The hash of the value; see {@link continueHash}. */
   readonly hash: number;
 }
 
@@ -130,11 +136,11 @@ function failure(reason: WriteFailure): NumericOutcome {
   return { kind: "failed", reason };
 }
 
-/** The integers that {@link Store.increment} accepts. One with more digits would be out of range anyway. */
+/** The integers that {@link Store.increment} accepts. An integer with more digits would be out of range anyway. */
 const decimalInteger = /^-?\d{1,40}$/;
 
 const thresholds = defineThresholds("kvStore", {
-  /** A string's rope is flattened after this number of appends. */
+  /** Number of appends after which a string is flattened from a rope into contiguous memory. */
   ropeAppends: { normal: 1024, tiny: 1 },
 });
 
@@ -153,15 +159,18 @@ export interface StoreOptions {
 export class Store {
   readonly #entries = new OrderedMap<StoreEntry>();
   #bytes = 0;
-  /** Two sums over all entries, each modulo 2^32: see {@link hash}. */
+  /** The two halves of {@link hash}. Each is a sum over all entries, modulo 2^32. */
   #hashLow = 0;
   #hashHigh = 0;
   /** The key at which the next {@link scrub} starts. */
   #scrubFrom = "";
-  /** The bytes of values that {@link scrub} may still check; <= maxBytes + maxValueBytes. */
+  /**
+   * The number of bytes of values that {@link scrub} may still check. It is at most the `maxBytes` argument plus
+   * `maxValueBytes`.
+   */
   #scrubBudget = 0;
 
-  /** Writes that would raise {@link bytes} above this fail. */
+  /** The quota in bytes. A write fails if it would raise {@link bytes} above the quota. */
   quotaBytes: number;
 
   /** Receives every change, except those made by {@link load}. */
@@ -198,7 +207,10 @@ export class Store {
     return this.#keepsVersions;
   }
 
-  /** Enables monotonic key versions: new keys start above `above`, and above the version of every key deleted later. */
+  /**
+   * Enables monotonic key versions. From then on, a new key gets a version greater than the argument `above`, and
+   * greater than the version of every key that has been deleted since.
+   */
   keepVersions(above: number): void {
     if (this.#keepsVersions) this.deletedVersion = Math.max(this.deletedVersion, above);
     else {
@@ -230,7 +242,7 @@ export class Store {
     const previous = this.#entries.get(key);
     const { bytes, hash } = measure(emptyHash, value);
     if (bytes > maxValueBytes) return valueTooLarge;
-    // Copy bytes: a small view would keep a large network buffer alive.
+    // Copy a byte value, because a small subarray would keep a large network buffer in memory.
     const kept = typeof value === "string" ? value : value.slice();
     return this.#replace(key, previous, kept, bytes, hash);
   }
@@ -289,7 +301,7 @@ export class Store {
     return 1;
   }
 
-  /** Deletes the first `limit` keys that start with `prefix`, and calls `onDeleted` for each. Returns their number. */
+  /** Deletes the first `limit` keys that start with `prefix`, and calls `onDeleted` for each. Returns the number of deleted keys. */
   deletePrefix(prefix: string, limit: number, onDeleted: (key: string) => void = () => {}): NumericOutcome {
     const keys: string[] = [];
     for (const [key] of this.#entries.range(prefix, endOfPrefix(prefix))) {
@@ -308,7 +320,10 @@ export class Store {
     return this.#entries.get(key);
   }
 
-  /** Undoes writes to a key: restores an earlier result of {@link entry}. The caller restores {@link deletedVersion}. */
+  /**
+   * Undoes writes to a key by restoring an earlier result of {@link entry}. The caller must restore
+   * {@link deletedVersion}.
+   */
   undo(key: string, entry: StoreEntry | undefined): void {
     if (entry === undefined) this.delete(key);
     else this.#set(key, this.#entries.get(key), entry);
@@ -321,7 +336,7 @@ export class Store {
     this.#set(key, this.#entries.get(key), { value: kept, version, bytes, hash });
   }
 
-  /** All entries; valid until the next write. */
+  /** All entries. The result is valid only until the next write. */
   get entries(): OrderedMapView<StoreEntry> {
     return this.#entries;
   }
@@ -342,10 +357,10 @@ export class Store {
   }
 
   /**
-   * Verifies the next `maxEntries` entries, in key order, against their hashes. A bit flip in memory would not show up
-   * in {@link hash}, which is updated incrementally and never recomputed. Each call checks about `maxBytes` of values;
-   * a larger value is checked once enough budget has accumulated over several calls. Throws an error that names the
-   * corrupt key.
+   * Verifies the next `maxEntries` entries, in key order, against their hashes. This detects bit flips in memory, which
+   * would not show up in {@link hash} because that hash is updated incrementally and never recomputed. Each call checks
+   * about `maxBytes` of values. A larger value is checked once enough budget has accumulated over several calls. If a
+   * value is corrupt, throws an error that names its key.
    */
   scrub(maxEntries: number, maxBytes: number): void {
     this.#scrubBudget = Math.min(this.#scrubBudget + maxBytes, maxBytes + maxValueBytes);
@@ -389,7 +404,7 @@ export class Store {
     this.#entries.set(key, entry);
   }
 
-  /** Adds an entry to the sums, or subtracts it with `sign` -1. */
+  /** Adds an entry to the byte count and the hash. If `sign` is -1, subtracts the entry instead. */
   #count(keyHash: number, entry: StoreEntry, sign: 1 | -1): void {
     this.#bytes += sign * entry.bytes;
     const type = typeof entry.value === "string" ? 0 : 1;
@@ -484,6 +499,7 @@ export const outcomeShape: Shape<Outcome> = {
     else tagged.write(to, outcome);
   },
   read: (from) => from.isAtArray() ? tagged.read(from) : from.integer(),
-  // Limits the size of a reply and of the session table. Replicated: replicas expire sessions by it, so it must never change.
+  // This size limits replies and the session table. Replicas use it to decide which sessions to expire, so the formula
+  // must never change.
   bytesOf: (outcome) => typeof outcome === "object" && outcome.kind === "value" ? outcome.value.length : 0,
 };

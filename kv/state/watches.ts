@@ -2,14 +2,14 @@
  * The history of recent key changes, and the registry of watches that wait for changes.
  *
  * The history is not part of the replicated state. Each node keeps as much as its limits allow, and where the histories
- * of two nodes overlap, they are identical. Snapshots do not contain the history, so a node that restores one has no
- * earlier changes. A request for older changes is answered with "compacted".
+ * of two nodes overlap, they are identical. Snapshots do not contain the history, so a node that restores a snapshot
+ * has no earlier changes. A request for older changes is answered with "compacted".
  *
  * A transaction reports at most one change per key, even if it writes the key several times. Every write adds a change,
- * watched or not, so recording must be cheap: a change takes one slot in a ring buffer, and refers to a key and an
- * entry that already exist. Retaining old values has a cost, though: many of them add a tenth to the time of a put in
- * garbage collection, and large ones take memory. A node therefore keeps only a small history until it serves its first
- * watch.
+ * watched or not, so recording must be cheap. A change takes one slot in a ring buffer, and refers to a key and an
+ * entry that already exist. Keeping old values still has a cost. If there are many, garbage collection makes a put
+ * about 10% slower, and if they are large, they take memory. A node therefore keeps only a small history until it
+ * serves its first watch.
  *
  * @module
  */
@@ -20,13 +20,13 @@ import { utf8Bytes } from "../../raft/encoding/fields.ts";
 import type { Clock, Timer } from "../../raft/ports/clock.ts";
 import { defineThresholds } from "../../raft/ports/thresholds.ts";
 
-/** Not replicated: nodes may differ. */
+/** These thresholds are not replicated, so they may differ between nodes. */
 const thresholds = defineThresholds("kvWatches", {
   /** Maximum number of changes that a node keeps; the ring buffer rounds it up to a power of two. */
   historyChanges: { normal: 65_536, tiny: 4 },
-  /** Maximum bytes of those changes, including their full values. */
+  /** Maximum bytes of changes that a node keeps, including their full values. */
   historyBytes: { normal: 32 * 1024 * 1024, tiny: 512 },
-  /** The same two limits for a node that has not served a watch yet. */
+  /** `idleChanges` and `idleBytes` replace the two limits above until the node serves its first watch. */
   idleChanges: { normal: 1_024, tiny: 1 },
   idleBytes: { normal: 1024 * 1024, tiny: 128 },
   /** The initial capacity of the ring buffer. */
@@ -47,7 +47,7 @@ export interface WatchSelection {
 export interface WatchPosition {
   /** The command to resume from; the changes of all earlier commands have been read. */
   readonly index: number;
-  /** The number of changes of that command to skip, including changes to other keys. */
+  /** The number of changes to skip in the command at `index`. This counts changes to unwatched keys too. */
   readonly offset: number;
 }
 
@@ -70,11 +70,11 @@ export type WatchReading =
   /** The history no longer has the changes before `firstIndex`. */
   | { readonly kind: "compacted"; readonly firstIndex: number };
 
-/** Notified after each command about the keys that it has changed. */
+/** A listener that is notified, after each command, of the keys that the command has changed. */
 interface WatchListener {
-  /** The command `index` has changed `key`. */
+  /** Called when the command with the sequence number `index` has changed `key`. */
   changed(key: string, index: number): void;
-  /** The history was cleared: waiting watches may have missed changes. */
+  /** Called when the history was cleared. Watches that are waiting may have missed changes. */
   restarted(): void;
 }
 
@@ -82,40 +82,52 @@ interface WatchListener {
 export interface WatchHistoryOptions {
   /** Maximum number of changes in the history; a power of two. */
   readonly maxEvents?: number;
-  /** Maximum bytes of those changes. */
+  /** Maximum bytes of changes in the history. */
   readonly maxHistoryBytes?: number;
 }
 
-/** The overhead charged per change, in addition to its key and value. */
+/** The overhead in bytes that is counted for each change, in addition to its key and value. */
 const changeOverheadBytes = 64;
 
 /** A ring buffer of the latest changes. */
 export class WatchHistory implements StoreChanges {
   /** Notified after each command; null while no watch waits. */
   listener: WatchListener | null = null;
-  /** Positions up to this index were issued by other clusters. The exception is 1, which means "from the beginning". */
+  /**
+   * Positions up to this index were issued by other clusters. Index 1 is an exception, because it means "from the
+   * beginning" in any cluster.
+   */
   foreignUpTo = 0;
   readonly #maxEvents: number;
-  /** The current limit on the capacity; <= #maxEvents. */
+  /** The current limit on the capacity, at most `#maxEvents`. */
   #limitEvents: number;
   readonly #maxBytes: number;
-  /** The current limit on the bytes of all changes; <= #maxBytes. */
+  /** The current limit on the bytes of all changes, at most `#maxBytes`. */
   #limitBytes: number;
-  /** A power of two. Changes are numbered consecutively, and change number p is stored at p modulo the capacity. */
+  /**
+   * The capacity of the ring buffer, a power of two. Changes are numbered consecutively, and change number `n` is
+   * stored in slot `n % capacity`.
+   */
   #capacity: number;
   #indexes: Float64Array;
   #keys: string[];
   #entries: (StoreEntry | undefined)[];
-  /** The numbers of the oldest change and of the next one; #first <= #next <= #first + #capacity. */
+  /**
+   * `#first` is the number of the oldest change, and `#next` is the number that the next change will get. They differ
+   * by at most `#capacity`.
+   */
   #first = 0;
   #next = 0;
-  /** Bytes of all changes in the ring; <= #limitBytes. */
+  /** Total bytes of the changes in the ring buffer, at most `#limitBytes`. */
   #bytes = 0;
-  /** The buffer has all changes after this index; those up to it may be incomplete. */
+  /**
+   * The buffer has all changes of the commands after this index. Changes of earlier commands, and of this one, may be
+   * missing.
+   */
   #floor = 0;
   /** Sequence number of the current or last command. */
   #index = 0;
-  /** The number of that command's first change. */
+  /** The number of the first change made by the command `#index`. */
   #mark = 0;
 
   /** Creates an empty history. */
@@ -131,7 +143,7 @@ export class WatchHistory implements StoreChanges {
     this.#entries = new Array(this.#capacity).fill(undefined);
   }
 
-  /** Sequence number of the last command; 0 before the first. */
+  /** Sequence number of the last command, or 0 if no command has been executed. */
   get index(): number {
     return this.#index;
   }
@@ -224,7 +236,7 @@ export class WatchHistory implements StoreChanges {
     return low;
   }
 
-  /** Drops the oldest change; the changes of its command are then incomplete. */
+  /** Drops the oldest change. The history of the command that made this change is then incomplete. */
   #drop(): void {
     const isFromCurrentCommand = this.#first >= this.#mark;
     const slot = this.#first++ & (this.#capacity - 1);
@@ -257,7 +269,10 @@ export class WatchHistory implements StoreChanges {
   }
 }
 
-/** Returns the size charged for a change. The key is measured in UTF-16 code units, which avoids a pass over it. */
+/**
+ * Returns the size that is counted for a change. The key is measured in UTF-16 code units, so that it need not be
+ * scanned.
+ */
 function changeBytes(key: string, entry: StoreEntry | undefined): number {
   return key.length + (entry?.bytes ?? 0) + changeOverheadBytes;
 }
@@ -295,9 +310,9 @@ interface Waiter {
 /**
  * Holds watches on a server until one of their keys changes, they time out, or the server stops.
  *
- * A change costs nothing for watches of other keys: watches are looked up by the changed key, and by its prefix of each
- * length that is being watched. All changes from one turn of the event loop are sent together. A waiting watch costs a
- * timer and a few hundred bytes, so the number of watches is limited.
+ * A change costs nothing for watches of other keys. The registry looks up watches by the changed key, and by one prefix
+ * of that key for each prefix length that is being watched. All changes from one turn of the event loop are sent
+ * together. A waiting watch costs a timer and a few hundred bytes, so the number of watches is limited.
  */
 export class WatchRegistry implements WatchListener {
   readonly #history: WatchHistory;
@@ -367,7 +382,8 @@ export class WatchRegistry implements WatchListener {
     if (group === undefined) return;
     for (const waiter of group) {
       if (this.#affected.has(waiter) || index < waiter.from.index) continue;
-      // The changes in between were to other keys; skip them, since the history may have dropped them.
+      // All changes between `waiter.from` and `index` were to other keys. Skip them, since the history may have dropped
+      // them.
       waiter.from = { index, offset: 0 };
       this.#add(waiter);
     }
@@ -385,7 +401,7 @@ export class WatchRegistry implements WatchListener {
       if (!this.#waiters.has(waiter)) continue;
       const { watch, from } = waiter;
       const reading = this.#history.read(watch.selection, from, watch.maxBytes);
-      // After a restart of the history there may be no change for this watch.
+      // If the history was cleared, there may be no change for this watch.
       if (reading.kind === "changes" && reading.changes.length === 0) continue;
       this.#remove(waiter);
       watch.answer(reading);

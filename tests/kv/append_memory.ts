@@ -23,7 +23,7 @@ function grow(store: Store): void {
   }
 }
 
-// Let V8 optimize the code first: the optimizer may remove the read that flattens the rope.
+// Let V8 optimize the code before measuring, because the optimizer may remove the read that flattens the rope.
 grow(new Store());
 collectGarbage();
 const before = getHeapStatistics().used_heap_size;

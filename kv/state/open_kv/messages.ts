@@ -2,9 +2,9 @@
  * The messages of KV Connect version 3, with the field numbers of `datapath.proto` in denoland/denokv. Also defines the
  * queries and answers of the table, which reuse these types.
  *
- * A key is a string with one character per byte, which takes no more memory than the bytes and sorts in the same order.
- * A version is a number >= 1. On the wire it is a 10-byte versionstamp, with the number in the first 8 bytes,
- * big-endian.
+ * A key is represented as a string with one character per byte. Such a string takes no more memory than the bytes, and
+ * sorts in the same order. A version is a positive integer. On the wire, it is a 10-byte versionstamp whose first 8
+ * bytes hold the version in big-endian order.
  *
  * @module
  */
@@ -27,7 +27,10 @@ export const readSuccess = 1;
 export interface Check {
   /** The key. */
   readonly key: string;
-  /** The version; 0 if the key must be missing, -1 for a versionstamp that Balsa never generates. */
+  /**
+   * The expected version. 0 means that the key must be missing. -1 stands for a versionstamp that Balsa never
+   * generates.
+   */
   readonly version: number;
 }
 
@@ -47,11 +50,14 @@ export interface Mutation {
   readonly value: KvValue | null;
   /** One of {@link mutationTypes}. */
   readonly type: number;
-  /** When the key expires, in milliseconds since the Unix epoch by the caller's clock; 0 for never. */
+  /**
+   * The key's expiry time by the caller's clock, in milliseconds since the Unix epoch. 0 means that the key never
+   * expires.
+   */
   readonly expireAtMs: number;
   /** The minimum allowed sum, as a V8-serialized number; empty for no limit. */
   readonly sumMin: Uint8Array;
-  /** The maximum allowed sum, in the same form. */
+  /** The maximum allowed sum, as a V8-serialized number; empty for no limit. */
   readonly sumMax: Uint8Array;
   /** Whether an out-of-range sum is clamped instead of failing. */
   readonly sumClamp: boolean;
@@ -74,7 +80,7 @@ export interface AtomicWrite {
 export interface AtomicWriteOutput {
   /** One of {@link writeStatuses}; 0 if the write was rejected. */
   readonly status: number;
-  /** The version of all keys that it wrote; 0 if it was not applied. */
+  /** The version of all keys that the write set, or 0 if the write was not applied. */
   readonly version: number;
 }
 
@@ -104,23 +110,23 @@ export interface KvEntry {
   readonly value: Uint8Array;
   /** One of {@link encodings}. */
   readonly encoding: number;
-  /** The version of the write that set it. */
+  /** The version of the write that set this key. */
   readonly version: number;
 }
 
 /** The entries of a range. */
 export interface ReadRangeOutput {
-  /** In the requested order. */
+  /** The entries, in the requested order. */
   readonly values: readonly KvEntry[];
 }
 
 /** The result of a {@link SnapshotRead}. */
 export interface SnapshotReadOutput {
-  /** One for each requested range. */
+  /** The entries of each requested range. */
   readonly ranges: readonly ReadRangeOutput[];
   /** Whether the read is linearizable. */
   readonly isStronglyConsistent: boolean;
-  /** {@link readSuccess}. */
+  /** Always {@link readSuccess}. */
   readonly status: number;
 }
 
@@ -138,21 +144,21 @@ export interface Watch {
 
 /** The state of a watched key. */
 export interface WatchKeyOutput {
-  /** Whether it may have changed. */
+  /** Whether the key may have changed. */
   readonly changed: boolean;
-  /** Its entry; null if it is missing. */
+  /** The key's entry, or null if the key is missing. */
   readonly entry: KvEntry | null;
 }
 
 /** The state of all watched keys at one point in time. */
 export interface WatchOutput {
-  /** {@link readSuccess}. */
+  /** Always {@link readSuccess}. */
   readonly status: number;
-  /** One for each key, in the order of the {@link Watch}. */
+  /** The state of each key, in the order of the {@link Watch} request. */
   readonly keys: readonly WatchKeyOutput[];
 }
 
-/** The table's result of an {@link AtomicWrite}. */
+/** The result that the table returns for an {@link AtomicWrite}. */
 export interface WriteResult extends AtomicWriteOutput {
   /** Why the write was rejected, worded as in denokv; empty if it was not rejected. */
   readonly problem: string;
@@ -170,8 +176,9 @@ export interface TableQuery extends SnapshotRead {
 /** The table's answer to a {@link TableQuery}. */
 export interface TableAnswer {
   /**
-   * One for each requested range; empty if nothing has changed since {@link TableQuery.unless}. If the values do not
-   * fit into one answer, only the most recently written are included; the others are empty and have encoding 0.
+   * The entries of each requested range. The list is empty if all versions in {@link TableQuery.unless} are still
+   * current. If the values do not fit into one answer, only the most recently written values are included. The other
+   * entries have an empty value and encoding 0.
    */
   readonly ranges: readonly ReadRangeOutput[];
 }
@@ -201,7 +208,7 @@ function versionstamp(number: number): Field<number> {
   };
 }
 
-/** Reads -1 as 0; both mean never. */
+/** An expiry time field. It decodes -1 as 0, because both mean that the key never expires. */
 function expiry(number: number): Field<number> {
   const time = integer(number);
   return { ...time, take: (before, content) => content === -1 ? 0 : time.take(before, content) };

@@ -10,7 +10,7 @@ import { ShapeError } from "../../../raft/encoding/fields.ts";
 
 /** A field of a message. */
 export interface Field<Value> {
-  /** Its number in the `.proto` file. */
+  /** The field number in the `.proto` file. */
   readonly number: number;
   /** Returns the default value, used if the field is absent. */
   initial(): Value;
@@ -44,7 +44,7 @@ export function flag(number: number): Field<boolean> {
   };
 }
 
-/** A byte string. Decoding returns a view into the message, not a copy. */
+/** A byte string. Decoding returns a subarray of the encoded message, not a copy. */
 export function bytes(number: number): Field<Uint8Array> {
   return {
     number,
@@ -131,7 +131,10 @@ export class Message<Item extends object> {
     for (const [name, field] of this.#backwards) field.write(writer, values[name]);
   }
 
-  /** Decodes a message; its byte strings are views of `bytes`. Throws a {@link ShapeError}. */
+  /**
+   * Decodes a message. Its byte strings are subarrays of `bytes`. Throws a {@link ShapeError} if the message is
+   * invalid.
+   */
   decode(bytes: Uint8Array): Item {
     const item: Record<string, unknown> = {};
     for (const [name, field] of this.#fields) item[name] = field.initial();
@@ -148,15 +151,15 @@ export class Message<Item extends object> {
 }
 
 /**
- * Writes backwards, from the last byte to the first, so that the length of a message is known before its prefix is
- * written.
+ * Writes backwards, from the last byte to the first, so that the length of a message is known before its length prefix
+ * is written.
  */
 export class Writer {
   #bytes = new Uint8Array(256);
   /** Start of the written bytes. */
   #at = 256;
 
-  /** Writes a field that is an integer >= 0. */
+  /** Writes a field that is a non-negative integer. */
   integer(number: number, value: number): void {
     this.#varint(value);
     this.#varint(number * 8);
@@ -180,7 +183,7 @@ export class Writer {
     this.#varint(number * 8 + 2);
   }
 
-  /** Writes a field that is a message; `write` writes its fields. */
+  /** Writes a field that is a nested message. The `write` callback writes the fields of that message. */
   message(number: number, write: () => void): void {
     const end = this.#bytes.length - this.#at;
     write();
@@ -240,7 +243,7 @@ class Reader {
     return -complement - 1;
   }
 
-  /** Reads a field's content; null for wire types that no message here uses. */
+  /** Reads a field's content. Returns null for wire types that none of the KV Connect messages use. */
   content(wireType: number): number | Uint8Array | null {
     switch (wireType) {
       case 0:

@@ -5,8 +5,8 @@
  * The version of a write is the sequence number of its command, and all keys that it sets get that version. Versions
  * therefore only increase, even when a key is deleted and set again.
  *
- * Each write first deletes the keys that have expired in cluster time. Until then, reads still return them, since reads
- * do not use a clock. The leader must therefore propose a write, even an empty one, at
+ * Each write first deletes the keys that have expired in cluster time. Reads do not use a clock, so they return an
+ * expired key until a write has deleted it. The leader must therefore propose a write, even an empty one, at
  * {@link ConnectTable.nextExpiryMs}.
  *
  * This file also implements the mutations, V8's serialization of numbers, and the table's snapshot format.
@@ -39,33 +39,33 @@ import { endFrame, frameOf, FrameReader } from "../../../raft/encoding/snapshot_
 import { defineThresholds } from "../../../raft/ports/thresholds.ts";
 import type { CommandContext } from "../../../raft/service/served_machine.ts";
 
-/** A key's value. Immutable, so that views may share it. */
+/** A key's value. Immutable, so that snapshots may share it. */
 export interface TableEntry extends KvValue {
-  /** The version of the write that set it; >= 1. */
+  /** The version of the write that set this value, at least 1. */
   readonly version: number;
-  /** Cluster time at which it expires; 0 for never. */
+  /** The cluster time at which the key expires, or 0 if it never expires. */
   readonly expiresAtMs: number;
 }
 
 const thresholds = defineThresholds("connectTable", {
-  /** Maximum number of expired keys that one write deletes, to bound its duration. Replicated. */
+  /** Maximum number of expired keys that one write deletes. This limits how long a write takes. Replicated. */
   expiredKeys: { normal: 1000, tiny: 1 },
   /**
-   * Maximum bytes of values in one answer. It may be exceeded by one value, or by the first {@link maxWatchedKeys}
-   * values.
+   * Maximum bytes of values in one answer. The last value may exceed this limit, and the first {@link maxWatchedKeys}
+   * values are always included.
    */
   answerBytes: { normal: 2 * 1024 * 1024, tiny: 16 },
 });
 
 /**
- * Maximum number of keys per watch. An answer always includes at least this many values, so a watch needs only one
+ * Maximum number of keys per watch. An answer always has space for at least this many values, so a watch needs only one
  * query.
  */
 export const maxWatchedKeys = 10;
 
 /**
- * Maximum number of entries that one query may request across all its ranges. Bounds the keys and CBOR items of an
- * answer.
+ * Maximum number of entries that one query may request across all its ranges. This limits the number of keys and CBOR
+ * items in an answer.
  */
 export const maxQueryEntries = 1000;
 
@@ -80,16 +80,19 @@ const maxTableBytes = 2 * 1024 ** 3;
 /** Memory overhead per entry, in addition to its key and value. */
 const entryBytes = 300;
 
-/** Width of the zero-padded timestamp, in milliseconds, that prefixes the keys of `#byExpiry`. */
+/**
+ * Number of digits in the zero-padded timestamp that prefixes the keys of `#byExpiry`. The timestamp is in
+ * milliseconds.
+ */
 const timeDigits = 16;
 
-/** The table behind `Deno.openKv`. */
+/** The table that stores the data of `Deno.openKv`. */
 export class ConnectTable {
   readonly #entries = new OrderedMap<TableEntry>();
   /** An index of the keys that expire, keyed by the expiry time followed by the key. */
   readonly #byExpiry = new OrderedMap<string>();
   #digest = 0;
-  /** Bytes of all entries; <= maxTableBytes. */
+  /** Total size of all entries in bytes, at most `maxTableBytes`. */
   #bytes = 0;
 
   /** Number of keys. */
@@ -102,7 +105,7 @@ export class ConnectTable {
     return this.#digest;
   }
 
-  /** Cluster time at which the first key expires; Infinity if none does. */
+  /** The cluster time at which the next key expires, or Infinity if no key has an expiry time. */
   get nextExpiryMs(): number {
     if (this.#byExpiry.size === 0) return Infinity;
     const [[timed] = [""]] = this.#byExpiry.range();
@@ -167,7 +170,7 @@ export class ConnectTable {
     return (this.#entries.get(key)?.version ?? 0) === version;
   }
 
-  /** Deletes at most one batch of expired keys, and returns their number. */
+  /** Deletes at most one batch of expired keys, and returns the number of deleted keys. */
   deleteExpired(nowMs: number): number {
     if (this.nextExpiryMs > nowMs) return 0;
     const expired = Iterator.from(this.#byExpiry.range("", timeText(nowMs + 1))).take(thresholds.expiredKeys).toArray();
@@ -188,13 +191,16 @@ function keyOf({ key, type }: Mutation, version: number): string {
   return `${key}\x02${Buffer.from(versionstampOf(version)).toString("hex")}\0`;
 }
 
-/** Only set mutations can give a key an expiry time; sum, min and max cannot. */
+/**
+ * Returns the key's expiry time after a mutation. Only `set` mutations can give a key an expiry time, not `sum`, `min`
+ * or `max`.
+ */
 function expiryOf({ type, expireAtMs }: Mutation): number {
   const isSet = type === mutationTypes.set || type === mutationTypes.setVersionstampedKey;
   return isSet ? expireAtMs : 0;
 }
 
-/** Copies a value: a small view would keep the whole log entry alive. */
+/** Copies a value, because a small subarray would keep the whole log entry in memory. */
 function copyOf({ data, encoding }: KvValue): KvValue {
   return { data: data.slice(), encoding };
 }
@@ -217,8 +223,8 @@ function digestOf(key: string, entry: TableEntry | null): number {
 }
 
 /**
- * Returns the entries whose values fit into one answer, preferring the most recently written. The others probably
- * change less often, so the client can fetch them afterwards.
+ * Returns the entries whose values fit into one answer, preferring the most recently written. The remaining values
+ * probably change less often, so the client can fetch them afterwards.
  */
 function newestThatFit(entries: readonly KvEntry[]): ReadonlySet<KvEntry> {
   const fitting = new Set<KvEntry>();
@@ -341,16 +347,16 @@ function u64Value(value: bigint): KvValue {
 // write identical bytes.
 //
 // ```text
-// 0xff, format version, 0x00 …, then one of
-//   "I", integer of 32 bits as a varint, its sign in the lowest bit
-//   "U", integer of 32 bits as a varint
+// 0xff, the format version, any number of 0x00 padding bytes, then one of:
+//   "I", a 32-bit integer as a varint, with its sign in the lowest bit
+//   "U", an unsigned 32-bit integer as a varint
 //   "N", double, little-endian
 //   "Z", varint of 2 * length + (1 if it is negative), the absolute value in `length` bytes, little-endian
 // ```
 const formatVersion = 15;
 const tags = { int32: 0x49, uint32: 0x55, double: 0x4e, bigint: 0x5a } as const;
 
-/** Maximum size of a bigint in bytes. A write with 1,000 sums of larger ones would block all nodes for seconds. */
+/** Maximum size of a bigint in bytes. A write with 1,000 sums of larger bigints would block all nodes for seconds. */
 const maxBigintBytes = 1024;
 
 /** Decodes a number. Returns null if the bytes hold another type, are invalid, or are too long. */
@@ -380,7 +386,7 @@ export function decodeV8Number(bytes: Uint8Array): number | bigint | null {
 export function encodeV8Number(value: number | bigint): Uint8Array {
   if (typeof value === "number") {
     const bytes = Uint8Array.of(0xff, formatVersion, tags.double, 0, 0, 0, 0, 0, 0, 0, 0);
-    // Processors differ in the sign of NaN.
+    // The sign bit of NaN depends on the processor, so write fixed bytes.
     if (Number.isNaN(value)) bytes.set([0xf8, 0x7f], 9);
     else new DataView(bytes.buffer).setFloat64(3, value, true);
     return bytes;
@@ -394,11 +400,11 @@ export function encodeV8Number(value: number | bigint): Uint8Array {
   return Uint8Array.of(0xff, formatVersion, tags.bigint, ...head, rest, ...digits);
 }
 
-// A snapshot of the table: frames (`raft/encoding/snapshot_frames.ts`), in this order.
+// A snapshot of the table consists of the following frames, in this order (see `raft/encoding/snapshot_frames.ts`).
 //
 // | frame | item |
 // |---|---|
-// | entries, any number | `[key, data, encoding, version, expiresAtMs, key, …]`: keys ascending over the whole snapshot, as bytes |
+// | entries, any number | `[key, data, encoding, version, expiresAtMs, key, …]`: keys are byte strings, ascending over the whole snapshot |
 // | last, exactly one | `{ keys, digest }`: the number of keys, and `ConnectTable.digest` |
 
 /** Returns a point-in-time snapshot of the table. Its slices are encoded lazily; later writes do not affect them. */
@@ -429,9 +435,12 @@ export interface OpenKvEntry {
   readonly key: string;
   /** The value's bytes. */
   readonly data: Uint8Array;
-  /** The format of `data`: any V8-serialized value, the number in a `Deno.KvU64`, or a raw `Uint8Array`. */
+  /**
+   * The format of `data`. "v8" is any V8-serialized value, "le64" is the number in a `Deno.KvU64`, and "bytes" is a raw
+   * `Uint8Array`.
+   */
   readonly encoding: "v8" | "le64" | "bytes";
-  /** When the key expires, in milliseconds since the Unix epoch; 0 for never. */
+  /** The key's expiry time in milliseconds since the Unix epoch, or 0 if the key never expires. */
   readonly expiresAtMs: number;
 }
 

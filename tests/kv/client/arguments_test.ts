@@ -12,7 +12,7 @@ function wrong<Type>(value: unknown): Type {
 const nonStrings = [42, null, undefined, {}, ["a"], NaN, true, 1n, Symbol("s"), () => {}];
 const nonCounts = ["1", null, {}, NaN, Infinity, 1.5, -1, 2 ** 53, 1n];
 
-/** Calls with one variable argument, and the invalid values to try for it. */
+/** Each row has a name, the invalid values to try, and a call that takes such a value as one of its arguments. */
 const calls: readonly [name: string, invalidValues: readonly unknown[], call: (clerk: Clerk, it: never) => unknown][] =
   [
     ["put key", [...nonStrings, ""], (clerk, it) => clerk.put(it, "v")],
@@ -117,7 +117,7 @@ for (const [name, invalidValues, call] of calls) {
   });
 }
 
-Deno.test("Clerk: the messages for invalid arguments", async () => {
+Deno.test("Clerk: the error message for an invalid argument names the argument and says what to pass", async () => {
   await using cluster = await FakeCluster.start(1);
   await using clerk = cluster.clerk();
   const messages = async (...calls: (() => unknown)[]): Promise<string[]> => {
@@ -149,7 +149,7 @@ Deno.test("Clerk: the messages for invalid arguments", async () => {
   );
 });
 
-Deno.test("Clerk: the constructor rejects servers that are not an array", () => {
+Deno.test("Clerk: the constructor rejects a server list that is not a non-empty array of strings", () => {
   for (const servers of ["127.0.0.1:7001", 42, undefined, [42], []]) {
     assertThrows(() => new Clerk(wrong(servers)), ClerkError, "give a");
     assertThrows(() => new ShardClerk(wrong(servers)), ClerkError, "give a");

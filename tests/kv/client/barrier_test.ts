@@ -47,7 +47,7 @@ Deno.test("Barrier: all participants start together and finish together, in ever
   });
 });
 
-Deno.test("Barrier: a participant that gives up does not count, and the others keep waiting", async () => {
+Deno.test("Barrier: a participant that times out or is aborted no longer counts as entered, and the others keep waiting", async () => {
   await withClerks(2, async (cluster, [first, second]) => {
     assert(first !== undefined && second !== undefined);
     const impatient = new Barrier(first, "b", 2);
@@ -83,7 +83,7 @@ Deno.test("Barrier: a participant that is late for a round waits for the next on
   });
 });
 
-Deno.test("Barrier: the others wait for a dead participant until the barrier is cleared", async () => {
+Deno.test("Barrier: participants wait for a dead participant until the barrier is cleared", async () => {
   await withClerks(2, async (cluster, [first, second]) => {
     assert(first !== undefined && second !== undefined);
     const [mine, theirs] = [new Barrier(first, "b", 2), new Barrier(second, "b", 2)];
@@ -96,7 +96,7 @@ Deno.test("Barrier: the others wait for a dead participant until the barrier is 
   });
 });
 
-Deno.test("Barrier: invalid calls fail", async () => {
+Deno.test("Barrier: invalid arguments and leaving without entering are rejected", async () => {
   await withClerks(1, async (_cluster, [clerk]) => {
     assert(clerk !== undefined);
     assertThrows(() => new Barrier(clerk, "b", 0), ClerkError, "use a positive integer");

@@ -3,7 +3,10 @@ import { assert, assertEquals, assertRejects } from "@std/assert";
 import { ClerkError } from "../../../kv/client/errors.ts";
 import { FakeCluster, operationsIn, type Seen } from "../fake_cluster.ts";
 
-/** Returns the first serial number and the keys of each received batch; null for a cancelled or keyless command. */
+/**
+ * Returns the first serial number and the keys of each received batch. The key is null if a command was cancelled or
+ * has no key.
+ */
 function batchesIn(seen: readonly Seen[]): (readonly [firstSerial: number, keys: readonly (string | null)[]])[] {
   return seen.flatMap(({ request }) => {
     if (request.kind !== "execute" || request.command.kind !== "batch") return [];
@@ -42,7 +45,7 @@ Deno.test("Clerk: concurrent calls are batched, and each succeeds or fails indep
   assertEquals(cluster.seen.map(({ request }) => request.kind).sort(), ["execute", "read"]);
 });
 
-Deno.test("Clerk: a long operation is sent alone, in order", async () => {
+Deno.test("Clerk: a slow operation such as deletePrefix gets its own batch, and the order of calls is kept", async () => {
   await using cluster = await FakeCluster.start(1);
   await using clerk = cluster.clerk();
   const [, deleted] = await Promise.all([clerk.put("a", "1"), clerk.deletePrefix("a"), clerk.put("a", "2")]);
@@ -117,7 +120,7 @@ Deno.test("Clerk: if a server cannot read a batch, its calls are sent one by one
   assertEquals(cluster.writesSeen().at(-1)?.slice(2), [5, 5], "nothing is outstanding any more");
 });
 
-Deno.test("Clerk: if many large values exceed a reply, the rest is requested again", async () => {
+Deno.test("Clerk: if a reply answers only some of the reads in a batch, the remaining reads are sent again", async () => {
   await using cluster = await FakeCluster.start(1);
   await using clerk = cluster.clerk();
   await clerk.put("k", "v");
@@ -129,7 +132,7 @@ Deno.test("Clerk: if many large values exceed a reply, the rest is requested aga
   assertEquals(values, ["first", "second", "first", "second", ""]);
 });
 
-Deno.test("Clerk: writes without a result may have been executed, and are not sent in another session", async () => {
+Deno.test("Clerk: if the session expires, unanswered writes fail as unknown and are not resent in a new session", async () => {
   await using cluster = await FakeCluster.start(1);
   await using clerk = cluster.clerk();
   await clerk.put("k", "");
@@ -156,7 +159,7 @@ Deno.test("Clerk: after an empty reply the call is retried on another server", a
   assertEquals([await read, replies], ["", 3]);
 });
 
-Deno.test("Clerk: an unreadable answer fails only its call, with the reason", async () => {
+Deno.test("Clerk: if one answer in a reply cannot be decoded, only that call fails, and its error gives the reason", async () => {
   await using cluster = await FakeCluster.start(1);
   await using clerk = cluster.clerk();
   cluster.script = () => ({ kind: "replyRaw", body: [0, [["first", 1], [99, "news"], ["third", 1]]] });
@@ -169,7 +172,7 @@ Deno.test("Clerk: an unreadable answer fails only its call, with the reason", as
   ]);
 });
 
-Deno.test("Clerk: each of many concurrent pages is read once", async () => {
+Deno.test("Clerk: with many concurrent range reads, the server computes each page only once", async () => {
   await using cluster = await FakeCluster.start(1);
   await using clerk = cluster.clerk();
   await Promise.all(Array.from({ length: 30 }, (_, at) => clerk.put(`k${at}`, "v".repeat(50_000))));

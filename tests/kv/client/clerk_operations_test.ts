@@ -25,7 +25,7 @@ async function withLostReplies<T>(cluster: FakeCluster, call: () => Promise<T>):
   return await promise;
 }
 
-Deno.test("Clerk: delete, deletePrefix, rename and increment, each execute exactly once although replies are lost", async () => {
+Deno.test("Clerk: delete, deletePrefix, rename and increment execute exactly once even if replies are lost", async () => {
   await withClerk(async (cluster, clerk) => {
     await clerk.put("k", "v");
     assertEquals(await withLostReplies(cluster, () => clerk.delete("k")), true);
@@ -42,7 +42,7 @@ Deno.test("Clerk: delete, deletePrefix, rename and increment, each execute exact
   });
 });
 
-Deno.test("Clerk: transactions and compareAndSet execute exactly once although replies are lost", async () => {
+Deno.test("Clerk: transactions and compareAndSet execute exactly once even if replies are lost", async () => {
   await withClerk(async (cluster, clerk) => {
     assertEquals(await withLostReplies(cluster, () => clerk.compareAndSet("k", null, "a")), true);
     assertEquals(await clerk.compareAndSet("k", null, "b"), false);
@@ -62,7 +62,7 @@ Deno.test("Clerk: transactions and compareAndSet execute exactly once although r
   });
 });
 
-Deno.test("Clerk: range, keys, scan and count", async () => {
+Deno.test("Clerk: range, keys, scan and count respect prefixes, bounds, limits and reverse order", async () => {
   await withClerk(async (_cluster, clerk) => {
     for (const key of ["a", "b1", "b2", "b3", "c"]) await clerk.put(key, `${key}!`);
     await clerk.put("bytes", new Uint8Array([1]));
@@ -84,7 +84,7 @@ Deno.test("Clerk: range, keys, scan and count", async () => {
   });
 });
 
-Deno.test('Clerk: reads with consistency "lease" go to the leader, in batches separate from linearizable ones', async () => {
+Deno.test('Clerk: reads with consistency "lease" go to the leader, and are not batched with linearizable reads', async () => {
   await using cluster = await FakeCluster.start(2);
   await using clerk = cluster.clerk();
   const [first, second = null] = cluster.addresses;
@@ -102,7 +102,7 @@ Deno.test('Clerk: reads with consistency "lease" go to the leader, in batches se
   assertEquals(seen, [[second, "lease", 3], [second, "linearizable", 2]]);
 });
 
-Deno.test("Clerk: range reads are retried until they are answered, stale reads on any server", async () => {
+Deno.test("Clerk: range reads are retried until they are answered, and a stale count needs no leader", async () => {
   await withClerk(async (cluster, clerk) => {
     await clerk.put("k", "v");
     const actions: Action[] = [
@@ -152,7 +152,7 @@ Deno.test("Clerk: failed writes reject with error codes, and invalid calls fail 
     ];
     for (const call of refused) await assertCode(call(), "invalid");
     assertEquals(cluster.seen.length, sent);
-    // Each part is within its limit, but together they exceed a frame.
+    // Each write is within its size limit, but together they exceed the maximum frame size.
     const large = { ...put, value: "x".repeat(2 ** 20) };
     await assertCode(clerk.transaction({ then: [large, { ...large, key: "l" }] }), "invalid");
     assertEquals(await clerk.get("text"), "t", "the connection is still usable");

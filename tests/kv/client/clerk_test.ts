@@ -40,7 +40,7 @@ Deno.test("Clerk: put, append and get work with strings and bytes", async () => 
   });
 });
 
-Deno.test("Clerk: invalid calls fail before it connects", async () => {
+Deno.test("Clerk: invalid calls fail without opening a connection", async () => {
   await withClerk(1, async (cluster, clerk) => {
     await assertCode(clerk.put("", "v"), "invalid");
     await assertCode(clerk.put("k".repeat(4097), "v"), "invalid");
@@ -53,7 +53,7 @@ Deno.test("Clerk: invalid calls fail before it connects", async () => {
   });
 });
 
-Deno.test("Clerk: follows the hint to the leader and remembers it", async () => {
+Deno.test("Clerk: follows a server's hint to the leader, and sends later calls straight to the leader", async () => {
   await withClerk(3, async (cluster, clerk) => {
     const [first, , third] = cluster.addresses;
     cluster.script = ({ address }) => address === third ? { kind: "serve" } : notLeader(third ?? null);
@@ -64,7 +64,7 @@ Deno.test("Clerk: follows the hint to the leader and remembers it", async () => 
   });
 });
 
-Deno.test("Clerk: without a hint it tries the servers in turn, then backs off, until there is a leader", async () => {
+Deno.test("Clerk: without a leader hint, it tries the servers in turn, then backs off, until there is a leader", async () => {
   await withClerk(3, async (cluster, clerk) => {
     cluster.script = () => notLeader(null);
     const put = clerk.put("k", "v");
@@ -94,7 +94,7 @@ Deno.test("Clerk: a server that is down is skipped, and found again after a rest
   });
 });
 
-Deno.test("Clerk: a write whose reply was lost is sent again with the same serial, and executed once", async () => {
+Deno.test("Clerk: a write whose reply was lost is sent again with the same serial number, and executed once", async () => {
   await withClerk(2, async (cluster, clerk) => {
     await clerk.put("k", "");
     let losses = 3;
@@ -106,12 +106,12 @@ Deno.test("Clerk: a write whose reply was lost is sent again with the same seria
   });
 });
 
-Deno.test("Clerk: many calls share one connection; the lowest outstanding serial follows the slowest call", async () => {
+Deno.test("Clerk: calls share one connection, and the lowest outstanding serial number waits for the slowest call", async () => {
   await withClerk(1, async (cluster, clerk) => {
     await clerk.put("first", "");
     cluster.script = (seen) => serialIn(seen) === 2 ? { kind: "serveSilently" } : { kind: "serve" };
     const slow = clerk.append("slow", "x");
-    await settle(); // Otherwise it would be batched with the others.
+    await settle(); // Otherwise the slow write would be batched with the other writes.
     await Promise.all(Array.from({ length: 20 }, (_, n) => clerk.put(`k${n}`, "v")));
     await clerk.put("last", "v");
     assertEquals(cluster.network.dialled.length, 1);
@@ -124,7 +124,7 @@ Deno.test("Clerk: many calls share one connection; the lowest outstanding serial
   });
 });
 
-Deno.test("Clerk: a server that has not answered yet gets one call, not all of them", async () => {
+Deno.test("Clerk: sends only one call to a server until that server has answered", async () => {
   await withClerk(2, async (cluster, clerk) => {
     const [first, second] = cluster.addresses;
     cluster.script = ({ address }) => address === first ? notLeader(second ?? null) : { kind: "serve" };
@@ -172,7 +172,7 @@ Deno.test("Clerk: a late reply about an expired session does not discard the new
       return isLate ? { kind: "serveAfter", delayMs: 500 } : { kind: "serve" };
     };
     const early = clerk.append("k", "1");
-    await settle(); // Otherwise they would be batched together.
+    await settle(); // Otherwise the two writes would be batched together.
     const late = clerk.append("k", "2");
     await cluster.after(0, early);
     await cluster.after(600, late);
@@ -187,7 +187,7 @@ Deno.test("Clerk: outstanding serial numbers stay within the cluster's window", 
     await clerk.put("k", "");
     cluster.script = (seen) => serialIn(seen) === 2 ? { kind: "serveAfter", delayMs: 1500 } : { kind: "serve" };
     const slow = clerk.append("slow", "x");
-    await settle(); // Otherwise it would be batched with the others.
+    await settle(); // Otherwise the slow write would be batched with the other writes.
     const others = Promise.all(Array.from({ length: maxOutstanding + 10 }, () => clerk.append("k", "x")));
     await cluster.clock.advance(1000);
     const highest = Math.max(...cluster.writesSeen().map(([, , serial]) => serial));
@@ -212,7 +212,7 @@ Deno.test("Clerk: a thousand calls in flight need a single timer", async () => {
   });
 });
 
-Deno.test("Clerk: after a timeout it tries another server, with the same serial", async () => {
+Deno.test("Clerk: after a timeout it tries another server, with the same serial number", async () => {
   await withClerk(2, async (cluster, clerk) => {
     const [first, second] = cluster.addresses;
     await clerk.put("k", "");
@@ -257,7 +257,7 @@ Deno.test("Clerk: timeouts distinguish a write that was never sent from one that
   });
 });
 
-Deno.test("Clerk: a request of a longer call is not sent after the shared deadline, and its error reports the whole timeout", async () => {
+Deno.test("Clerk: once a shared deadline has passed, no request is sent, and the error reports the whole timeout", async () => {
   await withClerk(1, async (cluster, clerk) => {
     const sinceMs = cluster.clock.monotonicMs();
     await cluster.clock.advance(300);
@@ -268,7 +268,7 @@ Deno.test("Clerk: a request of a longer call is not sent after the shared deadli
   });
 });
 
-Deno.test("Clerk: a write that may have been executed stays unknown although later attempts were refused", async () => {
+Deno.test("Clerk: a write that may have been executed fails as unknown, even if later attempts were refused", async () => {
   await withClerk(1, async (cluster, clerk) => {
     await clerk.put("k", "v");
     let isFirst = true;
@@ -289,7 +289,7 @@ Deno.test("Clerk: a write that may have been executed stays unknown although lat
   });
 });
 
-Deno.test("Clerk: an expired session is replaced if the write cannot have been executed; otherwise the write is unknown", async () => {
+Deno.test("Clerk: after a session expires, a write is retried in a new session only if it cannot have been executed", async () => {
   await withClerk(1, async (cluster, clerk) => {
     await clerk.put("k", "v");
     cluster.machine = cluster.newMachine();
@@ -381,7 +381,7 @@ Deno.test("Clerk: aborting its signal closes it", async () => {
   await assertCode(read, "closed");
 });
 
-Deno.test("Clerk: refusals and invalid replies do not stop it", async () => {
+Deno.test("Clerk: retries after refusals and invalid replies, but not after a write is rejected as a bad request", async () => {
   await withClerk(2, async (cluster, clerk) => {
     const answers: Action[] = [
       { kind: "replyRaw", body: "nonsense" },
@@ -411,7 +411,7 @@ Deno.test("Clerk: stale reads are answered while there is no leader", async () =
   });
 });
 
-Deno.test("Clerk: onWaiting reports the reason", async () => {
+Deno.test("Clerk: onWaiting reports why calls are waiting", async () => {
   await using cluster = await FakeCluster.start(2);
   const states: ClientWaiting[] = [];
   await using clerk = cluster.clerk({ onWaiting: (state) => states.push(state) });

@@ -22,7 +22,7 @@ Deno.test("Election: one client leads, others see its value, and the next one le
     assertEquals(await theirs.leader(), { value: "a", token: leadership.token });
     const waiting = theirs.campaign("c");
     await cluster.clock.advance(30_000);
-    assert(leadership.isLeader, "leadership lasts until it resigns");
+    assert(leadership.isLeader, "leadership lasts until the leader resigns");
     await leadership.proclaim("b\nb");
     assertEquals((await theirs.leader())?.value, "b\nb");
     assertEquals(await leadership.resign(), true);
@@ -36,7 +36,7 @@ Deno.test("Election: one client leads, others see its value, and the next one le
   });
 });
 
-Deno.test("Election: a partitioned leader is deposed, gets the signal, and cannot proclaim any more", async () => {
+Deno.test("Election: a partitioned leader loses leadership, has its signal aborted, and can no longer proclaim", async () => {
   await withClerks(async (cluster, first, second) => {
     const leadership = await new Election(first, "e", { leaseMs: 1_000 }).campaign("old");
     const waiting = new Election(second, "e", { leaseMs: 1_000 }).campaign("new");
@@ -49,7 +49,7 @@ Deno.test("Election: a partitioned leader is deposed, gets the signal, and canno
   });
 });
 
-Deno.test("Election: a delayed value from a former leader is not mistaken for the current leader's", async () => {
+Deno.test("Election: a delayed value from a former leader is not mistaken for the current leader's value", async () => {
   await withClerks(async (_cluster, first, second) => {
     const election = new Election(second, "e");
     const leadership = await election.campaign("a");
@@ -109,7 +109,7 @@ Deno.test("Election: campaigns can be cancelled, and leave no lock behind", asyn
   });
 });
 
-Deno.test("Election: a campaign that cannot proclaim resigns", async () => {
+Deno.test("Election: a candidate that wins the lock but cannot proclaim its value releases the lock", async () => {
   await withClerks(async (cluster, first, second) => {
     cluster.script = (seen) => {
       const isProclamation = operationsIn(seen).some(({ kind }) => kind === "putIfVersion");
@@ -118,12 +118,12 @@ Deno.test("Election: a campaign that cannot proclaim resigns", async () => {
     await assertCode(cluster.after(2_000, new Election(first, "e").campaign("a", { timeoutMs: 500 })), "unknown");
     cluster.script = () => ({ kind: "serve" });
     const leadership = await cluster.after(2_000, new Election(second, "e").campaign("b"));
-    assert(leadership.isLeader, "it leads long before the lease would have expired");
+    assert(leadership.isLeader, "the next candidate leads long before the lease would have expired");
     await leadership.resign();
   });
 });
 
-Deno.test("Election: lead waits for its turn, leads while its work runs, and returns its result", async () => {
+Deno.test("Election: lead() waits for leadership, keeps it while the work runs, and returns the work's result", async () => {
   await withClerks(async (cluster, first, second) => {
     const [mine, theirs] = [new Election(first, "e"), new Election(second, "e")];
     const former = await theirs.campaign("former");

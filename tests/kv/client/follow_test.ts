@@ -34,7 +34,7 @@ Deno.test("Clerk: follow yields the current value, then each change, including d
   assertEquals(await waiting, ["b@2"]);
 });
 
-Deno.test("Clerk: follow misses and repeats nothing, even when replies are lost", async () => {
+Deno.test("Clerk: follow yields every change exactly once, even when replies are lost", async () => {
   await using cluster = await FakeCluster.start(2);
   await using clerk = cluster.clerk();
   let requests = 0;

@@ -1,4 +1,4 @@
-/** A client that can reach only one node, for example through a forwarded port. */
+/** Tests a client that can reach only one node, for example through a forwarded port. */
 import { assertEquals, assertRejects } from "@std/assert";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";

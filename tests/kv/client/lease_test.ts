@@ -49,7 +49,7 @@ Deno.test("Clerk: the list of leases may have several pages", async () => {
   assertEquals(listed, granted.toSorted((a, b) => a - b));
 });
 
-Deno.test("Clerk: a held lease is renewed, and its release deletes the keys", async () => {
+Deno.test("Clerk: a held lease is renewed, and releasing it deletes its keys", async () => {
   await using cluster = await FakeCluster.start(1);
   await using clerk = cluster.clerk();
   {
@@ -66,7 +66,7 @@ Deno.test("Clerk: a held lease is renewed, and its release deletes the keys", as
   assertEquals(cluster.clock.pendingTimers, 0);
 });
 
-Deno.test("Clerk: the signal of a lost lease is aborted, after a revocation or without an answer from the cluster", async () => {
+Deno.test("Clerk: a lease's signal is aborted if the lease is revoked or the cluster stops answering", async () => {
   await using cluster = await FakeCluster.start(1);
   await using clerk = cluster.clerk();
   const revoked = await clerk.lease({ ttlMs: 3000 });
@@ -84,7 +84,7 @@ Deno.test("Clerk: the signal of a lost lease is aborted, after a revocation or w
   assertEquals([cutOff.isHeld, cutOff.signal.aborted], [false, true]);
 });
 
-Deno.test("LeaseExpirer: the leader proposes when a lease expires; there is no timer without leases", async () => {
+Deno.test("LeaseExpirer: the leader proposes expireLeases when a lease expires, and no timer runs without leases", async () => {
   const clock = new ManualClock();
   const machine = new KvMachine({ clock });
   const service = {
@@ -148,8 +148,8 @@ Deno.test("leases: keys of a dead holder are deleted in time, across new leaders
       for (let round = 0; round < 4; round++) {
         for (let n = 0; n < 30; n++) await clerk.put(`filler${n}`, "x".repeat(50));
         const victim = cluster.leader() ?? "n1";
-        // Kill the process, not its machine: a client waits several seconds for an unresponsive server, and the lease
-        // is too short for two such waits.
+        // Kill only the process, not its machine. A client waits several seconds for a machine that does not respond,
+        // and the lease is too short for two such waits.
         cluster.kill(victim);
         await simulation.sleep(4_000);
         await cluster.start(victim);
@@ -157,7 +157,7 @@ Deno.test("leases: keys of a dead holder are deleted in time, across new leaders
       assert(held.isHeld, "the lease survived all leader changes");
       while (await clerk.count({ prefix: "m/" }) === 2) await simulation.sleep(500);
       const orphanTookMs = simulation.nowMs - orphanedAtMs;
-      assert(orphanTookMs >= 29_000 && orphanTookMs < 34_000, `the orphan took ${orphanTookMs} ms`);
+      assert(orphanTookMs >= 29_000 && orphanTookMs < 34_000, `the unrenewed lease lasted ${orphanTookMs} ms`);
       simulation.process("holder").kill({ kind: "process" });
       const diedAtMs = simulation.nowMs;
       for (const id of cluster.ids) crash(cluster, id);

@@ -8,7 +8,7 @@ import { assertCode } from "../assert_code.ts";
 import { type Action, FakeCluster, operationsIn, type Seen, withClerks } from "../fake_cluster.ts";
 import { seededRandom } from "../../support/seeded_random.ts";
 
-Deno.test("Lock: one holder at a time, `await using` releases, and fencing tokens increase", async () => {
+Deno.test("Lock: there is one holder at a time, `await using` releases the lock, and fencing tokens increase", async () => {
   await withClerks(async (cluster, first, second) => {
     const [mine, theirs] = [new Lock(first, "l"), new Lock(second, "l")];
     let token = 0;
@@ -42,7 +42,7 @@ Deno.test("Lock: a waiting client gets the lock soon after its release", async (
   });
 });
 
-Deno.test("Lock: a partitioned holder loses the lock, notices it first, and cannot release the next holder's lock", async () => {
+Deno.test("Lock: a partitioned holder notices the loss before another client gets the lock, and cannot release it", async () => {
   await withClerks(async (cluster, first, second) => {
     const held = await new Lock(first, "l", { leaseMs: 3000 }).acquire();
     const lostAtMs: number[] = [];
@@ -81,7 +81,7 @@ Deno.test("Lock: the holder's lease starts when a renewal is sent, not when it i
   });
 });
 
-Deno.test("Lock: a failed renewal signals the loss immediately", async () => {
+Deno.test("Lock: the holder's signal is aborted as soon as a renewal is rejected", async () => {
   await withClerks(async (cluster, first, second) => {
     const held = await new Lock(first, "l", { leaseMs: 3000 }).acquire();
     assertEquals(await second.releaseLock("l", held.token), true, "any client with the token can release it");
@@ -90,7 +90,7 @@ Deno.test("Lock: a failed renewal signals the loss immediately", async () => {
   });
 });
 
-Deno.test("Lock: lost replies and leader changes do not lose a lock", async () => {
+Deno.test("Lock: the holder keeps the lock despite lost replies and leader changes", async () => {
   await withClerks(async (cluster, first) => {
     let turn = 0;
     const faults: Action[] = [
@@ -121,7 +121,7 @@ Deno.test("Lock: waiting stops on timeout, abort and close, and leaves no lock b
     await assertCode(aborted, "aborted");
     await assertCode(lock.acquire({ signal: abort.signal }), "aborted");
     await held.release();
-    // Aborted while the request is in flight: the lock is acquired, then released.
+    // If the call is aborted while its request is in flight, the lock is acquired and then released.
     const late = new AbortController();
     cluster.script = (seen) => contains("acquireLock", seen) ? { kind: "serveAfter", delayMs: 100 } : { kind: "serve" };
     const pending = lock.acquire({ signal: late.signal });
@@ -144,7 +144,7 @@ Deno.test("Lock: waiting stops on timeout, abort and close, and leaves no lock b
   });
 });
 
-Deno.test("Lock: an answer that arrives after the lease has expired does not yield the lock", async () => {
+Deno.test("Lock: tryAcquire returns null if the answer arrives after the lease has expired", async () => {
   await withClerks(async (cluster, first) => {
     cluster.script = (seen) =>
       contains("acquireLock", seen) ? { kind: "serveAfter", delayMs: 1500 } : { kind: "serve" };
@@ -158,7 +158,7 @@ Deno.test("Lock: an answer that arrives after the lease has expired does not yie
   });
 });
 
-Deno.test("Lock: invalid names and leases are rejected", async () => {
+Deno.test("Lock: invalid names and lease durations are rejected", async () => {
   await withClerks(async (cluster, first) => {
     await assertCode(new Lock(first, "").acquire(), "invalid");
     for (const leaseMs of [99, 3_600_001, 0.5, NaN]) {
@@ -193,7 +193,7 @@ async function contend(seed: number): Promise<{ verdict: string; acquired: numbe
       const held = await new Lock(clerk, "l", { leaseMs: 1000 }).acquire();
       acquiring.ok(held.token);
       acquired++;
-      // The protected resource checks tokens, and never accepts a smaller one after a larger one.
+      // The protected resource checks tokens, and never accepts a smaller token after a larger token.
       assert(!held.isHeld || held.token > guarded, `seed ${seed}: two holders`);
       guarded = Math.max(guarded, held.token);
       const { promise, resolve } = Promise.withResolvers<void>();
@@ -215,7 +215,7 @@ async function contend(seed: number): Promise<{ verdict: string; acquired: numbe
   return { verdict: checkLinearizability(recorder.history(), { specification }).kind, acquired, lost };
 }
 
-Deno.test("Lock: under faults tokens only increase, and histories are linearizable", async () => {
+Deno.test("Lock: under random faults, fencing tokens only increase, and histories are linearizable", async () => {
   let lost = 0;
   for (let seed = 1; seed <= 12; seed++) {
     const outcome = await contend(seed);

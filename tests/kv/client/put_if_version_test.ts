@@ -27,7 +27,7 @@ const ok = (version: number): PutIfVersionResult => ({ kind: "ok", version });
 const mismatch = (version: number): PutIfVersionResult => ({ kind: "versionMismatch", version });
 
 for (const sessions of [true, false]) {
-  Deno.test(`putIfVersion: creates, replaces and refuses, ${sessions ? "with" : "without"} sessions`, async () => {
+  Deno.test(`putIfVersion: writes only if the version matches, ${sessions ? "with" : "without"} sessions`, async () => {
     await withClerk({ sessions }, async (cluster, clerk) => {
       assertEquals(await clerk.getWithVersion("k"), { value: "", version: 0 });
       assertEquals(await clerk.putIfVersion("k", "a", 1), { kind: "noKey" });
@@ -39,13 +39,13 @@ for (const sessions of [true, false]) {
     });
   });
 
-  Deno.test(`putIfVersion: after a refusal it is retried, sessions ${sessions}`, async () => {
+  Deno.test(`putIfVersion: is retried after a server refuses it (sessions: ${sessions})`, async () => {
     await withClerk({ sessions }, async (cluster, clerk) => {
       await clerk.putIfVersion("k", "a", 0);
       const refuse = (kind: "overloaded" | "unavailable"): Action => ({ kind: "refuse", reply: { kind, message: "" } });
       const notLeader: Action = { kind: "refuse", reply: { kind: "notLeader", leader: null, address: null } };
       cluster.script = inTurn(refuse("overloaded"), notLeader, refuse("unavailable"));
-      assertEquals(await cluster.after(5000, clerk.putIfVersion("k", "b", 7)), mismatch(1), "not maybe");
+      assertEquals(await cluster.after(5000, clerk.putIfVersion("k", "b", 7)), mismatch(1), "the outcome is known");
     });
   });
 }
@@ -66,7 +66,7 @@ Deno.test('putIfVersion: without sessions the result after a lost reply is "mayb
     await clerk.putIfVersion("k", "a", 0);
     cluster.script = inTurn(lost);
     assertEquals(await cluster.after(5000, clerk.putIfVersion("k", "b", 1)), { kind: "maybe" });
-    assertEquals(await clerk.getWithVersion("k"), { value: "b", version: 2 }, "this one happened");
+    assertEquals(await clerk.getWithVersion("k"), { value: "b", version: 2 }, "the write was executed");
     cluster.script = inTurn({ kind: "hangUp" });
     assertEquals(await cluster.after(5000, clerk.putIfVersion("k", "c", 1)), { kind: "maybe" });
     cluster.script = inTurn({ kind: "serveAndRefuse", reply: { kind: "unknown", message: "" } });

@@ -1,12 +1,12 @@
 /**
- * Old and new clients after a recovery that lost the latest calls: an id that was issued once is never issued again.
+ * Tests old and new clients after a recovery that lost the latest log entries. An id must never be issued twice.
  */
 import { assert, assertEquals } from "@std/assert";
 import { Clerk, KvServer } from "../../../kv/mod.ts";
 import { recoverDataDirectory } from "../../../raft/mod.ts";
 import { freePorts } from "../../support/free_ports.ts";
 
-Deno.test("recovery: session and lease ids that the lost entries issued are not issued again", async () => {
+Deno.test("recovery: session and lease ids that were issued by lost log entries are not issued again", async () => {
   const parent = await Deno.makeTempDir({ prefix: "balsa-recovered-" });
   const [port] = freePorts(1);
   const listen = `127.0.0.1:${port}`;

@@ -1,4 +1,4 @@
-/** Locks, leases and watches when a different cluster answers at the same address. */
+/** Tests locks, leases and watches when a different cluster answers at the same address. */
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { Clerk, CompactedError, KvServer, Lock } from "../../../kv/mod.ts";
 import { restoreBackup } from "../../../raft/admin/backup.ts";
@@ -37,7 +37,7 @@ test("a lock that is in the restored backup stays held", async (simulation, mach
 });
 
 test("a release does not free another client's lock with the same fencing token", async (_, machines, lockOf) => {
-  // These nodes count their ids from 1.
+  // Nodes of this version count their ids from 1, so both clusters issue the same token.
   machines.version = scopedIdsVersion - 1;
   machines.start("n1");
   const former = await lockOf("former").acquire();
@@ -63,14 +63,14 @@ test("a watch index that a program has saved is invalid in a rebuilt cluster", a
   assertEquals((await clerk.watch({ prefix: "" }, { fromIndex: 1 }).next()).value?.kind, "put");
 });
 
-test("leases are bound to their cluster, and still share log entries", async (simulation, machines) => {
+test("lease requests are still batched, although each lease is bound to its cluster", async (simulation, machines) => {
   machines.start("n1");
   const clerk = new Clerk(machines.addresses, simulation.process("client").start());
   await Promise.all(Array.from({ length: 200 }, () => clerk.lease()));
   assert(machines.server("n1")!.status().lastApplied < 20);
 });
 
-test("a client with the addresses of two clusters watches the one that it writes to", async (simulation) => {
+test("a client with the addresses of two clusters watches the cluster that it writes to", async (simulation) => {
   const addresses = ["127.0.0.1:7001", "127.0.0.1:7002"];
   for (const [at, listen] of addresses.entries()) {
     const platform = simulation.process(`machine${at}`).start();

@@ -1,4 +1,4 @@
-/** A Clerk keeps working when its servers are replaced by others at other addresses. */
+/** A Clerk keeps working when its servers are replaced by new servers at other addresses. */
 import { assert, assertEquals } from "@std/assert";
 import { RollingReplacement } from "../../support/rolling_replacement.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
@@ -22,7 +22,7 @@ Deno.test("a Clerk keeps working after all its servers were replaced, one after 
   }, { timeoutMs: 600_000 });
 });
 
-Deno.test("a Clerk learns the new servers on its old connection, and uses them when that server dies", async () => {
+Deno.test("a Clerk learns of new servers from its current server, and uses them when that server dies", async () => {
   const cluster = new KvCluster(new Simulation({ seed: 1 }));
   const members = new RollingReplacement(cluster);
   await cluster.simulation.run(async () => {

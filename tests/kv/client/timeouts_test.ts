@@ -1,4 +1,4 @@
-/** Default timeouts of calls. */
+/** Tests the default timeouts of calls. */
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { Clerk, ClerkError, Lock, ShardClerk } from "../../../kv/mod.ts";
 import { FakeCluster } from "../fake_cluster.ts";

@@ -1,4 +1,4 @@
-/** Watches on real servers: in a simulation with faults, and over TCP while a server stops. */
+/** Tests watches on real servers, both in a simulation with faults and over TCP while a server stops. */
 import { assert, assertEquals } from "@std/assert";
 import { Clerk, KvServer, type Value, type WatchEvent } from "../../../kv/mod.ts";
 import { type Clock, realClock, realPlatform, type Timer } from "../../../raft/mod.ts";
@@ -7,7 +7,7 @@ import { crash } from "../../raft/testing/cluster_scenario.ts";
 import { freeAddress } from "../../support/free_ports.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
 
-/** A copy of the watched keys that checks the order of the events. */
+/** Keeps a copy of the watched keys, and checks the order of the events. */
 class Follower {
   readonly keys = new Map<string, { readonly value: Value; readonly version: number }>();
   /** The number of change events and of snapshot events. */
@@ -56,7 +56,7 @@ async function follow(clerk: Clerk, follower: Follower, pause: (event: WatchEven
   }
 }
 
-/** Small, so that servers take snapshots often. */
+/** The log size that triggers a snapshot. It is small, so that servers take snapshots often. */
 const maxRaftState = 2_000;
 
 async function runWatched(seed: number): Promise<{ followers: Follower[]; state: string; hash: string }> {
@@ -71,7 +71,7 @@ async function runWatched(seed: number): Promise<{ followers: Follower[]; state:
     await clerk.put("other", "");
     const following = followers.map((follower, at) =>
       follow(cluster.client(`watcher ${at}`), follower, async () => {
-        // One of them sleeps while every server is restarted.
+        // One watcher sleeps while every server is restarted.
         if (at === 2 && follower.counts.changes === 20) await simulation.sleep(60_000);
       })
     );
@@ -117,7 +117,7 @@ async function runWatched(seed: number): Promise<{ followers: Follower[]; state:
   return { followers, state, hash: simulation.trace.hash };
 }
 
-Deno.test("watches: ordered, unique, atomic, complete and resumed while servers die and links break", async () => {
+Deno.test("watches: every change arrives once, in order and atomically, while servers crash and links break", async () => {
   let [changes, snapshots] = [0, 0];
   for (let seed = 1; seed <= 6; seed++) {
     const { followers, state } = await runWatched(seed);
@@ -152,7 +152,7 @@ function countingClock(timers: Set<Timer>): Clock {
   };
 }
 
-Deno.test("watches: a waiting watch does not delay a server's shutdown, and resumes after the restart", async () => {
+Deno.test("watches: a watch that is waiting for changes does not delay a server's shutdown, and resumes after the restart", async () => {
   const dataDir = await Deno.makeTempDir({ prefix: "balsa-watch-" });
   const timers = new Set<Timer>();
   const platform = { ...realPlatform, clock: countingClock(timers) };

@@ -31,7 +31,7 @@ async function codeOf(promise: Promise<unknown>): Promise<string> {
   return (await assertRejects(() => promise, ClerkError)).code;
 }
 
-Deno.test("Clerk: watches a key and a prefix, from now and from an index, in order", async () => {
+Deno.test("Clerk: a watch of a key or prefix yields changes in order, starting now or at a given index", async () => {
   await using cluster = await FakeCluster.start(1);
   await using clerk = cluster.clerk();
   await clerk.put("a/1", "early");
@@ -163,7 +163,7 @@ Deno.test("Clerk: a snapshot of many pages is consistent despite concurrent writ
   let pages = 0;
   cluster.script = ({ request }) => {
     if (request.kind !== "read" || pages++ === 0) return { kind: "serve" };
-    // Between two pages: write keys of earlier and of later pages.
+    // Between two pages, write keys that belong to earlier pages and keys that belong to later pages.
     void clerk.transaction({
       then: [
         { kind: "put", key: "k01", value: `early ${pages}` },
@@ -185,7 +185,7 @@ Deno.test("Clerk: a snapshot of many pages is consistent despite concurrent writ
   assertEquals(short(event.entries), short(entries));
 });
 
-Deno.test("Clerk: an entry larger than an answer is yielded when it is complete", async () => {
+Deno.test("Clerk: if a log entry's changes span several answers, a watch yields them only after all have arrived", async () => {
   await using cluster = await FakeCluster.start(1);
   await using clerk = cluster.clerk();
   const large = "x".repeat(700_000);
@@ -208,7 +208,7 @@ Deno.test("Clerk: an entry larger than an answer is yielded when it is complete"
   assertEquals(rest, [["b", false], ["c", true]]);
 });
 
-Deno.test("Clerk: a watch misses and repeats nothing while servers fail", async () => {
+Deno.test("Clerk: a watch yields every change exactly once while servers fail", async () => {
   for (let seed = 1; seed <= 5; seed++) {
     const random = seededRandom(seed);
     await using cluster = await FakeCluster.start(3);

@@ -1,5 +1,5 @@
 /**
- * Three nodes and the gateway for `Deno.openKv`, each in its own process.
+ * Runs three nodes and the gateway for `Deno.openKv`, each in its own process.
  *
  * @module
  */
@@ -13,7 +13,7 @@ import { until } from "../../support/until.ts";
 const root = new URL("../../../", import.meta.url);
 const nodeProcess = new URL("../../../shell/node_process.ts", import.meta.url).href;
 
-/** The environment variables that a program needs for access. */
+/** The environment variables that a program needs to access the gateway. */
 export const environment = { DENO_KV_ACCESS_TOKEN: "any", NO_COLOR: "1" };
 
 export class Gateway implements AsyncDisposable {
@@ -67,7 +67,7 @@ export class Gateway implements AsyncDisposable {
     }).spawn();
   }
 
-  /** Kills the leader, restarts it, and waits until the others hear from it. */
+  /** Kills the leader, restarts it, and waits until the other nodes hear from it. */
   async killLeader(): Promise<void> {
     const { name } = (await this.nodes.members()).find(({ isLeader }) => isLeader) ?? {};
     if (name === undefined) throw new Error("no node leads");

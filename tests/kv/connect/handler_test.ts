@@ -19,13 +19,15 @@ const utf8 = new TextDecoder();
 const all: ReadRange = { start: "", end: "\xff", limit: 1000, reverse: false };
 const set = [mutation("set", "a", bytesOf("1"))];
 
-/** Returns the HTTP status, followed by the version, 0 for a failed check, or the error message. */
+/**
+ * Sends a write. Returns the HTTP status, followed by either the version (0 if a check failed) or the error message.
+ */
 async function commit(store: ConnectStore, write: AtomicWrite): Promise<string> {
   const { status, body } = await answer(store, "atomic_write", atomicWrite.encode(write));
   return `${status} ${typeof body === "string" ? body : atomicWriteOutput.decode(body).version}`;
 }
 
-Deno.test("KV Connect: a write returns its version, a failed check no version, and a rejected write denokv's message", async () => {
+Deno.test("KV Connect: a write returns its version, 0 if a check fails, or denokv's message if it is rejected", async () => {
   const table = new LocalTable();
   assertEquals(await commit(table, write(set)), "200 1");
   assertEquals(await commit(table, write(set, [{ key: "a", version: 0 }])), "200 0");
@@ -38,7 +40,7 @@ Deno.test("KV Connect: a write returns its version, a failed check no version, a
   assertEquals(await answer(table, "delete_all", new Uint8Array(0)), { status: 404, body: "Resource not found." });
 });
 
-Deno.test("KV Connect: only writes that were definitely not executed return 5xx, since Deno retries those", async () => {
+Deno.test("KV Connect: only writes that were definitely not executed return 5xx, since Deno retries after a 5xx", async () => {
   const failing = (outcome: "notDone" | "unknown", reason: CallErrorReason): ConnectStore => ({
     write: () => Promise.reject(new CallError(outcome, reason, reason)),
     read: () => Promise.reject(new CallError(outcome, reason, reason)),

@@ -11,21 +11,21 @@ function post(path: string, body: unknown, authorization: string | null = "Beare
   });
 }
 
-Deno.test("KV Connect over HTTP: the metadata names the endpoint, and is valid for long enough", async () => {
+Deno.test("KV Connect over HTTP: the metadata names the endpoint, and stays valid for more than 30 minutes", async () => {
   const handle = connectHandler(new LocalTable());
   const response = await handle(post("/", { supportedVersions: [1, 2, 3] }));
   assertEquals([response.status, response.headers.get("content-type")], [200, "application/json"]);
   const { expiresAt, databaseId, ...rest } = await response.json();
   assertEquals(rest, { version: 3, endpoints: [{ url: "/v3", consistency: "strong" }], token: "abc" });
   assert(/^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/.test(databaseId));
-  // Below five minutes, Node's client requests the metadata before each call.
+  // If the metadata is valid for less than five minutes, Node's client requests it before each call.
   assert(Date.parse(expiresAt) - Date.now() > 30 * 60_000);
   for (const body of [{ supportedVersions: [1, 2] }, {}, null, "text"]) {
     assertEquals((await handle(post("/", body))).status, 400);
   }
 });
 
-Deno.test("KV Connect over HTTP: calls without a token or with a wrong one are rejected", async () => {
+Deno.test("KV Connect over HTTP: calls without a token or with a wrong token are rejected", async () => {
   const table = new LocalTable();
   const body = atomicWrite.encode(write([mutation("set", "a", bytesOf("1"))]));
   const statuses = async (handle: (request: Request) => Promise<Response>) =>

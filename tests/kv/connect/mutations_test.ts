@@ -37,7 +37,7 @@ Deno.test("Deno KV's sums: numbers are decoded and encoded as V8 does", () => {
   }
 });
 
-Deno.test("Deno KV's sums: results and error messages", () => {
+Deno.test("Deno KV's sums: each combination of operands gives the expected result or error message", () => {
   const max = 2n ** 64n - 1n;
   const limits = (min: number | bigint, max: number | bigint, sumClamp = false) => ({
     sumMin: v8(min).data,

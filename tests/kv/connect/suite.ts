@@ -1,7 +1,8 @@
 /**
- * Runs a test file that uses only Deno's API, such as `tests/unit/kv_test.ts` of denoland/deno, against three nodes,
- * and kills the leader every few seconds: `deno run -A tests/kv/connect/suite.ts SECONDS FILE [FLAGS OF deno test …]`.
- * With 0 seconds, no leader is killed.
+ * Runs a test file that uses only Deno's API, such as `tests/unit/kv_test.ts` of denoland/deno, against three nodes.
+ * Kills the leader every SECONDS seconds. If SECONDS is 0, no leader is killed.
+ *
+ * Usage: `deno run -A tests/kv/connect/suite.ts SECONDS FILE [FLAGS OF deno test …]`
  *
  * @module
  */

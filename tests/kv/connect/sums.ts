@@ -1,6 +1,8 @@
 /**
- * Sixteen programs increment counters through `Deno.openKv` while leaders are killed; each increment must count exactly
- * once: `deno run -A tests/kv/connect/sums.ts [KILLS]`. One counter uses `sum`, the other compare-and-set.
+ * Sixteen programs increment two counters through `Deno.openKv` while leaders are killed. Each increment must count
+ * exactly once. One counter uses `sum`, and the other uses compare-and-set.
+ *
+ * Usage: `deno run -A tests/kv/connect/sums.ts [KILLS]`
  *
  * @module
  */
@@ -49,7 +51,7 @@ interface Counts {
 
 /** The result of {@link countSums}. */
 export interface Sums {
-  /** The increments that were acknowledged to all programs. */
+  /** The acknowledged increments, summed over all programs. */
   readonly acknowledged: Counts;
   /** Values of the counters. */
   readonly found: { readonly sums: number; readonly sets: number };
