@@ -32,7 +32,8 @@ export type MemoryServerOptions =
 const memoryServer = { id: "n1", listen: "127.0.0.1:1", peers: { n1: "127.0.0.1:0" }, dataDir: "n1" };
 
 /**
- * A running server. The `peers` option lists the members of its cluster. Writes and linearizable reads need a majority of them.
+ * A running server. The `peers` option lists the members of its cluster. Writes and linearizable reads need a
+ * majority of them.
  *
  * @example Three servers in one program, to try things out
  * ```ts

@@ -259,7 +259,7 @@ const metadataMs = 3_600_000;
 
 /** Polling interval for watched keys, in milliseconds. */
 const watchPollMs = 50;
-/** Keepalive interval of a watch, in milliseconds. The gateway sends an empty frame if it has sent nothing for this long. */
+/** Keepalive interval, in milliseconds. A watch sends an empty frame if it has sent nothing for this long. */
 const watchPingMs = 5_000;
 
 /**

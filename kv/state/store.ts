@@ -301,7 +301,10 @@ export class Store {
     return 1;
   }
 
-  /** Deletes the first `limit` keys that start with `prefix`, and calls `onDeleted` for each. Returns the number of deleted keys. */
+  /**
+   * Deletes the first `limit` keys that start with `prefix`, and calls `onDeleted` for each. Returns the number of
+   * deleted keys.
+   */
   deletePrefix(prefix: string, limit: number, onDeleted: (key: string) => void = () => {}): NumericOutcome {
     const keys: string[] = [];
     for (const [key] of this.#entries.range(prefix, endOfPrefix(prefix))) {

@@ -1,6 +1,6 @@
 /**
- * A fake cluster: its servers share one key/value machine and respond according to a script. The protocol and the
- * machine are real, so a Clerk cannot notice the difference.
+ * A fake cluster whose servers share one key/value state machine and respond according to a script. The protocol and
+ * the state machine are real, so a Clerk cannot tell it from a real cluster.
  *
  * @module
  */
@@ -27,23 +27,23 @@ import { WatchedNetwork } from "./watched_network.ts";
 export type Action =
   /** Executes the request and replies, as a leader does. */
   | { readonly kind: "serve" }
-  /** Executes it, and closes the connection before the reply. */
+  /** Executes the request, and closes the connection before the reply. */
   | { readonly kind: "serveAndHangUp" }
-  /** Executes it, and never replies. */
+  /** Executes the request, and never replies. */
   | { readonly kind: "serveSilently" }
-  /** Executes it after a delay. */
+  /** Executes the request after a delay. */
   | { readonly kind: "serveAfter"; readonly delayMs: number }
-  /** Executes it, but sends this reply. */
+  /** Executes the request, but sends this refusal instead of the result. */
   | { readonly kind: "serveAndRefuse"; readonly reply: Refusal }
-  /** Sends this reply without executing it. */
+  /** Sends this reply without executing the request. */
   | { readonly kind: "refuse"; readonly reply: Refusal }
-  /** Sends this answer to a query that may wait, without executing it. */
+  /** Sends this answer to a long-polling query, without executing the query. */
   | { readonly kind: "answer"; readonly answer: KvAnswer }
-  /** Sends this invalid reply without executing it. */
+  /** Sends this invalid reply without executing the request. */
   | { readonly kind: "replyRaw"; readonly body: CborValue }
-  /** Closes the connection without executing it. */
+  /** Closes the connection without executing the request. */
   | { readonly kind: "hangUp" }
-  /** Ignores it. */
+  /** Ignores the request. */
   | { readonly kind: "ignore" };
 
 type Request = ServiceRequest<Operation, KvQuery>;
@@ -52,7 +52,7 @@ type Respond = (reply: CborValue | BodyWriter) => void;
 
 /** A received request. */
 export interface Seen {
-  /** The server. */
+  /** The address of the server that received the request. */
   readonly address: string;
   /** The request. */
   readonly request: Request;
@@ -79,7 +79,7 @@ export class FakeCluster implements AsyncDisposable {
   readonly addresses: readonly string[];
   /** All requests in the order in which servers received them. */
   readonly seen: Seen[] = [];
-  /** The machine that all servers share; replaced to make the cluster forget its sessions. */
+  /** The state machine that all servers share. Tests replace it to make the cluster forget its sessions. */
   machine: Machine = this.newMachine();
   /** Decides the reaction to each request; by default every server executes it. */
   script: (seen: Seen) => Action = () => ({ kind: "serve" });
@@ -124,12 +124,12 @@ export class FakeCluster implements AsyncDisposable {
     this.#listeners.set(address, listener);
   }
 
-  /** Open connections of all servers. */
+  /** The number of open connections, summed over all servers. */
   get connectionCount(): number {
     return this.#servers.reduce((sum, server) => sum + server.connectionCount, 0);
   }
 
-  /** Stops a server, with its connections. */
+  /** Stops a server and closes its connections. */
   stopServer(address: string): void {
     this.#listeners.get(address)?.close();
     this.#listeners.delete(address);
@@ -154,7 +154,10 @@ export class FakeCluster implements AsyncDisposable {
     return answer !== undefined && "value" in answer ? String(answer.value) : "";
   }
 
-  /** Returns an empty machine that continues the sequence numbers, since they are never reused. */
+  /**
+   * Returns an empty state machine. Its sequence numbers continue after those of the current machine, because sequence
+   * numbers are never reused.
+   */
   newMachine(options: KvMachineOptions = {}): Machine {
     const machine: Machine = new Sessions(new KvMachine({ clock: this.clock, ...options }));
     const before = this.machine?.sequence ?? 0;
@@ -164,7 +167,9 @@ export class FakeCluster implements AsyncDisposable {
     return machine;
   }
 
-  /** The received commands, as [server, session, serial, lowest serial]. */
+  /**
+   * Returns the received commands, each as [server address, session, serial number, lowest outstanding serial number].
+   */
   writesSeen(): [string, number, number, number][] {
     return this.seen.flatMap(({ address, request }) => {
       if (request.kind !== "execute" || request.command.kind !== "batch") return [];

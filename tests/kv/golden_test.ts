@@ -1,9 +1,9 @@
 /**
- * Data directories and snapshots written by earlier releases. Those in the current format must open with all their
- * data; those in an older format are rejected with a message that explains how to migrate.
+ * Tests data directories and snapshots that earlier releases have written. A directory in the current format must open
+ * with all its data. A directory in an older format must be rejected with a message that explains how to migrate.
  *
- * golden/data_3 is the directory of the single-node cluster n1, created by golden/make.ts: a snapshot at index 54,
- * followed by a log with a command of every kind. data_2 contains only the file that declares format 2.
+ * `golden/data_3` is the directory of a single-node cluster, created by `golden/make.ts`. It has a snapshot at index
+ * 54, followed by a log with a command of every kind. `golden/data_2` contains only the file that declares format 2.
  */
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { Clerk, KvServer } from "../../kv/mod.ts";
@@ -20,7 +20,10 @@ async function copyOf(name: string): Promise<string> {
   return copy;
 }
 
-/** A wall clock far in the past. Cluster time never goes backwards, so it stays constant and sessions do not expire. */
+/**
+ * A platform whose wall clock is far in the past. Cluster time never goes backwards, so it stays constant and sessions
+ * do not expire.
+ */
 const platform = { ...realPlatform, clock: { ...realClock, wallMs: () => 0 } };
 
 function start(dataDir: string): Promise<KvServer> {
@@ -30,7 +33,7 @@ function start(dataDir: string): Promise<KvServer> {
 Deno.test("golden: a data directory with log and snapshot of format 3 opens", async () => {
   const dataDir = await copyOf("data_3");
   try {
-    // The directory is a copy, which an operator must approve.
+    // The directory is a copy, so an operator must adopt it before a node may use it.
     assertEquals(await adoptDataDirectory(dataDir), { name: "n1", clusterName: "balsa", others: [], lastIndex: 88 });
     await using server = await start(dataDir);
     assertEquals(server.status().snapshotIndex, 54);

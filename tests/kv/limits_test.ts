@@ -11,13 +11,13 @@ Deno.test("limits: the limits are consistent with each other", () => {
   assert(largestWrite < maxCallBytes, "the largest write can be sent");
   assert(limits.maxPageBytes > 2 * largestWrite, "an entry fits a page");
   const largestPage = limits.maxPageBytes + 32 * limits.maxPageKeys;
-  // A character may take three bytes, but counts once.
+  // A character may take three bytes, but the size estimate of a reply counts it as one byte.
   assert(
     3 * replyThresholds.bytes + largestPage < wireLimits.maxReplyFrameBytes,
     "a page fits a reply, even after the largest answers",
   );
   const items = [4 * limits.maxPageKeys, 4 * limits.maxSizedKeys, 5 * limits.maxAnswerChanges];
-  assert(Math.max(...items) < maxItems, "an answer is one value that can be skipped");
+  assert(Math.max(...items) < maxItems, "an answer stays below the CBOR item limit");
   assert(limits.clerkWatchBytes <= limits.maxPageBytes && limits.clerkWatchWaitMs <= maxWaitMs);
   assert(2 * limits.largestNumber <= Number.MAX_SAFE_INTEGER, "sums are exact");
   assert(limits.deletedKeysPerCommand <= limits.maxDeletedKeys && limits.defaultPageKeys <= limits.maxPageKeys);

@@ -1,4 +1,4 @@
-/** The encoding of operations, results, queries and answers, documented in `kv/protocol.ts`. */
+/** Tests the encoding of operations, results, queries and answers that `kv/protocol.ts` documents. */
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import type { OperationFailure, Outcome } from "../../kv/state/store.ts";
 import type { KvAnswer } from "../../kv/operations/answers.ts";
@@ -348,7 +348,7 @@ const invalidAnswers: readonly CborValue[] = [
   [6, "7"],
 ];
 
-Deno.test("protocol: every field is checked", () => {
+Deno.test("protocol: an item with an invalid or missing field is rejected", () => {
   const assertRefused = <Item>(shape: Shape<Item>, invalidItems: readonly CborValue[]): void => {
     for (const wrong of invalidItems) {
       const text = JSON.stringify(wrong).slice(0, 80);

@@ -21,7 +21,10 @@ export function snapshotOf(machine: KvMachine): Uint8Array {
   return joined([...machine.snapshot()]);
 }
 
-/** Restores a snapshot in chunks of these sizes, and overwrites each chunk after it was read. */
+/**
+ * Restores a snapshot in chunks whose sizes `size` returns. Overwrites each chunk after it was read, to detect a reader
+ * that keeps a reference to it.
+ */
 export function restore(machine: KvMachine, snapshot: Uint8Array, size = () => 1000): void {
   const restoring = machine.restoring();
   for (let at = 0; at < snapshot.length;) {

@@ -18,7 +18,7 @@ const options = { id: "n1", listen: address, peers: { n1: address }, dataDir };
   }
 }
 
-// No more snapshots from here on, so that the log has a command of every kind after the last one.
+// Take no more snapshots from here on, so that the log has a command of every kind after the last snapshot.
 await using _server = await KvServer.start({ ...options, maxRaftState: -1 });
 await using clerk = new Clerk([address]);
 await clerk.put("color", "blue");

@@ -1,4 +1,4 @@
-/** Reading the keys of a snapshot without building a store, and validating a backup schedule. */
+/** Tests reading the keys of a snapshot without building a store, and the validation of a backup schedule. */
 import { assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { KvMachine } from "../../../kv/machine/machine.ts";
 import { validateSchedule } from "../../../kv/server/scheduled_backups.ts";
@@ -13,7 +13,7 @@ async function keysIn(bytes: Uint8Array): Promise<string[]> {
   return await Array.fromAsync(entriesIn(ReadableStream.from([bytes])), ({ key }) => key);
 }
 
-Deno.test("entriesIn: an incomplete snapshot, or one of another machine, is rejected", async () => {
+Deno.test("entriesIn: an incomplete snapshot, or a snapshot of another state machine, is rejected", async () => {
   const machine = new KvMachine();
   machine.apply({ kind: "put", key: "a", value: "1" }, { sequence: 1, clusterTimeMs: 0 });
   const snapshot = snapshotOf(machine);

@@ -1,4 +1,4 @@
-/** The key/value machine as a whole: its commands and its snapshots. */
+/** Tests the commands and snapshots of the key/value state machine as a whole. */
 import { assert, assertEquals, assertNotEquals, assertThrows } from "@std/assert";
 import { keyOverheadBytes } from "../../../kv/limits.ts";
 import type { Outcome } from "../../../kv/state/store.ts";
@@ -133,7 +133,7 @@ Deno.test("KvMachine: rename fails and changes nothing when the store is full", 
   assertEquals(machine.figures(), before);
 });
 
-Deno.test("KvMachine: the quota is replicated: the same writes fail on all replicas", () => {
+Deno.test("KvMachine: the quota is replicated, so the same writes fail on all replicas", () => {
   const machine = new KvMachine();
   apply(machine, 1, { kind: "put", key: "k", value: "12345" });
   apply(machine, 2, { kind: "setQuota", bytes: 10 });
@@ -149,7 +149,7 @@ Deno.test("KvMachine: the quota is replicated: the same writes fail on all repli
   }
 });
 
-Deno.test("KvMachine: a snapshot preserves locks with their tokens and expiry times, and one that lacks a lock is rejected", () => {
+Deno.test("KvMachine: a snapshot preserves locks with their tokens and expiry times, and a snapshot that lacks a lock is rejected", () => {
   const machine = new KvMachine();
   for (let n = 1; n <= 300; n++) {
     apply(machine, n, { kind: "acquireLock", name: `l${n}`, leaseMs: n <= 50 ? 100 : 5000 });
@@ -342,8 +342,8 @@ Deno.test("KvMachine: a corrupt snapshot is either rejected without changing the
       assert(error instanceof Error && /^(?:Shape|Cbor)Error$/.test(error.name), String(error));
       continue;
     }
-    // Corrupt expiry times of locks and leases may go unnoticed, since the hash does not cover them. Corrupt entries
-    // must not.
+    // A corrupt expiry time of a lock or lease may go unnoticed, since the hash does not cover it. A corrupt key or
+    // value must be detected.
     assertEquals(target.figures(), original.figures(), `bit flipped in byte ${at}`);
     accepted++;
   }

@@ -1,4 +1,7 @@
-/** The rules that every operation must follow, including future ones. Each failure message says what to change. */
+/**
+ * Checks the rules that every operation must follow, including operations that are added later. Each failure message
+ * says what to change.
+ */
 import { assert, assertEquals } from "@std/assert";
 import { KeyCalls } from "../../../kv/client/key_calls.ts";
 import { maxValueBytes } from "../../../kv/limits.ts";
@@ -17,10 +20,13 @@ import { bytesOf, itemFrom, randomBytesOf } from "../../raft/encoding/random_ite
 
 type Definition = typeof operationDefinitions[number];
 
-/** The codes that were assigned up to cluster version 7, including the retired code 6. Their `since` is fixed. */
+/**
+ * The highest operation code that was assigned up to cluster version 7. The `since` of the operations up to this code
+ * must not change. Code 6 is retired.
+ */
 const lastOriginalCode = 20;
 
-/** Returns the limits of the string and integer fields of an operation, without those inside lists. */
+/** Returns the limits of the string and integer fields of an operation, except for fields inside lists. */
 function limitsOf({ fields }: Definition): { readonly strings: TextLimits[]; readonly integers: IntegerLimits[] } {
   const strings: TextLimits[] = [];
   const integers: IntegerLimits[] = [];
@@ -78,7 +84,7 @@ Deno.test("operations: the ShardClerk can route every operation that it offers",
   }
 });
 
-/** Executes a random operation. Its keys exist, hold `value` and are attached to a lease. */
+/** Executes a random operation. Beforehand, creates the operation's keys with `value` and attaches them to a lease. */
 function executeRandom(
   definition: Definition,
   random: SeededRandom,

@@ -1,4 +1,6 @@
-/** Adds an operation that returns a value to a copy of the sources, and uses it through every layer. */
+/**
+ * Makes a copy of the sources, adds a new operation that returns a value, and uses that operation through every layer.
+ */
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import type * as Kv from "../../../kv/mod.ts";
 import type * as Machine from "../../../kv/machine/machine.ts";
@@ -10,7 +12,7 @@ import { currentVersion } from "../../../raft/core/version.ts";
 import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
 import { NextRelease } from "../../e2e/next_release.ts";
 
-/** Together their values exceed the maximum size of a frame. */
+/** The keys of the test. Their values together exceed the maximum size of a frame. */
 const keys = Array.from({ length: 20 }, (_, at) => `key ${at}`);
 const largeValue = (key: string): string => key.padEnd(maxValueBytes, ".");
 
@@ -66,7 +68,10 @@ async function checkShards(release: NextRelease): Promise<void> {
   for (const key of keys) assertEquals((await greet(clerk, key)).value, "hello");
 }
 
-/** Another client may put all calls into one batch, and retry at a replica that has restored a snapshot. */
+/**
+ * Checks a batch of all calls that is retried on a replica restored from a snapshot. A Clerk never sends such a batch,
+ * but another client may.
+ */
 async function checkRetriedBatch(release: NextRelease): Promise<void> {
   const { KvMachine } = await load<typeof Machine>(release, "kv/machine/machine.ts");
   const { Sessions } = await load<typeof Service>(release, "raft/service/server/sessions.ts");
@@ -99,7 +104,7 @@ async function checkRetriedBatch(release: NextRelease): Promise<void> {
 
 Deno.test("a new operation with a code above 23 can return values of the maximum size", async (test) => {
   await using release = await NextRelease.make();
-  await test.step("to concurrent calls", () => checkCluster(release));
+  await test.step("with concurrent calls", () => checkCluster(release));
   await test.step("in a sharded store, also after the shards have moved", () => checkShards(release));
-  await test.step("to a batch that is retried after a snapshot, in bounded replies", () => checkRetriedBatch(release));
+  await test.step("in a batch that is retried after a snapshot; replies stay small", () => checkRetriedBatch(release));
 });

@@ -61,7 +61,7 @@ Deno.test("range: from, to and prefix select the keys, in order or in reverse", 
   assertEquals(pageIn(machine, { to: "" }).keys, []);
 });
 
-Deno.test("range: entries have value and version, and no value if only keys are requested", () => {
+Deno.test("range: entries have a value and a version, but the value is empty if only keys are requested", () => {
   const machine = machineWith("a", "a");
   put(machine, "b", new Uint8Array([1]));
   assertEquals(answerIn(machine, {}), {
@@ -99,7 +99,7 @@ Deno.test("range: pages follow each other without gap or overlap, for any size a
   }
 });
 
-Deno.test("range: a page that is exactly full has no cursor, and one after the last key is empty", () => {
+Deno.test("range: a last page that is exactly full has no cursor, and a page after the last key is empty", () => {
   const machine = machineWith("a", "b", "c");
   assertEquals(pageIn(machine, { limit: 3 }), { keys: ["a", "b", "c"], cursor: null });
   assertEquals(pageIn(machine, { limit: 2 }), { keys: ["a", "b"], cursor: "b" });
@@ -169,7 +169,7 @@ Deno.test("sizes: a separator is a code point, never half of a surrogate pair", 
   assertEquals(sizesIn(machine, { prefix: "team📂", separators: "📂o" }).groups, { "team📂bo": 1 });
 });
 
-Deno.test("sizes: a cursor cannot escape the prefix", () => {
+Deno.test("sizes: a cursor gives no access to keys outside the prefix", () => {
   const machine = machineWith("admin/secret/x", "users/", "users/ann/name", "zebra/x");
   for (const cursor of ["", "admin/", "users"]) {
     assertEquals(sizesIn(machine, { prefix: "users/", cursor }).groups, { "users/": 1, "users/ann/": 1 });

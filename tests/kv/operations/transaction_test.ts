@@ -113,7 +113,7 @@ Deno.test("transaction: a failed write rolls back all earlier writes, including 
   }
 });
 
-Deno.test("transaction: a deletion that is undone leaves no trace in later versions", () => {
+Deno.test("transaction: a deletion that is rolled back does not affect the versions of new keys", () => {
   const store = new Store();
   store.keepVersions(0);
   for (const value of ["1", "2", "3"]) store.put("a", value);

@@ -1,4 +1,4 @@
-/** Access control on nodes that have not applied a token change yet. */
+/** Tests access control on nodes that have not applied a token change yet. */
 import { assertEquals } from "@std/assert";
 import { ClerkError } from "../../../mod.ts";
 import { ServiceClient } from "../../../raft/service/client/client.ts";
@@ -11,7 +11,7 @@ import { KvCluster } from "../../support/simulated_cluster.ts";
 async function start(simulation: Simulation) {
   const cluster = new KvCluster(simulation);
   await cluster.startAll();
-  // Do not use a TokensClient, whose secrets are always random.
+  // Do not use a TokensClient, because it always generates random secrets.
   const tokens = new ServiceClient(cluster.addresses, tokensProtocol, {
     ...cluster.platform(),
     token: "ops.1",
@@ -32,7 +32,7 @@ async function codeOf(call: Promise<unknown>): Promise<string> {
   return await call.then(() => "done", (error) => error instanceof ClerkError ? error.code : String(error));
 }
 
-Deno.test("access: a partitioned node still answers a removed token, but only with old data", async () => {
+Deno.test("access: a partitioned node still accepts a removed token, but serves only old data", async () => {
   using simulation = new Simulation({ seed: 1 });
   await simulation.run(async () => {
     const { cluster, remove, clerk } = await start(simulation);
@@ -58,7 +58,7 @@ Deno.test("access: a partitioned node still answers a removed token, but only wi
   });
 });
 
-Deno.test("access: a new leader executes no write for a token whose removal the former leader acknowledged", async () => {
+Deno.test("access: a new leader rejects writes with a token that was removed under the former leader", async () => {
   for (let seed = 1; seed <= 10; seed++) {
     using simulation = new Simulation({ seed });
     await simulation.run(async () => {
@@ -66,7 +66,7 @@ Deno.test("access: a new leader executes no write for a token whose removal the 
       await clerk.put("color", "blue");
       await simulation.sleep(500);
       const before = cluster.leader() ?? "";
-      // The next leader has the removal in its log, but does not know yet that it is committed.
+      // The next leader has the removal in its log, but does not know yet that the removal is committed.
       for (const from of cluster.ids) {
         for (const to of cluster.ids) {
           if (from !== to) simulation.network.setLinkLatency(from, to, { minMs: 40, maxMs: 40 });

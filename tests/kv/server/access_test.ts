@@ -1,4 +1,4 @@
-/** The calls that each right allows, on an in-memory cluster. */
+/** Tests which calls each right of an access token allows, on an in-memory cluster. */
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import {
   CallError,
@@ -83,7 +83,7 @@ Deno.test("access: each right allows its own calls, and refused calls change not
   assertEquals((await anonymous.status(peers.n1)).id, "n1", "any client may read a node's status");
 });
 
-Deno.test("access: a token for a prefix allows only calls within it, and no calls on leases", async () => {
+Deno.test("access: a token that is restricted to a prefix allows no calls on other keys or on leases", async () => {
   await using secured = await SecuredCluster.start();
   await using clerk = await secured.clerk({ name: "app", read: true, write: true, prefix: "app/" });
   await clerk.put("app/a", "1");
@@ -110,7 +110,7 @@ Deno.test("access: a token for a prefix allows only calls within it, and no call
   for (const call of outside) {
     assertStringIncludes(await refusal(call), 'the token app is only for keys that begin with "app/"', String(call));
   }
-  // Other calls in the same batch as a refused one are executed.
+  // If one call in a batch is refused, the other calls are still executed.
   const [bad, good] = await Promise.allSettled([clerk.put("b", "1"), clerk.put("app/b", "1")]);
   assertEquals([bad.status, good.status], ["rejected", "fulfilled"]);
 });

@@ -1,4 +1,6 @@
-/** A leader that is closed first transfers its leadership, so clients do not wait for an election timeout. */
+/**
+ * When a leader is closed, it transfers its leadership before it stops, so clients do not wait for an election timeout.
+ */
 import { assert, assertEquals } from "@std/assert";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
@@ -39,7 +41,7 @@ async function closeLeader(seed: number): Promise<number> {
   });
 }
 
-Deno.test("closing the leader under load fails no call, and delays each by far less than an election timeout", async () => {
+Deno.test("when the leader is closed under load, no call fails, and calls take far less than an election timeout", async () => {
   const pausesMs: number[] = [];
   for (let seed = 1; seed <= 10; seed++) pausesMs.push(await closeLeader(seed));
   const worstMs = Math.max(...pausesMs);

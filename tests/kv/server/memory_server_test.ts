@@ -1,11 +1,11 @@
-/** The in-memory server: a complete server that uses no files, ports or permissions. */
+/** Tests the in-memory server, which is a complete server that uses no files, ports or permissions. */
 import { assertEquals, assertLess, assertRejects } from "@std/assert";
 import { Clerk, ClerkError, KvServer } from "../../../kv/mod.ts";
 import { MemoryPlatform } from "../../../raft/mod.ts";
 
 const noPermissions = { permissions: "none" } as const;
 
-Deno.test("an in-memory server needs no permissions, and works like any other", noPermissions, async () => {
+Deno.test("an in-memory server needs no permissions, and works like any other server", noPermissions, async () => {
   await using server = await KvServer.inMemory();
   await using clerk = server.clerk();
   await clerk.put("color", "blue");
@@ -49,7 +49,7 @@ Deno.test("snapshots compact an in-memory log, and a server restarted on the sam
   assertLess(0, server.status().snapshotIndex);
 });
 
-Deno.test("a server's clerk uses the port that the system assigned", async () => {
+Deno.test("a Clerk from server.clerk() uses the port that the system assigned", async () => {
   const dataDir = await Deno.makeTempDir();
   try {
     await using server = await KvServer.start({

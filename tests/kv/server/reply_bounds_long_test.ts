@@ -1,4 +1,7 @@
-/** The largest replies of the store fit a frame, and are one CBOR value that a client can skip. */
+/**
+ * Checks that the largest replies of the store fit into a frame, and stay below the CBOR item limit so that a client
+ * can skip them.
+ */
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { mutationTypes } from "../../../kv/state/open_kv/messages.ts";
 import { setMutationOf } from "../../../kv/state/open_kv/table.ts";
@@ -33,7 +36,7 @@ function machineWith(count: number, operationOf: (at: number) => Operation): KvM
   return machine;
 }
 
-/** Checks the reply to `last` when it follows as many `earlier` queries as fit into one reply. */
+/** Checks the size of a reply that has as many answers to `earlier` as fit, followed by the answer to `last`. */
 function assertRepliesFit(machine: KvMachine, earlier: KvQuery, last: KvQuery): void {
   const [before, largest] = [machine.query(earlier), machine.query(last)];
   const answered = (count: number): number => {

@@ -1,4 +1,7 @@
-/** Scheduled backups: the configured number is kept, each is intact, and a failure never reduces their number. */
+/**
+ * Tests scheduled backups. The configured number of backups is kept, each is intact, and a failure never deletes a
+ * backup.
+ */
 import { assertEquals, assertMatch } from "@std/assert";
 import { KvServer } from "../../../kv/mod.ts";
 import { type NodeEvent, openBackup } from "../../../raft/mod.ts";
@@ -80,7 +83,7 @@ Deno.test("scheduled backups: a failure is reported and retried, and neither sto
   await using fixture = await createFixture();
   await using saving = await fixture.start({ keep: 1 });
   await until("a backup", () => saving.messagesOf("backupSaved").length > 0);
-  // Create a directory at the path where the next backup is written.
+  // Make the next backup fail by creating a directory at the path where it would be written.
   const partial = `${fixture.directory}/saving-${saving.server.status().clusterId}-n1`;
   await Deno.mkdir(partial);
   await until("a failure", () => saving.messagesOf("backupFailed").length > 0);
@@ -98,7 +101,7 @@ Deno.test("scheduled backups: a failure is reported and retried, and neither sto
   await until("another backup", () => saving.messagesOf("backupSaved").length > saved);
 });
 
-Deno.test("scheduled backups: a corrupt backup does not count, and other files are left alone", async () => {
+Deno.test("scheduled backups: a corrupt backup is reported and replaced, and other files are left alone", async () => {
   await using fixture = await createFixture();
   {
     await using saving = await fixture.start(hour);
@@ -115,7 +118,7 @@ Deno.test("scheduled backups: a corrupt backup does not count, and other files a
   assertEquals([...Deno.readDirSync(fixture.directory)].map((file) => file.name).sort(), [...others, name].sort());
 });
 
-Deno.test("scheduled backups: three nodes that share a directory save a single series, from which a new cluster can be restored", async () => {
+Deno.test("scheduled backups: three nodes that share a directory save one series of backups, which can restore a cluster", async () => {
   await using machines = new Machines("n1", "n2", "n3");
   const names = ["n1", "n2", "n3"];
   const directory = `${machines.directory}/backups`;
@@ -135,7 +138,7 @@ Deno.test("scheduled backups: three nodes that share a directory save a single s
   assertEquals(await machines.get("color", ...names), "blue");
 });
 
-Deno.test("scheduled backups: a node with a certificate needs no token, even after clients need one", async () => {
+Deno.test("scheduled backups: a node with a certificate saves backups without a token, although clients need a token", async () => {
   await using machines = new Machines("n1");
   const tls = `${machines.directory}/tls`;
   await machines.balsaOk("tls", "init", ...machines.peersFlag(["n1"]), "--out", tls);

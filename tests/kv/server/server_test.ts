@@ -55,7 +55,7 @@ Deno.test("KvServer: three servers survive the loss of their leader under load, 
   await assertReplicasEqual(cluster);
 });
 
-Deno.test("KvServer: a server that missed a snapshot's worth of writes catches up", async () => {
+Deno.test("KvServer: a server that missed writes that were compacted into a snapshot catches up", async () => {
   const options = { maxRaftState: 20_000 };
   await using cluster = await InProcessCluster.start(3, options);
   await using clerk = cluster.client();
@@ -73,7 +73,7 @@ Deno.test("KvServer: a server that missed a snapshot's worth of writes catches u
   assertEquals(cluster.servers.get(behind)?.status().keys, 251);
 });
 
-Deno.test("KvServer: racing versioned puts, with and without sessions: the version equals the number of successes", async () => {
+Deno.test("KvServer: after concurrent putIfVersion calls, with and without sessions, the version counts the successes", async () => {
   await using cluster = await InProcessCluster.start(3);
   await using withSession = cluster.client();
   await using without = cluster.client({ sessions: false });
@@ -83,7 +83,7 @@ Deno.test("KvServer: racing versioned puts, with and without sessions: the versi
       const { version } = await clerk.getWithVersion("k");
       const { kind } = await clerk.putIfVersion("k", `${racer}.${round}`, version);
       if (kind === "ok") successes++;
-      // Without a session, a leader change yields "maybe". That can happen on a busy machine.
+      // Without a session, a leader change makes the call return "maybe". The leader can change on a busy machine.
       else if (kind === "maybe" && clerk === without) unknown++;
       else assertEquals(kind, "versionMismatch");
     }
@@ -93,11 +93,11 @@ Deno.test("KvServer: racing versioned puts, with and without sessions: the versi
   const { version } = await without.getWithVersion("k");
   assert(version >= successes && version <= successes + unknown, `version ${version} after ${successes} successes`);
   assertEquals(await without.putIfVersion("missing", "v", 1), { kind: "noKey" });
-  assertEquals(cluster.leader()?.status().sessions, 1, "the Clerk without sessions left none behind");
+  assertEquals(cluster.leader()?.status().sessions, 1, "the Clerk without sessions opened no session");
   await assertReplicasEqual(cluster);
 });
 
-Deno.test("KvServer: ranges, deletes and transactions on three servers, through a restart and a snapshot", async () => {
+Deno.test("KvServer: ranges, deletes and transactions work on three servers, and the data survives a snapshot and a restart", async () => {
   const options = { maxRaftState: 20_000 };
   await using cluster = await InProcessCluster.start(3, options);
   await using clerk = cluster.client();
@@ -126,7 +126,7 @@ Deno.test("KvServer: ranges, deletes and transactions on three servers, through 
   await assertReplicasEqual(cluster);
 });
 
-Deno.test("KvServer: a lock survives the loss of the leader, and expires when its holder is silent", async () => {
+Deno.test("KvServer: a lock survives the loss of the leader, and expires when its holder stops renewing it", async () => {
   await using cluster = await InProcessCluster.start(3);
   await using clerk = cluster.client();
   const silent = cluster.client();
@@ -141,7 +141,7 @@ Deno.test("KvServer: a lock survives the loss of the leader, and expires when it
   await until("its holder knows that it is lost", () => lost.signal.aborted, { timeoutMs: 20_000 });
 });
 
-Deno.test("KvServer: without a majority linearizable calls wait, and stale reads are answered", async () => {
+Deno.test("KvServer: without a majority, linearizable calls wait, and stale reads are answered", async () => {
   await using cluster = await InProcessCluster.start(3);
   await using clerk = cluster.client();
   await clerk.put("k", "v");
@@ -174,7 +174,7 @@ Deno.test('KvServer: reads with consistency "lease" see all earlier writes, on a
   assertEquals(await clerk.get("k", { consistency: "lease" }), "20");
 });
 
-Deno.test("KvServer: status", async () => {
+Deno.test("KvServer: the status reports a server's role, statistics and peers", async () => {
   await using cluster = await InProcessCluster.start(3);
   await using clerk = cluster.client();
   await clerk.put("k", "value");
@@ -191,7 +191,7 @@ Deno.test("KvServer: status", async () => {
   await assertRejects(() => clerk.status(unused), ClerkError, unused);
 });
 
-Deno.test("KvServer: the leader rejects malformed requests, and a follower names the leader", async () => {
+Deno.test("KvServer: the leader rejects malformed requests, and a follower redirects them to the leader", async () => {
   await using cluster = await InProcessCluster.start(3);
   await using clerk = cluster.client();
   await clerk.put("k", "v");
@@ -214,7 +214,7 @@ Deno.test("KvServer: the leader rejects malformed requests, and a follower names
     const reply = await ask(body, toLeader);
     assert(typeof reply === "object" && reply !== null && "kind" in reply);
     assertEquals(reply.kind, "badRequest");
-    // The leader may run a later version that understands the request.
+    // A follower redirects even a malformed request, because the leader may run a later version that understands it.
     assertEquals(await ask(body), notLeader);
   }
   assertEquals([await ask([1, [1]]), await ask([1, [3, [[1, "k", "v"]]]])], [notLeader, notLeader]);
@@ -223,7 +223,7 @@ Deno.test("KvServer: the leader rejects malformed requests, and a follower names
   toFollower.close();
 });
 
-Deno.test("KvServer: a Clerk of another cluster is refused", async () => {
+Deno.test("KvServer: a Clerk with a different cluster name is refused", async () => {
   await using cluster = await InProcessCluster.start(1);
   await using clerk = cluster.client({ clusterName: "another" });
   const error = await assertRejects(() => clerk.put("k", "v", { timeoutMs: 300 }), ClerkError);

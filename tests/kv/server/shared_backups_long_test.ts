@@ -1,4 +1,4 @@
-/** Scheduled backups of two clusters in one directory. Both have a single node, n1. */
+/** Tests two clusters that save scheduled backups in the same directory. Each cluster has a single node named `n1`. */
 import { assertEquals, assertMatch } from "@std/assert";
 import { KvServer } from "../../../kv/mod.ts";
 import { BackupScheduler } from "../../../kv/server/scheduled_backups.ts";
@@ -19,7 +19,7 @@ interface TwoClusters extends AsyncDisposable {
   readonly b: Cluster;
   /** Returns the cluster id inside each file of the directory, by file name. */
   contents(): Promise<Record<string, string>>;
-  /** Runs one check of a scheduler that keeps one backup; returns its events. */
+  /** Runs one check of a scheduler that is configured to keep one backup, and returns the scheduler's events. */
   schedule(cluster: Cluster, address?: string): Promise<string[]>;
 }
 
@@ -76,7 +76,7 @@ async function twoClusters(): Promise<TwoClusters> {
   };
 }
 
-Deno.test("shared backups: two clusters that save at the same time each get their own state", async () => {
+Deno.test("shared backups: two clusters that save at the same time each save their own state", async () => {
   await using clusters = await twoClusters();
   const { a, b } = clusters;
   const events = await Promise.all([clusters.schedule(a), clusters.schedule(b)]);
@@ -84,7 +84,7 @@ Deno.test("shared backups: two clusters that save at the same time each get thei
   assertEquals(await clusters.contents(), { [`balsa-${a.id}-${due}`]: a.id, [`balsa-${b.id}-${due}`]: b.id });
 });
 
-Deno.test("shared backups: the state of another cluster at a member's address is discarded", async () => {
+Deno.test("shared backups: if another cluster answers at a member's address, its backup is discarded", async () => {
   await using clusters = await twoClusters();
   const { a, b } = clusters;
   const events = await clusters.schedule(a, b.server.address);
@@ -92,7 +92,7 @@ Deno.test("shared backups: the state of another cluster at a member's address is
   assertEquals(await clusters.contents(), {});
 });
 
-Deno.test("shared backups: a misnamed file does not count, and pruning deletes no file of another cluster", async () => {
+Deno.test("shared backups: another cluster's backup under this cluster's name is renamed, and is never pruned", async () => {
   await using clusters = await twoClusters();
   const { a, b, directory } = clusters;
   const [misnamed, misnamedOld] = [`balsa-${a.id}-${due}`, `balsa-${a.id}-2029-01-01T00-00-00Z`];
@@ -109,7 +109,7 @@ Deno.test("shared backups: a misnamed file does not count, and pruning deletes n
   });
 });
 
-Deno.test("shared backups: a node deletes its own partial files, also those of earlier releases, and no others", async () => {
+Deno.test("shared backups: a node deletes only its own partial files, including files left by earlier releases", async () => {
   await using clusters = await twoClusters();
   const { a, b, directory } = clusters;
   await saveBackup(`${directory}/saving-n1`, [b.server.address]);

@@ -1,4 +1,7 @@
-/** Stale reads from servers that cannot answer them: new ones, and members that have not heard from a leader yet. */
+/**
+ * Tests stale reads from servers that cannot answer them, because they are not members or have not heard from a leader
+ * yet.
+ */
 import { assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { Clerk, ClerkError, KvServer } from "../../../kv/mod.ts";
 import { MemoryPlatform } from "../../../raft/mod.ts";
@@ -20,7 +23,7 @@ Deno.test("a stale read fails over from a non-member to a member", async () => {
   }
 });
 
-Deno.test("a stale read fails if no server is a member, and the error quotes the servers", async () => {
+Deno.test("a stale read fails if no server is a member, and the error includes the server's reason", async () => {
   const platform = new MemoryPlatform();
   const { n1, n2 } = peers;
   await using _nonMember = await KvServer.start({ id: "n2", listen: n2, join: [n1], dataDir: "n2", platform });

@@ -1,9 +1,9 @@
-/** A node that has not joined a cluster yet rejects every call with the reason. */
+/** A node that has not joined a cluster yet rejects every call and explains why. */
 import { assertRejects } from "@std/assert";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
 
-Deno.test("a node that is waiting to bootstrap reports that to every read and write", async () => {
+Deno.test("a node that is waiting to bootstrap rejects every read and write, and says what it is waiting for", async () => {
   using simulation = new Simulation({ seed: 1 });
   await simulation.run(async () => {
     const cluster = new KvCluster(simulation, { size: 2 });

@@ -64,7 +64,7 @@ function putWith(lease: number, key: string): KeyWrite {
   return { kind: "putWithLease", key, value: "v", lease };
 }
 
-Deno.test("leases: on expiry, one entry deletes their keys in order, and watches see the deletions", () => {
+Deno.test("leases: when a lease expires, one command deletes its keys in order, and watches see the deletions", () => {
   for (const isRestarted of [false, true]) {
     const timed = new TimedMachine();
     const long = timed.grant(0, 5000);
@@ -175,7 +175,7 @@ Deno.test("leases: the number of leases is limited, and so is the number of keys
   assertEquals(timed.expire(500), 0);
 });
 
-Deno.test("leases: snapshots preserve them and are identical on all replicas; corrupt snapshots are rejected", () => {
+Deno.test("leases: snapshots preserve leases and are identical on all replicas; corrupt snapshots are rejected", () => {
   const random = seededRandom(5);
   const pick = (count: number): number => Math.floor(random() * count);
   const [straight, restarted] = [new TimedMachine(), new TimedMachine()];
@@ -209,7 +209,7 @@ Deno.test("leases: snapshots preserve them and are identical on all replicas; co
   assert(refused > 100, `${refused} of 300`);
 });
 
-Deno.test("leases: the snapshot of format 4 opens", () => {
+Deno.test("leases: a golden snapshot of format 4 can be restored", () => {
   const timed = new TimedMachine();
   timed.write(0, { kind: "put", key: "free", value: "é" });
   const lease = timed.grant(5, 60_000);

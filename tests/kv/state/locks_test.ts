@@ -4,7 +4,7 @@ import { LockTable } from "../../../kv/state/locks.ts";
 const full = { kind: "failed", reason: "storeFull" } as const;
 const notHeld = { kind: "lockNotHeld" } as const;
 
-Deno.test("LockTable: one holder at a time; tokens are the sequence numbers of the commands", () => {
+Deno.test("LockTable: a lock has one holder at a time, and tokens are the sequence numbers of the commands", () => {
   const locks = new LockTable();
   assertEquals(locks.acquire("a", 1000, 5, 0), 5);
   assertEquals(locks.acquire("a", 1000, 6, 10), { kind: "lockHeld", remainingMs: 990 });
@@ -16,7 +16,7 @@ Deno.test("LockTable: one holder at a time; tokens are the sequence numbers of t
   assertEquals([locks.held("a", 20)?.token, locks.held("b", 20)?.token, locks.held("c", 20)], [8, 7, null]);
 });
 
-Deno.test("LockTable: a lease expires by cluster time, to the millisecond, and can be renewed until then", () => {
+Deno.test("LockTable: a lease expires at the exact millisecond of cluster time, and can be renewed until then", () => {
   const locks = new LockTable();
   locks.acquire("a", 1000, 1, 0);
   assertEquals(locks.renew("a", 1, 999), 0);
@@ -31,7 +31,7 @@ Deno.test("LockTable: a lease expires by cluster time, to the millisecond, and c
   assertEquals(locks.held("a", 2499), null);
 });
 
-Deno.test("LockTable: a full table rejects new locks until others expire", () => {
+Deno.test("LockTable: a full table rejects new locks until existing locks expire", () => {
   const locks = new LockTable({ maxLocks: 100 });
   for (let n = 1; n <= 100; n++) assertEquals(locks.acquire(`l${n}`, n <= 50 ? 100 : 1000, n, 0), n);
   assertEquals(locks.acquire("more", 100, 101, 99), full);

@@ -51,7 +51,7 @@ Deno.test("Store: strings and bytes do not mix, and a failed append changes noth
   assertEquals(store.read("text").value, bytesOf(3, 4));
 });
 
-Deno.test("Store: a value of exactly the limit is accepted, one byte more is not", () => {
+Deno.test("Store: a value of the maximum size is accepted, and a value that is one byte larger is rejected", () => {
   const store = new Store();
   assertEquals(store.put("k", "é".repeat(maxValueBytes / 2)), 1);
   assertEquals(store.append("k", "x"), failed("valueTooLarge"));
@@ -75,7 +75,7 @@ Deno.test("Store: delete removes key, version and bytes", () => {
   assertEquals(store.hash(), once);
 });
 
-Deno.test("Store: with monotonic versions, a new key starts above all deleted keys, or at 1 if none was deleted", () => {
+Deno.test("Store: with monotonic versions, a new key's version is above those of all deleted keys, or 1 if no key was deleted", () => {
   const store = new Store();
   store.keepVersions(0);
   assertEquals([store.put("a", "1"), store.put("a", "2"), store.put("b", "1")], [1, 2, 1]);
@@ -86,7 +86,7 @@ Deno.test("Store: with monotonic versions, a new key starts above all deleted ke
   assertEquals([store.append("d", "1"), store.increment("e", 7), store.read("e").version], [10, 7, 10]);
 });
 
-Deno.test("Store: replicas that have seen different deletions agree after keepVersions, and the leader proposes again for deletions in between", () => {
+Deno.test("Store: replicas agree after keepVersions, and the leader proposes it again if a key was deleted in the meantime", () => {
   const [leader, late] = [new Store(), new Store()];
   leader.put("a", "1");
   leader.put("a", "2");
@@ -115,7 +115,7 @@ Deno.test("Store: deletePrefix deletes the first keys with the prefix, and no ot
   assertEquals([store.size, store.bytes, store.hash()], [0, 0, new Store().hash()]);
 });
 
-Deno.test("Store: increment counts in decimal digits, and fails on anything else", () => {
+Deno.test("Store: increment works on decimal integers, and fails on any other value", () => {
   const store = new Store();
   assertEquals(store.increment("k", 5), 5);
   assertEquals(store.increment("k", -7), -2);
@@ -171,7 +171,7 @@ Deno.test("Store: later appends do not change bytes that were passed in or read 
   for (const read of reads) assertEquals(read.value, read.expected);
 });
 
-Deno.test("Store: views and hashes agree with a naive model under random writes", () => {
+Deno.test("Store: contents, sizes and hashes agree with a naive model under random writes", () => {
   for (let seed = 1; seed <= 30; seed++) {
     const random = seededRandom(seed);
     const store = new Store();
@@ -237,7 +237,7 @@ Deno.test("Store: the digest changes with the hash", () => {
   assertNotEquals(one.digest(), other.digest());
 });
 
-Deno.test("Store: scrub finds every value that has changed in memory, and no other", () => {
+Deno.test("Store: scrub detects a value that was corrupted in memory, and accepts intact values", () => {
   for (const victim of [0, 63, 64, 99]) {
     const store = new Store();
     for (let at = 0; at < 100; at++) store.put(`k${at}`, at % 2 === 0 ? `value ${at}` : bytesOf(at, 1, 2));
@@ -256,7 +256,7 @@ Deno.test("Store: scrub finds every value that has changed in memory, and no oth
   }
 });
 
-Deno.test("Store: scrub also checks a value that is larger than its budget, but not in every round", () => {
+Deno.test("Store: scrub checks a value that exceeds its budget once enough budget has accumulated", () => {
   const store = new Store();
   store.put("a", "small");
   store.put("b", "x".repeat(10_000));
@@ -286,8 +286,8 @@ Deno.test("Store: 100,000 appends to one key take linear time, for strings and f
     const early = fastest(30_000);
     fastest(20_000);
     const late = fastest(30_000);
-    // If each append read the whole value, these would take more than a second. Garbage collection of large values
-    // takes tens of milliseconds on a busy machine.
+    // If each append read the whole value, the late appends would take more than a second. The margin is for garbage
+    // collection of large values, which takes tens of milliseconds on a busy machine.
     assert(late < early + 300, `3,000 appends took ${early} ms, later ${late} ms`);
     assertEquals(store.read("k").value.length, 1_000_000);
   }

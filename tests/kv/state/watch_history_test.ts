@@ -72,7 +72,7 @@ Deno.test("WatchHistory: a transaction changes a key at most once", () => {
   assertEquals(found([put("a", "5")]), [["a", 2]]);
 });
 
-Deno.test("WatchHistory: reads by key and prefix, up to the requested size, even splitting an entry", () => {
+Deno.test("WatchHistory: a read selects by key or prefix, and stops at the size limit even in the middle of a log entry", () => {
   const { machine, write } = machineWith();
   const first = write(put("a/1", "x"));
   const keys = Array.from({ length: 5 }, (_, at) => `a/${at}`);
@@ -115,13 +115,13 @@ Deno.test(`WatchHistory: a read of dropped changes returns "compacted", even if 
     assertEquals(
       machine.history.read(everything, { index: 6, offset: 0 }, 1e6).kind,
       "compacted",
-      "the change to e was dropped",
+      "the change to key e was dropped",
     );
     assertEquals(changesOf(machine.history.read(everything, { index: 7, offset: 0 }, 1e6)).length, 2);
   }
 });
 
-Deno.test("WatchHistory: a restored snapshot clears the history", () => {
+Deno.test("WatchHistory: restoring a snapshot clears the history", () => {
   const { machine, write } = machineWith();
   for (const key of ["a", "b", "c"]) write(put(key, "1"));
   const copy = restored(snapshotOf(machine));

@@ -42,7 +42,7 @@ function registryWith(maxWaiting = 100, maxEvents = 64) {
 const key = (name: string): WatchSelection => ({ isPrefix: false, key: name });
 const prefix = (name: string): WatchSelection => ({ isPrefix: true, key: name });
 
-Deno.test("WatchRegistry: answers the watches of changed keys, once, with all changes of one turn", async () => {
+Deno.test("WatchRegistry: a watch of a changed key is answered once, with all changes from one turn of the event loop", async () => {
   const { registry, wait, change, answerTo } = registryWith();
   wait("a", key("a"));
   wait("a/", prefix("a/"));
@@ -78,7 +78,7 @@ Deno.test("WatchRegistry: a watch without changes gets an empty answer when it t
   assertEquals(history.listener, null);
 });
 
-Deno.test("WatchRegistry: limits the number of watches, not counting those of disconnected clients", async () => {
+Deno.test("WatchRegistry: limits the number of watches, not counting watches of disconnected clients", async () => {
   const { registry, wait, change, answerTo } = registryWith(2);
   let isConnected = true;
   assertEquals(wait("1", key("a"), { isWanted: () => isConnected }), true);
@@ -91,7 +91,7 @@ Deno.test("WatchRegistry: limits the number of watches, not counting those of di
   assertEquals([answerTo("1"), answerTo("2"), answerTo("3"), registry.size], ["waits", "a@1 then 2", "a@1 then 2", 0]);
 });
 
-Deno.test('WatchRegistry: after a restart of the history, watches of skipped changes get "compacted"', async () => {
+Deno.test('WatchRegistry: after the history is cleared, a watch that may have missed changes gets "compacted"', async () => {
   const { history, wait, change, answerTo } = registryWith();
   change("a");
   wait("behind", key("a"));
@@ -117,7 +117,7 @@ Deno.test("WatchRegistry: close answers all watches with their changes and posit
   assertEquals([answerTo("1"), answerTo("2"), clock.pendingTimers], ["a@2 then 3", " then 3", 0]);
 });
 
-Deno.test("WatchRegistry: a watch whose change does not fit into the history is answered with compacted", async () => {
+Deno.test("WatchRegistry: if a command's changes overflow the history, the affected watches get a compacted answer", async () => {
   const { wait, change, answerTo } = registryWith(100, 2);
   for (const name of ["a", "other"]) wait(name, key(name));
   change("a", "b", "c");
@@ -125,7 +125,7 @@ Deno.test("WatchRegistry: a watch whose change does not fit into the history is 
   assertEquals(["a", "other"].map(answerTo), ["compacted", "waits"]);
 });
 
-Deno.test("KvMachine: a watch from index 0 waits for new changes; others get known changes immediately", async () => {
+Deno.test("KvMachine: a watch from index 0 waits for new changes, and a watch from an earlier change is answered immediately", async () => {
   const clock = new ManualClock();
   const machine = new KvMachine({ clock, maxEvents: 4 });
   let sequence = 0;

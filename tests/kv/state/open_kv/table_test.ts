@@ -3,7 +3,7 @@ import { TableReader, tableSlices } from "../../../../kv/state/open_kv/table.ts"
 import { ShapeError } from "../../../../raft/encoding/fields.ts";
 import { bytesOf, LocalTable, mutation, u64, v8 } from "../../connect/store.ts";
 
-Deno.test("Deno KV's table: a write applies all its mutations in order, with one version, or none", () => {
+Deno.test("Deno KV's table: a write applies its mutations atomically and in order, and gives all keys the same version", () => {
   const table = new LocalTable();
   assertEquals(table.do([mutation("set", "a", bytesOf("1")), mutation("set", "b", bytesOf("2"))]), 1);
   assertEquals(table.do([mutation("set", "a", bytesOf("3")), mutation("delete", "a"), mutation("delete", "c")]), 2);
@@ -49,12 +49,12 @@ Deno.test("Deno KV's table: ranges are in byte order, ascending or descending", 
   assertEquals(keys({ start: "b", end: "a" }), []);
 });
 
-Deno.test("Deno KV's table: the first write after a key's expiry deletes it, by cluster time", () => {
+Deno.test("Deno KV's table: a key that has expired in cluster time is deleted by the next write", () => {
   const table = new LocalTable();
   const end = { expireAtMs: table.nowMs + 100 };
   table.do([mutation("set", "a", bytesOf("1"), end), mutation("set", "b", bytesOf("2"), end)]);
   table.do([mutation("set", "n", u64(1n), end), mutation("set", "never", bytesOf(""), { expireAtMs: 0 })]);
-  // Each set replaces the expiry time, and a sum clears it.
+  // A `set` mutation replaces the expiry time, and a `sum` mutation clears it.
   table.do([mutation("set", "b", bytesOf("3")), mutation("sum", "n", u64(1n), end)]);
   assertEquals(table.table.nextExpiryMs, end.expireAtMs);
   table.nowMs += 99;
