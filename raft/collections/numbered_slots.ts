@@ -10,9 +10,14 @@
 /** Initial number of slots; a power of two. */
 const minSlots = 16;
 
-/** Items by number. `Item` must not include undefined. Uses memory for all numbers between the first and the last. */
+/**
+ * Maps numbers to items. `Item` must not include undefined. Memory use is proportional to the distance between the
+ * lowest and highest number.
+ */
 export class NumberedSlots<Item> {
-  /** The item of number n is at n modulo the length, a power of two; undefined for none. */
+  /**
+   * The item with number n is stored at index n modulo the length, which is a power of two. Empty slots are undefined.
+   */
   #slots: (Item | undefined)[] = new Array(minSlots).fill(undefined);
   /** All items have numbers in [#first, #end). Unless the buffer is empty, #first has an item. */
   #first = 0;
@@ -38,7 +43,7 @@ export class NumberedSlots<Item> {
     this.#size++;
   }
 
-  /** Returns the item of a number, if there is one. */
+  /** Returns the item with the given number, if there is one. */
   get(number: number): Item | undefined {
     if (this.#size === 0 || number < this.#first || number >= this.#end) return undefined;
     return this.#slots[number % this.#slots.length];
@@ -53,7 +58,7 @@ export class NumberedSlots<Item> {
     }
   }
 
-  /** Removes and returns the item of a number, if there is one. */
+  /** Removes and returns the item with the given number, if there is one. */
   take(number: number): Item | undefined {
     const item = this.get(number);
     if (item === undefined) return undefined;

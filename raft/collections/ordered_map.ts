@@ -6,11 +6,11 @@
  * on its path once, and shares all other nodes with the view. A view never changes; once it is dropped, the garbage
  * collector frees the nodes that only the view referenced.
  *
- * Deletion is top-down and never descends into an underfull node: it first merges that node with a sibling, or
- * rebalances the two. So no node below the root becomes empty, and deletion needs no second pass.
+ * Deletion is top-down. Before it descends into an underfull node, it merges that node with a sibling or rebalances the
+ * two. As a result, no node below the root becomes empty, and deletion needs no second pass.
  *
- * Keys are ordered by UTF-16 code units, as `<` compares strings: the same on every machine, whatever its locale. For
- * keys outside the Basic Multilingual Plane this differs from the order of their UTF-8 bytes.
+ * Keys are ordered by UTF-16 code units, as `<` compares strings. This order is the same on every machine, regardless
+ * of locale. For keys outside the Basic Multilingual Plane, it differs from the order of their UTF-8 bytes.
  *
  * @module
  */
@@ -26,7 +26,7 @@ export interface OrderedMapView<Item> {
    * map during iteration.
    */
   range(from?: string, until?: string): IterableIterator<readonly [key: string, value: Item]>;
-  /** Yields the same entries in descending order. */
+  /** Like {@link range}, but yields the entries in descending order. */
   rangeBack(from?: string, until?: string): IterableIterator<readonly [key: string, value: Item]>;
   /** Returns the number of entries in {@link range}. Takes a few microseconds per thousand entries. */
   count(from?: string, until?: string): number;
@@ -38,13 +38,13 @@ const maxWidth = 64;
 /** A node with fewer children or keys than this is merged or rebalanced before a deletion descends into it. */
 const minWidth = 16;
 
-/** Two siblings whose combined width is at most this are merged; wider ones are rebalanced. */
+/** Maximum width of a merged node. If two siblings together are wider, they are rebalanced instead of merged. */
 const maxMergedWidth = 48;
 
 /** Identifies the map that may change a node in place. */
 type Owner = Record<never, never>;
 
-/** A node with entries: `keys[i]` maps to `values[i]`, keys ascending. */
+/** A node that holds entries. The keys are in ascending order, and `keys[i]` maps to `values[i]`. */
 interface Leaf<Item> {
   readonly isLeaf: true;
   readonly owner: Owner;
@@ -52,11 +52,14 @@ interface Leaf<Item> {
   readonly values: Item[];
 }
 
-/** A node with child nodes: keys < `separators[i]` are in `children[i]` or before, the others after it. */
+/**
+ * A node that holds child nodes. Keys less than `separators[i]` are in `children[i]` or an earlier child. All other
+ * keys are in a later child.
+ */
 interface Branch<Item> {
   readonly isLeaf: false;
   readonly owner: Owner;
-  /** One fewer than the children. */
+  /** The keys that separate the children. There is one separator fewer than there are children. */
   readonly separators: string[];
   readonly children: Node<Item>[];
 }
@@ -64,7 +67,7 @@ interface Branch<Item> {
 /** A leaf or a branch. */
 type Node<Item> = Leaf<Item> | Branch<Item>;
 
-/** The map. `Item` must include neither undefined, which stands for "no such key", nor null. */
+/** An ordered map with string keys. `Item` must not include null or undefined. Undefined means "no such key". */
 export class OrderedMap<Item> implements OrderedMapView<Item> {
   #owner: Owner = {};
   #root: Node<Item> = { isLeaf: true, owner: this.#owner, keys: [], values: [] };
@@ -74,8 +77,8 @@ export class OrderedMap<Item> implements OrderedMapView<Item> {
   /** The value that {@link set} replaced. */
   #previous: Item | undefined = undefined;
   /**
-   * Where {@link get} last found a key, in a leaf that may be changed in place. Setting the same key next then skips
-   * the descent. Valid until the next change.
+   * The position at which {@link get} last found a key, if that leaf may be changed in place. If the next {@link set}
+   * is for the same key, it skips the descent. The position is valid until the next change.
    */
   #foundLeaf: Leaf<Item> | null = null;
   #foundKey = "";
@@ -112,7 +115,7 @@ export class OrderedMap<Item> implements OrderedMapView<Item> {
     return walk(this.#root, from, until);
   }
 
-  /** Yields the same entries in descending order. */
+  /** Like {@link range}, but yields the entries in descending order. */
   rangeBack(from = "", until?: string): IterableIterator<readonly [string, Item]> {
     return walkBack(this.#root, from, until);
   }
@@ -122,12 +125,12 @@ export class OrderedMap<Item> implements OrderedMapView<Item> {
     return countKeys(this.#root, from, until);
   }
 
-  /** Returns an immutable view of the current entries. O(1); later writes copy what they change. */
+  /** Returns an immutable view of the current entries in O(1) time. Later writes copy the nodes that they change. */
   snapshotView(): OrderedMapView<Item> {
     return this.copy();
   }
 
-  /** Returns a map with the same entries. O(1); later writes to either copy what they change. */
+  /** Returns a copy of the map in O(1) time. Later writes to either map copy the nodes that they change. */
   copy(): OrderedMap<Item> {
     const copy = new OrderedMap<Item>();
     copy.#root = this.#root;
@@ -137,7 +140,7 @@ export class OrderedMap<Item> implements OrderedMapView<Item> {
     return copy;
   }
 
-  /** Sets the value of a key. Returns the previous one, or undefined. */
+  /** Sets the value of a key. Returns the previous value, or undefined. */
   set(key: string, value: Item): Item | undefined {
     const found = this.#foundLeaf;
     this.#foundLeaf = null;
@@ -184,8 +187,8 @@ export class OrderedMap<Item> implements OrderedMapView<Item> {
   }
 
   /**
-   * Returns an owned child for `key` with at least two keys or children. `branch` must be owned and have at least two
-   * children.
+   * Returns the child that covers `key`, after ensuring that this map owns the child and that its width is at least
+   * two. This map must own `branch`, which must have at least two children.
    */
   #childForDeletion(branch: Branch<Item>, key: string): Node<Item> | null {
     const { separators, children } = branch;
@@ -346,7 +349,7 @@ function* walk<Item>(
   from: string,
   until: string | undefined,
 ): IterableIterator<readonly [string, Item]> {
-  // An explicit stack, because nested generators would pass every entry through each level of the tree.
+  // Use an explicit stack, because nested generators would pass every entry through each level of the tree.
   const stack: { readonly branch: Branch<Item>; next: number }[] = [];
   let current: Node<Item> | undefined = node;
   let start = from;

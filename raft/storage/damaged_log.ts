@@ -1,27 +1,28 @@
 /**
- * Salvages what it can from a directory with a damaged log, so that only the missing entries must come from other
- * members.
+ * Salvages the readable parts of a damaged log, so that other members only have to supply the missing entries.
  *
  * Each record has its own checksum and the number of its batch, so the reader can continue past damage. It determines:
  *
- * - *Which batches were durable*: every batch up to the one in the sync marker; every complete batch; every batch that
- *   precedes a record of a later one, since batch n + 1 is written only after batch n is durable; and the opening batch
- *   of each segment. If the sync marker names the last durable batch, any bytes after that batch are an unfinished
- *   write. Otherwise these bytes are *uncertain*: they may have been acknowledged, and may hold a term and a vote.
- * - *Which entries are still valid after a hole*: a hole may hide a batch that truncated the log at any index. So the
- *   log read before the hole becomes a *former* log, and reading starts over; a later commit record, or the sync
- *   marker, supplies the last entry, term and vote. The former logs are then compared with the final log by the rule in
- *   `known_log.ts`, as if they belonged to other nodes: their entries are valid as far as they agree with it.
+ * - *Which batches were durable.* A batch was durable if the sync marker records it or a later batch, if it is
+ *   complete, or if it opens a segment. It was also durable if a record of a later batch exists, because batch n + 1 is
+ *   written only after batch n is durable. If the sync marker records the last durable batch, any bytes after that
+ *   batch are an unfinished write. Otherwise these bytes are *uncertain*: they may have been acknowledged, and may hold
+ *   a term and a vote.
+ * - *Which entries are still valid after a hole.* A hole is an unreadable part of the log. It may hide a batch that
+ *   truncated the log at any index, so the entries read before the hole are set apart as a *former* log, and reading
+ *   starts over. A later commit record or the sync marker supplies the last entry, term and vote. Each former log is
+ *   then compared with the final log by the rule in `known_log.ts`, as if it belonged to another node. The entries of a
+ *   former log are valid up to the index where it agrees with the final log.
  *
  * If the last hole hides the end of the log, or the term and vote, the missing entries cannot be identified and the
  * directory cannot be repaired: see `raft/members/`.
  *
- * Reading modifies no file. Once no entry is missing, {@link writePatchedLog} replaces the log: it writes the whole log
- * to a new segment, `wal-….tmp`, fsyncs and renames it, and fsyncs the directory. The new segment's number leaves a gap
- * after the old ones. Recovery reads only the newest run of consecutive segments (`wal.ts`), so after the rename it
- * reads only the new one. A crash before the rename leaves the damaged log unchanged, and the repair starts over. A
- * crash after it leaves the patched log, and possibly the old segments, either as `damaged-…` or under their original
- * names, in which case they are deleted on the next open.
+ * Reading modifies no file. Once no entry is missing, {@link writePatchedLog} replaces the log. It writes the whole log
+ * to a new segment, `wal-….tmp`, fsyncs and renames that file, and fsyncs the directory. The new segment skips a
+ * number. Recovery reads only the newest run of consecutive segments (`wal.ts`), so after the rename it ignores the old
+ * segments. A crash before the rename leaves the damaged log unchanged, and the repair starts over. A crash after the
+ * rename leaves the patched log, and possibly the old segments. Old segments that were not yet renamed to `damaged-…`
+ * are deleted on the next open.
  *
  * @module
  */
@@ -69,7 +70,7 @@ import {
 export interface DamagedLog {
   /** The member id and cluster id. */
   readonly meta: Meta;
-  /** The latest readable configuration; has no voters if none is readable. */
+  /** The latest readable configuration, or a configuration without voters if no configuration is readable. */
   readonly configuration: Configuration;
   /** The most recently written hard state. */
   readonly hardState: HardState;
@@ -77,11 +78,11 @@ export interface DamagedLog {
   readonly last: EntryId;
   /** The part of the log that is known for certain. */
   readonly log: KnownLog;
-  /** The log as it was before each hole, which may hide a truncation. */
+  /** The state of the log before each hole. These are kept separately because a hole may hide a truncation. */
   readonly former: readonly KnownLog[];
-  /** All intact entries of these logs. */
+  /** All intact entries of `log` and `former`. */
   readonly entries: EntryPool;
-  /** The newest intact snapshot; at index 0 when there is none. */
+  /** The newest intact snapshot, or an empty snapshot at index 0 if there is no intact one. */
   readonly snapshot: SnapshotMeta;
   /** Number of the last batch that was durable. */
   readonly lastBatch: number;
@@ -100,7 +101,7 @@ type LogEnd = Pick<DamagedLog, "last" | "hardState">;
 /** An intact record. */
 interface FoundRecord {
   readonly record: StoredRecord;
-  /** Whether it directly follows the previous intact record. */
+  /** Whether this record directly follows the previous intact record. */
   readonly isNext: boolean;
 }
 
@@ -133,7 +134,7 @@ async function readOrThrow(fileSystem: FileSystem): Promise<DamagedLog | null> {
   const end = replay.end(syncMarker);
   if (end === null) return null;
   const { log, former, entries } = replay;
-  // The snapshot's last entry was committed. Comparing terms shows whether this log contained it.
+  // The snapshot's last entry was committed. Comparing terms shows whether the damaged log contained that entry.
   const { index, term } = snapshot.last;
   const committed = KnownLog.of(index === 0 ? [] : [{ term, first: index, last: index }], index);
   propagateTerms([log, ...former, committed]);
@@ -177,7 +178,7 @@ class RecordFinder {
   /** Checksum and segment number of the most recently found record. */
   #checksum = 0;
   #number = 0;
-  /** Whether no record is missing since the most recently found one. */
+  /** True if no record is missing after the most recently found record. */
   #isContiguous = true;
 
   constructor(directory: string, directoryId: string, syncMarker: SyncNote | null) {
@@ -212,7 +213,7 @@ class RecordFinder {
     if (offset < bytes.length && this.#isContiguous) this.#recordHole(file, offset, "the file ends within a record");
   }
 
-  /** Whether the log has any bytes after a batch. */
+  /** Whether the log has any bytes after the given batch. */
   hasBytesAfter(batch: number): boolean {
     return !this.#isContiguous || this.found.some(({ record }) => record.sequence > batch);
   }
@@ -222,7 +223,7 @@ class RecordFinder {
     this.places.push({ file, offset, found });
   }
 
-  /** Returns the file id of a segment: from its header, from the segment before it, or from the sync marker. */
+  /** Determines the file id of a segment from its header, the previous segment, or the sync marker. */
   #fileId(number: number, bytes: Uint8Array): Uint8Array | null {
     const first = readRecord(bytes, preambleBytes, preambleBytes, null);
     if (first.kind === "record" && first.record.type === recordTypes.segmentHeader) {
@@ -242,16 +243,16 @@ class RecordFinder {
   }
 }
 
-/** Replays records with holes between them. */
+/** Replays a sequence of records that may have holes. */
 class ReplayWithHoles {
   readonly lastBatch: number;
   /** The log since the last hole. */
   log = new KnownLog();
   /** The log as it was before each hole. */
   readonly former: KnownLog[] = [];
-  /** All entries. */
+  /** The intact entries of `log` and `former`. */
   readonly entries = new EntryPool();
-  /** The last commit record; null after a hole, which may hide a later one. */
+  /** The last commit record. It is reset to null at a hole, because the hole may hide a later commit record. */
   #committed: LogEnd & { readonly batch: number; readonly checksum: number } | null = null;
 
   /** Batches after `lastBatch` were never acknowledged, and are ignored. */
@@ -338,8 +339,8 @@ export function missingEntries(
 
 /**
  * Replaces a damaged log with a complete one. The caller must hold the directory's lock, and no entry may be missing.
- * The old segments are renamed to `damaged-…`; if `keepsOld` is false, they are deleted on the next open instead.
- * Durable when it resolves.
+ * If `keepsOld` is true, the old segments are renamed to `damaged-…`. Otherwise they are deleted on the next open. The
+ * new log is durable when the promise resolves.
  */
 export async function writePatchedLog(fileSystem: FileSystem, damaged: DamagedLog, keepsOld: boolean): Promise<void> {
   const { meta, hardState, snapshot, lastBatch, last } = damaged;

@@ -1,6 +1,6 @@
 /**
- * Opens a data directory: checks its owner, reads the snapshots, log and sync marker, and builds the state, all before
- * it modifies any file.
+ * Opens a data directory. No file is modified until the owner has been checked, the snapshots, log and sync marker have
+ * been read, and the state has been rebuilt.
  *
  * ```text
  * lock                process id of the lock holder; locked while the directory is open
@@ -9,17 +9,17 @@
  * sync-marker         the last durable batch                 sync_marker.ts
  * snapshot-I-T.snap   the newest two snapshots               snapshot_file.ts, snapshot_store.ts
  * restoring           an empty file that exists while a backup is being restored into the directory
- * damaged-…           kept for the operator: a damaged snapshot that the log could replace, the segments of a log that was
- *                     repaired (damaged_log.ts), or all files of a directory that was damaged beyond repair
+ * damaged-…           damaged files, kept for the operator: a snapshot whose state was rebuilt from the log, the old
+ *                     segments of a repaired log (damaged_log.ts), or all files of a directory that was beyond repair
  * *.tmp               unfinished files; deleted on open
  * ```
  *
  * All files except the lock consist of records: see `record.ts`.
  *
  * The state is the newest intact snapshot plus the entries after it. If the log contains the snapshot's last entry,
- * with the same term, the entries after it are kept. If the log ends earlier or has a different term at that index, the
- * snapshot came from a leader and the node crashed before it could reset the log; the log is reset now. If the log
- * starts after the snapshot, entries are missing and opening fails.
+ * with the same term, the later entries are kept. If the log ends earlier or has a different term at that index, the
+ * snapshot came from a leader and the node crashed before it could reset the log. In that case, opening resets the log.
+ * If there is a gap between the snapshot and the start of the log, entries are missing and opening fails.
  *
  * @module
  */
@@ -49,21 +49,28 @@ export interface OpenOptions {
   readonly fileSystem: FileSystem;
   /** The name of the cluster that the directory must belong to. */
   readonly clusterName: string;
-  /** The member id for a new directory. An existing directory keeps its id, whose node name must match this one's. */
+  /**
+   * The member id for a new directory. An existing directory keeps its own id, but the node names in both ids must
+   * match.
+   */
   readonly newMemberId: NodeId;
   /** The clock for timers and latency measurements. */
   readonly clock: Clock;
-  /** Metrics to record. */
+  /** The metrics in which the storage records its measurements. */
   readonly metrics?: NodeMetrics;
   /**
-   * Fails with the code "uncertain" if the last write is torn and may have been acknowledged. Other members may be able
-   * to resolve this; the only member of a cluster has to drop the write.
+   * If true, opening fails with the code "uncertain" when the last write is torn and may have been acknowledged. Other
+   * members may be able to resolve the uncertainty. A single-member cluster has no choice but to drop the write.
    */
   readonly refusesUncertainTail?: boolean;
-  /** Opens a copied directory as if it were the original: an operator has confirmed that it holds the newest state. */
+  /**
+   * If true, a copied directory is opened as if it were the original. Set this only if an operator has confirmed that
+   * the copy holds the newest state.
+   */
   readonly acceptsCopy?: boolean;
   /**
-   * Creates a directory that no node can open until {@link finishRestoring}. Overwrites an interrupted earlier restore.
+   * If true, no node can open the created directory until {@link finishRestoring} is called. The files of an earlier,
+   * interrupted restore are overwritten.
    */
   readonly isRestoring?: boolean;
   /** Segment sizes of the log. Only tests need to change the defaults. */
@@ -72,7 +79,7 @@ export interface OpenOptions {
 
 /** The repairs made while opening a directory. */
 export interface Recovery {
-  /** The dropped write that a crash had interrupted, or null. */
+  /** The write that was dropped because a crash had interrupted it, or null. */
   readonly torn: TornTail | null;
   /** Damaged snapshots whose state could be rebuilt from the log. */
   readonly damagedSnapshots: readonly string[];
@@ -87,7 +94,7 @@ export interface Recovery {
 export interface OpenedDirectory {
   /** The recovered state. */
   readonly initial: StoredState;
-  /** The entries of `initial`, with sizes. */
+  /** The entries of `initial`, with their encoded sizes. */
   readonly sized: readonly SizedEntry[];
   /** The log, ready for the next batch. */
   readonly wal: Wal;
@@ -101,7 +108,7 @@ export interface OpenedDirectory {
   readonly recovery: Recovery;
 }
 
-/** Opens a directory that the caller has prepared and locked, or creates its files. */
+/** Opens a directory that the caller has prepared and locked. Creates the files if the directory is new. */
 export async function openDirectory(
   options: OpenOptions,
   onSyncMarkerFailure: (error: unknown) => void,
@@ -141,7 +148,8 @@ export async function openDirectory(
       onSyncMarkerFailure,
     );
     const snapshots = new SnapshotStore(fileSystem, meta.memberId, found.intact);
-    // Rewrite the meta file if it still records the original's file identity, or if one half is damaged.
+    // Rewrite the meta file if it was copied and still records the identity of the original file, or if one of its
+    // halves is damaged.
     if (foundMeta.isCopy || !foundMeta.isWhole) await writeMeta(fileSystem, meta);
     const entries: readonly Entry[] = state.suffix.map(({ entry }) => entry);
     return {
@@ -206,7 +214,7 @@ function checkTail(directory: string, { torn, unproven }: RecoveredLog): void {
 interface ReadDirectory {
   /** Names of all files. */
   readonly names: readonly string[];
-  /** The snapshots; intact ones are open. */
+  /** The snapshots. The files of the intact snapshots are open. */
   readonly found: FoundSnapshots;
   /** The log. */
   readonly log: RecoveredLog;
@@ -258,9 +266,9 @@ function checkOwner(meta: Meta, { fileSystem, clusterName, newMemberId }: Owner)
 }
 
 /**
- * Returns the error for a copied directory. A copy lacks the original's later votes and acknowledgements, so running a
- * node on it could lose acknowledged writes. This holds even if the copy lists no other member, because some may have
- * joined since.
+ * Returns the error for a copied directory. A copy lacks the votes and acknowledgements that the original recorded
+ * later, so running a node on the copy could lose acknowledged writes. This is true even if the copy lists no other
+ * member, because members may have joined after the copy was made.
  */
 function copyError(directory: string, { memberId }: Meta): StorageError {
   const name = nameOf(memberId);
@@ -278,7 +286,7 @@ export function latestConfiguration({ snapshot, entries }: Pick<StoredState, "sn
   return entry?.kind === "configuration" ? entry.configuration : snapshot.configuration;
 }
 
-/** Creates the files of a new directory; see `meta.ts` for the order and the crash cases. */
+/** Creates the files of a new directory. `meta.ts` describes the order of the steps and the effect of a crash. */
 async function createDirectory({ fileSystem, clusterName, newMemberId: memberId }: OpenOptions): Promise<void> {
   const names = await fileSystem.list();
   await checkNothingLost(fileSystem, names);
@@ -299,7 +307,7 @@ async function createDirectory({ fileSystem, clusterName, newMemberId: memberId 
   });
 }
 
-/** Throws unless a directory without `meta` is empty, or its creation was interrupted. */
+/** Checks a directory that has no `meta` file. Throws unless the directory is empty or its creation was interrupted. */
 async function checkNothingLost(fileSystem: FileSystem, names: readonly string[]): Promise<void> {
   const numbers = segmentNumbers(names);
   const first = numbers[0];
@@ -321,9 +329,9 @@ async function checkNothingLost(fileSystem: FileSystem, names: readonly string[]
 
 /** The combined state of the snapshots and the log. */
 interface DirectoryState {
-  /** The newest snapshot; at index 0 when there is none. */
+  /** The newest snapshot, or an empty snapshot at index 0 if there is none. */
   readonly snapshot: SnapshotMeta;
-  /** The entries after it. */
+  /** The entries after the snapshot. */
   readonly suffix: readonly SizedEntry[];
   /** Whether the log must be reset to start after the snapshot. */
   readonly replaced: boolean;
@@ -368,7 +376,7 @@ async function cleanUpAfterCrash(
 
 /** Prefix of the names of files that were set aside. */
 export const damagedPrefix = "damaged-";
-/** The only file that is never set aside, because it is locked. */
+/** Name of the lock file. It is the only file that is never set aside, because it is in use. */
 const lockName = "lock";
 
 /** Whether a file was set aside. */
@@ -378,7 +386,7 @@ export function isSetAside(name: string): boolean {
 
 /**
  * Renames all files of a locked directory to `damaged-LABEL-…`, so that new files can be created next to them, and
- * returns how many it renamed. Deletes nothing. Durable when it resolves.
+ * returns the number of renamed files. Deletes nothing. The renames are durable when the promise resolves.
  *
  * A crash may leave only some files renamed. `meta` is renamed last, so the directory keeps its identity until then.
  */

@@ -1,5 +1,6 @@
 /**
- * Distinguishes a full disk from other write failures, because only a write to a full disk can be retried.
+ * Distinguishes a full disk from other write failures, because a write can be retried only if it failed for lack of
+ * space.
  *
  * A *write* that fails for lack of space is harmless: its bytes were not synced, no message depended on them, and it
  * overwrote no durable bytes. So storage removes the partial write, by truncating the log (`wal.ts`) or deleting the

@@ -1,6 +1,6 @@
 /**
- * Reports to an operator what the files of a data directory contain, what is damaged, and how to fix it. Modifies no
- * file, and continues past the first damage.
+ * Reports to an operator what the files of a data directory contain, what is damaged, and how to fix it. The
+ * examination modifies no file, and does not stop at the first damage.
  *
  * @module
  */
@@ -34,15 +34,15 @@ export interface DirectoryProblem {
 
 /** One record of the log. */
 export interface RecordReport {
-  /** Its byte offset in the file. */
+  /** The byte offset of the record in the file. */
   readonly offset: number;
-  /** Its size in bytes, including header and padding. */
+  /** The size of the record in bytes, including header and padding. */
   readonly bytes: number;
   /** The record type. */
   readonly type: string;
-  /** Number of the batch it belongs to. */
+  /** Number of the batch that the record belongs to. */
   readonly batch: number;
-  /** Its content as text. */
+  /** A human-readable description of the record's content. */
   readonly content: string;
 }
 
@@ -62,23 +62,23 @@ export interface SegmentReport {
 export interface SnapshotReport {
   /** The file name. */
   readonly name: string;
-  /** Its last entry and configuration; null if its header cannot be read. */
+  /** The snapshot's last entry and configuration, or null if its header cannot be read. */
   readonly snapshot: SnapshotMeta | null;
-  /** The size of its state in bytes. */
+  /** The size of the snapshot's data in bytes. */
   readonly bytes: number;
-  /** Whether all its checksums match. */
+  /** Whether all checksums in the file match. */
   readonly isIntact: boolean;
 }
 
 /** The repair that the node can make to a damaged directory when it next starts. */
 export interface RepairReport {
-  /** Entries that must come from other members, as inclusive ranges; empty if all are readable. */
+  /** The entries that other members must supply, as inclusive ranges. Empty if all entries are readable. */
   readonly missing: readonly (readonly [LogIndex, LogIndex])[];
   /** The log's last entry, which may be missing. */
   readonly last: EntryId;
   /** The term and vote that are known for certain. */
   readonly hardState: HardState;
-  /** Whether more entries may have followed the last one: see {@link DamagedLog.isTailUncertain}. */
+  /** Whether more entries may have followed `last`. See {@link DamagedLog.isTailUncertain}. */
   readonly isTailUncertain: boolean;
 }
 
@@ -94,7 +94,7 @@ export interface DirectoryReport {
   readonly snapshots: readonly SnapshotReport[];
   /** The last durable batch according to the sync marker; null if there is no intact marker. */
   readonly syncMarker: { readonly batch: number; readonly last: EntryId } | null;
-  /** The state from which a node would start; null when it cannot start from this directory. */
+  /** The state from which a node would start, or null if a node cannot start from this directory. */
   readonly state: {
     readonly hardState: HardState;
     readonly snapshot: EntryId;
@@ -103,7 +103,7 @@ export interface DirectoryReport {
     /** The terms of the snapshot's last entry and of all entries after it, in ascending order. */
     readonly terms: readonly TermRun[];
   } | null;
-  /** A write that a crash interrupted, which the node drops when it next starts. This does not count as damage. */
+  /** A write that was interrupted by a crash. The node drops it on the next start. It does not count as damage. */
   readonly torn: TornTail | null;
   /** Whether the sync marker proves that the torn write was not acknowledged. */
   readonly isConfirmed: boolean;
@@ -115,7 +115,10 @@ export interface DirectoryReport {
   readonly problems: readonly DirectoryProblem[];
 }
 
-/** Examines a directory that no node has open. Throws a {@link StorageError} only when it cannot be read at all. */
+/**
+ * Examines a directory that is not in use by a node. Throws a {@link StorageError} only if the directory cannot be read
+ * at all.
+ */
 export async function examineDirectory(fileSystem: FileSystem): Promise<DirectoryReport> {
   const names = await listDirectory(fileSystem);
   // A directory without a lock file was never opened, or is a copy. Do not lock it, because that would create the file.
@@ -143,7 +146,7 @@ async function lock(fileSystem: FileSystem): Promise<Disposable> {
 class Examination {
   readonly #fileSystem: FileSystem;
   readonly #names: readonly string[];
-  /** The remedy for damage is added last, as it depends on all files. */
+  /** The problems found so far. The remedy for damage is filled in at the end, because it depends on all files. */
   readonly #problems: (Omit<DirectoryProblem, "remedy"> & Partial<DirectoryProblem>)[] = [];
   #meta: Meta | null = null;
 

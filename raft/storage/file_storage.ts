@@ -2,13 +2,12 @@
  * Stable storage in the files of one data directory. `directory.ts` lists the files and where their formats are
  * described.
  *
- * A batch costs one write and one fsync on the log, plus one write to the sync marker, which no caller waits for. The
- * state after a crash at each step of a batch:
+ * Each batch costs one write and one fsync on the log, plus one write to the sync marker. The caller does not wait for
+ * the sync marker. The effect of a crash depends on when it happens:
  *
- * 1. before the fsync has returned: the batch is absent, complete, or torn and then dropped;
- * 2. after the fsync, before the write to the sync marker: the batch is complete, and the sync marker is one batch
- *    behind;
- * 3. after the write to the sync marker: the batch is complete, and its loss would be detected.
+ * 1. Before the fsync has returned, the batch may be absent, complete or torn. Recovery drops a torn batch.
+ * 2. Between the fsync and the write to the sync marker, the batch is complete and the marker is one batch behind.
+ * 3. After the write to the sync marker, the batch is complete, and recovery would detect its loss.
  *
  * After a failed write or fsync the storage rejects all calls: the kernel may have dropped the pages that it could not
  * write, and may report the next fsync as successful. Only a write that failed on a full disk can be retried; see
@@ -51,7 +50,7 @@ export class FileStorage implements Storage {
   readonly #sizes: LogSizes;
   #initial: StoredState | null;
   #hardStateBytes: number;
-  /** Smoothed duration of a write with its fsync, in milliseconds; 0 before the first. */
+  /** Moving average of the duration of a write and its fsync, in milliseconds. It is 0 before the first write. */
   #syncMs = 0;
   readonly #latency: RecentDurations;
   /** Start time of the write in flight. */
@@ -77,8 +76,8 @@ export class FileStorage implements Storage {
   }
 
   /**
-   * Opens a node's data directory, or creates it. Throws a {@link StorageError} if another process has it open, or if
-   * it belongs to another node or cluster, is a copy, is damaged, has an unsupported format, or is not writable.
+   * Opens a node's data directory, or creates it. Throws a {@link StorageError} if the directory is open in another
+   * process, belongs to another node or cluster, is a copy, is damaged, has an unsupported format, or is not writable.
    */
   static open(options: OpenOptions): Promise<FileStorage> {
     return FileStorage.#open(options, null);
@@ -190,7 +189,8 @@ export class FileStorage implements Storage {
       logBytes: this.#hardStateBytes + this.#sizes.bytes,
       snapshotBytes: this.#snapshots.newest?.bytes ?? 0,
       syncMs: this.#syncMs,
-      // Computed lazily: the log size is read after every command, but the percentiles are not.
+      // The percentiles are computed lazily, because most callers only need the log size, which is read after every
+      // command.
       get sync() {
         return latency.figures(nowMs, inFlightMs);
       },
@@ -270,9 +270,12 @@ export class FileStorage implements Storage {
 export class LogSizes {
   /** Index of the snapshot's last entry; only later entries are counted. */
   #baseIndex: LogIndex;
-  /** Running totals: `#totals[i]` is the size of the entries from #baseIndex + 1 to #baseIndex + 1 + i, plus #dropped. */
+  /**
+   * Running totals of the sizes. `#totals[i]` is `#dropped` plus the size of the first `i + 1` entries after
+   * `#baseIndex`.
+   */
   #totals: number[] = [];
-  /** Bytes of dropped entries that are still in the totals. */
+  /** The size in bytes of the dropped entries, which the totals still include. */
   #dropped = 0;
 
   /** Counts entries after `baseIndex`. */
@@ -280,7 +283,7 @@ export class LogSizes {
     this.#baseIndex = baseIndex;
   }
 
-  /** Index of the last entry counted, or the base. */
+  /** Index of the last counted entry, or the base index if there are no entries. */
   get lastIndex(): LogIndex {
     return this.#baseIndex + this.#totals.length;
   }
@@ -295,7 +298,10 @@ export class LogSizes {
     return (this.#totals[Math.min(index, this.lastIndex) - this.#baseIndex - 1] ?? this.#dropped) - this.#dropped;
   }
 
-  /** Adds the entry at `index`, and drops those that it replaces. Ignores the size of an entry up to the base. */
+  /**
+   * Adds the entry at `index`, and drops any entries that it replaces. An entry at or before the base index is not
+   * counted.
+   */
   append(index: LogIndex, bytes: number): void {
     if (index <= this.#baseIndex) return this.restart(this.#baseIndex);
     const slot = index - this.#baseIndex - 1;

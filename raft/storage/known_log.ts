@@ -1,11 +1,11 @@
 /**
  * Determines which entries a log with holes must have contained.
  *
- * This relies on two properties of Raft. *Log Matching* (paper, section 5.3): two logs that contain an entry with the
- * same index and term are identical up to that entry. And a leader only appends to its log, so all entries of one term
- * come from one sequence. Together: *if two logs contain an entry of the same term, one at index i and the other at j,
- * they are identical up to min(i, j)*. {@link agreement} implements this rule. It holds for any two logs that ever
- * existed, whether they belong to two nodes or to one node at different times.
+ * This relies on two properties of Raft. First, two logs that contain an entry with the same index and term are
+ * identical up to that entry (*Log Matching*, section 5.3 of the paper). Second, a leader only appends to its log, so
+ * all entries of one term come from one sequence. It follows that *if two logs each contain an entry of the same term,
+ * at indexes i and j, they are identical up to min(i, j)*. {@link agreement} implements this rule. The rule holds for
+ * any two logs that ever existed, whether they belong to two nodes or to one node at different times.
  *
  * An index and a term identify one entry across the whole cluster, forever. So once the term at an index is known, any
  * member can provide the entry.
@@ -24,11 +24,11 @@ export interface TermRun {
   readonly term: Term;
   /** Index of the first entry. */
   readonly first: LogIndex;
-  /** Index of the last entry, >= first. */
+  /** Index of the last entry. It is at least `first`. */
   readonly last: LogIndex;
 }
 
-/** Returns indexes and terms as runs, ascending. */
+/** Groups consecutive entries of the same term into runs, in ascending order. */
 export function runsOf(terms: LogTerms): TermRun[] {
   const runs: TermRun[] = [];
   for (const [index, term] of [...terms].sort(([one], [other]) => one - other)) {
@@ -40,7 +40,9 @@ export function runsOf(terms: LogTerms): TermRun[] {
   return runs;
 }
 
-/** Returns the highest index up to which two logs are certainly equal; 0 if none. */
+/**
+ * Returns the highest index up to which two logs are certainly equal, or 0 if they are not known to share any entry.
+ */
 export function agreement(one: readonly TermRun[], other: readonly TermRun[]): LogIndex {
   const lastOf = new Map<Term, LogIndex>();
   for (const { term, last } of one) lastOf.set(term, Math.max(last, lastOf.get(term) ?? 0));
@@ -52,7 +54,10 @@ export function agreement(one: readonly TermRun[], other: readonly TermRun[]): L
 /** The part of a log that is known for certain, as terms by index. */
 export class KnownLog {
   readonly #terms = new Map<LogIndex, Term>();
-  /** Runs beyond the entries of interest, used only to determine where this log agrees with others. */
+  /**
+   * The runs that extend past the limit given to {@link of}. They are only used to determine where this log agrees with
+   * other logs.
+   */
   #beyond: readonly TermRun[] = [];
   #runs: readonly TermRun[] | null = null;
 
@@ -96,8 +101,8 @@ export class KnownLog {
   }
 
   /**
-   * Copies terms from another log, up to the index to which the two agree. Returns whether any term was new. A log that
-   * contradicts a known term violates Raft's invariants, and is ignored entirely.
+   * Copies terms from another log, up to the highest index at which the two logs agree. Returns whether any term was
+   * added. If the other log contradicts a known term, it violates Raft's invariants and is ignored entirely.
    */
   learn(other: KnownLog): boolean {
     const agreed = agreement([...this.runs, ...this.#beyond], [...other.runs, ...other.#beyond]);
@@ -137,7 +142,7 @@ export function propagateTerms(logs: readonly KnownLog[]): void {
   } while (hasChanged);
 }
 
-/** Intact entries of any log, by index and term. */
+/** A collection of intact entries, which may come from different logs. Entries are looked up by index and term. */
 export class EntryPool {
   readonly #entries = new Map<LogIndex, readonly Entry[]>();
 

@@ -1,7 +1,7 @@
 /**
  * The `meta` file holds the member id and cluster of a data directory. It is always rewritten as a whole: when the
  * directory is created, at each step of bootstrapping, and when the node joins a cluster. After that it changes only to
- * record a related cluster.
+ * record a predecessor or successor of the cluster.
  *
  * ```text
  * meta      = two identical halves, so that damage to one is harmless; each has a preamble, a record, an optional relations
@@ -9,7 +9,7 @@
  * record    = [member id, cluster name, cluster id, file, round | null, draft | null, first entry | null]
  *               cluster id    "" if the node has not joined a cluster
  *               file          identity of this file, which differs in a copy; see `StorageFile.identity`
- * relations = [origin | null, successor id]            present only if either is known; the first release ignores it
+ * relations = [origin | null, successor id]            omitted if both are unknown; the first release ignores it
  *               origin        the predecessors of this directory's cluster: `encoding/origin_codec.ts`
  *               successor id  the cluster that has superseded this directory's cluster; "" for none
  * round     = [number, founder's member id]            the latest bootstrap round that this member has promised
@@ -20,9 +20,9 @@
  *
  * A crash while the file is being rewritten leaves the old or the new file, and possibly `meta.tmp`.
  *
- * When a directory is created, the log's first segment is made durable first; then `meta.tmp` is written, fsynced and
- * renamed. So a directory without `meta` whose log holds only the opening batch of the first segment was never used,
- * and is created again. If the log holds more than that, `meta` has been lost.
+ * When a directory is created, the log's first segment is made durable first. Then `meta.tmp` is written, fsynced and
+ * renamed. So if `meta` is missing and the log holds only the opening batch of the first segment, the directory was
+ * never used, and it is created again. If the log holds more than that batch, `meta` has been lost.
  *
  * @module
  */
@@ -57,7 +57,7 @@ const metaFields = 7;
 
 /** An attempt to bootstrap a cluster. Rounds are ordered by number, then by founder. */
 export interface Round {
-  /** Increases with each attempt; >= 1. */
+  /** The round number, which starts at 1 and increases with each attempt. */
   readonly number: number;
   /** The member that runs this attempt. */
   readonly founder: NodeId;
@@ -85,7 +85,10 @@ export interface Meta {
   readonly promised: Round | null;
   /** The draft that this member has stored, or null. */
   readonly draft: Draft | null;
-  /** The cluster's first log entry, if the node received it before its log had it; otherwise null. */
+  /**
+   * The cluster's first log entry, if the node received that entry before it was replicated to the node's log.
+   * Otherwise null.
+   */
   readonly firstEntry: ConfigurationEntry | null;
   /**
    * This cluster's predecessors; null if it was bootstrapped from scratch, or if they were unknown when the node
@@ -93,22 +96,23 @@ export interface Meta {
    */
   readonly origin: ClusterOrigin | null;
   /**
-   * The id of the successor cluster; empty if none is known. A member that has a successor waits instead of serving.
+   * The id of the successor cluster, or "" if none is known. A member whose cluster has a successor waits instead of
+   * serving requests.
    */
   readonly successorId: string;
 }
 
-/** A meta file that was read. */
+/** The result of reading a meta file. */
 interface FoundMeta {
-  /** Its content. */
+  /** The content of the file. */
   readonly meta: Meta;
-  /** Whether the file is a copy: the directory may lack votes and acknowledgements of the original. */
+  /** Whether the file is a copy. A copied directory may lack votes and acknowledgements that the original recorded. */
   readonly isCopy: boolean;
   /** Whether both halves are intact. */
   readonly isWhole: boolean;
 }
 
-/** Creates or replaces the meta file. Durable when it resolves. Calls must not overlap. */
+/** Creates or replaces the meta file. The file is durable when the promise resolves. Calls must not overlap. */
 export async function writeMeta(fileSystem: FileSystem, meta: Meta): Promise<void> {
   // A failed attempt may have left this file.
   if ((await fileSystem.list()).includes(temporaryName)) await fileSystem.remove(temporaryName);
@@ -141,7 +145,7 @@ export async function readMeta(fileSystem: FileSystem): Promise<FoundMeta> {
   } finally {
     file.close();
   }
-  // The first half is not cut off at the middle, because in a truncated file the second half does not start there.
+  // The first half is decoded from the whole buffer, because in a truncated file it extends past the middle.
   const halves = [bytes, bytes.subarray(bytes.length / 2)].map((half) => decodeHalf(half, directory));
   const intact = halves.find((half) => typeof half !== "string");
   if (intact === undefined) throw corruptError(directory, metaName, 0, halves.join("; and "));
@@ -269,8 +273,8 @@ export class MetaFile {
   }
 
   /**
-   * Changes some fields. Durable when it resolves. Updates are serialized: `decide` receives the current content and
-   * returns the changes, or null for none.
+   * Changes some fields. The change is durable when the promise resolves. Updates run one at a time. `decide` receives
+   * the current content and returns the fields to change, or null to change nothing.
    */
   update(decide: (meta: Meta) => Partial<Meta> | null): Promise<void> {
     // Another process may have opened the directory by now.

@@ -20,10 +20,10 @@
  *          32  payload, then zeros up to a multiple of 8
  * ```
  *
- * The checksum covers all fields. If it omitted the length and type, a flipped bit that turns a length into 0 would
- * silently end the log, and one that turns a state record into an entry would go unnoticed. Each record can be verified
- * in isolation, so after damage a reader can search for later intact records, which distinguish damage from a write
- * that a crash interrupted.
+ * The checksum covers all fields. If it omitted the length and type, a flipped bit could set a length to 0 and silently
+ * end the log, or turn a hard state record into an entry without being noticed. Each record can be verified in
+ * isolation, so a reader can search for intact records after a damaged one. Such records distinguish damage from a
+ * write that was interrupted by a crash.
  *
  * A crash may leave any subset of the sectors written since the last fsync. A durable record is never overwritten.
  *
@@ -35,18 +35,18 @@ import { StorageError } from "../ports/file_system.ts";
 
 /** The format version that this release writes. Files of any other version are rejected. */
 export const formatVersion = 3;
-/** Bytes of a file's preamble. */
+/** Size of a file's preamble, in bytes. */
 export const preambleBytes = 16;
-/** Bytes of a record before its payload. */
+/** Size of a record's header, in bytes. */
 export const recordHeaderBytes = 32;
-/** Bytes of a file id. */
+/** Size of a file id, in bytes. */
 const fileIdBytes = 8;
-/** Largest payload of one record, in bytes; checked before anything is read or allocated. */
+/** Maximum payload size of a record, in bytes. A reader checks this limit before it reads or allocates anything. */
 export const maxPayloadBytes = 16 * 1024 * 1024;
 
 /** The first bytes of each kind of file. */
 export const magics = { log: "BalsaWal", snapshot: "BalsaSnp", meta: "BalsaMet", syncMarker: "BalsaSyn" } as const;
-/** One of the magics. */
+/** One of the values of {@link magics}. */
 type Magic = (typeof magics)[keyof typeof magics];
 
 /** Types of records. The numbers are part of the format. */
@@ -66,17 +66,17 @@ type RecordType = (typeof recordTypes)[keyof typeof recordTypes];
 
 /** A record with a correct checksum. */
 export interface StoredRecord {
-  /** One of {@link recordTypes}, or a number this version does not know. */
+  /** One of {@link recordTypes}, or a type number that this release does not know. */
   readonly type: number;
-  /** Number of its batch or block. */
+  /** Number of the batch or block that the record belongs to. */
   readonly sequence: number;
-  /** The payload: a view into the bytes that were read. */
+  /** The payload. It is a subarray of the input, not a copy. */
   readonly payload: Uint8Array;
-  /** Its checksum, which the next record repeats. */
+  /** The checksum of this record. The next record stores it as `previousChecksum`. */
   readonly checksum: number;
-  /** The checksum of the record before it. */
+  /** The checksum of the previous record. */
   readonly previousChecksum: number;
-  /** Its size in bytes, including header and padding. */
+  /** The size of the record in bytes, including header and padding. */
   readonly bytes: number;
 }
 
@@ -119,8 +119,8 @@ export function encodePreamble(magic: Magic): Uint8Array {
 }
 
 /**
- * Whether `bytes` begins with the preamble of this kind of file. Throws a {@link StorageError} "version" for an intact preamble
- * with a format version that this release does not support.
+ * Whether `bytes` begins with the preamble for `magic`. Throws a {@link StorageError} with the code "version" if the
+ * preamble is intact but this release does not support its format version.
  */
 export function hasPreamble(bytes: Uint8Array, magic: Magic, directory: string, file: string): boolean {
   if (bytes.length < preambleBytes) return false;
@@ -142,7 +142,7 @@ export function hasPreamble(bytes: Uint8Array, magic: Magic, directory: string, 
 
 /** Builds consecutive records in a reusable buffer. */
 export class RecordWriter {
-  /** The id of the file that the records go to: 8 bytes. */
+  /** The 8-byte id of the file that the records are written to. */
   readonly fileId: Uint8Array;
   #buffer: Uint8Array;
   #view: DataView;
@@ -174,7 +174,7 @@ export class RecordWriter {
     this.#length = 0;
     this.#position = position;
     this.#checksum = previousChecksum;
-    // Releases a buffer that one huge batch has enlarged.
+    // Shrink the buffer if an unusually large batch has enlarged it.
     if (this.#buffer.length > 4 * 1024 * 1024) this.#reserve(0, 64 * 1024);
   }
 
@@ -201,7 +201,7 @@ export class RecordWriter {
     this.#length += bytes;
   }
 
-  /** Returns the records in the buffer; valid until the next call of {@link start} or {@link append}. */
+  /** Returns the records in the buffer. The result is valid until the next call of {@link start} or {@link append}. */
   view(): Uint8Array {
     return this.#buffer.subarray(0, this.#length);
   }
@@ -215,8 +215,9 @@ export class RecordWriter {
 }
 
 /**
- * Reads the record at `offset` of `bytes`, which is at `position` in its file. The caller must check that it follows the record
- * before it (checksum and sequence). With `fileId` null, records of any file are accepted.
+ * Reads the record that starts at `offset` in `bytes`. `position` is the offset of that record in its file. The caller
+ * must use the checksum and sequence number to check that the record follows the previous one. If `fileId` is null,
+ * records of any file are accepted.
  */
 export function readRecord(
   bytes: Uint8Array,

@@ -3,9 +3,9 @@
  *
  * ```text
  * snapshot = preamble, header record, block records, footer record
- * header   [directory id, EntryId of the last entry it replaces, Configuration, bytes per block]
+ * header   [directory id, EntryId of the snapshot's last entry, Configuration, bytes per block]
  * block    sequence: 0, 1, 2, …; payload: the next bytes of the snapshot; all blocks but the last are full
- * footer   bytes of the snapshot (u64), number of blocks (u64)
+ * footer   size of the snapshot in bytes (u64), number of blocks (u64)
  * ```
  *
  * Each record contains the checksum of the previous one, so the footer confirms the whole chain. Blocks have a fixed
@@ -38,13 +38,13 @@ import {
 } from "./record.ts";
 import type { SnapshotChunk } from "./storage.ts";
 
-/** Bytes of the snapshot in one block; a multiple of 8. */
+/** Size of a block's payload, in bytes. It must be a multiple of 8. */
 const blockBytes = 64 * 1024;
 /** Number of blocks per read when a snapshot is verified or streamed. */
 const windowBlocks = 8;
 const footerPayloadBytes = 16;
 const footerBytes = recordHeaderBytes + footerPayloadBytes;
-/** Largest possible header. */
+/** Maximum size of the header, in bytes. */
 const maxHeaderBytes = 1024 * 1024;
 
 /** Returns the file id of a snapshot's file. */
@@ -69,7 +69,7 @@ export class SnapshotFileWriter {
   readonly #directory: string;
   readonly #records: RecordWriter;
   readonly #block = new Uint8Array(blockBytes);
-  /** Bytes in #block: < blockBytes between calls. */
+  /** Number of bytes in `#block`. Between calls it is less than `blockBytes`. */
   #filled = 0;
   #blocks = 0;
   #offset = 0;
@@ -102,7 +102,7 @@ export class SnapshotFileWriter {
     });
   }
 
-  /** Bytes of the snapshot received so far. */
+  /** Number of snapshot bytes received so far. */
   get received(): number {
     return this.#received;
   }
@@ -171,10 +171,10 @@ export class SnapshotFileWriter {
 interface Geometry {
   readonly fileId: Uint8Array;
   readonly snapshot: SnapshotMeta;
-  /** Offset of the first block, and the checksum of the header before it. */
+  /** Offset of the first block. The next field is the checksum of the header record. */
   readonly blocksStart: number;
   readonly headerChecksum: number;
-  /** Bytes of the snapshot. */
+  /** Size of the snapshot's data, in bytes. */
   readonly bytes: number;
   /** Checksum of the last record before the footer. */
   readonly lastChecksum: number;
@@ -195,7 +195,10 @@ export class SnapshotFile {
     this.#geometry = geometry;
   }
 
-  /** Opens a snapshot's file. Throws a {@link StorageError} "corrupt" unless header and footer match its name and size. */
+  /**
+   * Opens a snapshot file. Throws a {@link StorageError} with the code "corrupt" unless the header and footer match the
+   * file's name and size.
+   */
   static async open(fileSystem: FileSystem, name: string, directoryId: string, last: EntryId): Promise<SnapshotFile> {
     const file = await fileSystem.open(name);
     try {
@@ -212,7 +215,7 @@ export class SnapshotFile {
     return this.#geometry.snapshot;
   }
 
-  /** Bytes of the snapshot. */
+  /** Size of the snapshot's data, in bytes. */
   get bytes(): number {
     return this.#geometry.bytes;
   }
@@ -222,14 +225,14 @@ export class SnapshotFile {
     this.#file.close();
   }
 
-  /** Checks the whole file. Throws a {@link StorageError} "corrupt". */
+  /** Verifies the whole file. Throws a {@link StorageError} with the code "corrupt" if it is damaged. */
   async verify(): Promise<void> {
     for await (const _ of this.chunks()) {
       // Each read verifies its blocks.
     }
   }
 
-  /** Streams all bytes of the snapshot, verified. */
+  /** Streams the snapshot's data, verifying each block. */
   async *chunks(): AsyncGenerator<Uint8Array> {
     const count = this.#blockCount();
     let checksum = this.#geometry.headerChecksum;
@@ -247,7 +250,7 @@ export class SnapshotFile {
     }
   }
 
-  /** Reads at most `maxBytes` of the snapshot's bytes from `offset` on. */
+  /** Reads at most `maxBytes` of the snapshot's data, starting at `offset`. */
   async chunk(offset: number, maxBytes: number): Promise<SnapshotChunk> {
     const end = Math.min(this.bytes, offset + maxBytes);
     if (offset >= end) return { data: new Uint8Array(0), checksum: 0, done: offset >= this.bytes };
@@ -344,7 +347,7 @@ async function readGeometry(
   };
 }
 
-/** Returns the header's content; null when it is not the header of this snapshot in this directory. */
+/** Decodes a header record. Returns null unless the record is the header of the given snapshot and directory. */
 function readHeader(record: StoredRecord, directoryId: string, last: EntryId): SnapshotMeta | null {
   if (record.type !== recordTypes.snapshotHeader) return null;
   try {

@@ -24,7 +24,7 @@ const retainedCount = 2;
 /** A retained snapshot with its reference count. */
 interface RetainedSnapshot {
   readonly file: SnapshotFile;
-  /** Reads in progress: >= 0. The file is closed and deleted when it is retired and this is 0. */
+  /** Number of reads in progress. The file is closed and deleted once the snapshot is retired and has no readers. */
   readers: number;
   retired: boolean;
 }
@@ -40,7 +40,7 @@ interface Receiving {
 interface DamagedSnapshot {
   /** The file name. */
   readonly name: string;
-  /** The damage. */
+  /** The error that describes the damage. */
   readonly error: StorageError;
 }
 
@@ -88,7 +88,7 @@ export function snapshotNames(names: readonly string[]): string[] {
 export class SnapshotStore {
   readonly #fileSystem: FileSystem;
   readonly #directoryId: string;
-  /** Newest first; at most two. */
+  /** The retained snapshots, newest first. There are at most two. */
   #retained: RetainedSnapshot[];
   #receiving: Receiving | null = null;
   /** These queues serialize received chunks, the renames of finished snapshots, and local saves. */
@@ -109,7 +109,8 @@ export class SnapshotStore {
   }
 
   /**
-   * Index up to which the log can be deleted: the older snapshot's, or 0. This tolerates damage to the newest snapshot.
+   * The index up to which the log can be deleted. This is the last index of the older snapshot, or 0 if there are fewer
+   * than two. Keeping the later entries allows recovery if the newest snapshot is damaged.
    */
   get coveredIndex(): number {
     return this.#retained.length < retainedCount
@@ -162,7 +163,7 @@ export class SnapshotStore {
     }
   }
 
-  /** Waits for snapshots being stored, and closes all files. */
+  /** Waits until pending snapshot writes have finished, and closes all files. */
   async close(): Promise<void> {
     await this.#saveQueue;
     await this.#receiveQueue;

@@ -25,9 +25,9 @@ export class DiskFullError extends Error {
 export interface StoredState {
   /** The hard state last written; `{ currentTerm: 0, votedFor: null }` in a new directory. */
   readonly hardState: HardState;
-  /** The newest intact snapshot; at index 0, without bytes, when there is none. */
+  /** The newest intact snapshot, or an empty snapshot at index 0 if there is none. */
   readonly snapshot: SnapshotMeta;
-  /** The entries after the snapshot, consecutive. */
+  /** The consecutive entries that follow the snapshot. */
   readonly entries: readonly Entry[];
 }
 
@@ -37,7 +37,7 @@ export interface WriteBatch {
   readonly hardState: HardState | null;
   /** If set, the log is discarded and restarts after this stored snapshot. */
   readonly logStart: SnapshotMeta | null;
-  /** Entries to append; if the first index is within the log, they replace its suffix from there on. */
+  /** Entries to append. If the log already has an entry at the first index, it is truncated from that index first. */
   readonly entries: readonly Entry[];
 }
 
@@ -55,16 +55,16 @@ export interface SnapshotChunk {
 export type ChunkOutcome =
   /** The first `nextOffset` bytes are stored. A duplicate, out-of-order or damaged chunk changes nothing. */
   | { readonly kind: "partial"; readonly nextOffset: number }
-  /** The snapshot is complete, verified and durable: it is now the newest one. */
+  /** The snapshot is complete, verified and durable, and is now the newest snapshot. */
   | { readonly kind: "complete" };
 
 /** Storage statistics for `status`. */
 export interface StorageStatus {
-  /** Encoded bytes of the hard state and of the entries after the newest snapshot. */
+  /** Encoded size of the hard state and the entries after the newest snapshot, in bytes. */
   readonly logBytes: number;
-  /** Bytes of the newest snapshot. */
+  /** Size of the newest snapshot, in bytes. */
   readonly snapshotBytes: number;
-  /** Smoothed duration of a write with its fsync, in milliseconds. */
+  /** Moving average of the duration of a write and its fsync, in milliseconds. */
   readonly syncMs: number;
   /** Latencies of the last minute's writes, including their fsyncs. The maximum includes a write still in flight. */
   readonly sync: LatencyFigures;
@@ -73,8 +73,8 @@ export interface StorageStatus {
 /** Stable storage of one node. Calls may overlap, but only one {@link write} may be in flight at a time. */
 export interface Storage extends AsyncDisposable {
   /**
-   * The recovered state. Read it before the first {@link write}, which releases it. The caller must not keep its
-   * entries longer than necessary.
+   * The recovered state. Read it before the first {@link write}, because that call releases it. The caller must not
+   * keep references to the entries longer than necessary.
    */
   readonly initial: StoredState;
 
@@ -85,8 +85,8 @@ export interface Storage extends AsyncDisposable {
   write(batch: WriteBatch): Promise<void>;
 
   /**
-   * Makes a snapshot of this node's state machine durable. When it resolves, the core may drop the log up to `snapshot.last`.
-   * Storage keeps two snapshots. After a {@link DiskFullError} nothing has changed.
+   * Makes a snapshot of this node's state machine durable. When the promise resolves, the core may drop the log up to
+   * `snapshot.last`. Storage keeps two snapshots. If the call fails with a {@link DiskFullError}, nothing has changed.
    */
   saveSnapshot(snapshot: SnapshotMeta, chunks: AsyncIterable<Uint8Array>): Promise<void>;
 

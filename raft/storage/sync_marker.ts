@@ -13,14 +13,15 @@
  *                     last index (u64), last term (u64), currentTerm (u64), votedFor in UTF-8 (empty for no vote)
  * ```
  *
- * The valid slot with the highest batch number wins. The slots rotate: one holds the most recently flushed note and is
- * left untouched, one receives new notes, and the third receives them while the second is being flushed.
+ * The valid slot with the highest batch number is the current one. The three slots rotate through three roles. The
+ * first holds the most recently flushed note and is left untouched. The second receives new notes. The third receives
+ * new notes while the second is being flushed.
  *
- * After a process crash, the marker holds the last note or the one before. After a power failure, it holds at least the
- * most recently flushed note. So *a log that ends before the sync marker has always lost acknowledged entries*. A log
- * with a torn tail that ends at or after the sync marker has lost at most the entries acknowledged since the last
- * flush, and normally nothing. One ambiguity remains: an acknowledged batch that is damaged within {@link flushDelayMs}
- * of a power failure looks like an unfinished write.
+ * After a process crash, the marker holds the last or second-to-last note. After a power failure, it holds the most
+ * recently flushed note or a later one. So *a log that ends before the batch in the sync marker has always lost
+ * acknowledged entries*. If a log with a torn tail does contain that batch, it has normally lost nothing, and at worst
+ * the entries acknowledged since the last flush. One ambiguity remains. If a batch is acknowledged less than
+ * {@link flushDelayMs} before a power failure and is also damaged, it looks like an unfinished write.
  *
  * A missing or damaged sync marker is recreated from the log.
  *
@@ -34,20 +35,20 @@ import { encodePreamble, hasPreamble, magics, makeFileId, readRecord, recordType
 
 /** Name of the sync marker file. */
 export const syncMarkerName = "sync-marker";
-/** Longest time between a note and its fsync, in milliseconds. */
+/** Maximum delay, in milliseconds, between writing a note and fsyncing it. */
 export const flushDelayMs = 200;
 const slotOffsets = [512, 1024, 1536] as const;
 const syncMarkerBytes = 2048;
-/** Bytes of a note without votedFor. */
+/** Size of a note's payload in bytes, excluding `votedFor`. */
 const payloadBytes = 40;
 
-/** A note in the sync marker: the last durable batch. */
+/** A record in the sync marker. It describes the last durable batch. */
 export interface SyncNote {
   /** Number of the batch. */
   readonly batch: number;
-  /** File id of its segment. */
+  /** File id of the segment that contains the batch. */
   readonly fileId: Uint8Array;
-  /** Checksum of its commit record. */
+  /** Checksum of the batch's commit record. */
   readonly checksum: number;
   /** The last entry of the log after the batch. */
   readonly last: EntryId;
@@ -74,7 +75,7 @@ class NoteWriter {
     this.#records = new RecordWriter(syncMarkerFileId(directoryId), 256);
   }
 
-  /** Returns the record of a note for `offset`; valid until the next call. */
+  /** Encodes a note as a record to be written at `offset`. The result is valid until the next call. */
   record(offset: number, { batch, fileId, checksum, last, hardState }: SyncNote): Uint8Array {
     this.#setVotedFor(hardState.votedFor ?? "");
     const view = this.#view;
@@ -149,7 +150,7 @@ export async function readSyncMarker(
   }
 }
 
-/** Creates a sync marker with one note. Durable after the directory's next fsync. */
+/** Creates a sync marker with one note. The file is durable after the next fsync of the directory. */
 async function createSyncMarker(fileSystem: FileSystem, directoryId: string, note: SyncNote): Promise<StorageFile> {
   const file = await fileSystem.open(syncMarkerName, { create: true });
   const bytes = new Uint8Array(syncMarkerBytes);
@@ -163,13 +164,13 @@ async function createSyncMarker(fileSystem: FileSystem, directoryId: string, not
 /** The sync marker of an open storage. */
 export class SyncMarker {
   readonly #file: StorageFile;
-  /** Reused for all notes. Only used while #writing is null. */
+  /** The encoder for all notes. It reuses its buffer, so it is only used while `#writing` is null. */
   readonly #notes: NoteWriter;
   readonly #clock: Clock;
   readonly #onFailure: (error: unknown) => void;
-  /** The slot for new notes; never the one that holds the most recently flushed note. */
+  /** The slot for new notes. It is never the slot that holds the most recently flushed note. */
   #slot: number;
-  /** The latest note, while it waits for a write in flight. */
+  /** The latest note, if it is waiting for the write in flight to finish. */
   #waiting: SyncNote | null = null;
   #writing: Promise<void> | null = null;
   #flushing: Promise<void> | null = null;
@@ -191,7 +192,10 @@ export class SyncMarker {
     this.#onFailure = onFailure;
   }
 
-  /** Opens or creates the sync marker, and writes `note`, the log's last batch, to it. Durable when it resolves. */
+  /**
+   * Opens or creates the sync marker, and writes `note`, which describes the log's last batch. The note is durable when
+   * the promise resolves.
+   */
   static async open(
     fileSystem: FileSystem,
     names: readonly string[],
@@ -252,7 +256,7 @@ export class SyncMarker {
     this.#flushing = null;
   }
 
-  /** Flushes, unless the storage has failed, and closes the file. */
+  /** Closes the file, after flushing it if `flush` is true. A storage that has failed passes false. */
   async close(flush: boolean): Promise<void> {
     this.#timer?.cancel();
     this.#timer = null;

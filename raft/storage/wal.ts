@@ -9,45 +9,48 @@
  * opening = segmentHeader, hardState, entries*, commit          batch n
  * batch   = hardState?, entries*, commit                        batch n+1, n+2, …
  *
- * segmentHeader  [directory id, segment number, base, restart]   base: EntryId of the last entry of the log before the segment;
- *                restart: the log starts over after the base, and earlier segments are obsolete
+ * segmentHeader  [directory id, segment number, base, restart]
+ *                  base     EntryId of the last log entry before the segment
+ *                  restart  true if the log starts over after the base, which makes earlier segments obsolete
  * hardState      [currentTerm, votedFor | null]
- * entries        consecutive entries, one CBOR item after another; if the first index is within the log, they replace its
- *                suffix from there on
- * commit         [start of the batch in the file, records of the batch before this one, EntryId of the log's last entry,
- *                currentTerm, votedFor | null]
+ * entries        consecutive entries, one CBOR item after another. If the log already has an entry at the first index,
+ *                the log is truncated from that index first
+ * commit         [offset of the batch in the file, number of preceding records in the batch, EntryId of the log's last
+ *                entry, currentTerm, votedFor | null]
  * ```
  *
- * Each record has the number of its batch and the checksum of the record before it, across segments too. The file id is a hash
- * of directory id, segment number and the previous segment's last checksum. Each commit record repeats the hard state, for a few
- * bytes. So term and vote are certain even in a log with a hole, as long as any later batch is intact: see `damaged_log.ts`.
+ * Each record stores the number of its batch and the checksum of the previous record, even if that record is in another
+ * segment. The file id is a hash of the directory id, the segment number and the previous segment's last checksum. Each
+ * commit record repeats the hard state, which costs only a few bytes. As a result, the term and vote can be recovered
+ * from a log with a hole, as long as any later batch is intact (see `damaged_log.ts`).
  *
- * **Filler may follow the last batch**: FE bytes up to the end of the file, which later batches overwrite. This
- * preallocation saves a disk write, because an fsync of a growing file must also persist its new size. No record ends
- * in FE, and, unlike zeros, no disk returns FE for lost data. The first release treats filler as a torn tail and drops
- * it, after consulting the other members if its sync marker is behind. It would reject filler in an older segment, so
- * filler is truncated before the next segment is started, and on close.
+ * **Filler may follow the last batch.** Filler consists of 0xFE bytes up to the end of the file, and later batches
+ * overwrite it. This preallocation saves a disk write, because an fsync of a growing file must also persist the new
+ * size. The value 0xFE was chosen because no record ends in it, and because disks return zeros for lost data but never
+ * 0xFE. The first release of Balsa treats filler as a torn tail and drops it, after consulting the other members if the
+ * sync marker is behind. That release would reject filler in an older segment, so filler is truncated before the next
+ * segment is started, and on close.
  *
- * The state after a crash at each step:
+ * The effect of a crash depends on when it happens:
  *
- * - *While a batch is being written, before its fsync has returned*: any subset of its sectors follows the last commit
- *   record. The batch was not acknowledged, so it is dropped unless it is complete. Bytes after the last valid commit
- *   record count as torn only if no intact record of a *later* batch follows them: batch n+1 is written only after
- *   batch n is durable, so such a record proves that batch n was durable and is now damaged. For the very last batch,
- *   the log alone cannot distinguish damage from an unfinished write: see `sync_marker.ts`.
+ * - *While a batch is being written, before its fsync has returned*: any subset of its sectors may follow the last
+ *   commit record. The batch was not acknowledged, so it is dropped unless it is complete. Bytes after the last valid
+ *   commit record count as torn only if no intact record of a *later* batch follows them. Batch n+1 is written only
+ *   after batch n is durable, so such a record would prove that batch n was durable and is now damaged. For the very
+ *   last batch, the log alone cannot distinguish damage from an unfinished write (see `sync_marker.ts`).
  * - *After the fsync*: the batch is complete.
  * - *After a write to a full disk* (`disk_space.ts`): part of the batch remains without its commit record, which is a
- *   torn tail. The log truncates it; if that fails, the node stops and leaves the torn tail in place. But a torn tail
- *   in any segment except the newest counts as damage, and the retried batch may go to a new segment. So the truncation
- *   is made durable before a segment is started.
+ *   torn tail. The log truncates this tail. If the truncation fails, the node stops and leaves the tail in place. A
+ *   torn tail in any segment except the newest counts as damage, and the retried batch may go to a new segment. For
+ *   this reason the truncation is made durable before a new segment is started.
  * - *While a segment is being created*: `wal-….tmp` remains, and is deleted on the next open. The preamble and opening
  *   batch are written and fsynced before the rename, so a segment with its final name always has its opening batch.
  * - *While old segments are being deleted*: any of them may remain. Only the newest run of consecutive numbers is read.
  *
  * `wal_recovery.ts` opens the log by these rules. It truncates a torn tail and fsyncs the file before anything is
  * written, so that no later scan finds the old bytes. If the sync marker does not confirm the fsync of the last batch,
- * it rewrites that batch in place and fsyncs it: after a failed fsync the page cache may hold bytes that never reached
- * the disk.
+ * recovery rewrites that batch in place and fsyncs it. This is necessary because, after a failed fsync, the page cache
+ * may hold bytes that never reached the disk.
  *
  * @module
  */
@@ -72,8 +75,8 @@ export interface WalLimits {
 }
 
 /**
- * A log with frequent snapshots takes about `minimumSegmentBytes` on disk. Starting a segment costs about as much as a
- * small snapshot.
+ * The default segment sizes. With frequent snapshots, the log occupies about `minimumSegmentBytes` on disk. Starting a
+ * segment costs about as much as writing a small snapshot.
  */
 const defaultLimits: WalLimits = { segmentBytes: 16 * 1024 * 1024, minimumSegmentBytes: 4 * 1024 };
 /** Upper bound on the size of a segment. Real segments stay far below it. */
@@ -81,21 +84,23 @@ const maxSegmentBytes = 1024 * 1024 * 1024;
 const fillerByte = 0xfe;
 /** The filler that one preallocation writes. */
 const filler = new Uint8Array(64 * 1024).fill(fillerByte);
-/** No space is preallocated after a batch of more than this many bytes, because its fsync is slow anyway. */
+/**
+ * Size in bytes above which a batch is not followed by preallocation, because the fsync of such a batch is slow anyway.
+ */
 const longBatchBytes = 8 * 1024;
 /**
- * Preallocation starts once a segment reaches this multiple of its minimum size, because a short log rolls over
- * constantly.
+ * Preallocation starts once a segment reaches this multiple of `minimumSegmentBytes`. Preallocating earlier would be
+ * wasteful, because a short log rolls over constantly.
  */
 const preallocationThreshold = 4;
-/** A new entries record is started once the payload has this many bytes. */
+/** Payload size, in bytes, at which an `entries` record is closed and a new one is started. */
 const entriesRecordBytes = 256 * 1024;
 
 /** A segment of the log. */
 export interface SegmentInfo {
-  /** Its number. */
+  /** The segment number. */
   readonly number: number;
-  /** The last entry of the log before it. */
+  /** The last log entry before the segment. */
   readonly base: EntryId;
 }
 
@@ -113,7 +118,7 @@ export interface LogTail {
 
 /** State of the log when it is opened. */
 interface WalStart {
-  /** Oldest first, with consecutive numbers. */
+  /** The segments, oldest first. Their numbers are consecutive. */
   readonly segments: readonly SegmentInfo[];
   readonly last: EntryId;
   readonly hardState: HardState;
@@ -132,13 +137,16 @@ export class Wal {
   readonly #segments: SegmentInfo[];
   #records: RecordWriter;
   #file: StorageFile;
-  /** Offset of the next batch: >= preambleBytes. */
+  /** Offset of the next batch. It is at least `preambleBytes`. */
   #offset: number;
-  /** The end of the file: >= #offset, with filler in between. Infinity after preallocation failed on a full disk. */
+  /**
+   * Size of the file. The bytes between `#offset` and `#end` are filler. It is Infinity after preallocation has failed
+   * on a full disk.
+   */
   #end: number;
   /** Checksum of the last commit record. */
   #checksum: number;
-  /** Number of the last batch: >= 1. */
+  /** Number of the last batch. Batch numbers start at 1. */
   #batch: number;
   /** The last entry of the log. */
   #last: EntryId;
@@ -169,7 +177,10 @@ export class Wal {
     this.#hardState = start.hardState;
   }
 
-  /** Creates the first segment of a new directory: term 0, no vote, no entries. Durable when it resolves. */
+  /**
+   * Creates the first segment of a new directory, with term 0, no vote and no entries. The segment is durable when the
+   * promise resolves.
+   */
   static create(fileSystem: FileSystem, directoryId: string): Promise<void> {
     const log = { hardState: { currentTerm: 0, votedFor: null }, base: { index: 0, term: 0 }, entries: [] };
     return writeLog(fileSystem, directoryId, { number: 1, batch: 1 }, log);
@@ -196,9 +207,9 @@ export class Wal {
   }
 
   /**
-   * Makes a batch durable. Resolves to whether a new segment was started for it. `onSize` is called for each entry
-   * before the write, so that the sizes are correct as soon as it resolves. After a DiskFullError the log is unchanged,
-   * and the next batch must be the same.
+   * Makes a batch durable. Resolves to true if a new segment was started for the batch. `onSize` is called for each
+   * entry before the write, so that the sizes are correct as soon as the promise resolves. After a DiskFullError the
+   * log is unchanged, and the next call must pass the same batch.
    */
   async write(batch: WriteBatch, onSize: SizeListener): Promise<boolean> {
     this.#check(batch);
@@ -232,7 +243,7 @@ export class Wal {
     if (this.#offset >= this.#limits.minimumSegmentBytes) this.#isRollRequested = true;
   }
 
-  /** Deletes segments without entries after `index`. A crash at any moment leaves a readable log. */
+  /** Deletes the segments that have no entries after `index`. A crash at any moment leaves a readable log. */
   async removeThrough(index: number): Promise<void> {
     let covered = 0;
     while (covered + 1 < this.#segments.length && (this.#segments[covered + 1]?.base.index ?? Infinity) <= index) {
@@ -272,7 +283,10 @@ export class Wal {
     return failure;
   }
 
-  /** Writes filler after a batch of `batchBytes` that has extended the file. Gives up if the disk is full. */
+  /**
+   * Writes filler after a batch that has extended the file. `batchBytes` is the size of that batch. Gives up if the
+   * disk is full.
+   */
   async #preallocate(batchBytes: number): Promise<void> {
     this.#end = this.#offset + batchBytes;
     const { segmentBytes, minimumSegmentBytes } = this.#limits;
@@ -337,7 +351,7 @@ export class Wal {
   }
 }
 
-/** Writes a whole log into the opening batch of a new segment. Durable when it resolves. */
+/** Writes a whole log into the opening batch of a new segment. The segment is durable when the promise resolves. */
 export async function writeLog(
   fileSystem: FileSystem,
   directoryId: string,
@@ -356,8 +370,8 @@ interface OpeningBatch {
 }
 
 /**
- * Writes a segment with its opening batch under a temporary name, makes it durable, and renames it. Returns the writer of its
- * records.
+ * Writes a segment with its opening batch under a temporary name, makes the file durable, and renames it. Returns the
+ * record writer for the segment.
  */
 async function createSegment(
   fileSystem: FileSystem,
@@ -391,7 +405,7 @@ async function createSegment(
   return records;
 }
 
-/** Shared by all logs, since batches are encoded one at a time. */
+/** The encoder for batches. All logs share it, which is safe because batches are encoded one at a time. */
 const cbor = new CborWriter(4096);
 
 /** Appends the records of one batch. `header` is set for the opening batch of a segment. */
@@ -435,11 +449,11 @@ function lastOf(entries: readonly Entry[]): EntryId | null {
   return last === undefined ? null : { index: last.index, term: last.term };
 }
 
-/** First payload of a segment. */
+/** The payload of a segment's first record. */
 export interface SegmentHeader {
   /** The directory the segment was written for. */
   readonly directoryId: string;
-  /** 1 for the first segment; consecutive. */
+  /** The segment number. Numbers are consecutive and start at 1. */
   readonly number: number;
   /** The last entry of the log when the segment was started. */
   readonly base: EntryId;
@@ -447,7 +461,7 @@ export interface SegmentHeader {
   readonly restart: boolean;
 }
 
-/** Last payload of a batch. */
+/** The payload of a commit record, which ends a batch. */
 export interface Commit {
   /** Offset of the batch in its file. */
   readonly start: number;
@@ -505,7 +519,7 @@ function writeSegmentHeader(writer: CborWriter, header: SegmentHeader): void {
   writer.boolean(header.restart);
 }
 
-/** Reads a segment header's payload; throws a CborError on anything else. */
+/** Reads a segment header's payload. Throws a CborError if it is malformed. */
 export function readSegmentHeader(payload: Uint8Array): SegmentHeader {
   const reader = new CborReader(payload);
   reader.expectArray(4);
@@ -529,7 +543,7 @@ function writeTermAndVote(writer: CborWriter, { currentTerm, votedFor }: HardSta
   else writer.text(votedFor);
 }
 
-/** Reads a hard state's payload; throws a CborError on anything else. */
+/** Reads a hard state's payload. Throws a CborError if it is malformed. */
 export function readHardState(payload: Uint8Array): HardState {
   const reader = new CborReader(payload);
   reader.expectArray(2);
@@ -553,7 +567,7 @@ export function writeCommit(writer: CborWriter, commit: Commit): void {
   writeTermAndVote(writer, commit.hardState);
 }
 
-/** Reads a commit record's payload; throws a CborError on anything else. */
+/** Reads a commit record's payload. Throws a CborError if it is malformed. */
 export function readCommit(payload: Uint8Array): Commit {
   const reader = new CborReader(payload);
   reader.expectArray(5);
@@ -565,7 +579,7 @@ export function readCommit(payload: Uint8Array): Commit {
   return { start, records, last, hardState };
 }
 
-/** Returns the bytes of an encoded hard state. */
+/** Returns the encoded size of a hard state, in bytes. */
 export function hardStateBytes(hardState: HardState): number {
   const writer = new CborWriter();
   writeHardState(writer, hardState);

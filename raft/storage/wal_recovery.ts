@@ -54,7 +54,7 @@ export interface TornTail {
   readonly offset: number;
   /** Number of dropped bytes. */
   readonly bytes: number;
-  /** Why they are not a complete batch. */
+  /** Why the dropped bytes are not a complete batch. */
   readonly reason: string;
 }
 
@@ -66,13 +66,13 @@ export interface RecoveredLog {
   readonly leftovers: readonly string[];
   /** The replayed log. */
   readonly image: LogImage;
-  /** Its last entry. */
+  /** The last entry of the log. */
   readonly last: EntryId;
   /** The most recently written hard state. */
   readonly hardState: HardState;
   /** The end of the log. */
   readonly tail: LogTail;
-  /** The last batch, if the sync marker does not confirm its fsync; else null. */
+  /** The last batch if the sync marker does not confirm its fsync, otherwise null. */
   readonly unproven: { readonly offset: number; readonly bytes: Uint8Array } | null;
   /** The torn write after the last batch, or null. */
   readonly torn: TornTail | null;
@@ -103,7 +103,8 @@ export async function recoverLog(
     replay.segment(scanned, number);
     const end = replay.tail.offset;
     if (scanned.tornReason !== null) {
-      // Only the newest segment is written to, and only after the others were complete.
+      // Only the newest segment can have a torn tail, because a segment is started only after the previous one is
+      // complete.
       if (number !== newest) throw corruptError(fileSystem.directory, name, scanned.tornAt, scanned.tornReason);
       torn = { file: name, offset: end, bytes: bytes.length - end, reason: scanned.tornReason };
     }
@@ -123,7 +124,7 @@ export async function recoverLog(
   };
 }
 
-/** Throws if the log ends before the batch in the sync marker, which was durable. */
+/** Throws if the log lacks the batch that the sync marker records as durable. */
 function checkSyncMarker(
   directory: string,
   file: string,
@@ -144,8 +145,8 @@ function checkSyncMarker(
 }
 
 /**
- * Truncates a torn tail, rewrites an unproven last batch, and makes the log durable as it was read: a process crash may
- * leave bytes in the page cache that were never fsynced.
+ * Truncates a torn tail, rewrites the last batch if the sync marker does not confirm it, and makes the recovered log
+ * durable. This is necessary because a process crash may leave bytes in the page cache that were never fsynced.
  */
 export async function repairTail(fileSystem: FileSystem, log: RecoveredLog): Promise<void> {
   const newest = log.segments[log.segments.length - 1];
@@ -263,22 +264,22 @@ function sameHardState(one: HardState, other: HardState): boolean {
 export interface SizedEntry {
   /** The entry. */
   readonly entry: Entry;
-  /** Bytes of the encoded entry. */
+  /** Size of the encoded entry, in bytes. */
   readonly bytes: number;
 }
 
 /** How the log relates to a snapshot. */
 type Continuation =
-  /** The log has the snapshot's last entry; `suffix` are the entries after it. */
+  /** The log contains the snapshot's last entry. `suffix` holds the entries after that entry. */
   | { readonly kind: "continues"; readonly suffix: readonly SizedEntry[] }
-  /** The log ends before the snapshot or conflicts with it: the snapshot replaces the log. */
+  /** The log ends before the snapshot or conflicts with it, so the snapshot replaces the log. */
   | { readonly kind: "replaced" }
-  /** The log begins after the snapshot: entries are missing. */
+  /** The log begins after the snapshot, so entries are missing. */
   | { readonly kind: "gap" };
 
 /** The replayed log: consecutive entries after a base. */
 class LogImage {
-  /** The last entry before the log; its term is null if no retained segment has it. */
+  /** The entry just before the start of the log. Its term is null if no retained segment records that term. */
   #base: { readonly index: LogIndex; readonly term: Term | null };
   #entries: SizedEntry[] = [];
 
@@ -292,7 +293,10 @@ class LogImage {
     return this.#base.index;
   }
 
-  /** The last entry, or the base; null when its term is unknown, which does not happen after a batch of an intact log. */
+  /**
+   * The last entry, or the base if the log is empty. Null if the term is unknown, which never happens in an intact log
+   * at the end of a batch.
+   */
   get last(): EntryId | null {
     const last = this.#entries[this.#entries.length - 1];
     if (last !== undefined) return { index: last.entry.index, term: last.entry.term };
@@ -305,9 +309,12 @@ class LogImage {
     this.#entries = [];
   }
 
-  /** Appends the entries of one record, replacing those that they overlap. Returns a validation error, or null. */
+  /**
+   * Appends the entries of one record, replacing any existing entries from the first index on. Returns a validation
+   * error, or null.
+   */
   append(payload: Uint8Array): string | null {
-    // One copy for all entries of the record, so that they do not keep the whole segment's bytes alive.
+    // Copy the payload once for all entries of the record, so that they do not keep the whole segment in memory.
     const bytes = payload.slice();
     const reader = new CborReader(bytes);
     while (reader.offset < bytes.length) {
@@ -338,13 +345,13 @@ class LogImage {
 
 /** A batch that ends in a valid commit record. */
 interface ScannedBatch {
-  /** Its number. */
+  /** The batch number. */
   readonly number: number;
-  /** Offset of its first record. */
+  /** Offset of the batch's first record. */
   readonly start: number;
-  /** Offset after its commit record. */
+  /** Offset just after the batch's commit record. */
   readonly end: number;
-  /** Its records, without the commit record. */
+  /** The records of the batch, without the commit record. */
   readonly records: readonly StoredRecord[];
   /** The commit record's content. */
   readonly commit: Commit;
@@ -358,9 +365,9 @@ interface ScannedSegment {
   readonly fileId: Uint8Array;
   /** Batches in order; the first is the opening batch. */
   readonly batches: readonly ScannedBatch[];
-  /** Why the bytes after the last batch are not a batch; null when there are none. */
+  /** Why the bytes after the last batch do not form a batch, or null if there are no such bytes. */
   readonly tornReason: string | null;
-  /** Where the first record that is not intact begins. */
+  /** Offset of the first record that is not intact. */
   readonly tornAt: number;
 }
 
@@ -371,7 +378,7 @@ interface ScanPosition {
   batch: number;
 }
 
-/** Scans a segment. Throws a {@link StorageError} for damage, and for an unknown format version. */
+/** Scans a segment. Throws a {@link StorageError} if it is damaged or has an unknown format version. */
 export function scanSegment(bytes: Uint8Array, directory: string, file: string): ScannedSegment {
   if (!hasPreamble(bytes, magics.log, directory, file)) {
     throw corruptError(directory, file, 0, "its preamble is not intact");
@@ -449,7 +456,10 @@ function decodeCommit(payload: Uint8Array): Commit | null {
   }
 }
 
-/** Returns the offset, `from` or later, of the first intact record of a batch after `batch`; null if there is none. */
+/**
+ * Searches from offset `from` for an intact record whose batch number is greater than `batch`. Returns its offset, or
+ * null.
+ */
 function findLaterBatch(bytes: Uint8Array, fileId: Uint8Array, from: number, batch: number): number | null {
   for (let offset = from; offset + recordHeaderBytes <= bytes.length; offset += 8) {
     if (!equalsAt(bytes, offset + 8, fileId)) continue;

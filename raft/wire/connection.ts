@@ -21,32 +21,40 @@ import type { WireLimits } from "./limits.ts";
 /** The owner of a {@link Connection}. */
 export interface ConnectionHandler {
   /**
-   * A frame other than a ping arrived. The handler may keep the bytes if `isOwn` is set; otherwise they are valid only
-   * during the call. Throwing a {@link CborError} closes the connection.
+   * Called for each frame other than a ping. If `isOwn` is set, the handler may keep the bytes. Otherwise they are
+   * valid only during the call. Throwing a {@link CborError} closes the connection.
    */
   frame(item: Uint8Array, isOwn: boolean): void;
-  /** The connection has closed. Called exactly once; for `isFinished` see `SocketHandler.closed`. */
+  /**
+   * Called exactly once, when the connection has closed. See `SocketHandler.closed` for the meaning of `isFinished`.
+   */
   closed(reason: string, isFinished?: boolean): void;
 }
 
 /** Limits and timeouts after the handshake. */
 export interface ConnectionTerms {
-  /** Longest frame accepted. */
+  /** Maximum size of an incoming frame, in bytes. */
   readonly maxFrameBytes: number;
-  /** Milliseconds without sending before a ping is sent. Twice as long without receiving closes the connection. */
+  /**
+   * Keepalive interval, in milliseconds. A ping is sent if nothing has been sent for this long. The connection is
+   * closed if nothing has been received for twice this long.
+   */
   readonly keepaliveMs: number;
-  /** Milliseconds without a frame, pings not counted, before the connection is closed. Infinity for never. */
+  /**
+   * Idle timeout, in milliseconds. The connection is closed if only pings arrive for this long. Infinity disables the
+   * timeout.
+   */
   readonly idleTimeoutMs: number;
-  /** Milliseconds that one frame may take before the connection is closed. */
+  /** Timeout for receiving one frame, in milliseconds. The connection is closed when it expires. */
   readonly frameTimeoutMs: number;
   /**
-   * A frame may take longer if it arrives at least at this rate, in bytes per millisecond; Infinity allows no extra
-   * time.
+   * Minimum transfer rate, in bytes per millisecond. A frame that arrives at this rate or faster may exceed
+   * `frameTimeoutMs`. Infinity allows no extra time.
    */
   readonly minBytesPerMs: number;
 }
 
-/** Checks per keepalive interval. Timeouts are accurate to a quarter of it. */
+/** Number of timeout checks per keepalive interval. Timeouts are therefore accurate to a quarter of the interval. */
 const checksPerKeepalive = 4;
 
 /** One end of a connection. Its first handler does the handshake. */
@@ -62,15 +70,18 @@ export class Connection {
   #isPaused = false;
   #receivedBytes = 0;
   #timer: Timer;
-  /** Checks since the last bytes received, the last bytes sent, and the last frame received that was not a ping. */
+  /**
+   * The number of checks since bytes were last received, since bytes were last sent, and since the last frame other
+   * than a ping arrived.
+   */
   #silentChecks = 0;
   #unsentChecks = 0;
   #idleChecks = 0;
-  /** Checks during which frame number #slowFrame was incomplete. */
+  /** The number of checks during which the frame numbered `#slowFrame` was incomplete. */
   #slowChecks = 0;
   #slowFrame = -1;
 
-  /** Takes over a socket. Call it in the same turn in which the socket was received. */
+  /** Takes over a socket. Call this in the same event loop turn in which the socket was received. */
   constructor(socket: Socket, clock: Clock, limits: WireLimits, handler: ConnectionHandler) {
     this.#socket = socket;
     this.#clock = clock;
@@ -102,7 +113,10 @@ export class Connection {
     return this.#closeReason;
   }
 
-  /** Bytes received so far. While this grows, the other side is alive, even in the middle of a long frame. */
+  /**
+   * Number of bytes received so far. A growing count shows that the other side is alive, even in the middle of a long
+   * frame.
+   */
   get receivedBytes(): number {
     return this.#receivedBytes;
   }
@@ -125,7 +139,10 @@ export class Connection {
     this.#timer = SharedTimer.of(this.#clock, checkMs, "unref").add(() => this.#check(terms, checkMs));
   }
 
-  /** Lets the process exit while the connection is open. A caller that waits for a frame must hold its own timer. */
+  /**
+   * Lets the process exit while the connection is open. A caller that waits for a frame must keep the process alive
+   * with its own timer.
+   */
   unref(): void {
     this.#socket.unref?.();
   }
@@ -146,7 +163,10 @@ export class Connection {
     this.#socket.setPaused(paused);
   }
 
-  /** Closes the connection; `flush` sends queued bytes first. The handler's `closed` is called later. */
+  /**
+   * Closes the connection. If `flush` is set, queued bytes are sent first. The handler's `closed` method is called
+   * later.
+   */
   close(reason: string, options: { readonly flush?: boolean } = {}): void {
     if (!this.#isOpen) return;
     this.#stop(reason);
@@ -202,15 +222,15 @@ export class Connection {
   }
 }
 
-/** How to dial. */
+/** Options of {@link dial}. */
 interface DialOptions {
   /** The hello to send. */
   readonly hello: Hello;
-  /** For the timeouts. */
+  /** The clock for timeouts. */
   readonly clock: Clock;
   /** Limits of the connection. */
   readonly limits: WireLimits;
-  /** For connecting and handshake together, in milliseconds. */
+  /** Total timeout for connecting and the handshake, in milliseconds. */
   readonly timeoutMs: number;
   /** Cancels the dial. */
   readonly signal?: AbortSignal | undefined;
@@ -218,11 +238,14 @@ interface DialOptions {
 
 /** The result of {@link dial}. */
 export type DialOutcome =
-  /** The handshake is done. Call {@link Connection.open} in this turn. */
+  /** The handshake is complete. The caller must call {@link Connection.open} in the same event loop turn. */
   | { readonly kind: "connected"; readonly connection: Connection; readonly reply: HelloReply }
-  /** No answer. `isPortClosed` is set if the machine refused the connection because nothing listens on the port. */
+  /**
+   * The node did not answer. `isPortClosed` is set if the machine refused the connection because nothing listens on the
+   * port.
+   */
   | { readonly kind: "unreachable"; readonly reason: string; readonly isPortClosed: boolean }
-  /** The node refused the connection, or is not the intended one. `reply` is its reply, if it could be decoded. */
+  /** The node refused the connection, or is not the intended node. `reply` is set if its reply could be decoded. */
   | { readonly kind: "refused"; readonly reason: string; readonly reply?: HelloReply };
 
 /** Returns the limits and timeouts for the dialling side, which never closes an idle connection. */
@@ -244,7 +267,10 @@ export function diallerTerms(role: "peer" | "client", limits: WireLimits): Conne
     };
 }
 
-/** Connects to `address` and does the handshake. Rejects only when `signal` is aborted, with its reason. */
+/**
+ * Connects to `address` and performs the handshake. Rejects only if `signal` is aborted, and then with the signal's
+ * reason.
+ */
 export async function dial(network: Network, address: string, options: DialOptions): Promise<DialOutcome> {
   const { clock, timeoutMs, signal } = options;
   signal?.throwIfAborted();

@@ -11,34 +11,38 @@
  * ping   = the frame 00 00 00 01 80                   its item is the empty array
  * ```
  *
- * A connection begins with the handshake: one frame each way, of at most 4 KiB (lengths here are those of the item).
- * Afterwards frames are at most 4 MiB long between peers, 1.5 MiB from a client and 8 MiB to a client.
+ * A connection begins with the handshake, in which each side sends one frame of at most 4 KiB. After that, the limit is
+ * 4 MiB between peers, 1.5 MiB from a client and 8 MiB to a client. All limits apply to the item, without the length
+ * prefix.
  *
- * After the handshake, each side sends a ping when it has sent nothing for the keepalive interval: 20 s with clients, 1.5 s
- * between peers. It closes a connection on which nothing has arrived for twice as long. A ping has no reply.
+ * After the handshake, each side sends a ping when it has sent nothing for the keepalive interval, which is 20 s with
+ * clients and 1.5 s between peers. Each side closes the connection if nothing has arrived for twice that interval. A
+ * ping has no reply.
  *
- * After the handshake, every item except a ping ends in a checksum. The TCP checksum has only 16 bits and is recomputed
- * by every device that rewrites packets. A flipped bit that it misses would become part of the replicated log.
+ * After the handshake, every item except a ping ends in a checksum. The TCP checksum is not enough, because it has only
+ * 16 bits and is recomputed by every device that rewrites packets. An undetected bit flip would become part of the
+ * replicated log.
  *
- * There are no error frames after the handshake. A side is disconnected if it sends a frame that is too long, takes too
- * long (30 s, plus 1 s per 50 kB), is outside the strict subset, or is not allowed for its role.
+ * There are no error frames after the handshake. The receiver closes the connection if a frame is too large, takes too
+ * long to arrive (30 s, plus 1 s per 50 kB), is outside the strict CBOR subset, or is not allowed for the sender's
+ * role.
  *
- * The length is checked against the limit first. Memory is allocated for the bytes that have arrived, never for the
- * declared length.
+ * The receiver checks the declared length against the limit first. It allocates memory only for the bytes that have
+ * arrived, never for the declared length.
  *
  * Between peers, short messages overtake long ones. Long messages are sent in parts if the other side's hello has
  * version {@link partsVersion} or later:
  *
  * ```text
  * part          = [offset, length, bytes data, checksum]     one part of a message's item
- *   offset        unsigned: where `data` begins in that item
+ *   offset        unsigned: the offset of `data` within the message's item
  *   length        unsigned: length of the whole item in bytes
  * numberedPing  = [number]                                   unsigned; the receiver echoes the item immediately
  * ```
  *
  * The parts of a message are sent in offset order, and other frames may be interleaved with them. If a part does not
- * continue the previous one, the incomplete message is dropped. The sender uses the replies to its pings to measure how
- * much has arrived, and how fast: see `outbox.ts`.
+ * continue the previous part, the incomplete message is dropped. The sender uses the replies to its pings to measure
+ * how much data has arrived, and how fast (see `outbox.ts`).
  *
  * @module
  */
@@ -47,13 +51,13 @@ import { CborReader } from "../encoding/cbor_reader.ts";
 import { CborWriter, Pool } from "../encoding/cbor_writer.ts";
 import { crc32 } from "../encoding/checksums.ts";
 
-/** Bytes of the length that precedes every item. */
+/** Size in bytes of the length prefix that precedes every item. */
 export const frameHeaderBytes = 4;
 
 /** Size of the first buffer for an item that spans several chunks. */
 const firstPartBytes = 4096;
 
-/** Memory for frames that wait to be sent. */
+/** The memory pool for outgoing frames. */
 const framePool = new Pool();
 
 /** The keepalive frame. */
@@ -88,9 +92,9 @@ function putLength(frame: Uint8Array, length: number): void {
 
 /** Why a byte stream cannot be a sequence of frames. */
 export type FrameProblem =
-  /** A length of 0. */
+  /** The declared length is 0. */
   | { readonly kind: "emptyFrame" }
-  /** A length beyond the limit. */
+  /** The declared length exceeds the limit. */
   | { readonly kind: "frameTooLong"; readonly lengthBytes: number; readonly limitBytes: number };
 
 /** Returns a description of the problem. */
@@ -104,21 +108,24 @@ export function describeFrameProblem(problem: FrameProblem): string {
 }
 
 /**
- * Receives an item. If `isOwn` is set, the bytes belong to the receiver; otherwise they are part of the chunk and valid only
- * during the call.
+ * Receives an item. If `isOwn` is set, the receiver may keep the bytes. Otherwise they are a subarray of the input
+ * chunk and are valid only during the call.
  */
 type FrameReceiver = (item: Uint8Array, isOwn: boolean) => void;
 
 /** Splits a byte stream into frames. An item that lies within one chunk is not copied. */
 export class FrameAssembler {
-  /** Longest item accepted. May be changed between frames, as after the handshake. */
+  /** Maximum size of an item, in bytes. It may be changed between frames, for example after the handshake. */
   maxFrameBytes: number;
   readonly #receive: FrameReceiver;
-  /** Length of the current item; valid when #headerBytes === frameHeaderBytes. */
+  /** Length of the current item. It is valid once the whole header has been received. */
   #length = 0;
-  /** Bytes of the header received: 0 <= #headerBytes <= frameHeaderBytes. */
+  /** Number of header bytes received, from 0 to `frameHeaderBytes`. */
   #headerBytes = 0;
-  /** The item's bytes so far, if it spans several chunks: #partBytes <= #part.length <= max(#length, firstPartBytes). */
+  /**
+   * Buffer for an item that spans several chunks. The first `#partBytes` bytes are filled. Its size never exceeds the
+   * larger of `#length` and `firstPartBytes`.
+   */
   #part: Uint8Array | null = null;
   #partBytes = 0;
   #frames = 0;
@@ -135,7 +142,7 @@ export class FrameAssembler {
     return this.#headerBytes > 0;
   }
 
-  /** Bytes of an incomplete item that have arrived. */
+  /** Number of bytes of the incomplete item that have arrived so far. */
   get partBytes(): number {
     return this.#partBytes;
   }
@@ -145,13 +152,13 @@ export class FrameAssembler {
     return this.#frames;
   }
 
-  /** Drops buffered bytes and ignores all further ones. May be called by the receiver. */
+  /** Drops buffered bytes and ignores all further input. The receiver may call this method. */
   stop(): void {
     this.#stopped = true;
     this.#part = null;
   }
 
-  /** Processes the next bytes of the stream. A problem stops the assembler. */
+  /** Processes the next bytes of the stream. If they are invalid, stops the assembler and returns the problem. */
   push(chunk: Uint8Array): FrameProblem | null {
     let at = 0;
     while (at < chunk.length && !this.#stopped) {
@@ -200,7 +207,8 @@ export class FrameAssembler {
   }
 
   /**
-   * Returns a buffer with space for `more` bytes. Its size doubles, so that a frame of n bytes copies at most 2n bytes.
+   * Returns a buffer with space for `more` additional bytes. The buffer grows by doubling, so at most 2n bytes are
+   * copied for a frame of n bytes.
    */
   #grow(more: number): Uint8Array {
     const part = this.#part;
@@ -233,10 +241,13 @@ export function readChecksum(reader: CborReader, item: Uint8Array): void {
   reader.end();
 }
 
-/** Shared by all calls, which are synchronous. */
+/** One writer is shared by all calls. This is safe because encoding is synchronous. */
 const sharedWriter = new CborWriter(64 * 1024);
 
-/** The initial bytes of arrays of one and of four elements. Every Raft message has more elements. */
+/**
+ * The first byte of a CBOR array with one element, and with four elements. Every Raft message has more than four
+ * elements.
+ */
 const arrayOfOne = 0x81;
 const arrayOfFour = 0x84;
 
@@ -248,7 +259,10 @@ export function encodeNumberedPing(number: number): Uint8Array {
   return finishFrame(sharedWriter);
 }
 
-/** Returns the number of a ping; null if the item is something else. Throws {@link CborError} if it is malformed. */
+/**
+ * Returns the number in a numbered ping, or null if the item is not one. Throws {@link CborError} if the ping is
+ * malformed.
+ */
 export function numberOfPing(item: Uint8Array): number | null {
   if (item[0] !== arrayOfOne) return null;
   const reader = new CborReader(item);
@@ -269,7 +283,7 @@ export function encodePart(item: Uint8Array, offset: number, end: number): Uint8
   return finishFrame(sharedWriter);
 }
 
-/** Returns whether an item is part of a message. */
+/** Returns whether an item is a `part`, that is, a fragment of a message. */
 export function isPart(item: Uint8Array): boolean {
   return item[0] === arrayOfFour;
 }
@@ -277,10 +291,10 @@ export function isPart(item: Uint8Array): boolean {
 /** Reassembles messages from their parts. */
 export class PartAssembler {
   readonly #maxBytes: number;
-  /** Copies of the parts so far; #offset is the sum of their lengths. */
+  /** Copies of the parts received so far. `#offset` is the sum of their lengths. */
   #parts: Uint8Array[] = [];
   #offset = 0;
-  /** Length of the message that they belong to. */
+  /** Total length of the message that is being reassembled. */
   #length = 0;
 
   /** Rejects messages of more than `maxBytes`. */

@@ -8,8 +8,8 @@
  *   version      unsigned, the version that the sender supports: 3 or more, see `core/version.ts`
  *   clusterName  text, at most 128 characters (UTF-16 units); "" for any
  *   role         text: "peer" for Raft messages, "member" for requests about members and their logs, or "client"
- *   nodeId       text, the sender's member id; "" if it has none, as a client
- *   targetNodeId text, the intended member; "" for any, which a peer must not send
+ *   nodeId       text, the sender's member id; "" if the sender has none (for example, a client)
+ *   targetNodeId text, the intended member; "" for any member, which is not allowed for the role "peer"
  *   clusterId    text, the id of the sender's cluster; "" for none
  *   run          unsigned, chosen at random when a process starts: distinguishes two processes with the same member id
  *   address      text, the sender's address; "" if not provided
@@ -18,14 +18,14 @@
  * helloReply = [magic, version, clusterName, nodeId, errorCode, message, clusterId, [address, …], origin]
  *   magic        text "balsa"
  *   version      unsigned, the version that the replying node supports
- *   clusterName  text, the name of its cluster
- *   nodeId       text, its member id
- *   errorCode    text, "" when the connection is accepted, otherwise a HelloErrorCode, and the connection is closed
- *   message      text, the error message, "" when accepted
- *   clusterId    text, the id of its cluster; "" until it has joined one
- *   address      for a client, the addresses of the cluster's members; otherwise none
- *   origin       the predecessors of its cluster (`encoding/origin_codec.ts`); omitted if there are none. Nodes of the
- *                first release skip it
+ *   clusterName  text, the name of the replying node's cluster
+ *   nodeId       text, the replying node's member id
+ *   errorCode    text, "" if the connection is accepted. Otherwise a HelloErrorCode, and the connection is then closed
+ *   message      text, the error message; "" if the connection is accepted
+ *   clusterId    text, the id of the replying node's cluster; "" until the node has joined a cluster
+ *   address      the addresses of the cluster's members. The list is empty unless the reply goes to a client
+ *   origin       the predecessors of the cluster (`encoding/origin_codec.ts`); omitted if there are none. Nodes of the
+ *                first release skip this field
  * ```
  *
  * Both are frames of at most 4096 bytes. Later versions keep all fields in place and may append more, which older
@@ -51,7 +51,7 @@ const magic = "balsa";
 const helloFields = 9;
 const replyFields = 8;
 
-/** Longest cluster id, and longest address, in characters. */
+/** Maximum length of a cluster id or an address, in characters. */
 const maxTextLength = 512;
 
 /** The purpose of a connection. */
@@ -75,15 +75,20 @@ export interface Hello {
   readonly run: number;
   /** The sender's address; "" if not provided. */
   readonly address: string;
-  /** Grants the sender's permissions. A secret: {@link dial} sends it only over TLS or loopback. */
+  /**
+   * The access token that grants the sender its permissions. It is a secret, so {@link dial} sends it only over TLS or
+   * loopback.
+   */
   readonly token?: string | undefined;
 }
 
 /** The node or client at the other end of an accepted connection. */
 export interface Caller {
-  /** The token in its hello; "" for none. */
+  /** The token from the caller's hello, or "" if it sent none. */
   readonly token: string;
-  /** Whether it is a node, according to its certificate, or to its hello where certificates are not required. */
+  /**
+   * Whether the caller is a node. Its certificate determines this. If certificates are not required, its hello does.
+   */
   readonly isNode: boolean;
 }
 
@@ -100,10 +105,17 @@ export const anonymousHello = {
 } as const satisfies Hello;
 
 /**
- * Why a hello was refused, in order: the version is too old; the cluster is a different one; the node is not the
- * intended member; the member is also running in another process; the node must repair its log first; fields are
- * invalid; there are too many connections; the certificate is missing, invalid, or a client certificate where a node
- * certificate is required.
+ * The reason why a hello was refused.
+ *
+ * - `version`: the sender's version is too old.
+ * - `wrongCluster`: the receiver belongs to a different cluster.
+ * - `wrongNode`: the receiver is not the intended member.
+ * - `runsTwice`: the same member is also running in another process.
+ * - `repairing`: the node must repair its log first.
+ * - `malformed`: the hello has invalid fields.
+ * - `tooManyConnections`: the receiver has reached its connection limit.
+ * - `certificate`: the certificate is missing or invalid, or a client certificate was presented where a node
+ *   certificate is required.
  */
 export type HelloErrorCode =
   | "version"
@@ -123,7 +135,7 @@ export interface HelloReply {
   readonly clusterName: string;
   /** The replying node's member id. */
   readonly nodeId: NodeId;
-  /** Empty when accepted. An unknown code is a refusal, too. */
+  /** The error code, or "" if the connection is accepted. An unknown code also means that the connection is refused. */
   readonly errorCode: HelloErrorCode | "" | (string & Record<never, never>);
   /** The error message; empty when accepted. */
   readonly message: string;
@@ -138,9 +150,9 @@ export interface HelloReply {
 /** The result of decoding a first frame. */
 type HelloOutcome<Item> =
   | { readonly kind: "ok"; readonly hello: Item }
-  /** Another protocol. */
+  /** The other side speaks a different protocol. */
   | { readonly kind: "foreign" }
-  /** A version of this protocol that is too old. */
+  /** The other side speaks a version of this protocol that is too old. */
   | { readonly kind: "version"; readonly version: number }
   /** The version is supported, but the fields are invalid. */
   | { readonly kind: "malformed"; readonly problem: string };

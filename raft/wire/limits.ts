@@ -8,62 +8,79 @@
 const kibibyte = 1024;
 const mebibyte = 1024 * kibibyte;
 
-/** Limits that one side of a connection enforces on the other. Times in milliseconds, sizes in bytes. */
+/** Limits that one side of a connection enforces on the other. Times are in milliseconds and sizes are in bytes. */
 export interface WireLimits {
-  /** Longest frame between peers (protocol). Comfortably holds a snapshot chunk or a full AppendEntries. */
+  /** Maximum size of a frame between peers (protocol). A snapshot chunk or a full AppendEntries fits comfortably. */
   readonly maxPeerFrameBytes: number;
-  /** Longest frame from a client (protocol). Greater than the largest value that the store accepts. */
+  /** Maximum size of a frame from a client (protocol). It is greater than the largest value that the store accepts. */
   readonly maxClientFrameBytes: number;
   /**
-   * Longest reply to a client (protocol). At least maxClientFrameBytes; a page of a range can be as long as a peer
-   * frame.
+   * Maximum size of a reply to a client (protocol). It is at least `maxClientFrameBytes`, and must also fit one page of
+   * a range query, which can be as large as a peer frame.
    */
   readonly maxReplyFrameBytes: number;
-  /** Longest frame of the handshake, when the sender is not known yet (protocol). */
+  /** Maximum size of a handshake frame (protocol). It applies while the sender is still unknown. */
   readonly maxHelloFrameBytes: number;
   /** Timeout for the handshake, counted from the moment of connecting. */
   readonly handshakeTimeoutMs: number;
-  /** Longest time from the first to the last byte of a frame that arrives more slowly than `minBytesPerMs`. */
+  /**
+   * Timeout from the first to the last byte of a frame. It is extended for frames that arrive at `minBytesPerMs` or
+   * faster.
+   */
   readonly frameTimeoutMs: number;
-  /** A frame from or to a client may take as long as it needs at this rate, plus frameTimeoutMs. */
+  /**
+   * Minimum transfer rate for frames from or to a client. A frame is allowed its transfer time at this rate, plus
+   * `frameTimeoutMs`.
+   */
   readonly minBytesPerMs: number;
   /**
-   * The frame timeout between peers. It is short because, after a corrupted length, the following frames look like the
-   * rest of one long frame, and the link delivers nothing until the timeout. It suffices for the longest frame at 1.4
-   * MB/s.
+   * The frame timeout between peers. It is short because a corrupted length makes the following frames look like the
+   * rest of one long frame, and the link then delivers nothing until the timeout. It is long enough to transfer the
+   * largest frame at 1.4 MB/s.
    */
   readonly peerFrameTimeoutMs: number;
-  /** A client is disconnected after this time without a request. */
+  /** Idle timeout. The server disconnects a client that has sent no request for this long. */
   readonly idleTimeoutMs: number;
-  /** Clients and servers send a ping after this time without sending, and close after twice as long without receiving (protocol). */
+  /**
+   * Keepalive interval between clients and servers (protocol). Each side pings if it has sent nothing for this long,
+   * and closes the connection if it has received nothing for twice this long.
+   */
   readonly keepaliveMs: number;
   /**
-   * The keepalive interval between peers, which must detect a dead connection soon after a partition heals (protocol).
+   * Keepalive interval between peers (protocol). It is short, because peers must detect a dead connection soon after a
+   * partition heals.
    */
   readonly peerKeepaliveMs: number;
   /** Maximum connections per role from one non-loopback address. */
   readonly connectionsPerAddress: number;
-  /** Maximum client connections. The same number of connections may additionally be in the handshake. */
+  /**
+   * Maximum number of client connections. A separate limit of the same size applies to connections that are still in
+   * the handshake.
+   */
   readonly maxConnections: number;
   /** Maximum connections for each of the roles "peer" and "member". They do not count toward maxConnections. */
   readonly reservedConnections: number;
   /** Maximum requests in flight on one connection. At the limit, the server stops reading from it. */
   readonly maxInflightRequests: number;
-  /** Maximum total size of those requests. At the limit, the server stops reading. */
+  /** Maximum total size of the requests in flight on one connection. At the limit, the server stops reading. */
   readonly maxInflightBytes: number;
   /**
-   * Maximum bytes of replies queued on one connection. Beyond that, replies wait unencoded and the server stops
-   * reading.
+   * Maximum size of the encoded replies queued on one connection. Above this limit, the server queues further replies
+   * without encoding them, and stops reading.
    */
   readonly maxQueuedReplyBytes: number;
-  /** A client is disconnected after reading none of its queued replies for this time. */
+  /**
+   * Timeout for stalled clients. The server disconnects a client that has read none of its queued replies for this
+   * long.
+   */
   readonly stalledClientTimeoutMs: number;
   /** How often the server checks whether a slow client has caught up. */
   readonly drainPollMs: number;
   /** Maximum messages queued while a peer is being dialled. Beyond that, the oldest is dropped. */
   readonly maxQueuedPeerMessages: number;
   /**
-   * Maximum bytes queued for a peer. Beyond that, the newest messages are dropped if connected, the oldest if dialling.
+   * Maximum bytes queued for a peer. Above this limit, a connected link drops new messages, and a link that is still
+   * dialling drops the oldest messages.
    */
   readonly maxQueuedPeerBytes: number;
   /** Timeout for dialling a peer. */
@@ -102,5 +119,5 @@ export const wireLimits: WireLimits = {
   maxReconnectMs: 1_000,
 };
 
-/** Longest name of a cluster, in characters (protocol). */
+/** Maximum length of a cluster name, in characters (protocol). */
 export const maxClusterNameLength = 128;

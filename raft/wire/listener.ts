@@ -1,8 +1,10 @@
 /**
- * One port for peers and clients: the accepting side of the handshake, and the limits on connections.
+ * Listens on one port for both peers and clients. This module implements the accepting side of the handshake, and
+ * enforces the connection limits.
  *
- * Each role has its own slots, so that clients cannot crowd out members and operators. When all slots are taken, a new connection
- * replaces the one that has been idle the longest. So connections that a program forgot to close do not lock out other clients.
+ * Each role has its own connection slots, so that clients cannot crowd out members and operators. When all slots are
+ * taken, a new connection replaces the connection that has been idle the longest. As a result, connections that a
+ * program forgot to close do not lock out other clients.
  *
  * @module
  */
@@ -33,7 +35,7 @@ export interface WireListenerOptions {
   readonly nodeId: NodeId;
   /** The version that the node supports; {@link currentVersion} by default. */
   readonly version?: number;
-  /** For the timeouts. */
+  /** The clock for timeouts. */
   readonly clock: Clock;
   /** Limits that differ from {@link wireLimits}. */
   readonly limits?: Partial<WireLimits>;
@@ -41,17 +43,18 @@ export interface WireListenerOptions {
   readonly clusterId?: () => string;
   /** Returns the predecessors of this node's cluster, or undefined (the default) if there are none. */
   readonly origin?: () => ClusterOrigin | undefined;
-  /** Returns the addresses of the cluster's members, which are sent to clients. None by default. */
+  /** Returns the addresses of the cluster's members, which are sent to clients. By default, no addresses are sent. */
   readonly addresses?: () => readonly string[];
   /**
-   * Authorizes a hello, after the cluster name is checked and before the target member is. Returns null to accept it.
+   * Authorizes a hello. It is called after the cluster name check and before the target member check. Returns null to
+   * accept the hello.
    */
   readonly authorize?: (hello: Hello) => HelloRefusal | null;
-  /** Takes a connection on which a member will send Raft messages. */
+  /** Takes over a connection on which a member will send Raft messages. */
   readonly onPeer: (connection: AcceptedConnection, hello: Hello) => void;
-  /** Takes a connection for requests about members. Without this, such connections are closed. */
+  /** Takes over a connection for membership requests. If this option is omitted, such connections are closed. */
   readonly onMember?: (connection: AcceptedConnection, hello: Hello) => void;
-  /** Takes the connection of a client. */
+  /** Takes over a client's connection. */
   readonly onClient: (connection: AcceptedConnection) => void;
   /** Emits an event when a connection is refused or a handshake fails. */
   readonly tell?: Tell | undefined;
@@ -100,7 +103,7 @@ export class WireListener {
     return listener;
   }
 
-  /** The address on which it listens, with the actual port if 0 was given. */
+  /** The listening address. If port 0 was requested, it contains the port that was actually assigned. */
   get address(): string {
     return this.#listener?.address ?? "";
   }
@@ -232,7 +235,10 @@ export class WireListener {
     });
   }
 
-  /** Omits the port, so that repeated attempts from one host are reported only once a minute. */
+  /**
+   * Reports a refused connection. The message omits the port, so that repeated attempts from one host are reported only
+   * once a minute.
+   */
   #reportRefusal(remoteAddress: string, problem: string): void {
     this.#options.tell?.("connectionRefused", `Refused a connection from ${hostOf(remoteAddress)}: ${problem}`);
   }
@@ -254,7 +260,7 @@ function hostOf(remoteAddress: string): string {
 
 /** A connection after its handshake. Its new owner must call {@link start} in the same turn of the event loop. */
 export class AcceptedConnection {
-  /** The connection, to send on and to close. */
+  /** The underlying connection, which the owner uses to send and to close. */
   readonly connection: Connection;
   /** The node or client that connected. */
   readonly caller: Caller;
@@ -279,7 +285,10 @@ export class AcceptedConnection {
     this.#slot = slot;
   }
 
-  /** Starts receiving. While `isBusy` returns true, no new connection replaces this one; see {@link ConnectionSlots}. */
+  /**
+   * Starts receiving. While `isBusy` returns true, this connection is not closed to free its slot. See
+   * {@link ConnectionSlots}.
+   */
   start(handler: ConnectionHandler, isBusy: () => boolean = () => false): void {
     this.#slot.isBusy = isBusy;
     this.connection.open(this.#terms, {
@@ -295,18 +304,18 @@ export class AcceptedConnection {
   }
 }
 
-/** The role of a connection; "new" before its hello. */
+/** The role of a connection, or "new" until its hello has arrived. */
 type SlotRole = ConnectionRole | "new";
 
 /** The slot of one connection. */
 interface Slot {
   /** The connection. */
   readonly connection: Connection;
-  /** The host at its other end. */
+  /** The remote host. */
   readonly host: string;
   /**
-   * The listener's frame counter when this connection last received a frame. The lowest value has been idle the
-   * longest.
+   * The value of the listener's frame counter when this connection last received a frame. The connection with the
+   * lowest value has been idle the longest.
    */
   usedAt: number;
   /** Whether a request is being processed. Such a connection is not idle. */
@@ -348,7 +357,7 @@ export class ConnectionSlots {
     return slot;
   }
 
-  /** Moves a connection to the slots of the role in its hello. Returns false if there is no slot for it. */
+  /** Moves a connection to the slots for the role that its hello declares. Returns false if no slot is available. */
   move(slot: Slot, role: ConnectionRole): boolean {
     this.#slots.new.delete(slot);
     return this.#enter(slot, role);

@@ -1,5 +1,6 @@
 /**
- * Raft messages as CBOR: the frames of a connection of role "peer", after the handshake and apart from pings.
+ * Encodes Raft messages as CBOR. After the handshake, these are the only frames other than pings on a connection with
+ * the role "peer".
  *
  * Every message is a positional array that begins with the same four fields and ends with a checksum,
  * `[type, from, to, term, …, checksum]`:
@@ -20,18 +21,19 @@
  * AcknowledgedIndex    [129, from, to, term, matchIndex, checksum]
  * ```
  *
- * Message types numbered 128 or above are optional: Raft works without them, and a node skips those that it does not
- * know. So they can be added, or changed under a new number, without a new protocol version.
+ * Message types numbered 128 or above are optional. Raft works without them, and a node skips the types that it does
+ * not know. Such types can therefore be added, or changed under a new number, without a new protocol version.
  *
- * `from` and `to` are strings of 1 to 64 characters: the member ids of sender and receiver. `term`,
- * `leaderCommit`, `matchIndex` and `index` are unsigned and at most 2^52; `readRound`, `context` and offsets are unsigned
- * and at most 2^53 - 1; `digest` is unsigned and below 2^32. `dataChecksum` is the CRC-32 of `data`, as stored with
- * the snapshot; `checksum` is the CRC-32 (zlib's) of all bytes of the item before it, including its initial byte; both are
- * unsigned and below 2^32.
+ * - `from` and `to` are the member ids of the sender and receiver, as strings of 1 to 64 characters.
+ * - `term`, `leaderCommit`, `matchIndex` and `index` are unsigned and at most 2^52.
+ * - `readRound`, `context` and offsets are unsigned and at most 2^53 - 1.
+ * - `digest`, `dataChecksum` and `checksum` are unsigned and below 2^32.
+ * - `dataChecksum` is the CRC-32 of `data`, as stored with the snapshot.
+ * - `checksum` is the CRC-32 (as in zlib) of all preceding bytes of the item, including the item's first byte.
  *
- * EntryId, Entry and SnapshotMeta are those of `encoding/entry_codec.ts`. Entries have consecutive indexes from
- * prevLog.index + 1 on. Their terms never decrease, and lie between prevLog.term and `term`. `core/message.ts` documents the
- * fields.
+ * EntryId, Entry and SnapshotMeta are defined in `encoding/entry_codec.ts`. Entries have consecutive indexes, starting
+ * at `prevLog.index + 1`. Their terms never decrease, and lie between `prevLog.term` and `term`. `core/message.ts`
+ * documents the fields.
  *
  * Each connection carries messages in one direction: A sends on the connection that A opened, and receives from B on
  * the connection that B opened. The reverse direction carries only the helloReply and pings, plain or numbered
@@ -67,7 +69,7 @@ import {
 } from "../encoding/entry_codec.ts";
 import { finishFrame, frameHeaderBytes, readChecksum, startFrame, writeChecksum } from "./frame.ts";
 
-/** The number of each type of message. */
+/** The numeric code of each message type. */
 const codes = {
   PreVote: 1,
   PreVoteReply: 2,
@@ -86,16 +88,16 @@ const codes = {
 
 const knownCodes: ReadonlySet<number> = new Set(Object.values(codes));
 
-/** Unknown messages with this number or above are skipped. */
+/** The lowest code of an optional message. Unknown messages with this code or a higher one are skipped. */
 const firstOptionalCode = 128;
 
 /** Number of fields that every message begins with. */
 const headerFields = 4;
 
-/** Shared by all calls, which are synchronous. */
+/** One writer is shared by all calls. This is safe because encoding is synchronous. */
 const sharedWriter = new CborWriter(64 * 1024);
 
-/** Caches the encoding of {@link encodedEntries}: a leader sends the same array to each follower. */
+/** Caches the encoding of {@link encodedEntries}, because a leader sends the same array to each follower. */
 const entriesWriter = new CborWriter(64 * 1024);
 let encodedEntries: readonly Entry[] | null = null;
 
@@ -116,8 +118,9 @@ export function encodeMessageFrame(message: PeerMessage): Uint8Array {
 }
 
 /**
- * Decodes and checks the message in `item`. Commands and snapshot data are views into `item`. Throws {@link CborError} on
- * anything that {@link encodeMessage} does not produce. Returns null for an unknown message that may be skipped.
+ * Decodes and validates the message in `item`. Commands and snapshot data are subarrays of `item`, not copies. Throws
+ * {@link CborError} for any input that {@link encodeMessage} would not produce. Returns null for an unknown optional
+ * message.
  */
 export function decodeMessage(item: Uint8Array): PeerMessage | null {
   const reader = new CborReader(item);
@@ -134,7 +137,8 @@ export function decodeMessage(item: Uint8Array): PeerMessage | null {
 const commandPool = new Pool();
 
 /**
- * Replaces the message's views into the frame with copies. Most messages have none, so this beats copying every frame.
+ * Replaces the byte arrays that point into the frame with copies. Most messages contain no byte arrays, so this is
+ * cheaper than copying every frame.
  */
 export function withOwnBytes(message: PeerMessage): PeerMessage {
   switch (message.type) {
@@ -212,7 +216,10 @@ function writeAppendEntries(writer: CborWriter, message: AppendEntries): void {
   writer.raw(encodeEntries(message.entries));
 }
 
-/** Encodes entries as an array, valid until the next call. Reuses the previous result if given the same array. */
+/**
+ * Encodes entries as a CBOR array. The result is valid until the next call, and is reused if that call passes the same
+ * array.
+ */
 function encodeEntries(entries: readonly Entry[]): Uint8Array {
   if (entries !== encodedEntries) {
     entriesWriter.reset();
@@ -312,7 +319,7 @@ function readAppendEntries(reader: CborReader, { from, to, term }: MessageHeader
   return { type: "AppendEntries", from, to, term, prevLog, entries, leaderCommit, readRound, usesLease };
 }
 
-/** Reads entries and checks that a leader of `term` can have them after `prevLog`. */
+/** Reads entries, and checks that they could follow `prevLog` in the log of a leader of `term`. */
 function readEntries(reader: CborReader, prevLog: EntryId, term: number): Entry[] {
   if (prevLog.term > term) throw decodeError(`prevLog of term ${prevLog.term} in a message of term ${term}`);
   const count = reader.array();

@@ -2,25 +2,26 @@
  * The send queue for one peer. It keeps heartbeats, votes and replies from waiting behind entries and snapshots.
  *
  * A leader needs half a second to send a 1 MB value at 16 Mbit/s. Heartbeats queued behind it would arrive too late,
- * and the followers would start an election. Bytes that the operating system or a router has accepted cannot be
- * overtaken, and these buffers hold megabytes. So:
+ * and the followers would start an election. Once the operating system or a router has buffered some bytes, nothing can
+ * overtake them, and these buffers hold megabytes. The outbox therefore does two things:
  *
  * - The bytes in flight are limited to a *window* that the link can deliver in about {@link delayMs}. The rest is
  *   queued here.
  * - Queued messages are sent in parts, and short messages are interleaved with them.
  *
- * The link's speed is estimated from numbered pings: a ping's round-trip time is the time that the link needed to
- * deliver the bytes in flight before it. This is delay-based congestion control (RFC 6817, BBR). The window never
- * shrinks below {@link minWindowBytes}, because a busy process also replies late.
+ * The link's speed is estimated from numbered pings. A ping's round-trip time shows how long the link took to deliver
+ * the bytes that were in flight ahead of the ping. This is delay-based congestion control (RFC 6817, BBR). The window
+ * never shrinks below {@link minWindowBytes}, because a late reply may come from a busy process instead of a slow link.
  *
  * On a high-latency link most of the window is in transit, not queued. If the whole window were sent in one burst after
  * a pause, it would queue for a full round trip, which may exceed an election timeout. So such a link is paced, in
  * bursts of {@link burstMs} with heartbeats in between.
  *
- * **A heartbeat has two purposes.** It asserts leadership, which may overtake queued entries. It also states how far
- * the log has been sent, which must not: a follower that lacks the preceding entries would reject the heartbeat, and
- * the entries would be resent. So while entries are queued, a copy without a log position (like the heartbeats during a
- * snapshot) is sent immediately, and the original heartbeat stays behind the entries.
+ * **A heartbeat has two purposes.** It asserts leadership, and it states how far the log has been sent. The first part
+ * may overtake queued entries, but the second must not. If it did, a follower that lacks the preceding entries would
+ * reject the heartbeat, and the leader would resend the entries. So while entries are queued, the outbox immediately
+ * sends a copy of the heartbeat without a log position, like the heartbeats during a snapshot transfer. The original
+ * heartbeat stays in the queue behind the entries.
  *
  * @module
  */
@@ -30,24 +31,27 @@ import type { Clock } from "../ports/clock.ts";
 import { encodeNumberedPing, encodePart, frameHeaderBytes } from "./frame.ts";
 import { encodeMessageFrame } from "./message_codec.ts";
 
-/** Target queueing delay for a short message, in milliseconds: a sixth of the default election timeout. */
+/** Target queueing delay for a short message, in milliseconds. This is a sixth of the default election timeout. */
 const delayMs = 50;
 
-/** Minimum and maximum bytes in flight. The minimum takes 130 ms at 1 Mbit/s. */
+/** Minimum and maximum window size, in bytes. Sending the minimum window takes 130 ms at 1 Mbit/s. */
 const minWindowBytes = 16 * 1024;
 const maxWindowBytes = 8 * 1024 * 1024;
 
 /**
- * While there is no queueing delay, the window grows per round trip by the bytes that the link delivers in this time,
- * in milliseconds: a third of the default election timeout. Each step grows or shrinks it by at most a factor of
- * {@link maxChange}.
+ * Growth step of the window, in milliseconds of transfer time. While there is no queueing delay, each round trip grows
+ * the window by the number of bytes that the link delivers in this time. The value is a third of the default election
+ * timeout. One step grows or shrinks the window by at most a factor of {@link maxChange}.
  */
 const growthMs = 100;
 const maxChange = 4;
 
-/** The longest burst on a link whose round trip is longer than this, in milliseconds: two default heartbeat intervals. */
+/**
+ * Maximum duration of a burst, in milliseconds. It applies only to links with a longer round-trip time. The value is
+ * twice the default heartbeat interval.
+ */
 const burstMs = 100;
-/** The pacing rate as a multiple of the link's estimated rate: above 1, so that the window can grow. */
+/** The pacing rate as a multiple of the link's estimated rate. It is greater than 1 so that the window can grow. */
 const pacingGain = 2;
 
 /** Number of parts per window, and the minimum size of a part. */
@@ -61,16 +65,19 @@ interface Ping {
   /** Bytes sent on the connection before this ping, and how many of them were in flight. */
   readonly sentBytes: number;
   readonly inFlightBytes: number;
-  /** Whether the window was holding back bytes. If not, the reply does not show that a larger window would fit. */
+  /**
+   * Whether the window was full when the ping was sent. If it was not, the reply is no evidence that the link can carry
+   * a larger window.
+   */
   readonly isFull: boolean;
 }
 
 /** A queued message. */
 interface QueuedMessage {
   readonly frame: Uint8Array;
-  /** Bytes of its item that were sent in parts. */
+  /** Number of bytes of the message that have already been sent as parts. */
   sentBytes: number;
-  /** The deduplication key, which identifies a snapshot chunk or a heartbeat; otherwise empty. */
+  /** The deduplication key of a snapshot chunk or a heartbeat. It is empty for other messages. */
   readonly key: string;
 }
 
@@ -84,7 +91,8 @@ export class Outbox {
   /** Total size of the queued messages. */
   #waitingBytes = 0;
   /**
-   * The highest term of any message; 0 before the first. Frames queued while dialling have unknown terms, and are kept.
+   * The highest term of any message so far, or 0 before the first message. Frames that were queued while dialling have
+   * unknown terms, so the first message does not discard them.
    */
   #term = 0;
   #windowBytes = minWindowBytes;
@@ -93,9 +101,12 @@ export class Outbox {
   #arrivedBytes = 0;
   readonly #pings: Ping[] = [];
   #lastPing = 0;
-  /** The latest ping when the window last shrank. Replies to earlier pings reflect the larger window. */
+  /**
+   * Number of the latest ping at the time the window last shrank. Replies up to that ping still reflect the larger
+   * window.
+   */
   #lastPingBeforeShrink = 0;
-  /** #sentBytes at the last ping. */
+  /** The value of `#sentBytes` when the last ping was sent. */
   #pingedBytes = 0;
   /** The minimum round-trip time: the link's latency without queueing delay. */
   #minRoundTripMs = Infinity;
@@ -121,12 +132,12 @@ export class Outbox {
     if (this.#term > 0 && message.term > this.#term) this.#clear();
     this.#term = Math.max(this.#term, message.term);
     const key = keyOf(message);
-    // Send a ping with each heartbeat, in case the ping that would open the window was lost, or its reply was.
+    // Send a ping with each heartbeat, in case an earlier ping or its reply was lost and left the window full.
     const isPingDue = message.type === "AppendEntries" && message.entries.length === 0 && this.#waiting.length > 0;
     if (isPingDue) this.#ping();
     if (key === null) {
       this.#send(frame);
-      // Pacing has no timer: heartbeats and ping replies release the next burst.
+      // Pacing needs no timer, because heartbeats and ping replies release the next burst.
       return this.#fillWindow();
     }
     if (key === heartbeatKey && this.#waiting.length > 0) {
@@ -193,8 +204,8 @@ export class Outbox {
   }
 
   /**
-   * Drains the current burst by the elapsed time. Returns the maximum burst size in bytes; Infinity on a low-latency
-   * link.
+   * Reduces `#burstBytes` according to the elapsed time. Returns the maximum burst size in bytes, or Infinity on a
+   * low-latency link.
    */
   #pace(): number {
     if (this.#minRoundTripMs <= burstMs || this.#minRoundTripMs === Infinity) {
@@ -226,8 +237,8 @@ export class Outbox {
 }
 
 /**
- * Returns null for a message that may overtake others. For a message that must stay in order, returns its deduplication
- * key: of the queued messages with the same non-empty key, only one needs to be sent.
+ * Returns null if the message may overtake other messages. Otherwise returns its deduplication key. If several queued
+ * messages have the same non-empty key, only one of them needs to be sent.
  */
 function keyOf(message: PeerMessage): string | null {
   if (message.type === "InstallSnapshot") return `${message.snapshot.last.index} ${message.offset}`;

@@ -1,6 +1,6 @@
 /**
- * The outgoing link to one peer. It dials when there is a message to send, queues messages while dialling, and backs off after
- * each failure. It drops what it cannot deliver: every message between peers may be lost.
+ * The outgoing link to one peer. It dials when there is a message to send, queues messages while dialling, and backs
+ * off after each failure. It drops messages that it cannot deliver, which is safe because Raft tolerates message loss.
  *
  * ```text
  * idle --send--> dialling --handshake done--> open
@@ -9,8 +9,8 @@
  *   +--timer--- waiting <-----------------------+        waiting --peer connects to us--> dialling (restarts a stale dial)
  * ```
  *
- * The peer may be able to reach this node while this node cannot reach it. As long as the peer's messages arrive, the
- * backoff stays short, because a leader that gets no replies steps down.
+ * Connectivity may be asymmetric, so that the peer can reach this node but this node cannot reach the peer. As long as
+ * the peer's messages arrive, the backoff stays short, because a leader that gets no replies steps down.
  *
  * @module
  */
@@ -31,13 +31,13 @@ import { Outbox } from "./outbox.ts";
 interface PeerLinkOptions {
   /** The member at the other end. */
   readonly peerId: NodeId;
-  /** Its addresses, `HOST:PORT`, dialled in turn until one answers. Not empty. */
+  /** The peer's addresses, as `HOST:PORT`. They are dialled in turn until one answers. The list must not be empty. */
   readonly addresses: readonly string[];
-  /** Returns this node's hello to that member. */
+  /** Returns the hello that this node sends to the peer. */
   readonly hello: (peerId: NodeId) => Hello;
   /** The network to dial on. */
   readonly network: Network;
-  /** For timeouts and backoff. */
+  /** The clock for timeouts and backoff. */
   readonly clock: Clock;
   /** Adds jitter to the backoff, so that nodes do not dial in lockstep. */
   readonly random: Random;
@@ -45,7 +45,7 @@ interface PeerLinkOptions {
   readonly limits: WireLimits;
   /** Emits one event for each new problem. */
   readonly tell?: Tell | undefined;
-  /** Called with the reply of a node that refused this one or is not the intended member. */
+  /** Called with the hello reply when the dialled node refuses the connection or is not the intended member. */
   readonly onRefused?: (reply: HelloReply) => void;
   /** Called when {@link PeerLink.closedPort} is set. */
   readonly onPortClosed?: () => void;
@@ -65,7 +65,7 @@ type LinkState =
     readonly kind: "open";
     readonly connection: Connection;
     readonly sinceMs: number;
-    /** Null for a peer older than {@link partsVersion}. */
+    /** The send queue, or null if the peer's version is older than {@link partsVersion}. */
     readonly outbox: Outbox | null;
   }
   | {
@@ -79,19 +79,22 @@ type LinkState =
   | { readonly kind: "stopped" };
 
 /**
- * A dial older than this, in milliseconds, is restarted when the peer connects to us. Two nodes that dial each other at
- * the same time usually succeed sooner. On a high-latency link they could restart each other's dials forever, so each
- * restart doubles this time.
+ * Age, in milliseconds, at which a dial counts as stale. A stale dial is restarted when the peer connects to this node.
+ * Two nodes that dial each other at the same time usually succeed before their dials are stale. On a high-latency link
+ * they could restart each other's dials forever, so each restart doubles this age.
  */
 const staleDialMs = 200;
 
 /**
- * Number of redials without backoff after a lost connection. An exiting process closes its connections just before its
- * port, so a dial in between is accepted and then closed immediately.
+ * Number of redials without backoff after a lost connection. An exiting process closes its connections just before it
+ * closes its listening port, so a dial in between is accepted and then closed immediately.
  */
 const immediateRedials = 4;
 
-/** Failures further apart than this, in milliseconds, are unrelated: a dial and its backoff take at most 3 s. */
+/**
+ * Maximum gap, in milliseconds, between two failures of the same outage. A dial and its backoff take at most 3 s, so a
+ * longer gap means that the link was idle.
+ */
 const idleMs = 5_000;
 
 /** Sends messages to one peer. */
@@ -102,7 +105,10 @@ export class PeerLink {
   readonly #backoff: Backoff;
   /** How many of the {@link immediateRedials} are left. */
   #immediateRedials = 0;
-  /** Times of the first and last failure since the peer last connected to us, in monotonic milliseconds; null for none. */
+  /**
+   * Times of the first and last failure since the peer last connected to this node, in monotonic milliseconds. Null if
+   * there was no failure.
+   */
   #failing: { readonly sinceMs: number; readonly lastMs: number } | null = null;
   /** How old a dial must be to be restarted. */
   readonly #staleness = new Backoff(staleDialMs);
@@ -111,8 +117,8 @@ export class PeerLink {
   /** Index of the current or most recently dialled address. */
   #addressIndex = 0;
   /**
-   * Whether the next dial gets twice the timeout. Toggles after each unanswered dial: a lost packet calls for a quick
-   * retry, while a peer on another continent needs more time.
+   * Whether the next dial gets twice the timeout. This alternates after each unanswered dial, because a lost packet
+   * calls for a quick retry, while a peer on another continent needs more time.
    */
   #usesLongTimeout = false;
 
@@ -139,7 +145,7 @@ export class PeerLink {
     return addresses[this.#addressIndex % addresses.length] ?? "";
   }
 
-  /** For how many milliseconds all dials have been failing, since the peer last connected to us. */
+  /** How long all dials have been failing, in milliseconds. The count restarts when the peer connects to this node. */
   get failingForMs(): number {
     return this.#failing === null ? 0 : this.#failing.lastMs - this.#failing.sinceMs;
   }
@@ -170,8 +176,8 @@ export class PeerLink {
   }
 
   /**
-   * Dials now, because the peer has connected to this node and so is reachable again. Also restarts a stale dial: its
-   * packets may have been lost, and the operating system takes seconds to retransmit them.
+   * Dials immediately, because the peer has connected to this node and is therefore reachable again. Also restarts a
+   * stale dial, whose packets may have been lost. The operating system would take seconds to retransmit them.
    */
   noteAlive(): void {
     const state = this.#state;
@@ -210,7 +216,10 @@ export class PeerLink {
     if (state.kind === "waiting") state.timer.cancel();
   }
 
-  /** Drops the oldest frames at the limit: new ones are more useful to a peer that was away. */
+  /**
+   * Queues a frame. If the queue is full, drops the oldest frames, because newer frames are more useful to a peer that
+   * was unreachable.
+   */
   #enqueue(queue: Uint8Array[], frame: Uint8Array): void {
     const state = this.#state;
     if (state.kind !== "dialling") return;
@@ -260,7 +269,7 @@ export class PeerLink {
     this.#failing = null;
     this.#staleness.reset();
     connection.open(diallerTerms("peer", limits), {
-      // The peer sends its messages on the connection that it opened. On this one it sends only pings.
+      // The peer sends its Raft messages on the connection that it opened. On this connection it sends only pings.
       frame: (item) => {
         const number = numberOfPing(item);
         if (number !== null && outbox !== null) outbox.answered(number);
@@ -291,7 +300,7 @@ export class PeerLink {
     this.#staleness.reset();
     const { clock } = this.#options;
     const nowMs = clock.monotonicMs();
-    // There may have been no message to send, and so no dial, for a long time.
+    // After a long gap, this failure starts a new outage. The link does not dial while it has nothing to send.
     const isNew = this.#failing === null || nowMs - this.#failing.lastMs > idleMs;
     this.#failing = { sinceMs: isNew ? nowMs : this.#failing?.sinceMs ?? nowMs, lastMs: nowMs };
     const timer = clock.after(this.#backoff.next(), () => {

@@ -1,17 +1,18 @@
 /**
- * Requests and replies: the frames of a connection of role "client", after the handshake and apart from pings.
+ * Requests and replies. After the handshake, these are the only frames other than pings on a connection with the role
+ * "client".
  *
  * ```text
  * request = [correlationId, body, checksum]     client to server, an item of at most 1.5 MiB
  * reply   = [correlationId, body, checksum]     server to client, an item of at most 8 MiB
  *   correlationId  unsigned, at most 2^53 - 1: chosen by the client and repeated in the reply. It must not be used again
- *                  on the same connection. A request that repeats one of the last 256 is dropped as a duplicate.
+ *                  on the same connection. A request that repeats one of the last 256 ids is dropped as a duplicate.
  *   body           any item of the strict subset; for the key/value store see kv/protocol.ts
- *   checksum       the CRC-32 (zlib's) of all bytes of the item before it, including its initial byte (83)
+ *   checksum       the CRC-32 (as in zlib) of all preceding bytes of the item, including its first byte (0x83)
  * ```
  *
- * A client may send requests without waiting for replies, which arrive in any order. When the connection closes, the outcome
- * of requests without a reply is unknown.
+ * A client may send requests without waiting for replies, and replies may arrive in any order. If the connection
+ * closes, the outcome of every unanswered request is unknown.
  *
  * This file encodes and decodes the frames. The two sides of a connection are in `rpc_client.ts` and `rpc_server.ts`.
  *
@@ -22,7 +23,7 @@ import { CborReader } from "../encoding/cbor_reader.ts";
 import { CborWriter } from "../encoding/cbor_writer.ts";
 import { finishFrame, frameHeaderBytes, readChecksum, startFrame, writeChecksum } from "./frame.ts";
 
-/** Shared by all calls, which are synchronous. */
+/** One writer is shared by all calls. This is safe because encoding is synchronous. */
 const sharedWriter = new CborWriter(64 * 1024);
 
 /** Writes a body as one item, without building a {@link CborValue} first. */

@@ -24,13 +24,13 @@ export type RpcOutcome<Body = CborValue> =
 
 /** How to connect to a server. */
 interface RpcClientOptions {
-  /** For timeouts and pings. */
+  /** The clock for timeouts and pings. */
   readonly clock: Clock;
-  /** The name of the intended cluster; any by default. */
+  /** The name of the intended cluster. By default, any cluster is accepted. */
   readonly clusterName?: string;
-  /** Grants the client's permissions; see `Hello.token`. */
+  /** The access token that grants the client its permissions. See `Hello.token`. */
   readonly token?: string | undefined;
-  /** The member id of a node that calls another one; "" by default. */
+  /** The caller's member id, if the caller is a node. The default is "". */
   readonly nodeId?: string | undefined;
   /** Timeout for connecting and the handshake together, in milliseconds. */
   readonly timeoutMs: number;
@@ -45,7 +45,10 @@ interface RpcClientOptions {
 /** Connecting to a server failed. No request was sent. */
 export class RpcConnectError extends Error {
   override readonly name = "RpcConnectError";
-  /** "refused" if the server answered and refused the connection; retrying soon does not help. */
+  /**
+   * The kind of failure. "refused" means that the server answered and refused the connection, so an immediate retry
+   * will not help.
+   */
   readonly kind: "unreachable" | "refused";
 
   /** Used by {@link RpcClient.connect}. */
@@ -68,10 +71,10 @@ export class RpcClient {
   readonly #connection: Connection;
   readonly #limits: WireLimits;
   readonly #calls = new NumberedSlots<PendingCall>();
-  /** The reply to a cancelled call must be well-formed, too. */
+  /** Selects the reader for a reply. The reply to a cancelled call is also decoded, because it must be well-formed. */
   readonly #readerOf = (id: number): BodyReader<unknown> => this.#calls.get(id)?.readBody ?? readAnyBody;
   readonly #onClosed: ((reason: string) => void) | undefined;
-  /** The id of the latest request; every key of #calls is at most this. */
+  /** The id of the latest request. No id in `#calls` is higher. */
   #lastId = 0;
 
   private constructor(
@@ -119,9 +122,10 @@ export class RpcClient {
   }
 
   /**
-   * Sends a request. `callback` is called once, never before this returns. The returned function cancels the callback; the
-   * request may still be executed. `readBody` decodes the reply's body, by default to any CBOR value. The caller needs a timer:
-   * the connection alone does not keep the process alive until the reply.
+   * Sends a request. `callback` is called once, and never before this method returns. The returned function cancels the
+   * callback, but the server may still execute the request. `readBody` decodes the reply's body. By default it accepts
+   * any CBOR value. The connection does not keep the process alive, so the caller must run a timer while it waits for
+   * the reply.
    */
   call(body: CborValue | BodyWriter, callback: (outcome: RpcOutcome) => void): () => void;
   call<Body>(
@@ -143,7 +147,7 @@ export class RpcClient {
         this.#calls.take(id);
       };
     }
-    // Not added to #calls, because closing the connection would then report it as lost.
+    // The call is not added to `#calls`, because closing the connection would then report it as lost.
     let isCancelled = false;
     queueMicrotask(() => {
       if (!isCancelled) callback({ kind: "notSent", reason: problem });
@@ -153,7 +157,7 @@ export class RpcClient {
     };
   }
 
-  /** Closes the connection. Calls without an outcome are lost. */
+  /** Closes the connection. Calls in flight end with the outcome "lost". */
   close(reason = "closed by the client"): void {
     this.#connection.close(reason);
   }

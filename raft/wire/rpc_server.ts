@@ -1,10 +1,11 @@
 /**
  * The server side of RPC connections: passes requests to a handler and sends its replies. `rpc.ts` describes the frames.
  *
- * A client consumes server memory for requests in flight and for replies that it has not read. The server bounds both with
- * backpressure: it stops reading requests. Beyond a few megabytes, replies are queued as values instead of encoded bytes, because
- * the state machine holds most of those values anyway; their requests still count as in flight. If the client reads nothing for
- * too long, the server closes the connection: see `limits.ts`.
+ * A client consumes server memory for its requests in flight and for replies that it has not read. The server bounds
+ * both with backpressure, by no longer reading requests. Once a few megabytes of replies are queued, further replies
+ * are queued as values instead of encoded bytes. This saves memory, because the state machine holds most of those
+ * values anyway. A request counts as in flight until its reply is encoded. If the client reads nothing for too long,
+ * the server closes the connection (see `limits.ts`).
  *
  * @module
  */
@@ -25,8 +26,8 @@ export type { Caller } from "./hello.ts";
  * nothing. If the handler or the reply's writer throws, only this request fails; see
  * {@link RpcServerOptions.onFailure}.
  *
- * Calling `hold` before `respond` marks the request as waiting for an event. It then no longer counts toward the limit
- * on requests in flight, at which the server stops reading.
+ * Calling `hold` before `respond` marks the request as waiting for an event. A held request does not count toward the
+ * limit on requests in flight, so it cannot cause the server to stop reading.
  */
 export type RpcHandler<Request = CborValue> = (
   request: Request,
@@ -35,7 +36,7 @@ export type RpcHandler<Request = CborValue> = (
   hold: () => void,
 ) => void;
 
-/** A client's connection, for a handler. */
+/** A client's connection, as seen by a handler. */
 export interface RpcServerConnection {
   /** The client's address, for messages and logs. */
   readonly remoteAddress: string;
@@ -59,9 +60,11 @@ export interface RequestFailure<Request> {
 
 /** Options of an {@link RpcServer}. */
 export interface RpcServerOptions<Request> {
-  /** For detecting clients that do not read. */
+  /** The clock that is used to detect clients that do not read their replies. */
   readonly clock: Clock;
-  /** Returns the reply to a failed request. If there is no reply, the connection is closed. */
+  /**
+   * Returns the reply to a failed request. If this callback is omitted or returns undefined, the connection is closed.
+   */
   readonly onFailure?: (failure: RequestFailure<Request>) => CborValue | undefined;
 }
 
@@ -117,7 +120,7 @@ export class RpcServer<Request = CborValue> {
   }
 }
 
-/** A reply that is queued unencoded until the client has read earlier ones. */
+/** A reply that stays queued, without being encoded, until the client has read the earlier replies. */
 interface WaitingReply<Request> {
   readonly correlationId: number;
   readonly request: Request;
@@ -130,10 +133,10 @@ const rememberedIds = 256;
 
 /** The correlation ids of a connection's latest requests. */
 class RecentIds {
-  /** A ring buffer; the next id goes to #added modulo {@link rememberedIds}. */
+  /** A ring buffer. The next id is stored at index `#added` modulo {@link rememberedIds}. */
   readonly #ids: number[] = [];
   #added = 0;
-  /** An upper bound on #ids. Clients use increasing ids, so the ring buffer is rarely searched. */
+  /** The highest id so far. Clients use increasing ids, so the ring buffer rarely has to be searched. */
   #highest = -1;
 
   /** Adds an id. Returns false for a duplicate. */
@@ -154,16 +157,16 @@ class ServedClient<Request> implements RpcServerConnection {
   readonly #clock: Clock;
   readonly #onFailure: RpcServerOptions<Request>["onFailure"];
   readonly #version: number;
-  /** Requests whose reply has not been sent yet: >= #waiting.length. */
+  /** Number of requests whose reply has not been sent yet, including the replies in `#waiting`. */
   #inflight = 0;
-  /** Bytes of those requests. */
+  /** Total size of the requests in flight, in bytes. */
   #inflightBytes = 0;
-  /** Requests that wait for an event; not included in #inflight. */
+  /** Number of requests that are waiting for an event. They are not included in `#inflight`. */
   #held = 0;
   #waiting: WaitingReply<Request>[] = [];
   readonly #recentIds = new RecentIds();
   #isPaused = false;
-  /** Set while replies wait. */
+  /** The timer for {@link #drain}. It is set while `#waiting` has replies. */
   #drainTimer: Timer | null = null;
   #queuedAtLastDrain = 0;
   #lastProgressMs = 0;
@@ -210,7 +213,8 @@ class ServedClient<Request> implements RpcServerConnection {
 
   receive(item: Uint8Array, isOwn: boolean): void {
     const { correlationId, body } = decodeCall(item, isOwn, this.#readerOf);
-    // Do not answer a duplicate: rejecting it would claim "not executed" while the original is in flight.
+    // Ignore a duplicate. An error reply would claim that the request was not executed, although the original may still
+    // be in flight.
     if (!this.#recentIds.add(correlationId)) return;
     const requestBytes = item.length;
     this.#count(1, requestBytes);
@@ -286,7 +290,7 @@ class ServedClient<Request> implements RpcServerConnection {
     this.#drainTimer = this.#clock.after(this.#limits.drainPollMs, () => this.#drain());
   }
 
-  /** Checks how far the client has read, and sends waiting replies while the send queue has capacity. */
+  /** Checks how much the client has read, and sends the replies in `#waiting` while the send queue has capacity. */
   #drain(): void {
     this.#drainTimer = null;
     if (!this.#connection.isOpen) return;
@@ -307,7 +311,10 @@ class ServedClient<Request> implements RpcServerConnection {
     this.#updatePaused();
   }
 
-  /** Stops reading at a limit and resumes at three quarters of it, to avoid switching at every request. */
+  /**
+   * Stops reading when a limit is reached, and resumes below three quarters of the limit. The gap avoids pausing and
+   * resuming for every request.
+   */
   #updatePaused(): void {
     const { maxInflightRequests, maxInflightBytes } = this.#limits;
     const share = this.#isPaused ? 0.75 : 1;

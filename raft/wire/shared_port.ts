@@ -2,8 +2,9 @@
  * One port for the nodes of several clusters in one process. The first frame of a connection names the cluster, and the port
  * hands the connection to that cluster's node.
  *
- * A connection that names no cluster is accepted only if the port has one cluster. One that names an unknown cluster or speaks
- * another protocol goes to any node, which refuses it with the right message.
+ * A connection that names no cluster is accepted only if the port serves a single cluster. A connection that names an
+ * unknown cluster or speaks another protocol is handed to an arbitrary node, which refuses it with the appropriate
+ * message.
  *
  * @module
  */
@@ -17,17 +18,18 @@ import { wireLimits } from "./limits.ts";
 export interface SharedPortOptions {
   /** The network to listen and dial on. */
   readonly network: Network;
-  /** For closing connections that send no hello. */
+  /** The clock for the timeout that closes connections that send no hello. */
   readonly clock: Clock;
 }
 
 /**
- * A port shared by several nodes of this process, each in a different cluster. Open it first. Start each node with
- * {@link networkOf} as its platform's network and {@link address} as its `listen` address. Close it last.
+ * A port shared by several nodes of this process, each in a different cluster. Open the port before starting the nodes.
+ * Start each node with {@link networkOf} as its platform's network and {@link address} as its `listen` address. Close
+ * the port after stopping the nodes.
  *
  * @deprecated Give each node its own port.
  *
- * @example Two clusters of one node each behind one port
+ * @example Two single-node clusters that share a port
  * ```ts
  * import { Clerk, KvServer, realPlatform } from "@balsa/balsa";
  * import { SharedPort } from "@balsa/balsa/raft";
@@ -71,7 +73,7 @@ export class SharedPort {
     return port;
   }
 
-  /** The address on which it listens, with the actual port if 0 was given. */
+  /** The listening address. If port 0 was requested, it contains the port that was actually assigned. */
   get address(): string {
     return this.#listener?.address ?? "";
   }
@@ -114,7 +116,9 @@ export class SharedPort {
     waiting.onDecided = () => timer.cancel();
   }
 
-  /** Returns the `accept` function of the node for this first frame; null if the frame must name a cluster. */
+  /**
+   * Returns the `accept` function of the node that should receive this first frame, or null if no node can be chosen.
+   */
   #acceptOf(item: Uint8Array): ((socket: Socket) => void) | null {
     const outcome = decodeHello(item);
     const clusterName = outcome.kind === "ok" ? outcome.hello.clusterName : null;
@@ -124,14 +128,14 @@ export class SharedPort {
   }
 }
 
-/** Buffers a connection until its node is known, then forwards everything. */
+/** Buffers the incoming bytes of a connection until the target node is known, then forwards them to that node. */
 class WaitingSocket implements Socket {
   /** Called once, when the node is known or the connection has closed. */
   onDecided: () => void = () => {};
   readonly #socket: Socket;
   readonly #acceptOf: (item: Uint8Array) => ((socket: Socket) => void) | null;
   readonly #onDecided: () => void;
-  /** Bytes received before the owner started. */
+  /** The bytes that arrived before the node called {@link start}. */
   #early = new Uint8Array(0);
   #owner: SocketHandler | null = null;
   #isDecided = false;

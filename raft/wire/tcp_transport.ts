@@ -2,14 +2,15 @@
  * The {@link Transport} of a real node. It sends on one {@link PeerLink} to each member, and receives on the connections that
  * members opened.
  *
- * A node replies to every member of its cluster, even one that it does not know yet: a majority may have added a new
- * leader while this node was down. It reaches such a member at the address in the member's hello.
+ * A node replies to every member of its cluster, even to a member that it does not know yet. While the node was down, a
+ * majority may have added a member that has since become the leader. The node reaches such a member at the address in
+ * that member's hello.
  *
  * A member's process is assumed dead when it has cleanly closed its connection to this node and nothing listens at its
- * address. Neither condition suffices alone: a node closes connections for many reasons, and a proxy may refuse the
- * connection. A firewall or a lost route does not close connections cleanly, but resets them or goes silent. A proxy
- * that this node is unaware of can still cause both conditions, so a process that turns out to be alive is never
- * assumed dead again.
+ * address. Neither condition suffices alone, because a node closes connections for many reasons, and a proxy may refuse
+ * a dial. A firewall or a lost route does not close connections cleanly, but resets them or goes silent. An unknown
+ * proxy can still cause both conditions. For this reason, a process that was wrongly assumed dead once is never assumed
+ * dead again.
  *
  * @module
  */
@@ -31,16 +32,16 @@ import type { Transport } from "./transport.ts";
 export interface TcpTransportOptions {
   /** This node's member id. */
   readonly id: NodeId;
-  /** Returns this node's hello to a member. */
+  /** Returns the hello that this node sends to a member. */
   readonly hello: (peerId: NodeId) => Hello;
   /**
-   * Returns a member's addresses, `HOST:PORT`, to be dialled in turn; none if they are unknown. `announced` is the address in
-   * the member's hello, empty while it is not connected.
+   * Returns a member's addresses, as `HOST:PORT`, to be dialled in turn. The list is empty if no address is known.
+   * `announced` is the address in the member's hello, or "" if the member is not connected.
    */
   readonly addressesOf: (peerId: NodeId, announced: string) => readonly string[];
   /** The network to dial on. */
   readonly network: Network;
-  /** For timeouts and backoff. */
+  /** The clock for timeouts and backoff. */
   readonly clock: Clock;
   /** Adds jitter to the backoff between dials. */
   readonly random: Random;
@@ -48,7 +49,7 @@ export interface TcpTransportOptions {
   readonly limits?: Partial<WireLimits>;
   /** Emits one event for each new problem. */
   readonly tell?: Tell | undefined;
-  /** Called with the reply of a node that refused this one or is not the intended member. */
+  /** Called with the hello reply when a dialled node refuses the connection or is not the intended member. */
   readonly onRefused?: (peerId: NodeId, address: string, reply: HelloReply) => void;
 }
 
@@ -56,7 +57,7 @@ export interface TcpTransportOptions {
 interface ConnectedPeer {
   /** The member's hello. */
   readonly hello: Hello;
-  /** When its last message arrived, in monotonic milliseconds. */
+  /** When the member's last message arrived, in monotonic milliseconds. */
   readonly heardMs: number;
 }
 
@@ -74,9 +75,9 @@ export class TcpTransport implements Transport {
   readonly #links = new Map<NodeId, { readonly link: PeerLink; readonly addresses: readonly string[] }>();
   /** The newest connection from each member. */
   readonly #inbound = new Map<NodeId, Inbound>();
-  /** The hello of each member that has cleanly closed its connection, until it opens a new one. */
+  /** The hello of each member that has cleanly closed its connection. It is removed when the member reconnects. */
   readonly #finished = new Map<NodeId, Hello>();
-  /** The `run` of each member's process that was last assumed dead. */
+  /** For each member, the `run` number of the process that was most recently assumed dead. */
   readonly #dead = new Map<NodeId, number>();
   #deliver: ((message: PeerMessage) => void) | null = null;
   #onGone: ((peer: NodeId) => void) | null = null;
@@ -107,7 +108,7 @@ export class TcpTransport implements Transport {
     }
   }
 
-  /** Takes over a connection that a member has opened. It replaces the member's older one. */
+  /** Takes over a connection that a member has opened, and closes any older connection from that member. */
   accept(accepted: AcceptedConnection, hello: Hello): void {
     const { connection } = accepted;
     if (!this.#isOpen) return connection.close("the node is stopping");
@@ -131,19 +132,20 @@ export class TcpTransport implements Transport {
     return this.#inbound.get(id);
   }
 
-  /** Returns all nodes that have a connection to this one. */
+  /** Returns the ids of all nodes that have a connection to this node. */
   connectedIds(): NodeId[] {
     return [...this.#inbound.keys()];
   }
 
-  /** Returns the address at which a member is connected; null if it is not. */
+  /** Returns the address at which this node has an open link to a member, or null if there is no open link. */
   reachedAt(id: NodeId): string | null {
     const link = this.#links.get(id)?.link;
     return link?.isConnected === true ? link.address : null;
   }
 
   /**
-   * Returns for how many milliseconds all dials to a member have been failing, since it last connected to this node.
+   * Returns how long all dials to a member have been failing, in milliseconds. The count restarts when the member
+   * connects to this node.
    */
   failingForMs(id: NodeId): number {
     return this.#links.get(id)?.link.failingForMs ?? 0;

@@ -9,8 +9,8 @@ import type { NodeId } from "../core/types.ts";
 /** Carries messages between nodes. May lose, delay, duplicate and reorder them; never blocks the sender. */
 export interface Transport extends AsyncDisposable {
   /**
-   * Starts delivering messages for this node. Called once. A transport that can detect that a peer's process has exited
-   * calls `gone`; false positives are possible.
+   * Starts delivering messages for this node. It is called once. If the transport detects that a peer's process has
+   * exited, it calls `gone`. This detection is optional and may have false positives.
    */
   start(deliver: (message: PeerMessage) => void, gone?: (peer: NodeId) => void): void;
   /** Queues a message to `message.to`. Drops it if that node is unknown or unreachable, or if its queue is full. */
