@@ -57,7 +57,7 @@ Deno.test("OrderedMap: can be emptied in any order, and filled again", () => {
       const whole = map.snapshotView();
       for (const key of arrange(keys)) assert(map.delete(key) !== undefined, `${name}: ${key}`);
       assertEquals([map.size, [...map.range()].length, map.delete("000001")], [0, 0, undefined], name);
-      assert(map.nodeCount() <= 2, `${name}: ${map.nodeCount()} nodes for no key`);
+      assert(map.nodeCount() <= 2, `${name}: ${map.nodeCount()} nodes in an empty map`);
       assertEquals([whole.size, whole.count(), whole.get("012345")], [20_000, 20_000, 12_345], name);
     }
   }

@@ -32,7 +32,7 @@ Deno.test("OrderedMap: matches a sorted array under random writes, and its views
   }
 });
 
-Deno.test("OrderedMap: ranges are half open and start anywhere", () => {
+Deno.test("OrderedMap: a range is half-open, and its bounds need not be existing keys", () => {
   const random = seededRandom(7);
   const map = new OrderedMap<number>();
   const model = new Map<string, number>();
@@ -59,7 +59,7 @@ Deno.test("OrderedMap: the end of a range is exclusive", () => {
   assertEquals([...map.range("b", "b")], []);
 });
 
-Deno.test("OrderedMap: ascending and descending insertion keep order", () => {
+Deno.test("OrderedMap: keys stay sorted whether they are inserted in ascending or descending order", () => {
   const ascending = new OrderedMap<number>();
   const descending = new OrderedMap<number>();
   const model = new Map<string, number>();

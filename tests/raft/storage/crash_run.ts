@@ -1,7 +1,7 @@
 /**
- * Simulates a power failure before each file operation of a workload that covers all of storage. Nothing, everything, a
- * prefix or a random subset of the unsynced data survives, and the result is opened. Power then fails a second time,
- * during recovery.
+ * Simulates a power failure before each file operation of a workload that exercises all storage features. Each failure
+ * preserves none, all, a prefix or a random subset of the unsynced data. The resulting directory is then opened, and
+ * power fails a second time during recovery.
  *
  * @module
  */
@@ -14,9 +14,9 @@ type Files = Map<string, Uint8Array>;
 
 /** The results of opening the crash states. */
 export interface CrashTally {
-  /** File operations before which power was lost. */
+  /** Number of crash points. A crash point is a file operation before which power was lost. */
   readonly points: number;
-  /** States that were opened. */
+  /** Number of crash states that were opened. */
   readonly states: number;
   /** How many of those states result from a second power failure during recovery. */
   readonly again: number;
@@ -37,7 +37,9 @@ export async function checkState(fileSystem: CrashFileSystem, allowed: readonly 
   }
 }
 
-/** Ways of losing power: nothing, everything, a prefix, or any subset of what was not synced survives. */
+/**
+ * Returns variants of a power failure, in which none, all, a prefix or a random subset of the unsynced data survives.
+ */
 export function waysToLosePower(
   seed: number,
   random: number,
@@ -59,8 +61,8 @@ export function waysToLosePower(
 }
 
 /**
- * Opens one share of the crash states: those left by a crash before operation `index`, `index + count` and so on. Each
- * crash point is tried with four fixed and `2 * random` random kinds of power failure.
+ * Opens a subset of the crash states, namely those left by a crash before operation `index`, `index + count` and so on.
+ * Each crash point is tried with four fixed and `2 * random` random kinds of power failure.
  */
 export async function runCrashStates(
   share: { readonly index: number; readonly count: number },

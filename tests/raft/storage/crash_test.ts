@@ -1,5 +1,5 @@
 /**
- * Crashes before each file operation: process crashes, and power failures, which lose unsynced data.
+ * Tests process crashes and power failures before each file operation. A power failure also loses unsynced data.
  *
  * @module
  */
@@ -48,7 +48,7 @@ Deno.test("a failed file operation stops the storage permanently, and loses no a
         if (operations++ === failing) throw new Error(`input/output error at ${operation} of ${file}`);
       });
     } catch (error) {
-      // Opening failed, or the flush of the sync marker on close.
+      // The error comes from opening the storage, or from flushing the sync marker on close.
       assert(error instanceof Error && /input\/output error/.test(error.message), String(error));
     }
     fileSystem.before = () => {};

@@ -1,8 +1,8 @@
 /**
  * Damages data directories, one location at a time, and classifies the result of opening them.
  *
- * Allowed results: the same state, an error that names the damaged file, or the loss of an unfinished write that was
- * never acknowledged. Any other state or error is a violation.
+ * Three results are allowed: the original state is recovered, an error names the damaged file, or an unfinished write
+ * that was never acknowledged is dropped. Any other state or error is a violation.
  *
  * @module
  */
@@ -24,13 +24,13 @@ export interface Shape {
   readonly files: Files;
   /** The states that hold all acknowledged data, formatted by {@link stateOf}. */
   readonly allowed: ReadonlySet<string>;
-  /** The segment sizes of its log. */
+  /** The segment sizes of the directory's log. */
   readonly walLimits: { readonly segmentBytes: number; readonly minimumSegmentBytes: number };
 }
 
-/** A shape whose last write was never acknowledged. */
+/** A sample directory whose last write was never acknowledged. */
 export interface TornShape extends Shape {
-  /** The file with that write. */
+  /** The name of the file that contains the unacknowledged write. */
   readonly log: string;
   /** The byte offset at which the write starts. */
   readonly start: number;
@@ -57,13 +57,13 @@ export type Verdict =
   /** Opening failed with an error that does not help an operator. */
   | { readonly kind: "crash"; readonly error: string };
 
-/** The size of a shape. */
+/** The size of a sample directory. */
 export interface ShapeSize {
-  /** Commands written before the last two batches; at least 8. */
+  /** Number of commands written before the last two batches. It must be at least 8. */
   readonly commands: number;
-  /** Bytes of each command. */
+  /** Size of each command, in bytes. */
   readonly commandBytes: number;
-  /** Bytes of each snapshot. */
+  /** Size of each snapshot, in bytes. */
   readonly snapshotBytes: number;
   /** See {@link Shape.walLimits}. */
   readonly segmentBytes: number;
@@ -92,7 +92,10 @@ async function stateOf(storage: FileStorage): Promise<string> {
   return `${parts.join(" ")} ${crc32(bytes)} ${log.join(" ")}`;
 }
 
-/** Builds two snapshots and a multi-segment log that reaches back to the older one; everything is acknowledged. */
+/**
+ * Builds a directory with two snapshots and a multi-segment log that reaches back to the older snapshot. All its writes
+ * are acknowledged.
+ */
 export async function buildShape(size: ShapeSize): Promise<Shape> {
   const fileSystem = new CrashFileSystem();
   const walLimits = { segmentBytes: size.segmentBytes, minimumSegmentBytes: Math.ceil(size.segmentBytes / 4) };
@@ -157,7 +160,7 @@ export async function classify(shape: Shape, damage: Damage): Promise<Verdict> {
     storage = await open(copy, shape.walLimits);
   } catch (error) {
     if (!(error instanceof StorageError)) return crash(error);
-    // The error may name a related file: if a segment is cut short, it names the next segment.
+    // The error may name a related file. For example, if a segment is truncated, the error names the next segment.
     const names = [...damage.changed.keys()].map((name) => name.startsWith("wal-") ? "wal-" : name);
     const isNamed = names.some((name) => error.message.includes(name));
     return error.code === "corrupt" && isNamed ? { kind: "refused" } : crash(error);

@@ -9,7 +9,7 @@ import { type Damage, type Files, sectorBytes, type TornShape } from "./damage.t
 export interface DamageKind {
   /** The name in the result table. */
   readonly name: string;
-  /** Yields every case of this kind, lazily because there are many. */
+  /** Yields every case of this kind. The cases are generated lazily, because there are many. */
   readonly damages: (files: Files) => Iterable<Damage>;
 }
 
@@ -20,7 +20,7 @@ interface Sector {
   readonly bytes: Uint8Array;
 }
 
-/** The files that can be damaged: all but the lock, which holds no data. */
+/** Returns the files that can be damaged. Only the lock file is excluded, because it holds no data. */
 function damageable(files: Files): [string, Uint8Array][] {
   return [...files].filter(([name]) => name !== "lock");
 }
@@ -34,7 +34,7 @@ function sectorsOf(files: Files): Sector[] {
   );
 }
 
-/** Yields the offsets worth testing. For an all-zero sector, the first offset represents all. */
+/** Yields the offsets worth testing. For an all-zero sector, only the first offset is yielded. */
 export function* offsets(bytes: Uint8Array): Generator<number> {
   for (let sector = 0; sector < bytes.length; sector += sectorBytes) {
     const end = Math.min(sector + sectorBytes, bytes.length);
@@ -78,7 +78,7 @@ function withSectors(files: Files, sectors: readonly Sector[]): Files {
 function* filledSectors(files: Files, filler: (at: number, old: number) => number, how: string): Generator<Damage> {
   for (const { file, offset, bytes } of sectorsOf(files)) {
     const filled = bytes.map((old, at) => filler(at, old));
-    // A sector that held nothing but zeros is not damaged by zeros.
+    // Skip cases that change nothing, such as zeroing a sector that was already all zeros.
     if (filled.every((byte, at) => byte === bytes[at])) continue;
     const what = `${file}, sector at ${offset} ${how}`;
     yield { what, changed: withSectors(files, [{ file, offset, bytes: filled }]) };
@@ -116,7 +116,7 @@ function* lostFiles(files: Files): Generator<Damage> {
   }
 }
 
-/** Every way to damage a directory in which everything is acknowledged. */
+/** All kinds of damage that apply to a directory whose writes were all acknowledged. */
 export const damageKinds: readonly DamageKind[] = [
   { name: "file cut at every offset", damages: cuts },
   { name: "every bit flipped", damages: flips },
@@ -127,16 +127,16 @@ export const damageKinds: readonly DamageKind[] = [
   { name: "file emptied", damages: lostFiles },
 ];
 
-/** Yields what a crash, or later damage, may leave of an unacknowledged write. */
+/** Yields the states in which a crash, or later damage, may leave an unacknowledged write. */
 export function* tornTails({ files, log, start }: TornShape): Generator<Damage> {
   const bytes = files.get(log) ?? new Uint8Array(0);
   for (let length = start; length <= bytes.length; length++) {
     yield { what: `${log} cut at ${length}`, changed: new Map([[log, bytes.slice(0, length)]]) };
-    // FE is the filler that the log preallocates.
+    // 0xFE is the filler byte that the log uses for preallocation.
     for (const filler of [0x00, 0xaa, 0xfe, 0xff]) {
       const filled = bytes.slice().fill(filler, length);
       yield { what: `${log} filled with ${filler} from ${length}`, changed: new Map([[log, filled]]) };
-      // A later sector made it to the disk, an earlier one did not.
+      // A later sector reached the disk, but an earlier sector did not.
       const holed = bytes.slice().fill(filler, start, length);
       yield { what: `${log} filled with ${filler} up to ${length}`, changed: new Map([[log, holed]]) };
     }

@@ -9,24 +9,24 @@ import { damageKinds, flipsBeforeTail, tornTails } from "./damage_kinds.ts";
 
 /** The results for one kind of damage. The counts are non-negative and add up to `cases`. */
 export interface DamageTally {
-  /** The kind. */
+  /** The name of the kind of damage. */
   readonly name: string;
   cases: number;
-  /** Opened with the whole state. */
+  /** Number of cases in which opening recovered the whole state. */
   whole: number;
-  /** Refused, with the location of the damage. */
+  /** Number of cases in which opening failed with an error that locates the damage. */
   refused: number;
-  /** Opened without a write that was never acknowledged. */
+  /** Number of cases in which opening dropped a write that was never acknowledged. */
   dropped: number;
-  /** Opened with a wrong state. */
+  /** Number of cases in which opening accepted a wrong state. */
   silent: number;
-  /** Failed with an error that does not name the damage. */
+  /** Number of cases in which opening failed with an error that does not identify the damage. */
   crashes: number;
   /** The first few violations, as messages. */
   readonly violations: string[];
 }
 
-/** The cases to run: those whose number modulo `count` is `index`. */
+/** A subset of the cases. It contains every case whose number modulo `count` equals `index`. */
 export interface Share {
   readonly index: number;
   readonly count: number;
@@ -34,7 +34,7 @@ export interface Share {
 
 const maxViolationsShown = 5;
 
-/** Results that some kinds of damage must not have, in addition to "silent" and "crash". */
+/** Results that count as violations for some kinds of damage. "silent" and "crash" always count as violations. */
 type Forbidden = "dropped" | "refused";
 
 async function run(
@@ -72,8 +72,9 @@ async function run(
 }
 
 /**
- * Damages a directory of the given size in every way. If everything is acknowledged, nothing may be dropped. If the
- * last write is unacknowledged, tearing it must not require an operator, but damage before it must be refused.
+ * Applies every kind of damage to a directory of the given size. If all writes are acknowledged, recovery must not drop
+ * any of them. If the last write is unacknowledged, recovery must handle a torn version of it without an operator, but
+ * must refuse to open the directory if earlier data is damaged.
  */
 export async function runDamage(size: ShapeSize, share: Share): Promise<DamageTally[]> {
   const shape = await buildShape(size);

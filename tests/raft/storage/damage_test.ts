@@ -14,7 +14,7 @@ Deno.test("all damage to acknowledged data is detected, and a torn tail needs no
   const names = [...shape.files.keys()];
   assert(names.filter((name) => name.startsWith("wal-")).length >= 2, "the log has several segments");
   assert(names.filter((name) => name.endsWith(".snap")).length === 2, "two snapshots are kept");
-  // Run every third case; the three shares together would cover all cases.
+  // Run only every third case, to keep the test short.
   const tallies = await runDamage(smallSize, { index: 1, count: 3 });
   for (const tally of tallies) {
     console.log(`${tally.name}: ${tally.cases} cases, ${tally.refused} refused, ${tally.dropped} dropped`);
@@ -34,7 +34,8 @@ Deno.test("a missing file is either detected or harmless", async () => {
     const files = new Map(shape.files);
     files.delete(name);
     const verdict = await classify({ ...shape, files }, { what: `without ${name}`, changed: new Map() });
-    // The error does not always name the missing file: a missing segment is detected at its neighbour.
+    // The error does not always name the missing file, because a missing segment is detected when a neighbouring
+    // segment is read.
     const isRefusal = verdict.kind === "crash" && verdict.error.includes("Cannot open data directory");
     verdicts.set(name, isRefusal ? "refused" : verdict.kind);
   }
@@ -43,7 +44,7 @@ Deno.test("a missing file is either detected or harmless", async () => {
   assert(kinds.filter((kind) => kind === "refused").length >= 2, "meta and the newest segment are required");
 });
 
-Deno.test("without a sync marker, damage before the last batch is still refused", async () => {
+Deno.test("without a sync marker, opening still fails if data before the last batch is damaged", async () => {
   const torn = await withUnacknowledged(await buildShape(smallSize));
   const files = new Map(torn.files);
   files.delete("sync-marker");

@@ -1,5 +1,5 @@
 /**
- * A worker thread of `disk_damage.ts`: runs the share that it receives, and replies with the counts.
+ * A worker thread of `disk_damage.ts`. It runs the share of the cases that it receives, and replies with the counts.
  *
  * @module
  */

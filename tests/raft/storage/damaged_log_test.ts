@@ -1,6 +1,6 @@
 /**
- * Salvaging a damaged log: everything read is correct, all missing entries are identified, and the patched log replaces
- * the damaged one atomically.
+ * Tests the salvaging of a damaged log. Everything that is read must be correct, all missing entries must be
+ * identified, and the patched log must replace the damaged log atomically.
  *
  * @module
  */
@@ -87,14 +87,14 @@ Deno.test("a directory whose files were all set aside has no log to repair", asy
   assertEquals(await readDamagedLog(fileSystem), null);
 });
 
-Deno.test("a torn last batch is not a hole; without a sync marker the tail is uncertain", async () => {
+Deno.test("a torn last batch causes no missing entries, but makes the tail uncertain if there is no sync marker", async () => {
   const shape = await withUnacknowledged(await buildShape(smallSize));
   const bytes = shape.files.get(shape.log) ?? new Uint8Array(0);
   const [first = ""] = [...shape.files.keys()].filter((name) => name.startsWith("wal-"));
   let torn = 0;
   for (const { what, changed } of tornTails(shape)) {
     const log = changed.get(shape.log) ?? bytes;
-    // Skip the cases without a torn batch: the batch is intact, or only filler follows the previous batch.
+    // Skip the cases that have no torn batch, because the batch is intact or only filler follows the previous batch.
     const isUnchanged = log.length === bytes.length && log.every((byte, at) => byte === bytes[at]);
     if (isUnchanged || log.subarray(shape.start).every((byte) => byte === 0xfe)) continue;
     torn++;
@@ -133,7 +133,7 @@ async function filled(fileSystem: CrashFileSystem, truth: Truth): Promise<Damage
   return found;
 }
 
-Deno.test("a crash before any operation of the patch leaves the damaged log or the patched one", async () => {
+Deno.test("a crash at any point while a log is being patched leaves either the damaged log or the patched log", async () => {
   const { files, truth } = await replacedLog();
   const [log = ""] = [...files.keys()].filter((name) => name.startsWith("wal-"));
   const bytes = (files.get(log) ?? new Uint8Array(0)).slice();
@@ -176,12 +176,12 @@ Deno.test("two logs agree up to the last index that both have in a common term, 
   assertEquals(agreement(one, [{ term: 1, first: 1, last: 6 }]), 4);
   assertEquals(agreement(one, [{ term: 3, first: 7, last: 7 }]), 7);
   assertEquals(agreement(one, [{ term: 2, first: 5, last: 9 }]), 0);
-  // An uncommitted entry that conflicts is not adopted.
+  // A conflicting uncommitted entry in the other log is not adopted.
   const own = KnownLog.of([{ term: 1, first: 1, last: 2 }, { term: 3, first: 5, last: 5 }], 5);
   const other = KnownLog.of([{ term: 1, first: 1, last: 3 }, { term: 2, first: 4, last: 5 }], 5);
   propagateTerms([own, other]);
   assertEquals([...own.terms.keys()].sort(), [1, 2, 5]);
-  // A third log supplies the terms that neither of the two could determine.
+  // A third log supplies the terms that the first two logs could not determine.
   const bridge = KnownLog.of([{ term: 1, first: 1, last: 4 }, { term: 3, first: 5, last: 6 }], 5);
   propagateTerms([own, bridge]);
   assertEquals([...own.terms].sort(([a], [b]) => a - b), [[1, 1], [2, 1], [3, 1], [4, 1], [5, 3]]);

@@ -31,7 +31,7 @@ async function build(): Promise<Files> {
   return fileSystem.snapshot();
 }
 
-Deno.test("an intact directory is described and left unchanged", async () => {
+Deno.test("examining an intact directory reports its content and changes no file", async () => {
   const files = await build();
   const fileSystem = CrashFileSystem.of(files);
   const report = await examineDirectory(fileSystem);
@@ -63,7 +63,7 @@ Deno.test("every flipped bit that makes startup fail is reported with its file, 
         await using _storage = await open(CrashFileSystem.of(damaged));
       } catch (error) {
         assert(error instanceof StorageError, `${name} at ${at}: ${error}`);
-        assert(name !== "meta", "its other half is intact");
+        assert(name !== "meta", "meta must be recovered from its intact half");
         refused++;
         const named = report.problems.find(({ file }) => file === name);
         assert(named !== undefined, `${name} at ${at}: ${error.message} ${JSON.stringify(report.problems)}`);
@@ -75,7 +75,7 @@ Deno.test("every flipped bit that makes startup fail is reported with its file, 
   assert(refused > 450, `only ${refused} refused`);
 });
 
-Deno.test("a write that a crash interrupted is not damage", async () => {
+Deno.test("a write that was interrupted by a crash is not reported as damage", async () => {
   const files = await build();
   const log = [...files.keys()].filter((name) => name.startsWith("wal-")).sort().at(-1) ?? "";
   const bytes = files.get(log) ?? new Uint8Array(0);

@@ -1,5 +1,5 @@
 /**
- * A full disk: at every file operation, and in the middle of a batch.
+ * Tests a disk that becomes full at any file operation, including in the middle of a batch.
  *
  * @module
  */
@@ -16,7 +16,7 @@ import { batch, command, commands, inChunks, owner, pattern, snapshotAt } from "
 
 const noSpace = "No space left on device (os error 28)";
 
-Deno.test("ENOSPC at any file operation: a write is retried, anything else is fatal, and no acknowledged data is lost", async () => {
+Deno.test("ENOSPC is retried for a write, is fatal for other file operations, and never loses acknowledged data", async () => {
   const survived = new Set<string>();
   const fatal = new Set<string>();
   const outside = new Set<string>();
@@ -101,7 +101,7 @@ for (
     { kind: "power", disk: "random" },
   ] as const
 ) {
-  Deno.test(`an interrupted batch, then a new segment, then ${JSON.stringify(kill)}: the old segment stays truncated`, async () => {
+  Deno.test(`a segment truncated after ENOSPC stays truncated after a rollover and a crash: ${JSON.stringify(kill)}`, async () => {
     await withStorage(kill, async (storage, simulation) => {
       const { disk } = simulation.process("n1");
       await storage.write(batch(commands(1, 20, 1), { hardState: { currentTerm: 1, votedFor: null } }));

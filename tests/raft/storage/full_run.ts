@@ -24,11 +24,11 @@ interface Model {
 interface Step {
   readonly change: (model: Model) => void;
   readonly run: (storage: FileStorage) => Promise<unknown>;
-  /** How many earlier steps must also be retried after a full disk; default 0. */
+  /** The number of earlier steps that must also be retried if this step fails on a full disk. The default is 0. */
   readonly stepsBack?: number;
 }
 
-/** Opens storage with tiny segments, so that a short run creates and deletes several. */
+/** Opens storage with tiny segments, so that even a short run creates and deletes several segments. */
 export function openTiny(fileSystem: CrashFileSystem, options: Partial<OpenOptions> = {}): Promise<FileStorage> {
   return FileStorage.open({
     ...owner,
@@ -57,7 +57,7 @@ function save(index: number, term: number): Step {
   };
 }
 
-/** Receives a snapshot that is newer than the log, and restarts the log after it. */
+/** Returns steps that receive a snapshot that is newer than the log, and then restart the log after that snapshot. */
 export function install(index: number, term: number): Step[] {
   const bytes = snapshotBytes(index);
   const snapshot = snapshotAt(index, term);
@@ -118,9 +118,9 @@ export async function found(storage: FileStorage): Promise<string> {
 }
 
 /**
- * Runs the workload. Before each file operation, calls `before` with the states allowed after a crash at that point:
- * all acknowledged steps, with or without the step in progress. Retries after a full disk. Stops at the first other
- * failure, after checking that it is permanent.
+ * Runs the workload. Before each file operation, calls `before` with the states that are allowed after a crash at that
+ * point. These states contain all acknowledged steps, with or without the step in progress. A step that fails on a full
+ * disk is retried. Any other failure ends the run, after a check that the storage now rejects all calls.
  */
 export async function runWorkload(
   fileSystem: CrashFileSystem,

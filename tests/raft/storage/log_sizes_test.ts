@@ -1,5 +1,5 @@
 /**
- * The accounting of the log's size.
+ * Tests how storage keeps track of the log's size.
  *
  * @module
  */

@@ -50,7 +50,7 @@ export class MemoryStorage implements Storage {
   #initial: StoredState | null;
   #hardState: HardState = { currentTerm: 0, votedFor: null };
   #lastIndex = 0;
-  /** Newest first; at most two. */
+  /** The retained snapshots, newest first. There are at most two. */
   #kept: KeptSnapshot[] = [];
   #receiving: Receiving | null = null;
   #closed = false;
@@ -67,7 +67,7 @@ export class MemoryStorage implements Storage {
     return new MemoryStorage(options.initialConfiguration);
   }
 
-  /** A new node's state. The first {@link write} drops it, as in every storage. */
+  /** The initial state of a new node. The first {@link write} releases it, as in every `Storage` implementation. */
   get initial(): StoredState {
     invariant(this.#initial !== null, "Storage.initial must be read before the first write");
     return this.#initial;
@@ -119,13 +119,13 @@ export class MemoryStorage implements Storage {
     return Promise.resolve(this.#receive(snapshot, offset, data, checksum, done, source));
   }
 
-  /** Returns statistics for `status`; there are no fsyncs. */
+  /** Returns statistics for `status`. The latencies are zero, because there are no fsyncs. */
   status(): StorageStatus {
     const logBytes = hardStateBytes(this.#hardState) + this.#sizes.bytes;
     return { logBytes, snapshotBytes: this.#kept[0]?.bytes.length ?? 0, syncMs: 0, sync: noLatency };
   }
 
-  /** Returns the bytes in the log of the entries up to `index`. */
+  /** Returns the total size in bytes of the log entries up to `index`. */
   logBytesThrough(index: LogIndex): number {
     return this.#sizes.bytesThrough(index);
   }

@@ -19,7 +19,10 @@ import { configuration, owner } from "./samples.ts";
 
 const self = owner.newMemberId;
 
-/** Returns the files of a directory that has joined a cluster with the given number of former addresses. */
+/**
+ * Returns the files of a cluster member's directory. `formerAddresses` is the number of former addresses in its
+ * configuration.
+ */
 async function directoryOf(formerAddresses: number): Promise<{ files: Map<string, Uint8Array>; meta: Meta }> {
   const fileSystem = new CrashFileSystem();
   const former = Array.from({ length: formerAddresses }, (_, at) => `host-${at}.example:8001`);
@@ -40,7 +43,10 @@ function withMeta(files: ReadonlyMap<string, Uint8Array>, bytes: Uint8Array): Cr
   return CrashFileSystem.of(new Map([...files, ["meta", bytes]]));
 }
 
-/** Yields damaged copies: between `start` and `end`, a bit flipped in every `step`th byte, and each sector zeroed. */
+/**
+ * Yields damaged copies of `bytes`. Between `start` and `end`, it flips one bit in every `step`th byte, and then zeroes
+ * each sector. Each copy has one such change.
+ */
 function* damagesOf(bytes: Uint8Array, start: number, end: number, step: number): Generator<Uint8Array> {
   for (let at = start; at < end; at += step) yield bytes.with(at, (bytes[at] ?? 0) ^ (1 << (at & 7)));
   for (let at = start; at < end; at += sectorBytes) yield bytes.slice().fill(0, at, at + sectorBytes);

@@ -1,5 +1,6 @@
 /**
- * Files and records from two histories of one directory, mixed: each is intact, but the combination must be detected.
+ * Tests directories that mix files or records from two different histories of the same directory. Each file or record
+ * is intact by itself, but recovery must detect the mismatch.
  *
  * @module
  */
@@ -47,7 +48,7 @@ Deno.test("a segment from another history is refused, whichever sync marker is p
   }
 });
 
-Deno.test("the sync marker exposes a log from another history, even with the same number of batches", async () => {
+Deno.test("the sync marker detects a log from another history, even if both have the same number of batches", async () => {
   const histories: Files[] = [];
   for (const what of ["one", "two"]) {
     const fileSystem = new CrashFileSystem();
@@ -109,7 +110,7 @@ Deno.test("the loss of the newest segment is detected, even if power failed righ
   assert((await refusal(files)).message.includes("may have been acknowledged"));
 });
 
-Deno.test("a snapshot whose last block comes from another version of it is damaged", async () => {
+Deno.test("a snapshot counts as damaged if its last block comes from another snapshot with the same name", async () => {
   const name = "snapshot-0000000000000001-0000000000000001.snap";
   const versions: Files[] = [];
   for (const seed of [1, 2]) {

@@ -72,7 +72,7 @@ Deno.test("a batch costs one write and one fsync, plus an unsynced write to the 
   assert(operations.slice(2).every((operation) => operation === "write sync-marker"), operations.join(", "));
 });
 
-Deno.test("preallocation makes the log file grow rarely, and the filler is truncated on close and on rollover", async () => {
+Deno.test("with preallocation the log file rarely grows, and the filler is truncated on close and on rollover", async () => {
   const fileSystem = new CrashFileSystem();
   const log = (number: number): Uint8Array =>
     fileSystem.snapshot().get(`wal-00000000000${number}.log`) ?? new Uint8Array(0);
@@ -119,7 +119,7 @@ Deno.test("segments are deleted once the older of the two snapshots covers them"
   assert(await segments() <= 3, `${await segments()} segments are left`);
 });
 
-Deno.test("a damaged newest snapshot is set aside while the log reaches back to the older one", async () => {
+Deno.test("a damaged newest snapshot is set aside if the log still reaches back to the older snapshot", async () => {
   const fileSystem = new CrashFileSystem();
   {
     await using storage = await openTiny(fileSystem);
@@ -138,7 +138,7 @@ Deno.test("a damaged newest snapshot is set aside while the log reaches back to 
   assert((await fileSystem.list()).includes(`damaged-${newest}`));
 });
 
-Deno.test("a damaged snapshot that the log cannot replace is refused, and nothing is changed", async () => {
+Deno.test("opening fails and changes nothing if a damaged snapshot cannot be rebuilt from the log", async () => {
   const fileSystem = new CrashFileSystem();
   {
     await using storage = await openTiny(fileSystem);
@@ -154,7 +154,7 @@ Deno.test("a damaged snapshot that the log cannot replace is refused, and nothin
   assertEquals(fileSystem.snapshot(), before);
 });
 
-Deno.test("a directory of another cluster or node is refused, naming both", async () => {
+Deno.test("a directory of another cluster or node is refused, and the error names the expected and actual owners", async () => {
   const fileSystem = new CrashFileSystem();
   await (await openTiny(fileSystem))[Symbol.asyncDispose]();
   for (const other of [{ clusterName: "d" }, { newMemberId: "n2#one" }]) {
@@ -192,7 +192,7 @@ for (
     for (const [file, bytes] of files) {
       const other = bytes.slice();
       const view = new DataView(other.buffer);
-      // The file `meta` has a second preamble in its middle.
+      // The `meta` file has a second preamble at the start of its second half.
       for (const at of file === "meta" ? [0, other.length / 2] : [0]) {
         view.setUint32(at + 8, version);
         view.setUint32(at + 12, crc32(other.subarray(at, at + 12)));
@@ -210,7 +210,7 @@ for (
   });
 }
 
-Deno.test("a file of another directory of the same node is refused", async () => {
+Deno.test("a file copied from another directory with the same node name is refused", async () => {
   const files = await everyKind("n1#one");
   const foreign = await everyKind("n1#other");
   const expected = describe((await openTiny(CrashFileSystem.of(files))).initial);
@@ -218,7 +218,7 @@ Deno.test("a file of another directory of the same node is refused", async () =>
     const mixed = CrashFileSystem.of(new Map([...files, [file, bytes]]));
     try {
       const { initial, recovery } = await openTiny(mixed);
-      // Two files are dispensable: the log has everything that the sync marker and the only snapshot hold.
+      // Recovery can do without the sync marker and the only snapshot, because the log holds the same information.
       assert(file === "sync-marker" || recovery.damagedSnapshots.includes(file), `${file} was accepted`);
       if (file === "sync-marker") assertEquals(describe(initial), expected);
       else assertEquals(initial.entries, commands(1, 10, 1));

@@ -14,7 +14,7 @@ export const configuration = simpleConfiguration(["n1#one", "n2#two", "n3#three"
   formerAddresses: ["d:1"],
 });
 
-/** A clock that stands still and never fires. */
+/** A clock that never advances and whose timers never fire. */
 export const stillClock: Clock = {
   monotonicMs: () => 0,
   wallMs: () => 1_700_000_000_000,
@@ -29,7 +29,7 @@ export function command(index: number, term: number, data: Uint8Array | string =
   return { index, term, kind: "command", clusterTimeMs: 1_700_000_000_000 + index, data: bytes };
 }
 
-/** Commands `from` to `to` of one term. */
+/** Returns commands with the indexes `from` to `to`, all in the same term. */
 export function commands(from: number, to: number, term: number): Entry[] {
   return Array.from({ length: to - from + 1 }, (_, slot) => command(from + slot, term));
 }

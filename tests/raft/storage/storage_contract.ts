@@ -44,7 +44,7 @@ function hardStateSize(hardState: HardState): number {
 
 const zeroSize = hardStateSize({ currentTerm: 0, votedFor: null });
 
-/** Registers the suite under `name`; `create` returns an empty fixture. */
+/** Registers the suite under `name`. `create` must return an empty fixture. */
 export function storageContract(name: string, create: () => Promise<StorageFixture>): void {
   const test = (what: string, run: (fixture: StorageFixture) => Promise<void>): void => {
     Deno.test(`${name}: ${what}`, async () => {
@@ -93,7 +93,7 @@ function stateTests(test: Register): void {
     assertEquals(storage.status().logBytes, hardStateSize(hardState) + sizeOf(entries));
   });
 
-  test("an entry within the log replaces the suffix (paper, section 5.3)", async (fixture) => {
+  test("writing an entry at an existing index replaces the rest of the log (paper, section 5.3)", async (fixture) => {
     const entries = [...commands(1, 3, 1), ...commands(4, 5, 2)];
     {
       await using storage = await fixture.open();
@@ -143,7 +143,7 @@ function stateTests(test: Register): void {
 }
 
 function snapshotTests(test: Register): void {
-  test("a snapshot of any size is read as it was saved", async (fixture) => {
+  test("a snapshot of any size is read back unchanged", async (fixture) => {
     await using storage = await fixture.open();
     await storage.write(batch(commands(1, 9, 1)));
     for (const [slot, size] of [0, 1, 65_535, 65_536, 65_537, 200_000].entries()) {
@@ -163,7 +163,7 @@ function snapshotTests(test: Register): void {
     }
   });
 
-  test("the newest two snapshots are retained, and the log after the newest", async (fixture) => {
+  test("storage retains the newest two snapshots and the entries after the newest snapshot", async (fixture) => {
     {
       await using storage = await fixture.open();
       await storage.write(batch(commands(1, 9, 1)));
@@ -208,7 +208,7 @@ function savingTests(test: Register): void {
     assertEquals(await collect(storage.readSnapshot()), pattern(5));
   });
 
-  test("a snapshot that is being read outlives the ones that replace it", async (fixture) => {
+  test("a snapshot can be read to the end even if newer snapshots replace it meanwhile", async (fixture) => {
     await using storage = await fixture.open();
     await storage.write(batch(commands(1, 9, 1)));
     const bytes = pattern(1_200_000);
@@ -216,7 +216,7 @@ function savingTests(test: Register): void {
     const parts: Uint8Array[] = [];
     for await (const chunk of storage.readSnapshot()) {
       parts.push(chunk);
-      // Only the first iteration has an effect: after it, the snapshot being read is the third newest.
+      // Only the first iteration has an effect. It makes the snapshot that is being read the third newest.
       await storage.saveSnapshot(snapshotAt(2, 1), inChunks(pattern(3), 3));
       await storage.saveSnapshot(snapshotAt(3, 1), inChunks(pattern(3), 3));
     }
@@ -243,7 +243,7 @@ const bytes = pattern(150_000);
 const snapshot = snapshotAt(50, 4);
 
 function receiveTests(test: Register): void {
-  test("a snapshot arrives in chunks; gaps, duplicates and damaged chunks change nothing", async (fixture) => {
+  test("a snapshot is assembled from chunks, and out-of-order, duplicate or damaged chunks are ignored", async (fixture) => {
     {
       await using storage = await fixture.open();
       const send = (from: number, to: number) =>
@@ -290,7 +290,7 @@ function receiveTests(test: Register): void {
 }
 
 function installTests(test: Register): void {
-  test("a snapshot newer than the log replaces it, even if the log was not restarted before closing", async (fixture) => {
+  test("a received snapshot replaces an older log, even if storage is closed before the log is reset", async (fixture) => {
     {
       await using storage = await fixture.open();
       await storage.write(batch(commands(1, 9, 1), { hardState: { currentTerm: 4, votedFor: "n3" } }));

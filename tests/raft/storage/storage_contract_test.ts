@@ -1,5 +1,5 @@
 /**
- * The storage contract on every implementation.
+ * Runs the storage contract suite against every implementation.
  *
  * @module
  */

@@ -60,7 +60,7 @@ Deno.test("the most recently flushed note survives any power failure", async () 
   for (let batch = 2; batch <= 40; batch++) {
     syncMarker.note(note(batch));
     await settled();
-    // The sectors of all unflushed notes turn into garbage: the worst case of a torn write.
+    // Corrupt all unflushed notes, which is the worst case of a torn write.
     const durable = fileSystem.afterPowerFailure(() => false).get("sync-marker") ?? new Uint8Array(0);
     const torn = (fileSystem.afterPowerFailure(() => true).get("sync-marker") ?? new Uint8Array(0)).map((byte, at) =>
       byte === durable[at] ? byte : byte ^ 0x5a

@@ -11,7 +11,7 @@ import { until } from "../../support/until.ts";
 
 const clientHello = encodeHello({ ...anonymousHello, clusterName: "balsa" });
 
-/** The maximum bytes of one read by the server. */
+/** Maximum number of bytes that the server reads at once. */
 const readBufferBytes = 64 * 1024;
 
 Deno.test("backpressure: the server stops reading at the limit of requests in flight, and resumes when they are answered", async () => {
@@ -88,7 +88,7 @@ async function serverOfLargeReplies(clock: ManualClock): Promise<{ server: EchoS
   return { server, served: () => served };
 }
 
-/** Writes all bytes as fast as the other side accepts them. Also resolves if it disconnects. */
+/** Writes all bytes as fast as the other side accepts them. Resolves early if the other side disconnects. */
 async function floodWith(raw: Deno.TcpConn, bytes: Uint8Array): Promise<void> {
   try {
     for (let written = 0; written < bytes.length;) written += await raw.write(bytes.subarray(written));
@@ -116,8 +116,8 @@ Deno.test("backpressure: a client that never reads uses little memory, and is ev
     previous = served();
     return steadyPolls >= 50;
   });
-  // 5 GB of replies were requested. The kernel buffers a few megabytes and the server one more, then the server stops
-  // reading.
+  // The client has requested 5 GB of replies. The kernel buffers a few megabytes and the server buffers one more
+  // megabyte. Then the server stops reading.
   assertLess(served(), 1_000);
   const after = Deno.memoryUsage();
   assertLess(after.rss - before.rss, 200 * 2 ** 20);

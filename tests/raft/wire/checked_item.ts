@@ -7,12 +7,15 @@ import { crc32 } from "node:zlib";
 import type { CborValue } from "../../../raft/encoding/cbor.ts";
 import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
 
-/** Returns the item of these fields, followed by a correct checksum. */
+/** Encodes the fields as an item that ends with a correct checksum. */
 export function itemOf(fields: readonly CborValue[]): Uint8Array {
   return withChecksum(uncheckedItemOf(fields));
 }
 
-/** Returns the item without its checksum. The array header declares `count` elements, by default the correct number. */
+/**
+ * Encodes the fields as an item, but omits the checksum. The array header declares `count` elements. By default, that
+ * is the number of fields plus one for the checksum.
+ */
 export function uncheckedItemOf(fields: readonly CborValue[], count: number = fields.length + 1): Uint8Array {
   const writer = new CborWriter();
   writer.array(count);

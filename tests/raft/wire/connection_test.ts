@@ -62,7 +62,7 @@ Deno.test("connection: the handshake times out after five seconds, even if bytes
   assertEquals(fixture.clock.pendingTimers, 0);
 });
 
-Deno.test("connection: a first frame is at most 4 KiB long", () => {
+Deno.test("connection: a first frame larger than 4 KiB closes the connection", () => {
   const fixture = new Fixture();
   fixture.socket.receive(Uint8Array.fromHex("00001001"));
   assertEquals(fixture.socket.closeReason, "it sent a frame of 4097 bytes: 4096 is the limit");
@@ -99,7 +99,7 @@ Deno.test("connection: no ping is sent while the send queue is not empty", () =>
   assertEquals(socket.written, []);
 });
 
-Deno.test("connection: closed after 40 s of silence, not before; pings count as traffic and are not delivered", async () => {
+Deno.test("connection: closes after 40 s of silence, and pings keep it open without reaching the handler", async () => {
   const fixture = new Fixture().open();
   const { clock, socket } = fixture;
   for (let ping = 0; ping < 20; ping++) {
@@ -130,7 +130,7 @@ Deno.test("connection: the silence timeout does not run while reading is paused"
   assertMatch(socket.closeReason ?? "", /^nothing received/);
 });
 
-Deno.test("connection: closed after ten minutes of nothing but pings", () => {
+Deno.test("connection: closes after receiving only pings for ten minutes", () => {
   const { clock, socket } = new Fixture().open();
   const passPinging = (ms: number): void => {
     for (let passed = 0; passed < ms; passed += 10_000) {
@@ -161,7 +161,7 @@ Deno.test("connection: a frame times out after 30 s, even if its bytes keep tric
   assertEquals(socket.closeReason, "a frame took more than 30000 ms");
 });
 
-Deno.test("connection: no timeout if each check finds a different incomplete frame", () => {
+Deno.test("connection: the frame timeout does not expire if each check finds a different incomplete frame", () => {
   const { clock, socket } = new Fixture().open();
   socket.receive(Uint8Array.fromHex("000000"));
   for (let second = 0; second < 120; second++) {
@@ -171,14 +171,14 @@ Deno.test("connection: no timeout if each check finds a different incomplete fra
   assertEquals(socket.closeReason, null);
 });
 
-Deno.test("connection: an undecodable frame closes it, and the rest of the chunk is dropped", () => {
+Deno.test("connection: an undecodable frame closes the connection, and the rest of the chunk is dropped", () => {
   const fixture = new Fixture().open();
   fixture.socket.receive(Uint8Array.fromHex("00000001ff0000000142"));
   assertMatch(fixture.socket.closeReason ?? "", /it sent an invalid frame: Cannot decode a message: it is nonsense/);
   assertEquals(fixture.items, []);
 });
 
-Deno.test("connection: an empty or oversized frame closes it", () => {
+Deno.test("connection: an empty or oversized frame closes the connection", () => {
   for (const [bytes, reason] of [["00000000", /a frame of length 0/], ["000003e9", /a frame of 1001 bytes/]] as const) {
     const { socket } = new Fixture().open();
     socket.receive(Uint8Array.fromHex(bytes));

@@ -1,5 +1,5 @@
 /**
- * A server that answers every request with the request, for tests on live sockets.
+ * A server that echoes every request, for tests on real sockets.
  *
  * @module
  */
@@ -18,19 +18,22 @@ import { until } from "../../support/until.ts";
 
 /** Options of an {@link EchoServer}. */
 export interface EchoServerOptions {
-  /** The clock of the server and its client; the real clock by default. */
+  /** The clock of the server and its client. The default is the real clock. */
   readonly clock?: Clock;
   /** Limits that differ from the defaults. */
   readonly limits?: Partial<WireLimits>;
-  /** The request handler; echoes by default. */
+  /** The request handler. The default handler echoes the request. */
   readonly handler?: RpcHandler;
 }
 
-/** Member n1 of the cluster "balsa", and an honest client connected to it. */
+/**
+ * A server that acts as member `n1` of the cluster "balsa", together with a well-behaved client that is connected to
+ * it.
+ */
 export class EchoServer implements AsyncDisposable {
-  /** The port. */
+  /** The server's listener. */
   readonly listener: WireListener;
-  /** The honest client. */
+  /** The well-behaved client. */
   readonly client: RpcClient;
   /** Why connections were refused. */
   readonly problems: string[];
@@ -43,7 +46,7 @@ export class EchoServer implements AsyncDisposable {
     this.#transport = transport;
   }
 
-  /** Listens on a free port of loopback. */
+  /** Starts a server on an unused loopback port. */
   static async start(options: EchoServerOptions = {}): Promise<EchoServer> {
     const { clock = realClock, limits = {}, handler = (request, respond) => respond(request) } = options;
     const network = new DenoNetwork();
@@ -56,7 +59,7 @@ export class EchoServer implements AsyncDisposable {
       limits,
       random: { next: () => 0.5 },
       hello: () => anonymousHello,
-      // It only listens.
+      // This transport only accepts connections and never dials.
       addressesOf: () => [],
     });
     transport.start(() => {});
@@ -73,12 +76,12 @@ export class EchoServer implements AsyncDisposable {
     return new EchoServer(listener, client, problems, transport);
   }
 
-  /** A plain connection to the server. */
+  /** Opens a raw TCP connection to the server. */
   async connectRaw(): Promise<Deno.TcpConn> {
     return await Deno.connect({ hostname: "127.0.0.1", port: Number(this.listener.address.split(":")[1]) });
   }
 
-  /** Fails unless the honest client is served. */
+  /** Asserts that the server still answers the well-behaved client. */
   async expectHonestService(): Promise<void> {
     const body: CborValue = ["are you there", performance.now()];
     assertEquals(await callOnce(this.client, body), { kind: "reply", body });
@@ -93,7 +96,7 @@ export class EchoServer implements AsyncDisposable {
   }
 }
 
-/** A call as a promise. */
+/** Sends a request, and resolves to its outcome. */
 export function callOnce(client: RpcClient, body: CborValue): Promise<RpcOutcome> {
   return new Promise((resolve) => client.call(body, resolve));
 }

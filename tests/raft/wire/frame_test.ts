@@ -34,7 +34,7 @@ function itemOf(text: string): Uint8Array {
   return writer.finish();
 }
 
-Deno.test("frame: four bytes of length, big-endian, then the item", () => {
+Deno.test("frame: a frame consists of a four-byte big-endian length and the item", () => {
   assertEquals(encodeFrame(Uint8Array.of(0xf6)).toHex(), "00000001f6");
   const long = encodeFrame(new Uint8Array(0x01_02_03));
   assertEquals(long.subarray(0, 4).toHex(), "00010203");
@@ -54,7 +54,7 @@ Deno.test("frame: a ping is a frame with an empty array", () => {
   assert(!isPing(Uint8Array.of(0xf6)));
 });
 
-Deno.test("frame: several in one chunk", () => {
+Deno.test("frame: several frames in one chunk are all delivered", () => {
   const { assembler, items } = collect(10);
   assertEquals(assembler.push(Uint8Array.fromHex("00000001aa00000002bbcc00000001dd")), null);
   assertEquals(items, ["aa", "bbcc", "dd"]);
@@ -62,7 +62,7 @@ Deno.test("frame: several in one chunk", () => {
   assert(!assembler.isInFrame);
 });
 
-Deno.test("frame: reassembled from chunks of any size", () => {
+Deno.test("frame: frames are reassembled from chunks of any size", () => {
   const stream = Uint8Array.fromHex("00000001aa00000005bbccddeeff00000002" + "0102");
   for (let size = 1; size <= stream.length; size++) {
     const { assembler, items } = collect(10);
@@ -73,7 +73,7 @@ Deno.test("frame: reassembled from chunks of any size", () => {
   }
 });
 
-Deno.test("frame: random frames in random chunks", () => {
+Deno.test("frame: random frames that are split into random chunks arrive unchanged", () => {
   const random = new SeededRandom("frames");
   for (let round = 0; round < 300; round++) {
     const sent = Array.from({ length: 1 + random.integer(20) }, () => {
@@ -84,7 +84,7 @@ Deno.test("frame: random frames in random chunks", () => {
     const { assembler, items } = collect(20_000);
     for (let at = 0; at < stream.length;) {
       const size = 1 + random.integer(random.chance(0.5) ? 10 : 9_000);
-      // A read buffer is reused, so bytes that were not copied are lost.
+      // Imitate a reused read buffer, which overwrites any bytes that the assembler has not copied.
       const chunk = stream.slice(at, at + size);
       assertEquals(assembler.push(chunk), null);
       chunk.fill(0);
@@ -94,7 +94,7 @@ Deno.test("frame: random frames in random chunks", () => {
   }
 });
 
-Deno.test("frame: lengths of 0, beyond the limit, and absurd ones", () => {
+Deno.test("frame: a length of 0 or above the limit is rejected", () => {
   const limit = 100;
   const tooLong = (lengthBytes: number): FrameProblem => ({ kind: "frameTooLong", lengthBytes, limitBytes: limit });
   const cases: [length: number, problem: FrameProblem | null][] = [
@@ -141,7 +141,7 @@ Deno.test("frame: the receiver may stop in the middle of a chunk", () => {
   assertEquals(items, ["aa"]);
 });
 
-Deno.test("frame: an item within a chunk is not copied, one across chunks is owned", () => {
+Deno.test("frame: an item is copied, and owned by the receiver, only if it spans several chunks", () => {
   const seen: { item: Uint8Array; isOwn: boolean }[] = [];
   const assembler = new FrameAssembler(10, (item, isOwn) => seen.push({ item, isOwn }));
   const chunk = Uint8Array.fromHex("00000001aa0000000301");

@@ -40,7 +40,7 @@ const peerFields: readonly CborValue[] = ["balsa", "peer", "n1#k3", "n2#x9", "7f
 /** The fields of {@link reply} after magic and version. */
 const replyFields: readonly CborValue[] = ["balsa", "n2#x9", "", "", "7f", ["a:1", "b:2"]];
 
-Deno.test("hello: survives a round trip", () => {
+Deno.test("hello: every hello and reply survives a round trip", () => {
   const hellos: Hello[] = [
     peer,
     anonymousHello,
@@ -76,7 +76,7 @@ Deno.test("hello: the bytes match the documented format", () => {
   );
 });
 
-Deno.test("hello: another protocol is distinguished from a version that is too old, with any fields", () => {
+Deno.test("hello: a foreign protocol is distinguished from an outdated version, regardless of the other fields", () => {
   const kindOf = (...fields: CborValue[]): string => decodeHello(encodeCbor(fields)).kind;
   assertEquals(decodeHello(new TextEncoder().encode("GET / HTTP/1.1\r\n\r\n")).kind, "foreign");
   assertEquals(kindOf("raft", 2, ...peerFields), "foreign");

@@ -1,6 +1,6 @@
 /**
- * Hostile clients on live sockets: each is disconnected, with a reason where that is useful, while an honest client
- * continues to be served.
+ * Tests hostile clients on real sockets. The server disconnects each of them, and sends a reason where that is useful.
+ * Meanwhile it continues to serve a well-behaved client.
  */
 import { assertEquals, assertLess } from "@std/assert";
 import { type CborValue, encodeCbor } from "../../../raft/encoding/cbor.ts";
@@ -39,7 +39,7 @@ async function attack(server: EchoServer, bytes: Uint8Array): Promise<Uint8Array
   }
 }
 
-/** Returns the error code in a response of one frame; "none" for an empty response. */
+/** Returns the error code in a response that consists of one frame, or "none" if the response is empty. */
 function errorCodeIn(response: Uint8Array): string {
   if (response.length === 0) return "none";
   const answer = decodeHelloReply(response.subarray(4, 4 + new DataView(response.buffer).getUint32(0)));
@@ -65,7 +65,7 @@ const firstFrames: Record<string, [frame: Uint8Array, errorCode: string]> = {
 };
 
 for (const [title, [frame, errorCode]] of Object.entries(firstFrames)) {
-  Deno.test(`hostile first frame: ${title}`, async () => {
+  Deno.test(`an invalid first frame closes the connection: ${title}`, async () => {
     await using server = await EchoServer.start();
     assertEquals(errorCodeIn(await attack(server, frame)), errorCode);
     await server.expectHonestService();
@@ -111,7 +111,7 @@ const laterFrames: Record<string, Uint8Array> = {
 };
 
 for (const [title, bytes] of Object.entries(laterFrames)) {
-  Deno.test(`hostile later frame: ${title}`, async () => {
+  Deno.test(`an invalid frame after the handshake closes the connection: ${title}`, async () => {
     await using server = await EchoServer.start();
     const hello = bytes.subarray(0, 4 + new DataView(bytes.buffer).getUint32(0));
     const raw = await server.connectRaw();
@@ -129,7 +129,7 @@ for (const [title, bytes] of Object.entries(laterFrames)) {
   });
 }
 
-Deno.test("hostile: a connection closed in the middle of a frame", async () => {
+Deno.test("hostile: a connection that closes in the middle of a frame does not affect other clients", async () => {
   await using server = await EchoServer.start();
   const whole = concatenate(clientHello, encodeCall(1, ["get", "x"]));
   for (let cut = 0; cut < whole.length; cut++) {
@@ -141,7 +141,7 @@ Deno.test("hostile: a connection closed in the middle of a frame", async () => {
   await server.expectHonestService();
 });
 
-Deno.test("hostile: random bytes and mutated valid frames, sent whole or byte by byte", async () => {
+Deno.test("hostile: the server survives random bytes and mutated frames, sent at once or byte by byte", async () => {
   await using server = await EchoServer.start();
   const random = new SeededRandom("garbage");
   const honest = [concatenate(clientHello, encodeCall(1, ["put", "k", "v"]))];
@@ -155,7 +155,7 @@ Deno.test("hostile: random bytes and mutated valid frames, sent whole or byte by
       if (round % 10 === 0) { for (const byte of bytes) await raw.write(Uint8Array.of(byte)); }
       else await raw.write(bytes);
     } catch {
-      // Disconnected already.
+      // The server has already closed the connection.
     }
     raw.close();
     if (round % 20 === 0) await server.expectHonestService();
@@ -164,7 +164,7 @@ Deno.test("hostile: random bytes and mutated valid frames, sent whole or byte by
   await server.expectHonestService();
 });
 
-Deno.test("hostile: a slow or silent handshake is disconnected after five seconds", async () => {
+Deno.test("hostile: a client that does not finish the handshake is disconnected after five seconds", async () => {
   const clock = new ManualClock();
   await using server = await EchoServer.start({ clock });
   const silent = await server.connectRaw();
@@ -184,19 +184,19 @@ Deno.test("hostile: a slow or silent handshake is disconnected after five second
   for (const raw of [silent, trickling]) raw.close();
 });
 
-Deno.test("hostile: a thousand slow connections do not starve an honest one", async () => {
+Deno.test("hostile: a thousand slow connections do not starve a well-behaved client", async () => {
   await using server = await EchoServer.start();
   const slow = await Promise.all(Array.from({ length: 1_000 }, () => server.connectRaw()));
   for (const raw of slow) await raw.write(clientHello.subarray(0, 3));
   await until(() => server.listener.connectionCount === 1_001);
   const start = performance.now();
   for (let call = 0; call < 100; call++) await server.expectHonestService();
-  // 100 round trips take about 50 µs each; the limit leaves a wide margin for a busy machine.
+  // Each of the 100 round trips takes about 50 µs. The limit leaves a wide margin for a busy machine.
   assertLess(performance.now() - start, 5_000);
   for (const raw of slow) raw.close();
 });
 
-Deno.test("hostile: idle clients do not lock out others", async () => {
+Deno.test("hostile: idle clients do not lock out other clients", async () => {
   await using server = await EchoServer.start({ limits: { maxConnections: 3 } });
   const idle: Deno.TcpConn[] = [];
   for (let count = 0; count < 10; count++) {

@@ -1,4 +1,4 @@
-/** The relations among the wire limits, and between them and the payloads that must fit. */
+/** Checks that the wire limits are consistent with each other and large enough for their payloads. */
 import { assert, assertLess, assertLessOrEqual } from "@std/assert";
 import { maxItems } from "../../../raft/encoding/cbor.ts";
 import { chunkBytes } from "../../../raft/node/snapshots.ts";
@@ -14,9 +14,9 @@ Deno.test("limits: frames are large enough for their payloads", () => {
   // A request becomes a command, and a command must fit into an AppendEntries with its overhead.
   assertLess(limits.maxClientFrameBytes + 64 * 1024, limits.maxPeerFrameBytes);
   assertLess(chunkBytes + 64 * 1024, limits.maxPeerFrameBytes);
-  // A range of 4 MiB is one reply.
+  // A range query with a result of 4 MiB must fit into one reply.
   assertLess(4 * mebibyte + 64 * 1024, limits.maxReplyFrameBytes);
-  // The length is an unsigned 32-bit number, and every item has at least a byte.
+  // A frame's length is an unsigned 32-bit number, and every CBOR item takes at least one byte.
   assertLess(limits.maxReplyFrameBytes, 2 ** 32);
   assertLess(maxItems, limits.maxClientFrameBytes);
 });
@@ -38,7 +38,7 @@ Deno.test("limits: timeouts are consistent", () => {
   assertLess(limits.drainPollMs, limits.stalledClientTimeoutMs);
 });
 
-Deno.test("limits: connections", () => {
+Deno.test("limits: one address cannot take all connections, and every limit is positive and finite", () => {
   assertLess(limits.connectionsPerAddress, limits.maxConnections);
   for (const [name, limit] of Object.entries(limits)) assert(limit > 0 && Number.isFinite(limit), name);
 });

@@ -94,7 +94,7 @@ Deno.test("listener: if all clients have requests in flight, a new one is refuse
   assertEquals(greet({}).reply.errorCode, "");
 });
 
-Deno.test("listener: members and operators have reserved slots, and a silent connection loses its slot", async () => {
+Deno.test("listener: members and operators have reserved slots, and a connection that sends no hello can be displaced", async () => {
   const { connectFrom, greet } = await listenScripted({
     limits: { maxConnections: 2, reservedConnections: 1 },
     onMember: (accepted) => accepted.start(ignoreAll),
@@ -107,7 +107,7 @@ Deno.test("listener: members and operators have reserved slots, and a silent con
   assertEquals(silent.map(({ closeReason }) => closeReason), [displaced, null]);
 });
 
-Deno.test("listener: a remote host has its own limit, at which it displaces only its own connections", async () => {
+Deno.test("listener: a remote host that reaches the per-address limit displaces only its own connections", async () => {
   const { listener, connectFrom } = await listenScripted({ limits: { connectionsPerAddress: 2, maxConnections: 5 } });
   const sockets = ["10.0.0.1:1", "10.0.0.1:2", "10.0.0.2:1", "127.0.0.1:1", "10.0.0.1:3"].map(connectFrom);
   assertEquals(sockets.map(({ closeReason }) => closeReason), [displaced, null, null, null, null]);
@@ -178,7 +178,7 @@ Deno.test("listener: an unauthorized hello is refused with a reason, and reaches
   assertEquals(heard, ["peer 2", "member 2", "client"]);
 });
 
-Deno.test("listener: a reply has the current cluster id, and for a client the members' addresses", async () => {
+Deno.test("listener: every reply has the current cluster id, and only clients receive the members' addresses", async () => {
   let clusterId = "";
   const { greet } = await listenScripted({
     clusterId: () => clusterId,

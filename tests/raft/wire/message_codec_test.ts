@@ -16,7 +16,7 @@ Deno.test("message codec: every message survives a round trip", () => {
   for (const [message] of sampleMessages) assertEquals(decodeMessage(encodeMessage(message)), message);
 });
 
-Deno.test("message codec: every type is sampled", () => {
+Deno.test("message codec: the sample messages cover every message type", () => {
   assertEquals(new Set(sampleMessages.map(([message]) => message.type)).size, 13);
 });
 
@@ -30,7 +30,7 @@ Deno.test("message codec: the bytes match the documented format", () => {
   }
 });
 
-Deno.test("message codec: a golden frame", () => {
+Deno.test("message codec: a TimeoutNow message is encoded as the expected bytes", () => {
   const frame = encodeMessageFrame({ type: "TimeoutNow", from: "n1", to: "n2", term: 7 });
   assertEquals(
     frame.toHex(),
@@ -38,7 +38,7 @@ Deno.test("message codec: a golden frame", () => {
   );
 });
 
-Deno.test("message codec: commands are views of the frame", () => {
+Deno.test("message codec: decoded commands share the frame's buffer instead of being copied", () => {
   const sample = sampleMessages.find(([message]) => message.type === "AppendEntries");
   assert(sample !== undefined);
   const item = encodeMessage(sample[0]);
@@ -138,7 +138,7 @@ Deno.test("message codec: invalid snapshot chunks are refused", () => {
   refuse([7, "n1", "n2", 7, [[100, 6], [[], []]], 0, data, 0, false], "it has no voters");
 });
 
-Deno.test("message codec fuzz: damaged fields with a correct checksum are refused or re-encode to the same bytes", () => {
+Deno.test("message codec fuzz: a mutated message with a correct checksum is either refused or re-encoded unchanged", () => {
   const random = new SeededRandom("messages");
   let accepted = 0;
   for (let round = 0; round < 100_000; round++) {

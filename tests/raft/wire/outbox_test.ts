@@ -1,4 +1,4 @@
-/** Which messages overtake and which are queued, on simulated links of various speeds. */
+/** Tests which messages overtake others and which stay queued, on simulated links of various speeds. */
 import { assert, assertEquals, assertLess, assertThrows } from "@std/assert";
 import type { AppendEntries, InstallSnapshot, PeerMessage } from "../../../raft/core/message.ts";
 import { CborError } from "../../../raft/encoding/cbor.ts";
@@ -135,7 +135,7 @@ Deno.test("outbox: a heartbeat that overtakes entries keeps its read round and i
   }
 });
 
-Deno.test("outbox: after lost frames the next heartbeat opens the window, also during a snapshot", async () => {
+Deno.test("outbox: after frames are lost, the next heartbeat unblocks the queue, even during a snapshot transfer", async () => {
   for (const heartbeat of [append(8, 0), { ...append(8, 0), prevLog: { index: 0, term: 0 } }]) {
     const link = new Link(100_000);
     link.isCut = true;

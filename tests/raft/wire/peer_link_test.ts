@@ -38,7 +38,7 @@ class Fixture {
   readonly clock = new ManualClock();
   readonly network = new ScriptedNetwork();
   readonly problems: string[] = [];
-  /** Replies from nodes that were not n2, or that refused n1. */
+  /** The hello replies from nodes that were not `n2` or that refused `n1`. */
   readonly refusals: HelloReply[] = [];
   /** The addresses reported as closed ports. */
   readonly closedPorts: (string | null)[] = [];
@@ -70,7 +70,7 @@ class Fixture {
     return await this.answer(welcome);
   }
 
-  /** Connects the latest dial to a node that sends `reply`. */
+  /** Completes the latest dial as a node that answers the hello with `reply`. */
   async answer(reply: HelloReply): Promise<ScriptedSocket> {
     const socket = this.network.dials.at(-1)?.succeed();
     assert(socket !== undefined);
@@ -319,7 +319,7 @@ Deno.test("peer link: a peer that accepts and hangs up is not dialled in a tight
   fixture.link.stop();
 });
 
-Deno.test("peer link: after a long-lived connection it redials immediately a few times, and the backoff is reset", async () => {
+Deno.test("peer link: losing a long-lived connection resets the backoff and triggers a few immediate redials", async () => {
   const fixture = new Fixture();
   for (let attempt = 0; attempt < 6; attempt++) {
     fixture.send(1);
@@ -340,14 +340,14 @@ Deno.test("peer link: after a long-lived connection it redials immediately a few
   fixture.link.stop();
 });
 
-Deno.test("peer link: reports a closed port during the backoff; a dial that is accepted and then reset is retried", async () => {
+Deno.test("peer link: a dial that is reset is retried, and a refused dial is reported as a closed port", async () => {
   const fixture = new Fixture({}, ["b:2", "c:3"]);
   fixture.send(1);
   const socket = await fixture.connect();
   fixture.clock.advanceNow(1_400);
   socket.hangUp();
   await microtasks();
-  // The process is exiting: its port stays open a moment longer than its connections.
+  // The peer's process is exiting, so its port stays open a moment longer than its connections.
   await fixture.fail("connection reset");
   assertEquals(fixture.closedPorts, []);
   fixture.network.dials.at(-1)?.refuse();
@@ -398,7 +398,7 @@ Deno.test("peer link: a failed or dropped dial is not reported as a refusal", as
   fixture.link.stop();
 });
 
-Deno.test("peer link: the addresses are dialled in turn until the peer answers at one, which is kept", async () => {
+Deno.test("peer link: dials the addresses in turn, and keeps using the address at which the peer answers", async () => {
   const fixture = new Fixture({}, ["b:1", "b:2", "b:3"]);
   const dialled = (): string[] => fixture.network.dials.map(({ address }) => address);
   const nextDial = (): void => {
@@ -430,7 +430,7 @@ Deno.test("peer link: the addresses are dialled in turn until the peer answers a
   fixture.link.stop();
 });
 
-Deno.test("peer link: the peer may send only pings on this node's connection", async () => {
+Deno.test("peer link: the outgoing connection is closed if the peer sends anything other than a ping on it", async () => {
   const fixture = new Fixture();
   fixture.send(1);
   const socket = await fixture.connect();
@@ -441,7 +441,7 @@ Deno.test("peer link: the peer may send only pings on this node's connection", a
   fixture.link.stop();
 });
 
-Deno.test("peer link: stops in every state, and dials no more", async () => {
+Deno.test("peer link: can be stopped in any state, and never dials afterwards", async () => {
   const dialling = new Fixture();
   dialling.send(1);
   dialling.link.stop();

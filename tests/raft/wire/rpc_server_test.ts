@@ -18,7 +18,7 @@ const terms = {
   minBytesPerMs: 50,
 };
 
-/** A server with one client; requests wait in `answers`. */
+/** Starts a server with one client. Each request stays unanswered until the test calls its function in `answers`. */
 function serve(
   isHeld = false,
 ): { clock: ManualClock; socket: ScriptedSocket; answers: ((reply: CborValue) => void)[] } {
@@ -91,15 +91,15 @@ Deno.test("rpc server: a duplicate request is neither executed nor answered", ()
   const { socket, answers } = serve();
   socket.receive(encodeCall(1, null));
   socket.receive(encodeCall(1, null));
-  assertEquals(answers.length, 1, "while the first is in flight");
+  assertEquals(answers.length, 1, "a duplicate of a request in flight is dropped");
   answers[0]?.("first");
   for (let id = 2; id <= 5_000; id++) socket.receive(encodeCall(id, null));
   assertEquals(answers.length, 5_000);
   socket.receive(encodeCall(4_800, null));
-  assertEquals(answers.length, 5_000, "for an earlier request");
+  assertEquals(answers.length, 5_000, "a duplicate of an earlier request is dropped");
 });
 
-Deno.test("rpc server: ids may arrive in any order, and a duplicate of any of the last 256 is dropped", () => {
+Deno.test("rpc server: duplicates of the last 256 request ids are dropped, even if the ids arrived out of order", () => {
   const { socket, answers } = serve();
   const ids = Array.from({ length: 300 }, (_, at) => at * 7 % 300);
   for (const id of ids) socket.receive(encodeCall(id, null));
@@ -108,7 +108,7 @@ Deno.test("rpc server: ids may arrive in any order, and a duplicate of any of th
   assertEquals(answers.length, 300);
 });
 
-Deno.test("rpc server: requests that wait for an event do not stop it from reading; others do", () => {
+Deno.test("rpc server: requests that wait for an event do not count toward the limit that pauses reading", () => {
   for (const isHeld of [true, false]) {
     const { socket, answers } = serve(isHeld);
     for (let id = 1; id <= wireLimits.maxInflightRequests; id++) socket.receive(encodeCall(id, null));

@@ -22,7 +22,7 @@ Deno.test("rpc codec: the bytes match the documented format", () => {
   assertEquals(frame.subarray(4).toHex(), head + checksum);
 });
 
-Deno.test("rpc codec: byte strings are copied unless the item is owned", () => {
+Deno.test("rpc codec: byte strings are copied unless the receiver owns the item's buffer", () => {
   const item = encodeCall(1, Uint8Array.of(1, 2)).subarray(4);
   const kept = decodeCall(item, true, () => readAnyBody).body;
   const copied = decodeCall(item, false, () => readAnyBody).body;

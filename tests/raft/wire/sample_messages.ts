@@ -1,5 +1,5 @@
 /**
- * At least one message of each type, with its array on the wire (without the checksum).
+ * At least one sample message of each type, together with the CBOR array that encodes it (without the checksum).
  *
  * @module
  */
@@ -29,7 +29,7 @@ const entries: readonly Entry[] = [
   { kind: "configuration", index: 7, term: 7, clusterTimeMs: 1, configuration },
 ];
 
-/** A message and its array. */
+/** Pairs of a message and the fields of its encoding. */
 export const sampleMessages: readonly (readonly [message: PeerMessage, fields: readonly CborValue[]])[] = [
   [{ type: "PreVote", ...header, lastLog: { index: 4, term: 3 } }, [1, "n1", "n2", 7, [4, 3]]],
   [{ type: "PreVoteReply", ...header, voteGranted: true }, [2, "n1", "n2", 7, true]],

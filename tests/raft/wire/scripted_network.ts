@@ -16,17 +16,17 @@ export class ScriptedSocket implements Socket {
   readonly remoteAddress: string;
   /** What {@link Socket.queuedBytes} reports. */
   queuedBytes = 0;
-  /** Every write. */
+  /** The bytes of every write, in order. */
   readonly written: Uint8Array[] = [];
-  /** The last {@link setPaused}. */
+  /** The value last passed to {@link setPaused}. */
   isPaused = false;
-  /** Why it was closed; null while it is open. */
+  /** Why the socket was closed, or null while it is open. */
   closeReason: string | null = null;
-  /** Whether it was closed with `flush`. */
+  /** Whether the socket was closed with `flush`. */
   isFlushed = false;
   #handler: SocketHandler | null = null;
 
-  /** A connection with `remoteAddress`. */
+  /** Creates a socket that is connected to `remoteAddress`. */
   constructor(remoteAddress = "10.0.0.1:9") {
     this.remoteAddress = remoteAddress;
   }
@@ -61,7 +61,7 @@ export class ScriptedSocket implements Socket {
     view.fill(0xee);
   }
 
-  /** The other side hangs up. */
+  /** Simulates the other side closing the connection. */
   hangUp(): void {
     this.close("closed by the other side");
   }
@@ -71,19 +71,19 @@ export class ScriptedSocket implements Socket {
 export interface ScriptedDial {
   /** The dialled address. */
   readonly address: string;
-  /** Whether the dialling side has aborted it. */
+  /** Whether the dialling side has aborted the dial. */
   readonly isAborted: boolean;
-  /** Makes it succeed. */
+  /** Makes the dial succeed. */
   succeed(): ScriptedSocket;
-  /** Makes it fail. */
+  /** Makes the dial fail. */
   fail(reason: string): void;
-  /** Makes it fail with "connection refused". */
+  /** Makes the dial fail with "connection refused". */
   refuse(): void;
 }
 
-/** A network on which the test answers dials, and dials itself. */
+/** A network on which the test decides the outcome of outgoing dials, and creates incoming connections. */
 export class ScriptedNetwork implements Network {
-  /** Every {@link connect}, in order. */
+  /** One entry for each call of {@link connect}, in order. */
   readonly dials: ScriptedDial[] = [];
   #accept: (socket: Socket) => void = () => {};
 

@@ -15,7 +15,7 @@ const hosts = ["m1", "m2", "m3"];
 const addressOf = (host: string): string => `127.0.0.1:${7001 + hosts.indexOf(host)}`;
 const peers = Object.fromEntries(hosts.map((host) => [host, addressOf(host)]));
 
-/** Starts a machine with a shared port. `nodeOf` returns the options for its node of a cluster. */
+/** Starts a machine with a shared port. `nodeOf` returns the options for that machine's node in a given cluster. */
 async function machine(simulation: Simulation, host: string) {
   const platform = simulation.process(host).start();
   const port = await SharedPort.open(addressOf(host), platform);
@@ -48,7 +48,7 @@ Deno.test("shared port: two clusters and their clients stay separate", async () 
   });
 });
 
-Deno.test("shared port: allows one node per cluster, only at its own address, and closes a silent connection", async () => {
+Deno.test("shared port: rejects a second node of a cluster and a wrong listen address, and closes a silent connection", async () => {
   using simulation = new Simulation({ seed: 1 });
   await simulation.run(async () => {
     const { port, nodeOf } = await machine(simulation, "m1");
@@ -68,7 +68,7 @@ Deno.test("shared port: allows one node per cluster, only at its own address, an
   });
 });
 
-Deno.test("shared port: a controller and two groups on three machines, with one port each", async () => {
+Deno.test("shared port: a shard controller and two groups can run on three machines with one port per machine", async () => {
   using simulation = new Simulation({ seed: 2 });
   await simulation.run(async () => {
     const controllers = Object.values(peers);

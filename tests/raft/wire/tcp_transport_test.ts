@@ -17,15 +17,18 @@ import { freeAddress } from "../../support/free_ports.ts";
 
 /** Options of a {@link TalkingNode}. */
 interface TalkingNodeOptions {
-  /** The real clock by default. */
+  /** The node's clock. The default is the real clock. */
   readonly clock?: Clock;
   /** Limits that differ from the defaults. */
   readonly limits?: Partial<WireLimits>;
-  /** Distinguishes processes with the same member id; 0 by default. */
+  /** Distinguishes processes with the same member id. The default is 0. */
   readonly run?: number;
 }
 
-/** A member that consists only of a transport. It dials the configured address first, then the announced one. */
+/**
+ * A member that consists only of a transport. It dials a peer's configured address first, and then the address in that
+ * peer's hello.
+ */
 class TalkingNode implements AsyncDisposable {
   readonly transport: TcpTransport;
   readonly received: PeerMessage[] = [];
@@ -58,7 +61,7 @@ class TalkingNode implements AsyncDisposable {
     this.transport.start((message) => this.received.push(message), (peer) => this.gone.push(peer));
   }
 
-  /** The address on which it listens; empty before {@link listen}. */
+  /** The listening address, or "" until {@link listen} is called. */
   get address(): string {
     return this.#listener?.address ?? "";
   }
@@ -80,12 +83,12 @@ class TalkingNode implements AsyncDisposable {
     this.#listener?.close();
   }
 
-  /** Sends a message of this term. */
+  /** Sends a message with the given term. */
   say(to: string, term: number): void {
     this.transport.send({ type: "TimeoutNow", from: this.id, to, term });
   }
 
-  /** The terms that have arrived. */
+  /** The terms of the messages that have arrived. */
   get terms(): number[] {
     return this.received.map(({ term }) => term);
   }
@@ -102,7 +105,7 @@ function helloOf(hello: Partial<Hello>): Hello {
   return { ...anonymousHello, clusterName: "balsa", role: "peer", ...hello };
 }
 
-/** Nodes that know each other. */
+/** Starts two nodes that know each other's addresses. */
 async function pair(): Promise<{ a: TalkingNode; b: TalkingNode; addressOfB: string }> {
   const a = new TalkingNode("a");
   const b = new TalkingNode("b");
@@ -112,7 +115,7 @@ async function pair(): Promise<{ a: TalkingNode; b: TalkingNode; addressOfB: str
   return { a, b, addressOfB };
 }
 
-Deno.test("tcp transport: messages arrive both ways, in order, as they were sent", async () => {
+Deno.test("tcp transport: messages arrive unchanged and in order, in both directions", async () => {
   const { a, b } = await pair();
   await using _a = a;
   await using _b = b;
@@ -141,7 +144,7 @@ Deno.test("tcp transport: messages arrive both ways, in order, as they were sent
   assertEquals(b.received.find(({ type }) => type === "AppendEntries"), large);
 });
 
-Deno.test("tcp transport: entries received in one chunk are not overwritten by the next", async () => {
+Deno.test("tcp transport: entries received in one chunk are not overwritten by the next chunk", async () => {
   const { a, b } = await pair();
   await using _a = a;
   await using _b = b;
@@ -206,7 +209,7 @@ async function connectAsA(address: string): Promise<Deno.TcpConn> {
   return raw;
 }
 
-Deno.test("tcp transport: a wrong sender, wrong receiver or invalid frame closes the connection; an honest peer still works", async () => {
+Deno.test("tcp transport: a wrong sender, wrong receiver or invalid frame closes only the offending connection", async () => {
   const { a, b, addressOfB } = await pair();
   await using _a = a;
   await using _b = b;
@@ -237,11 +240,11 @@ Deno.test("tcp transport: a newer connection from a peer replaces the older one"
   assertEquals(await readToEnd(older), new Uint8Array(0));
   await newer.write(encodeMessageFrame({ type: "TimeoutNow", from: "a", to: "b", term: 5 }));
   await until(() => b.received.length === 1);
-  assertEquals(b.problems, [], "closing the older one is not reported");
+  assertEquals(b.problems, [], "closing the older connection is not reported");
   for (const raw of [older, newer]) raw.close();
 });
 
-Deno.test("tcp transport: an unknown member is answered at its announced address", async () => {
+Deno.test("tcp transport: replies to an unknown member go to the address in its hello", async () => {
   await using a = new TalkingNode("a");
   await using b = new TalkingNode("b");
   const addressOfB = await b.listen();
@@ -256,7 +259,7 @@ Deno.test("tcp transport: an unknown member is answered at its announced address
   assertEquals([b.terms, a.transport.reachedAt("b")], [[3], addressOfB]);
 });
 
-Deno.test("tcp transport: a member that announces a new address is answered there", async () => {
+Deno.test("tcp transport: when a member announces a new address, replies go to that address", async () => {
   await using a = new TalkingNode("a");
   await using b = new TalkingNode("b");
   a.addresses.set("b", freeAddress());
@@ -301,7 +304,7 @@ Deno.test("tcp transport: refresh drops the link to a former member once that me
   b.say("a", 2);
   await until(() => a.received.length === 1 && b.received.length === 1);
   a.transport.refresh(["a"]);
-  assertEquals(a.transport.reachedAt("b"), addressOfB, "it must be able to learn that it was removed");
+  assertEquals(a.transport.reachedAt("b"), addressOfB, "the former member must be able to learn that it was removed");
   b.addresses.set("a", freeAddress());
   b.transport.refresh(["a"]);
   await until(() => a.transport.connected("b") === undefined);
@@ -375,12 +378,15 @@ Deno.test("tcp transport: after disposal it neither sends nor receives", async (
   assertEquals(a.terms, []);
 });
 
-/** Node `a` on a manual clock, observing successive processes of member `b`. */
+/** Runs node `a` on a manual clock, to test when it considers successive processes of member `b` dead. */
 class DeathObserver implements AsyncDisposable {
   readonly #clock = new ManualClock();
   readonly a = new TalkingNode("a", { clock: this.#clock });
 
-  /** Starts a process of b, and exchanges messages with it until the connections count as long-lived. */
+  /**
+   * Starts a process of member `b`, exchanges messages with it, and advances the clock until the connections count as
+   * long-lived.
+   */
   async meet(run: number, address?: string): Promise<TalkingNode> {
     const b = new TalkingNode("b", { run });
     if (this.a.address === "") await this.a.listen();
@@ -409,7 +415,7 @@ Deno.test("tcp transport: a process is assumed dead only after both a clean clos
   const b = await observer.meet(1);
   b.stopListening();
   await until(() => a.problems.some((problem) => problem.includes("connection refused")));
-  assertEquals(a.gone, [], "its own connection is open");
+  assertEquals(a.gone, [], "the connection that the process opened is still open");
   await b.transport[Symbol.asyncDispose]();
   await until(() => a.gone.length > 0);
   assertEquals(a.gone, ["b"]);
@@ -419,11 +425,11 @@ Deno.test("tcp transport: a process is assumed dead only after both a clean clos
   await c.transport[Symbol.asyncDispose]();
   await until(() => other.a.problems.some((problem) => problem.startsWith("Lost the connection from b")));
   other.a.say("b", 2);
-  assertEquals(other.a.gone, [], "its port is open");
+  assertEquals(other.a.gone, [], "the port of the process is still open");
   c.stopListening();
 });
 
-Deno.test("tcp transport: a process that comes back is never assumed dead again, but its successor can be", async () => {
+Deno.test("tcp transport: a process is assumed dead at most once, and this limit resets when the member restarts", async () => {
   await using observer = new DeathObserver();
   const { a } = observer;
   const address = freeAddress();
@@ -445,7 +451,7 @@ Deno.test("tcp transport: a closed port is ignored unless it is the process's an
   await using observer = new DeathObserver();
   const { a } = observer;
   const address = freeAddress();
-  // This imitates a proxy in between that has exited.
+  // Dial a different address from the announced one, to imitate a proxy that exits along with the process.
   a.addresses.set("b", address.replace("127.0.0.1", "localhost"));
   const b = await observer.meet(1, address);
   await b[Symbol.asyncDispose]();
