@@ -76,9 +76,9 @@ export class Barrier {
    * have entered. With any other code, it has not entered.
    */
   async enter(options: CallOptions = {}): Promise<void> {
-    if (this.#round !== null) throw this.#invalid("enter", "this participant has entered; leave first");
+    if (this.#round !== null) throw this.#invalid("enter", "this participant has already entered; leave first");
     const attempt = `enter barrier ${JSON.stringify(this.name)}`;
-    const timeoutReason = "the others have not entered";
+    const timeoutReason = "the other participants have not entered";
     let hasEntered = false;
     try {
       this.#round = await poll(this.#clerk, { ...options, attempt, timeoutReason }, async (limits) => {
@@ -99,7 +99,7 @@ export class Barrier {
     const round = this.#round;
     if (round === null) throw this.#invalid("leave", "this participant has not entered");
     const attempt = `leave barrier ${JSON.stringify(this.name)}`;
-    const timeoutReason = "the others have not left";
+    const timeoutReason = "the other participants have not left";
     let hasLeft = false;
     await poll(this.#clerk, { ...options, attempt, timeoutReason }, async (limits) => {
       if (!hasLeft) await this.#clerk.delete(this.#ownKey, limits);

@@ -131,7 +131,7 @@ export function callFailure({ outcome, reason, message, cause }: CallError, item
   }
   return new ClerkError(
     "unknown",
-    `Cannot tell whether the call to ${text} was executed: ${message}; read it to find out`,
+    `Cannot tell whether the call to ${text} was executed: ${message}; read the data to find out`,
     options,
   );
 }
