@@ -1,5 +1,6 @@
 /**
- * A chat: users on one server's page talk to users on the others, and no message is lost when a server fails.
+ * A chat with three servers. Users can talk to each other whichever server they use, and no message is lost when a
+ * server fails.
  *
  *     deno task example chat
  *     open http://127.0.0.1:8001 and http://127.0.0.1:8002
@@ -24,7 +25,7 @@ const chat = await replicate({
   },
 });
 
-/** Yields all messages as server-sent events: immediately, and after each new message. */
+/** Yields all messages as server-sent events, once at the start and again after each new message. */
 async function* events(): AsyncGenerator<string> {
   for await (const messages of chat.follow((state) => state.messages)) yield `data: ${JSON.stringify(messages)}\n\n`;
 }

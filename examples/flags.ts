@@ -1,5 +1,5 @@
 /**
- * Feature flags: toggle one on a page, and every program sees the change immediately, without polling.
+ * Feature flags. Toggle a flag on a web page, and every program sees the change immediately, without polling.
  *
  *     deno task example flags
  *     open http://127.0.0.1:8001 and http://127.0.0.1:8002
@@ -30,7 +30,7 @@ async function follow(): Promise<void> {
 }
 follow().catch((error) => console.error(`${id} is disconnected and keeps its last known flags: ${error.message}`));
 
-/** Yields the flags as server-sent events: immediately, and after each change. */
+/** Yields the flags as server-sent events, once at the start and again after each change. */
 async function* events(): AsyncGenerator<string> {
   for await (const on of flags.follow((state) => [...state.on])) yield `data: ${JSON.stringify(on)}\n\n`;
 }

@@ -1,6 +1,6 @@
 /**
- * A webhook queue: submit a job to any node. It is sent when due, and retried with exponential backoff until it is
- * accepted.
+ * A webhook queue. Submit a job to any node. The webhook is sent when it is due, and retried with exponential backoff
+ * until the receiver accepts it.
  *
  *     deno task example jobs
  *     curl 127.0.0.1:8001 -d '{ "url": "http://127.0.0.1:8001/echo", "body": "hello", "inMs": 3000 }'
@@ -17,7 +17,7 @@ interface Job {
 const [id = "n1"] = Deno.args;
 const peers: Record<string, string> = { n1: "127.0.0.1:7001", n2: "127.0.0.1:7002", n3: "127.0.0.1:7003" };
 
-/** If a node dies while sending a job, another node retries it after this timeout. */
+/** If a node dies while sending a job, another node retries the job after this timeout. */
 const visibilityTimeoutMs = 30_000;
 const maxBackoffMs = 3_600_000;
 
@@ -26,7 +26,7 @@ const queue = await replicate({
   listen: peers[id] ?? "",
   peers,
   dataDir: `./data/jobs/${id}`,
-  // Jobs are sorted by due time, because each key starts with it.
+  // Jobs are sorted by due time, because each key starts with the due time.
   state: () => ({ count: 0, jobs: new ReplicatedMap<string, Job>() }),
   commands: {
     add(state, { url, body, inMs = 0 }: { url: string; body: string; inMs?: number }) {
@@ -56,7 +56,7 @@ const queue = await replicate({
 });
 
 async function work(): Promise<void> {
-  // A read does not write to the log, so check the next due time first.
+  // Check the next due time with a read first, because a read, unlike `take`, does not write to the log.
   const next = await queue.read(({ jobs }) => jobs.keys().next().value ?? "never");
   const job = parseInt(next) <= Date.now() ? await queue.call.take() : null;
   if (job === null) return await new Promise((resolve) => setTimeout(resolve, 200));

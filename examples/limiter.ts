@@ -1,5 +1,5 @@
 /**
- * A rate limiter: ten requests in ten seconds for each client, across three web servers.
+ * A rate limiter that allows each client ten requests in ten seconds, counted across three web servers.
  *
  *     deno task example limiter
  *     for i in 1 2 3 4 5 6; do curl 127.0.0.1:8001; curl 127.0.0.1:8002; done
@@ -19,7 +19,7 @@ const limiter = await replicate({
   dataDir: `./data/limiter/${id}`,
   state: () => ({ clients: new ReplicatedMap<string, { count: number; endMs: number }>() }),
   commands: {
-    /** Counts a request, and returns how long the client must wait; 0 if it need not. */
+    /** Counts a request. Returns how many milliseconds the client must wait, or 0 if the request is allowed. */
     count({ clients }, client: string) {
       let window = clients.get(client) ?? { count: 0, endMs: 0 };
       if (window.endMs <= Date.now()) window = { count: 0, endMs: Date.now() + windowMs };

@@ -1,6 +1,6 @@
 /**
  * `deno task example NAME`: runs `examples/NAME.ts` as three processes, n1, n2 and n3, as if on three machines. Ctrl-C
- * stops them. Their state is kept in `data/` for the next run. If you kill one, the others keep serving.
+ * stops them. Their state is kept in `data/` for the next run. If you kill one process, the other two keep serving.
  */
 const [name = ""] = Deno.args;
 const program = new URL(`${name}.ts`, import.meta.url);

@@ -1,6 +1,6 @@
 /**
- * The process of one node, for `balsa start` or for a shard group. It needs no third-party package, and permissions
- * only for its ports and its directory.
+ * The process of one node, for `balsa start` or for a shard group. It uses no third-party package, and needs
+ * permissions only for its ports and its directory.
  *
  * @module
  */

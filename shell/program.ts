@@ -1,5 +1,5 @@
 /**
- * The command line of `balsa`: one tree of commands, made from one table.
+ * The command line of `balsa`. It builds the tree of commands from a single table.
  *
  * @module
  */
@@ -77,7 +77,7 @@ export async function runProgram(
   const places = new Map<string, string>();
   try {
     const line = withSettings(root, words, sources, (text) => output.note(text), places);
-    // Otherwise the parser would report the options of an unknown command, instead of the command.
+    // Report an unknown command here. Otherwise the parser would complain about the command's options instead.
     const [first = ""] = line.rest;
     if (line.names.length === 0 && /^[^-]/.test(first)) {
       throw unknownCommand(

@@ -11,7 +11,7 @@ const root = new URL("../", import.meta.url);
 
 /** A code block marked `ts`. */
 interface Example {
-  /** Its location, as `file:line`. */
+  /** The block's location, as `file:line`. */
   readonly place: string;
   readonly code: string;
 }

@@ -1,4 +1,7 @@
-/** The stand-ins for `@std` packages behave like the real ones in the part that Balsa uses: these tests pass with both. */
+/**
+ * Tests that the stand-ins for `@std` packages behave like the real packages in the features that Balsa uses. These
+ * tests pass with both.
+ */
 import {
   assert,
   assertAlmostEquals,
@@ -119,7 +122,7 @@ Deno.test("@std/assert: assertRejects fails where it should", async () => {
   await assertRejects(ofOtherClass, AssertionError, 'to be instance of "Odd", but was "Error"');
 });
 
-Deno.test("@std/encoding: hex and base64", () => {
+Deno.test("@std/encoding: encodes and decodes hex, and decodes base64", () => {
   const bytes = new Uint8Array([0, 1, 127, 128, 255]);
   assertEquals(encodeHex(bytes), "00017f80ff");
   assertEquals(decodeHex("00017F80ff"), bytes);
@@ -132,7 +135,7 @@ Deno.test("@std/encoding: hex and base64", () => {
   assertThrows(() => decodeBase64("QU\nJ"), TypeError);
 });
 
-Deno.test("@std/cli: unicodeWidth", () => {
+Deno.test("@std/cli: unicodeWidth returns the width of a string in terminal columns", () => {
   const widths = {
     "": 0,
     "key": 3,

@@ -1,6 +1,7 @@
 /**
- * The stand-in for `@cliffy/command` behaves like the real package in the part that Balsa uses: these tests pass with both. The last
- * tests check that `without_jsr/config.ts` selects the stand-ins only when they are needed.
+ * Tests that the stand-in for `@cliffy/command` behaves like the real package in the features that Balsa uses. These
+ * tests pass with both. The last tests check that `without_jsr/config.ts` selects the stand-ins only when they are
+ * needed.
  */
 import { Command, ValidationError } from "@cliffy/command";
 import { CompletionsCommand } from "@cliffy/command/completions";
@@ -16,10 +17,13 @@ import {
 import { beforeEach, describe, it } from "@std/testing/bdd";
 import { stripVTControlCharacters } from "node:util";
 
-/** The calls of the actions of {@link program}, in order: the command's name, its options and its arguments. */
+/**
+ * The recorded calls of {@link program}'s actions, in order. Each has the command's name, its options and its
+ * arguments.
+ */
 type Calls = unknown[][];
 
-/** Builds a command tree as the shell does: from strings that are not literal types. */
+/** Builds a command tree in the same way as the shell, from strings that do not have literal types. */
 function program(calls: Calls): Command {
   const leaf = (name: string, description: string, definitions?: string): Command => {
     const command = new Command().description(description);
@@ -167,7 +171,7 @@ describe("Command", () => {
     const get = await printedBy(() => balsa.parse(["get", "--help"]));
     assertMatch(get, /Usage: +balsa get <key>/);
     assertMatch(get, /Read a key +balsa get color/);
-    // Use a new tree: the real help command keeps showing the first page that was requested.
+    // Use a new tree, because the real help command keeps showing the first page that was requested.
     assertEquals(await printedBy(() => program(calls).parse(["help", "get"])), get);
     const nodeHelp = await printedBy(() => balsa.parse(["node", "-h"]));
     assertMatch(nodeHelp, /Usage: +balsa node --id <id>/);
@@ -195,7 +199,7 @@ describe("Command", () => {
     assertArrayIncludes(get?.getOptions().map((option) => option.name) ?? [], ["json", "servers"]);
   });
 
-  it("exits after a usage error, without throwErrors", async () => {
+  it("exits after a usage error if throwErrors was not called", async () => {
     const { exit } = Deno;
     const { error } = console;
     const errors: unknown[] = [];

@@ -1,7 +1,10 @@
 /**
- * Prints the flag that makes Deno use this folder's stand-ins if JSR cannot be reached, and nothing otherwise: `deno
- * run $(deno run -qA without_jsr/config.ts) …`. Packages that are already in Deno's cache need no network. With the
- * argument `shell`, it checks only the shell's packages, not those of the tests.
+ * Prints the flag that makes Deno use this folder's stand-ins if JSR cannot be reached. Otherwise, it prints nothing.
+ *
+ * Usage: `deno run $(deno run -qA without_jsr/config.ts) …`
+ *
+ * The stand-ins are not needed if the real packages are already in Deno's cache. With the argument `shell`, the script
+ * checks only the packages that the shell needs, not the packages that the tests need.
  */
 const shellPackages = [
   "jsr:@cliffy/command@^1.2.0",

@@ -1,9 +1,9 @@
 /**
  * connect: a proxy for `Deno.openKv`, on the same machine as the program.
  *
- * Deno retries a write when a connection breaks or a server fails, and the protocol does not mark it as a retry. The
- * proxy therefore must not fail independently of the program, so it runs on the same machine. It gives each write a
- * sequence number for deduplication, and tries the nodes in turn until the write succeeds.
+ * Deno retries a write when a connection breaks or a server fails, and the protocol does not mark the write as a retry.
+ * The proxy therefore must not fail independently of the program, so both run on the same machine. The proxy gives each
+ * write a sequence number for deduplication, and tries the nodes in turn until the write succeeds.
  *
  * @module
  */
@@ -34,7 +34,7 @@ export const connectCommand: Command<Output> = {
   run,
 };
 
-/** Milliseconds that calls in flight have to finish when the process stops. */
+/** Grace period, in milliseconds, for calls that are in flight when the process stops. */
 const drainMs = 1_000;
 
 /** Serves until Ctrl-C or SIGTERM, or until the given program exits. Returns the exit code. */
@@ -75,7 +75,7 @@ async function run(output: Output, flags: Flags, words: readonly string[]): Prom
   }, gateway.handle);
   const shutDown = (): void => {
     void server.shutdown();
-    // Watches never finish.
+    // A watch never finishes by itself, so abort the remaining requests after the grace period.
     Deno.unrefTimer(setTimeout(() => stop.abort(), drainMs));
   };
   if (program !== undefined) {

@@ -36,7 +36,7 @@ export const demoCommand: Command<Output> = {
   run: (output) => runDemo(output),
 };
 
-/** Runs the tour; returns {@link exitFailed} if a claim was wrong. */
+/** Runs the tour. Returns {@link exitFailed} if one of the claims that the tour checks is false. */
 export async function runDemo(output: Output): Promise<number> {
   const start = performance.now();
   const narrator = new Narrator(output);

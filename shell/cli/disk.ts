@@ -77,7 +77,7 @@ async function verify(output: Output, flags: Flags, directories: readonly string
 
 /**
  * Prints the meta file, the segments and their records, the snapshots and the sync marker. Returns {@link exitFailed}
- * on damage.
+ * if the directory is damaged.
  */
 async function inspect(output: Output, flags: Flags, [directory = ""]: readonly string[]): Promise<number> {
   const report = await inspectDataDirectory(directory);
@@ -163,7 +163,10 @@ function describeRange([first, last]: readonly [number, number]): string {
   return first === last ? `${first}` : `${first} to ${last}`;
 }
 
-/** Starts a new cluster from one node's data. Without `--accept-loss`, only prints the effect and returns {@link exitUsage}. */
+/**
+ * Starts a new cluster from one node's data. Without `--accept-loss`, it only prints what would change and returns
+ * {@link exitUsage}.
+ */
 async function recover(output: Output, flags: Flags, [directory = ""]: readonly string[]): Promise<number> {
   if (!flags.isSet("acceptLoss")) {
     output.note(await describeRecovery(directory));

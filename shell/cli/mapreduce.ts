@@ -214,8 +214,8 @@ class Interrupt implements Disposable {
   }
 
   /**
-   * Throws if a signal has arrived. The output is either complete or absent, because a single rename creates its
-   * directory.
+   * Throws if a signal has arrived. The job's output is either complete or absent, because a single rename creates the
+   * output directory.
    */
   throwIfAny(output: string): void {
     if (!this.signal.aborted) return;

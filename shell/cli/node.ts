@@ -47,7 +47,7 @@ export const nodeCommand: Command<Output> = {
       : runInForeground(readNodeSettings(flags), (options) => KvServer.start(options)),
 };
 
-/** Flags whose names differ from those of their options. */
+/** Maps a server option to its command-line flag, for the options whose flag has a different name. */
 const flagsOf: Readonly<Record<string, string>> = { dataDir: "--data", tls: "--tls-cert" };
 
 /** Checks whether the node could start, without starting it. */

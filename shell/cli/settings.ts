@@ -13,7 +13,7 @@
  * for `.env` files: surrounding quotes and a trailing comment are stripped, even if the program that set the variable
  * left them in.
  *
- * Flags that select keys or accept a loss work on the command line only.
+ * Flags that select keys or accept data loss can only be given on the command line.
  *
  * @module
  */
@@ -28,7 +28,7 @@ import { didYouMean, UsageError } from "../common/failure.ts";
 export interface SettingsSources {
   /** Returns an environment variable. */
   readonly variable: (name: string) => string | undefined;
-  /** Returns the names of all readable environment variables; none by default. */
+  /** Returns the names of all readable environment variables. The default returns an empty list. */
   readonly variables?: () => readonly string[];
   /** Returns the text of a file; throws if it cannot be read. */
   readonly readFile: (path: string) => string;
@@ -69,8 +69,9 @@ interface Setting {
 }
 
 /**
- * Returns the command line with a flag added for each setting that it does not override. Warns through `note` about
- * variables that look like misspelt settings. Stores the source of each setting in `places`, keyed by flag.
+ * Returns the command line with a flag added for each setting that the user did not type. Calls `note` with a warning
+ * for each environment variable that looks like a misspelt setting. Stores the source of each setting in `places`,
+ * keyed by flag.
  */
 export function withSettings(
   root: Parser,
@@ -117,7 +118,7 @@ function variableOf(name: string): string {
   return `BALSA_${name.toUpperCase().replaceAll("-", "_")}`;
 }
 
-/** Returns the value of a variable. An empty one counts as not set, as with other programs. */
+/** Returns the value of an environment variable. An empty variable counts as unset, as in other programs. */
 function variable(name: string, sources: SettingsSources): Setting | undefined {
   const written = sources.variable(name)?.trim() ?? "";
   if (written === "") return undefined;
@@ -128,8 +129,8 @@ function variable(name: string, sources: SettingsSources): Setting | undefined {
 }
 
 /**
- * Warns about variables that look like a typo for a setting. Other variables may belong to other programs, or to
- * Kubernetes.
+ * Warns about environment variables that look like a misspelt setting. Other unknown variables are ignored, because
+ * they may belong to other programs or to Kubernetes.
  */
 function warnOfMisspelt(names: ReadonlySet<string>, sources: SettingsSources, note: (text: string) => void): void {
   const known = new Set([...names, "config", "lock-token"].map(variableOf));
@@ -143,7 +144,7 @@ function warnOfMisspelt(names: ReadonlySet<string>, sources: SettingsSources, no
 /** Flags that change only a command's output, not its effect. */
 const outputFlags = ["--json", "--consistency", "--check"];
 
-/** Returns the options of a command that are settings. */
+/** Returns those options of a command that can also be set in the environment or in the settings file. */
 function settingsOf(command: Parser, path: string): ParserOption[] {
   // A sharded store has the same commands.
   const call = path.replace(/^shards /, "");
@@ -164,7 +165,8 @@ function allSettings(command: Parser, path: string): Set<string> {
 function flagOf({ name, typeDefinition = "" }: ParserOption, setting: Setting, sources: SettingsSources): string[] {
   const { value, written, place } = setting;
   if (typeDefinition !== "") {
-    // Earlier releases treated quotes and comments as part of the name, and created a directory with that name.
+    // Earlier releases treated quotes and comments as part of the value, and so created a directory whose name contains
+    // them.
     if (typeDefinition.startsWith("<directory") && written !== value && sources.isDirectory?.(written)) {
       throw new UsageError(
         `Cannot use ${place}: it means the directory ${value}, but a directory named ${written} exists, created by an earlier ` +
@@ -244,7 +246,7 @@ function readValue(written: string, rules: QuoteRules, complain: (problem: strin
   );
 }
 
-/** `["HOST:PORT", "HOST:PORT"]` means the same as `"HOST:PORT,HOST:PORT"`. */
+/** Parses an array of strings. `["HOST:PORT", "HOST:PORT"]` means the same as `"HOST:PORT,HOST:PORT"`. */
 function readArray(written: string, complain: (problem: string) => never): string {
   const items: string[] = [];
   let rest = written.slice(1).trimStart();

@@ -1,6 +1,6 @@
 /**
- * shards …: commands for a sharded store. Its key and token commands are the same as a single cluster's. This module
- * adds the commands that start its servers and reassign shards.
+ * shards …: commands for a sharded store. The commands for keys and for access tokens are the same as for a single
+ * cluster. This module adds the commands that start servers and reassign shards.
  *
  * @module
  */
@@ -262,7 +262,7 @@ async function client(servers: readonly string[], number: number, load: Load): P
   }
 }
 
-/** Runs the demo. Returns {@link exitFailed} if a claim was wrong. */
+/** Runs the demo. Returns {@link exitFailed} if one of the claims that the demo checks is false. */
 async function demonstrate(output: Output): Promise<number> {
   const narrator = new Narrator(output);
   const dataDir = await Deno.makeTempDir({ prefix: "balsa-shards-demo-" });

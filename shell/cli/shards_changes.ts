@@ -23,7 +23,7 @@ import { WaitingNotice } from "../common/waiting.ts";
 export interface ControllerTarget {
   /** Addresses of the controller's servers. */
   readonly servers: readonly string[];
-  /** Timeout of the command in milliseconds, or null. */
+  /** Timeout of the command in milliseconds, or null if the user did not give one. */
   readonly timeoutMs: number | null;
   /** Number of shards, if this command creates the store; null for the default. */
   readonly shardCount?: number | null;
@@ -45,16 +45,16 @@ interface ChangeLimits {
   readonly onWaiting: (waits: readonly GroupWait[]) => void;
 }
 
-/** Default timeout for the controller and for the servers of a joining group, in milliseconds. */
+/** Default timeout, in milliseconds, of calls to the controller and to the servers of a joining group. */
 const defaultTimeoutMs = 10_000;
 
-/** Polling interval while the controller recovers, in milliseconds. */
+/** Polling interval, in milliseconds, while the controller recovers. */
 const recoveryPollMs = 200;
 
-/** How long to wait for a group that left earlier to confirm that it is no longer needed, in milliseconds. */
+/** Timeout, in milliseconds, for confirming that a group that left earlier is no longer needed. */
 const neededMs = 2_000;
 
-/** How long a departed group may take to notify other groups of the data that they can delete, in milliseconds. */
+/** Timeout, in milliseconds, for a departed group to notify the other groups which data they can delete. */
 const releaseMs = 5_000;
 
 /** Shows the configuration, groups, sizes and pending transfers. Returns the exit code. */
@@ -75,7 +75,7 @@ export async function showShards(target: ControllerTarget, withEach: boolean): P
   });
 }
 
-/** Describes the stores that the addresses lead to, and what to do. */
+/** Lists the stores that were found at the given addresses, and advises the operator what to do. */
 function severalStoresText(stores: readonly FoundStore[], shown: string): string {
   const lines = stores.map(({ store, servers, isSuperseded }) => {
     const state = isSuperseded ? "replaced by a restored store" : store === shown ? "shown above" : "another store";
@@ -87,7 +87,10 @@ function severalStoresText(stores: readonly FoundStore[], shown: string): string
   return [`These addresses lead to ${stores.length} sharded stores:`, ...lines, advice].join("\n");
 }
 
-/** Makes an empty controller fetch the configurations from the groups, and waits until it has the latest one. */
+/**
+ * Makes an empty controller fetch the configurations from the groups, and waits until the controller has the latest
+ * configuration.
+ */
 export async function recoverController(target: ControllerTarget): Promise<void> {
   const { output, asJson } = target;
   await withController(target, async (controller, limits) => {
@@ -139,14 +142,17 @@ export async function changeShards(
   });
 }
 
-/** Returns whether other groups still need the servers of a departed group, for example after an interrupted leave. */
+/**
+ * Returns whether other groups still need the servers of a departed group, for example because `shards leave` was
+ * interrupted.
+ */
 async function isStillNeeded(controller: ShardController, group: number): Promise<boolean> {
   const known = (await controller.query())?.known[group];
   if (known === undefined || known.givenUpAt > 0) return false;
   return await controller.passedOn(group, { timeoutMs: neededMs }).then(() => false, () => true);
 }
 
-/** Abandons a group. Unless the loss is accepted, only prints what would be lost. Returns the exit code. */
+/** Abandons a group. If `isLossAccepted` is false, it only prints what would be lost. Returns the exit code. */
 export async function giveUpGroup(target: ControllerTarget, group: number, isLossAccepted: boolean): Promise<number> {
   const { output, asJson } = target;
   return await withController(target, async (controller, limits) => {
@@ -220,7 +226,8 @@ async function withController<Result>(
     return await run(controller, {
       timeoutMs: timeoutMs ?? defaultTimeoutMs,
       onWaiting: (waits) => {
-        // Byte counts are left out of `kind`, so that mere progress is shown only on a terminal.
+        // Byte counts are left out of `kind`, so that an update that changes only the counts is shown only on a
+        // terminal.
         const kind = waits.map((wait) => `${wait.group} ${wait.for} ${wait.reason}`).join();
         if (waits.length > 0) show(kind, waitingText(waits).replaceAll("\n", "; "));
       },

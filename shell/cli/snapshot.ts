@@ -138,7 +138,7 @@ async function save(output: Output, flags: Flags, [file = ""]: readonly string[]
   else output.result(`Saved ${describe(saved)} from ${saved.node} in ${file}`);
 }
 
-/** Shows the number of bytes saved so far on a terminal. */
+/** Calls `run`, and shows the number of bytes saved so far if standard error is a terminal. */
 async function withProgress<Result>(
   output: Output,
   run: (onProgress: (bytes: number) => void) => Promise<Result>,

@@ -1,5 +1,5 @@
-/**
- * tls init: creates certificates for a small cluster with `openssl`: an authority, and one certificate for each node and for clients.
+ * tls init: uses `openssl` to create the certificates of a small cluster: a certificate authority, one certificate for
+ * each node, and one certificate for clients.
  * docs/tls.md shows the same commands.
  *
  * @module
@@ -53,12 +53,12 @@ interface CertificateOptions {
  */
 const curve = ["-pkeyopt", "ec_paramgen_curve:P-256", "-pkeyopt", "ec_param_enc:named_curve"];
 
-/** Names that clients on a node's own machine dial. */
+/** Host names and addresses that a client uses to reach a node on the same machine. */
 const localNames = ["DNS:localhost", "IP:127.0.0.1", "IP:::1"];
 
 /**
- * Creates `.crt` and `.key` for `ca`, for each node, and for `client`. Keeps existing files, so that a node can be added later.
- * Returns the names that it created.
+ * Creates a `.crt` file and a `.key` file for `ca`, for each node, and for `client`. Keeps existing files, so that a
+ * node can be added later. Returns the names of the certificates that were created.
  */
 export async function makeCertificates({ directory, peers, days }: CertificateOptions): Promise<string[]> {
   await Deno.mkdir(directory, { recursive: true, mode: 0o700 });
@@ -84,7 +84,10 @@ export async function makeCertificates({ directory, peers, days }: CertificateOp
   return made;
 }
 
-/** Returns whether a certificate and its key exist. Throws if only one does: replacing it could lock nodes out. */
+/**
+ * Returns whether a certificate and its key exist. Throws if only one of the two files exists, because replacing that
+ * file could lock nodes out of the cluster.
+ */
 async function pairExists(directory: string, name: string): Promise<boolean> {
   const files = [`${directory}/${name}.crt`, `${directory}/${name}.key`];
   const found = await Promise.all(files.map((file) => Deno.lstat(file).then(() => true, () => false)));

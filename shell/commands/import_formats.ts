@@ -3,15 +3,15 @@
  *
  * | format | keys and values |
  * |---|---|
- * | Balsa | `{"key":…,"value":…}`, or `"bytes"` in hexadecimal; from `scan --json` also with a version |
- * | `Deno.openKv` | `{"openKv":…}` with the key as Deno encodes it, one character for each byte; see `transfer.ts` |
+ * | Balsa | `{"key":…,"value":…}`, or `"bytes"` in hexadecimal; lines from `scan --json` also have a version |
+ * | `Deno.openKv` | `{"openKv":…}` with the key as Deno encodes it (one character per byte); see `transfer.ts` |
  * | etcd | `etcdctl get -w json`: the whole response, or its entries; keys and values in base64 |
  * | Consul | `consul kv export`, or the response of `/v1/kv/?recurse`; values in base64 |
- * | an object | one object whose members are the keys |
+ * | an object | a single JSON object that maps keys to values |
  * | CSV | two columns (RFC 4180), separated by commas or semicolons, with or without the header `key,value` |
  *
- * JSON values may be in an array or concatenated, and may span any number of lines. An unknown field is rejected by
- * name, because it would be lost. Each format is recognized by fields that are unique to it.
+ * JSON values may be in an array or concatenated, and may span any number of lines. An unknown field causes an error
+ * that names the field, because its data would be lost. Each format is recognized by fields that are unique to it.
  *
  * @module
  */
@@ -49,14 +49,14 @@ export async function* textBytes(stream: ReadableStream<Uint8Array>): AsyncGener
   else yield* all();
 }
 
-/** A key to put. */
+/** An entry to import. */
 export type ImportedEntry =
   | { readonly key: string; readonly value: string | Uint8Array }
   | { readonly openKv: OpenKvEntry };
 
 /** Reads a file, line by line. */
 export interface ImportReader {
-  /** Name of the file's format; "" for Balsa's own. */
+  /** Name of the file's format, or "" for Balsa's own format. */
   readonly form: string;
   /** Notes for the user about data that could not be imported. */
   readonly remarks: readonly string[];
@@ -66,7 +66,7 @@ export interface ImportReader {
   end(): ImportedEntry[];
 }
 
-/** Chooses a reader from the file's first non-blank line, `text`, whose number is `line`. */
+/** Chooses a reader for a file. `text` is the file's first non-blank line, and `line` is its line number. */
 export function readerFor(text: string, line: number): ImportReader {
   return /^\s*[[{]/.test(text) ? new JsonReader(line) : new CsvReader(line);
 }
@@ -78,14 +78,14 @@ function lineError(line: number, problem: string): CommandFailed {
 /** An unparsed JSON value. */
 interface RawValue {
   readonly text: string;
-  /** The line on which it starts. */
+  /** The number of the line on which the value starts. */
   readonly line: number;
   readonly isInArray: boolean;
 }
 
 /** Splits text into its JSON values, which are concatenated or in an array. */
 class JsonValues {
-  /** The line that was read last. */
+  /** The number of the line that was read last. */
   line: number;
   /** The preceding lines of an unfinished value. */
   #pendingLines: string[] = [];
@@ -163,7 +163,7 @@ interface ForeignForm {
   readonly marks: readonly string[];
   /** All fields that an entry may have. */
   readonly members: readonly string[];
-  /** Fields that Balsa cannot store, each with the note to print if it was set. */
+  /** Fields that Balsa cannot store. Each maps to the note that is printed if an entry has that field. */
   readonly lost: Readonly<Record<string, string>>;
   readonly read: (members: Members) => { readonly key: unknown; readonly value: unknown };
 }
@@ -195,7 +195,8 @@ const foreignForms: readonly ForeignForm[] = [
 /** Decodes base64 to a string if it is valid UTF-8, otherwise to bytes. Returns null if `text` is not base64. */
 function fromBase64(text: unknown): string | Uint8Array | null {
   if (typeof text !== "string") return null;
-  // `decodeBase64` rejects the line breaks that encoders insert, and accepts wrong padding, a sign of a truncated value.
+  // `decodeBase64` rejects the line breaks that encoders insert. It also accepts wrong padding, which indicates a
+  // truncated value.
   const digits = text.replace(/[\t\n\f\r ]/g, "");
   const isComplete = digits.endsWith("=") ? digits.length % 4 === 0 : digits.length % 4 !== 1;
   if (!isComplete || !/^[A-Za-z\d+/]*={0,2}$/.test(digits)) return null;
@@ -216,7 +217,7 @@ class JsonReader implements ImportReader {
   /** For each note about a dropped field, the number of affected entries. */
   readonly #lost = new Map<string, number>();
   readonly #remarks: string[] = [];
-  /** Entries on the line where an array starts. They are discarded if the array is never closed. */
+  /** Entries from the line on which an array starts. They are held back, and discarded if the array is never closed. */
   readonly #held: ImportedEntry[] = [];
   /** An object without a `key` field, which may be a map of keys to values. */
   #object: RawValue | null = null;
@@ -358,13 +359,14 @@ function isHex(text: unknown): text is string {
   return typeof text === "string" && text.length % 2 === 0 && !/[^\da-f]/.test(text);
 }
 
-/** Returns a line for `export`. */
+/** Formats an entry as a line of `export` output. */
 export function keyLine({ key, value }: Pick<RangeEntry, "key" | "value">): string {
   return JSON.stringify(typeof value === "string" ? { key, value } : { key, bytes: encodeHex(value) });
 }
 
 /**
- * Returns an `export` line for a `Deno.openKv` entry. Its key and value are both typed, so they keep Deno's encoding.
+ * Formats a `Deno.openKv` entry as a line of `export` output. The key and the value are typed data, so both stay in
+ * Deno's encoding.
  */
 export function openKvLine({ key, data, encoding, expiresAtMs }: OpenKvEntry): string {
   return JSON.stringify({ openKv: key, [encoding]: encodeHex(data), ...(expiresAtMs === 0 ? {} : { expiresAtMs }) });
@@ -412,7 +414,7 @@ class CsvReader implements ImportReader {
     this.#line++;
     if (this.#pendingLines.length === 0) this.#firstLine = this.#line;
     this.#pendingLines.push(text);
-    // Quotes come in pairs, including escaped ones.
+    // Quotes come in pairs, even when escaped, so an odd number of them opens or closes a multi-line cell.
     if (text.split('"').length % 2 === 0) this.#isQuoted = !this.#isQuoted;
     if (this.#isQuoted) return [];
     const row = this.#pendingLines.join("\n");
@@ -479,8 +481,8 @@ function isHeader(cells: readonly string[]): boolean {
 }
 
 /**
- * Splits a row into cells, dropping trailing empty ones after the second, which spreadsheets add. Returns null for a
- * misplaced quote.
+ * Splits a row into cells. Drops empty cells at the end of the row beyond the first two, because spreadsheets add such
+ * cells. Returns null if a quote is misplaced.
  */
 function cellsOf(row: string, delimiter: string, isSpaced = false): string[] | null {
   const cells: string[] = [];

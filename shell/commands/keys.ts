@@ -30,7 +30,7 @@ import {
 /** The values of `--consistency`; the first is the default. */
 const consistencies = ["linearizable", "lease", "stale"] as const satisfies readonly Consistency[];
 
-/** The commands on single keys, scan and sizes. */
+/** The commands that act on a single key, plus `scan` and `sizes`. */
 export const singleKeyCommands: readonly ShellCommand[] = [
   {
     name: "get",
@@ -194,7 +194,8 @@ async function readInput({ stdinIsFree, output }: ShellContext, isImplicit: bool
       throw new CommandFailed(`Cannot read the value: it has more than ${maxValueBytes} bytes`);
     }
   }
-  // Probably unintended: an unset shell variable expands to nothing, and most programs spawn children with empty input.
+  // Empty input is probably unintended. An unset shell variable expands to no argument, and most programs start child
+  // processes with empty input.
   if (length === 0) {
     throw new UsageError('Missing argument: value; standard input is empty, too; write "" for the empty value');
   }
@@ -206,7 +207,7 @@ async function readInput({ stdinIsFree, output }: ShellContext, isImplicit: bool
   }
 }
 
-/** Default limit of scan on a terminal; there is none for pipes and files. */
+/** Default `--limit` of `scan` on a terminal. Output to a pipe or a file is unlimited. */
 const terminalLimit = 100;
 
 /** `cas KEY EXPECTED VALUE`, `cas --absent KEY VALUE` or `cas --version N KEY VALUE`; fails unless the condition holds. */
@@ -261,7 +262,10 @@ async function increment(context: ShellContext, flags: Flags, words: readonly st
   context.output.result(flags.isSet("json") ? JSON.stringify({ key, value: sum }) : String(sum));
 }
 
-/** `scan`: prints entries in order, as a table on a terminal, elsewhere as `key TAB value` or JSON Lines. */
+/**
+ * `scan`: prints entries in key order. A terminal gets a table, and other outputs get `key TAB value` lines or JSON
+ * Lines.
+ */
 async function scan(context: ShellContext, flags: Flags): Promise<void> {
   const range: RangeOptions = { ...rangeOf(flags), reverse: flags.isSet("reverse") };
   if (flags.isSet("count")) {
@@ -332,10 +336,10 @@ function printTable(context: ShellContext, flags: Flags, entries: readonly Range
   } else context.output.note("No keys");
 }
 
-/** Default limit of sizes on a terminal. */
+/** Default `--limit` of `sizes` on a terminal. */
 const terminalSizes = 20;
 
-/** `sizes`: a table on a terminal, elsewhere `prefix TAB keys TAB bytes` or JSON Lines. */
+/** `sizes`: prints a table on a terminal. Other outputs get `prefix TAB keys TAB bytes` lines or JSON Lines. */
 async function printSizes(context: ShellContext, flags: Flags): Promise<void> {
   const { output } = context;
   const [prefix, separators] = [flags.text("prefix") ?? "", flags.text("separators")];

@@ -1,5 +1,5 @@
 /**
- * lease: grants, extends, shows, lists and revokes leases, and puts keys with them.
+ * lease: grants, extends, shows, lists and revokes leases, and puts keys that are attached to a lease.
  *
  * @module
  */
@@ -62,7 +62,9 @@ async function run(context: ShellContext, flags: Flags, words: readonly string[]
   }
 }
 
-/** Returns the cluster's Clerk. Throws for a sharded store, where only its holder can use a lease. */
+/**
+ * Returns the cluster's Clerk. Throws for a sharded store, where a lease can be used only by the client that holds it.
+ */
 function clusterClerk({ clerk }: ShellContext): Clerk {
   if (clerk instanceof Clerk) return clerk;
   throw new CommandFailed(

@@ -22,15 +22,15 @@ export const lockCommand: ShellCommand = {
   run,
 };
 
-/** Passes the lock's fencing token to the program. */
+/** The environment variable that passes the lock's fencing token to the program. */
 const tokenVariable = "BALSA_LOCK_TOKEN";
 
 /** Default lease duration in milliseconds. */
 const defaultLeaseMs = 10_000;
 
 /**
- * Acquires the lock, runs the program and releases the lock. Fails with the program's exit code. If the lock is lost,
- * terminates the program first and fails with 1.
+ * Acquires the lock, runs the program and releases the lock. If the program fails, the command fails with the same exit
+ * code. If the lock is lost, the command terminates the program and fails with exit code 1.
  */
 async function run(context: ShellContext, flags: Flags, words: readonly string[]): Promise<void> {
   const [name = "", program, ...args] = words;

@@ -78,14 +78,14 @@ export const memberCommands: readonly ShellCommand[] = [
   },
 ];
 
-/** Default timeout for reading the members, in milliseconds: longer than an election. */
+/** Default timeout, in milliseconds, for listing the members. It is longer than an election takes. */
 const listTimeoutMs = 5_000;
-/** Milliseconds between notices about what a change is waiting for. */
+/** Interval, in milliseconds, between the notices that say what a change is waiting for. */
 const noticeMs = 1_000;
 
 /**
- * Prints a line for each server. Fails if none responds. With `--check`, also fails if there is no leader, a member is
- * down or a server is unhealthy.
+ * Prints a line for each server. Fails if no server responds. With `--check`, it also fails if there is no leader, a
+ * member is down or a server is unhealthy.
  */
 async function printStatus(context: ShellContext, flags: Flags): Promise<void> {
   const limit = AbortSignal.timeout(context.timeoutMs ?? 2000);
@@ -122,7 +122,10 @@ async function listMembers(context: ShellContext): Promise<MemberList> {
   return await untilAborted(signal, context.members({ signal, timeoutMs: timeoutMs ?? listTimeoutMs }).list());
 }
 
-/** Makes a change, without a timeout by default; shows its progress and what it is waiting for. */
+/**
+ * Changes the membership or the leader, and shows the progress and what the change is waiting for. There is no timeout
+ * by default.
+ */
 async function change(context: ShellContext, act: (members: MemberCalls) => Promise<void>): Promise<void> {
   const { signal, waiting, output } = context;
   const sinceMs = performance.now();
@@ -152,7 +155,10 @@ async function change(context: ShellContext, act: (members: MemberCalls) => Prom
   }
 }
 
-/** Rejects as soon as `signal` aborts. The underlying call stops only after its request in flight. */
+/**
+ * Waits for `result`, but rejects as soon as `signal` aborts. The underlying call continues until its current request
+ * has finished.
+ */
 async function untilAborted<Result>(signal: AbortSignal, result: Promise<Result>): Promise<Result> {
   const { promise, reject } = Promise.withResolvers<never>();
   const onAbort = (): void => reject(signal.reason);
@@ -177,7 +183,7 @@ function renderMembers({ members }: MemberList, hasColors: boolean): string {
     address,
     isLeader ? colors.good("leader") : role,
     isHeard ? "yes" : colors.bad("no"),
-    // A new leader does not know the index before the member answers.
+    // A new leader does not know a member's match index until that member has answered.
     isHeard || matchIndex > 0 ? String(matchIndex) : "?",
   ]);
   return renderTable(["name", "address", "role", "answers", ">last entry"], rows, colors);

@@ -82,8 +82,8 @@ export function usageOf({ usage, arguments: given = "" }: ShellCommand): string 
 }
 
 /**
- * Prints a line for each command, or for each whose first words are `name`. Prints full help if only one command
- * matches.
+ * Prints a line for each command. If `name` is given, it prints only the commands that begin with those words. If
+ * exactly one command matches, it prints that command's full help.
  */
 function printHelp(context: ShellContext, flags: Flags, name: string | undefined): void {
   const { output } = context;

@@ -44,10 +44,10 @@ export const tokenCommands: readonly ShellCommand[] = [
   },
 ];
 
-/** Default timeout of a call in milliseconds: longer than an election. */
+/** Default timeout of a call, in milliseconds. It is longer than an election takes. */
 const defaultTimeoutMs = 10_000;
 
-/** Creates a token and prints it. It cannot be retrieved later. */
+/** Creates an access token and prints it. The token cannot be retrieved later. */
 async function addToken(context: ShellContext, flags: Flags, [name = ""]: readonly string[]): Promise<void> {
   const [read, write, admin] = [flags.isSet("read"), flags.isSet("write"), flags.isSet("admin")];
   const token: Token = { name, read, write, admin, prefix: flags.text("prefix") };

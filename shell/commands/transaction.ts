@@ -54,7 +54,7 @@ function readTransaction(text: string): Transaction {
   };
 }
 
-/** A comparison with both a value and a version becomes two comparisons. */
+/** Parses a comparison. A comparison that has both a value and a version becomes two comparisons. */
 function readComparison(given: unknown): TransactionComparison[] {
   const members = new Members(given, "a comparison");
   members.check(known.comparison);

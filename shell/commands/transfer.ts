@@ -32,18 +32,21 @@ export const transferCommands: readonly ShellCommand[] = [
 ];
 
 /**
- * Keys per import batch, and the maximum number of batches in flight. Together they match what a Clerk sends
- * concurrently.
+ * The number of keys per import batch, and the maximum number of batches in flight. Their product matches the number of
+ * calls that a Clerk sends concurrently.
  */
 const batchKeys = 256;
 const maxBatches = 8;
 /**
- * A batch is closed once its values reach this length, because a sharded store sends all batches in flight to its
- * groups concurrently.
+ * Maximum total length of the values in a batch. The limit is needed because the client of a sharded store sends all
+ * in-flight batches to the groups concurrently.
  */
 const maxBatchLength = 512 * 1024;
 
-/** Prints a point-in-time snapshot of all keys. In a sharded store, only each page is consistent. */
+/**
+ * Prints a point-in-time snapshot of all keys. In a sharded store, each page is consistent, but different pages may be
+ * from different times.
+ */
 async function exportKeys(context: ShellContext, flags: Flags): Promise<void> {
   const prefix = flags.text("prefix") ?? "";
   const { output, clerk } = context;
@@ -83,7 +86,7 @@ async function exportSnapshot(
     if (batch.length > 0) flush();
     printOpenKvEntry(entry);
   };
-  // Keys of Deno.openKv have no prefix that could be typed.
+  // Deno.openKv keys are binary, so --prefix cannot select them.
   const entries = clerk.snapshot({ prefix, signal: context.signal, ...(prefix === "" && { onOpenKvEntry }) });
   for (let isOver = false; !isOver && !context.output.isClosed; flush()) {
     await call(context, "export", prefix, async () => {
@@ -147,7 +150,8 @@ async function importKeys(context: ShellContext, _flags: Flags, words: readonly 
 }
 
 /**
- * Batches an import's puts. It issues a batch within one turn of the event loop, so that the Clerk sends it together.
+ * Groups the puts of an import into batches. All puts of a batch are issued in one turn of the event loop, so that the
+ * Clerk sends them together.
  */
 class Puts {
   /** Number of finished puts. */
@@ -157,7 +161,7 @@ class Puts {
   readonly #context: ShellContext;
   #batch: { readonly key: string; readonly value: string | Uint8Array }[] = [];
   #openKvEntries: OpenKvEntry[] = [];
-  /** The keys of the batch. */
+  /** The keys in the current batch. */
   #names = new Set<string>();
   #batchLength = 0;
   /** Batches in flight, with their keys. */
@@ -183,12 +187,15 @@ class Puts {
     }
   }
 
-  /** Returns whether a put of this key is unfinished: two puts of one key must stay in order. */
+  /** Returns whether a put of this key is queued or in flight. Two puts of the same key must stay in order. */
   #has(name: string): boolean {
     return this.#names.has(name) || [...this.#inFlight.values()].some((names) => names.has(name));
   }
 
-  /** Sends the batch, then waits until fewer than `maxBatches` are in flight and none of them contains this key. */
+  /**
+   * Sends the current batch. Then waits until fewer than `maxBatches` batches are in flight and no batch contains the
+   * key `name`.
+   */
   async #next(name: string): Promise<void> {
     this.#send();
     while (this.#inFlight.size >= maxBatches || this.#has(name)) await Promise.race(this.#inFlight.keys());
@@ -233,11 +240,11 @@ async function putOpenKvEntries(
 const clearLine = "\r\x1b[K";
 
 function showProgress({ output }: ShellContext, share: number, text: string): void {
-  // Only the current line can be cleared.
+  // Only the current line can be cleared, so the text must not wrap.
   output.control(clearLine + clip(renderBar(share, text), output.columns - 1));
 }
 
-/** Shows the progress of an import on a terminal: a bar if the size of the input is known. */
+/** Shows the progress of an import on a terminal. It draws a progress bar if the size of the input is known. */
 class ImportProgress {
   /** Counts the bytes that pass through it. */
   readonly counter: TransformStream<Uint8Array, Uint8Array>;

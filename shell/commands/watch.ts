@@ -1,8 +1,8 @@
 /**
  * watch: prints changes of keys as they happen.
  *
- * Without a terminal, each change is a line, `put TAB key TAB value` or `delete TAB key`, or JSON; a snapshot is a line
- * `snapshot TAB index` and a line `is TAB key TAB value` for each key.
+ * If the output is not a terminal, each change is printed as one line: `put TAB key TAB value`, `delete TAB key`, or
+ * JSON. A snapshot is printed as a `snapshot TAB index` line, followed by an `is TAB key TAB value` line for each key.
  *
  * @module
  */
@@ -30,8 +30,8 @@ export const watchCommand: ShellCommand = {
 };
 
 /**
- * `watch`, `watch KEY` or `watch --prefix PREFIX`. Runs until `--limit` is reached or until Ctrl-C, which is not an
- * error.
+ * `watch`, `watch KEY` or `watch --prefix PREFIX`. Runs until `--limit` is reached or the user presses Ctrl-C. Ctrl-C
+ * does not count as an error.
  */
 async function run(context: ShellContext, flags: Flags, words: readonly string[]): Promise<void> {
   const limit = flags.integer("limit", 1) ?? Infinity;

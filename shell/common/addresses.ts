@@ -9,9 +9,9 @@ import { truncate } from "../../raft/internal.ts";
 
 /** The two parts of `HOST:PORT`. */
 interface HostAndPort {
-  /** A name or an address; an IPv6 address without its brackets. */
+  /** A host name or an IP address. An IPv6 address has no brackets. */
   readonly host: string;
-  /** 0 to 65,535. */
+  /** The port number, from 0 to 65,535. */
   readonly port: number;
 }
 
@@ -40,7 +40,7 @@ function addressProblem(text: string): string {
   return `"${text.slice(0, colon)}" is not a host (an IPv6 address goes between brackets: [::1]:7001)`;
 }
 
-/** Parses an option that takes one address. `allowZero` permits port 0, any free port. */
+/** Parses an option that takes one address. `allowZero` permits port 0, which means any free port. */
 export function readAddress(option: string, text: string, allowZero = false): string {
   const parts = splitAddress(text.trim());
   if ("problem" in parts) {

@@ -1,45 +1,45 @@
 /**
- * Command declarations: a command is a table row with a name, arguments, options and a handler. `commands/table.ts`
- * lists the prompt's commands, and `shell/program.ts` those of the command line.
+ * Command declarations. A command has a name, arguments, options and a handler. `commands/table.ts` lists the commands
+ * of the prompt, and `shell/program.ts` lists the commands of the command line.
  *
  * @module
  */
 import { existsSync } from "node:fs";
 import { UsageError } from "./failure.ts";
 
-/** An option: its flags with the form of its value, such as `--limit <count:integer>`, and its description. */
+/** An option. It consists of a definition, such as `--limit <count:integer>`, a description and optional settings. */
 export type Option = readonly [
   flags: string,
   description: string,
   more?: {
     /** Whether the option must be given. */
     readonly required?: true;
-    /** Its value if it is not given. */
+    /** The value to use if the option is not given. */
     readonly default?: string | number;
-    /** Whether it may be repeated. */
+    /** Whether the option may be repeated. */
     readonly collect?: true;
   },
 ];
 
 /** A command. `Context` is passed to its handler. */
 export interface Command<Context> {
-  /** The command's name: `put`, or several words such as `member add`, whose row must follow that of `member`. */
+  /** The command's name, such as `put` or `member add`. A subcommand must be listed after its parent command. */
   readonly name: string;
-  /** Its arguments in the parser's syntax; none by default. */
+  /** The arguments, in the parser's syntax. By default, the command takes no arguments. */
   readonly arguments?: string;
-  /** Its arguments as the prompt's help shows them; `arguments` by default. */
+  /** The arguments as the prompt's help shows them. Defaults to `arguments`. */
   readonly usage?: string;
-  /** What it does, in one sentence. */
+  /** What the command does, in one sentence. */
   readonly description: string;
-  /** Whether a lone dash stands for standard input; such a word reaches `run` as {@link inputWord}. */
+  /** Whether the argument `-` stands for standard input. If so, `run` receives that argument as {@link inputWord}. */
   readonly readsInput?: boolean;
-  /** Its options. */
+  /** The command's options. */
   readonly options?: readonly Option[];
   /** Options that its subcommands inherit. */
   readonly sharedOptions?: readonly Option[];
   /** Completion values for `<level:string:NAME>`, keyed by NAME. */
   readonly choices?: Readonly<Record<string, readonly string[]>>;
-  /** Examples for `--help`: a title and a command line each. */
+  /** Examples for `--help`. Each has a title and a command line. */
   readonly examples?: readonly (readonly [title: string, line: string])[];
   /** The handler. It may return a non-zero exit code. A command without a handler only groups subcommands. */
   readonly run?: (
@@ -58,7 +58,7 @@ export const jsonOption: Option = ["--json", "Print JSON"];
 /** The `--wide` option, for commands that shorten their output to fit the terminal. */
 export const wideOption: Option = ["--wide", "Show everything, however wide the terminal is"];
 
-/** The options that were given, and the defaults of others. */
+/** The parsed options of a command, including default values. */
 export class Flags {
   readonly #given: ReadonlyMap<string, unknown>;
 
@@ -72,12 +72,12 @@ export class Flags {
     return this.#given.has(name);
   }
 
-  /** Returns whether an option without a value was given. */
+  /** Returns whether a boolean flag was given. */
   isSet(name: string): boolean {
     return this.#given.get(name) === true;
   }
 
-  /** Returns the value of an option, null if it was not given. */
+  /** Returns the value of an option, or null if the option was not given. */
   text(name: string): string | null {
     const value = this.#given.get(name);
     return typeof value === "string" ? value : null;
@@ -91,8 +91,8 @@ export class Flags {
   }
 
   /**
-   * Returns the value of an option that names a directory to create. Rejects a path that the user's shell should have
-   * expanded, such as `~/data` after an equals sign, unless that directory exists.
+   * Returns the value of an option that names a directory to create. Throws if the user's shell left a `~` or a
+   * variable in the path unexpanded, as in `--data=~/data`, unless a directory with that literal name exists.
    */
   directory(name: string): string {
     const path = this.needed(name);
@@ -111,7 +111,10 @@ export class Flags {
     return Array.isArray(value) ? value.map(String) : [];
   }
 
-  /** Returns the value of an option that takes a whole number in this range, null if it was not given. */
+  /**
+   * Returns the value of an integer option, or null if the option was not given. The value must be between `min` and
+   * `max`.
+   */
   integer(name: string, min: number, max: number = Number.MAX_SAFE_INTEGER): number | null {
     const value = this.#given.get(name);
     if (value === undefined) return null;
@@ -120,18 +123,21 @@ export class Flags {
     throw new UsageError(`Cannot use --${dashed(name)} ${String(value)}: it takes a whole number ${range}`);
   }
 
-  /** Returns the value of an option that takes an amount in this range, null if it was not given. */
+  /**
+   * Returns the value of an option that takes an amount with a unit, or null if the option was not given. The value
+   * must be between `min` and `max`.
+   */
   amount(name: string, scale: Scale, min: number, max: number): number | null {
     const text = this.text(name);
     return text === null ? null : readAmount(`--${dashed(name)}`, text, scale, min, max);
   }
 
-  /** Returns the value of an option that takes an amount in this range, and has a default. */
+  /** Like {@link amount}, for an option that has a default. */
   neededAmount(name: string, scale: Scale, min: number, max: number): number {
     return readAmount(`--${dashed(name)}`, this.needed(name), scale, min, max);
   }
 
-  /** Returns the value of an option that takes a whole number in this range, and is required or has a default. */
+  /** Like {@link integer}, for an option that is required or has a default. */
   neededInteger(name: string, min: number, max: number): number {
     const value = this.integer(name, min, max);
     if (value === null) throw new TypeError(`--${dashed(name)} must be required or have a default`);
@@ -171,7 +177,10 @@ const sizes = {
 
 /** Durations in milliseconds; a plain number means milliseconds. */
 export const milliseconds: Scale = { units: times, plain: "ms", examples: "500ms, 5s or 2m" };
-/** Durations in milliseconds; a plain number means seconds, for options that have always used them. */
+/**
+ * Durations, converted to milliseconds. A plain number means seconds. This scale is for options that have always taken
+ * seconds.
+ */
 export const seconds: Scale = { units: times, plain: "s", examples: "30s or 2m" };
 /** Durations in days. */
 export const days: Scale = { units: { d: 1 }, plain: "d", examples: "90d" };
@@ -180,7 +189,10 @@ export const bytes: Scale = { units: sizes, plain: "B", examples: "500kB or 32Mi
 /** Sizes in bytes; a plain number means MiB. */
 export const mebibytes: Scale = { units: sizes, plain: "MiB", examples: "500MiB or 2GiB" };
 
-/** Reads an amount such as `5s`, in the scale's smallest unit. `what` names it in messages. */
+/**
+ * Parses an amount such as `5s`, and returns it in the scale's smallest unit. `what` names the amount in error
+ * messages.
+ */
 export function readAmount(what: string, text: string, scale: Scale, min: number, max: number): number {
   const { units, plain, examples } = scale;
   const plainText = text.replace(/(?<=\d)_(?=\d)/g, "");

@@ -1,6 +1,6 @@
 /**
- * The ways in which a command fails: wrong usage (exit code 2), not done (1), outcome unknown (3), or a bug in Balsa.
- * Only a bug shows a stack trace.
+ * The ways in which a command can fail: the usage is wrong (exit code 2), the command was not carried out (exit code
+ * 1), the outcome is unknown (exit code 3), or Balsa has a bug. A stack trace is shown only for a bug.
  *
  * This module imports nothing, because node processes use it as well.
  *
@@ -13,7 +13,7 @@ export const exitOk = 0;
 export const exitFailed = 1;
 /** Exit code for an invalid command line. */
 export const exitUsage = 2;
-/** Exit code of a command that may have taken effect, or may still do so: check before repeating it. */
+/** Exit code of a command that may have taken effect, or may still do so. The caller should check before retrying. */
 export const exitUnknown = 3;
 
 /** An invalid command line. The message explains what to write instead. */
@@ -47,7 +47,7 @@ export interface Failure {
 /** Names of errors that mean a bug in Balsa. */
 const bugs = new Set(["TypeError", "ReferenceError", "RangeError", "SyntaxError", "AssertionError", "InvariantError"]);
 
-/** Returns the flag for a library option, which error messages name in backticks. */
+/** Returns the command-line flag for a library option. The library's error messages name options in backticks. */
 function flagOf(option: string): string {
   return option === "dataDir" ? "--data" : `--${option}`;
 }

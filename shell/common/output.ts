@@ -38,7 +38,7 @@ function writeAll(stream: { writeSync(bytes: Uint8Array): number }, text: string
   return true;
 }
 
-/** Writes to standard error. A failure, such as a full disk, is ignored: only results must be delivered. */
+/** Writes to standard error. A write error, such as a full disk, is ignored, because only results must be delivered. */
 function writeNote(text: string): void {
   try {
     writeAll(Deno.stderr, text);
@@ -47,7 +47,7 @@ function writeNote(text: string): void {
   }
 }
 
-/** Returns an output to this process's standard output and error. */
+/** Returns an {@link Output} that writes to this process's standard output and standard error. */
 export function standardOutput(): Output {
   const isTerminal = Deno.stdout.isTerminal();
   let isClosed = false;

@@ -15,7 +15,7 @@ import {
   waitText,
 } from "../../kv/internal.ts";
 
-/** Colours by meaning. */
+/** Functions that colour text according to its meaning. */
 export interface Palette {
   /** For success. */
   good(text: string): string;
@@ -34,7 +34,10 @@ export function palette(colors: boolean): Palette {
   return { good: paint(32, 39), bad: paint(31, 39), strong: paint(1, 22), faint: paint(2, 22) };
 }
 
-/** Returns the width of `text` in terminal columns. A CJK character takes two; colour sequences take none. */
+/**
+ * Returns the width of `text` in terminal columns. A CJK character takes two columns, and colour sequences have no
+ * width.
+ */
 export function width(text: string): number {
   return unicodeWidth(text.replace(/\p{Cc}\[\d+m/gu, ""));
 }
@@ -68,7 +71,7 @@ export function renderBytes(bytes: number): string {
   return `${value.toFixed(1)} ${units[unit]}`;
 }
 
-/** Formats a duration with three digits: `0.42 ms`, `12.3 ms`, `1.50 s`. */
+/** Formats a duration with a unit, such as `0.42 ms`, `12.3 ms` or `1.50 s`. */
 export function renderDuration(durationMs: number): string {
   if (durationMs >= 1000) return `${(durationMs / 1000).toFixed(2)} s`;
   return `${durationMs.toFixed(durationMs < 10 ? 2 : 1)} ms`;
@@ -81,7 +84,7 @@ export type ServerReport = ReachableServer | UnreachableServer;
 export interface ReachableServer extends KvStatus {
   /** Discriminates the union. */
   readonly kind: "up";
-  /** Its address, `HOST:PORT`. */
+  /** The server's address, `HOST:PORT`. */
   readonly address: string;
 }
 
@@ -89,9 +92,9 @@ export interface ReachableServer extends KvStatus {
 export interface UnreachableServer {
   /** Discriminates the union. */
   readonly kind: "down";
-  /** Its address, `HOST:PORT`. */
+  /** The server's address, `HOST:PORT`. */
   readonly address: string;
-  /** The reason. */
+  /** Why the server could not be reached. */
   readonly reason: string;
 }
 
@@ -124,8 +127,8 @@ const statusColumns: readonly (readonly [
 ];
 
 /**
- * Formats one line for each server, and a sentence for each problem of the cluster. Leaves columns out if the lines would be wider
- * than `columns`.
+ * Formats one line for each server, and a sentence for each problem of the cluster. Omits the less important table
+ * columns if the lines would be wider than `columns` characters.
  */
 export function renderStatus(reports: readonly ServerReport[], colors: Palette, columns = Infinity): string {
   const up = reports.filter((report) => report.kind === "up");
@@ -179,7 +182,9 @@ export function wrap(text: string, columns: number): string[] {
   return lines;
 }
 
-/** Formats the highest version that a node supports, followed by the cluster version if that is lower. */
+/**
+ * Formats the highest cluster version that a node supports, followed by the current cluster version if that is lower.
+ */
 function renderVersion({ version, clusterVersion }: ReachableServer): string {
   return clusterVersion < version ? `${version}, uses ${clusterVersion}` : String(version);
 }
@@ -200,7 +205,8 @@ export function clusterProblems(reports: readonly ServerReport[]): string[] {
   const up = reports.filter((report): report is ReachableServer => report.kind === "up");
   if (up.length === 0) return ["No server answers; is the cluster running?"];
   const problems = [...clustersOf(up), ...up.flatMap(problemsOf)];
-  // The leader may not be among these servers, so rely on the followers. A waiting node reports its own reason.
+  // The leader may not be among these servers, so rely on what the followers report. A node in the "waiting" state
+  // reports its own reason.
   const hasLeader = up.some(({ state, leader }) => state === "running" && leader !== null);
   if (!hasLeader && up.some(({ state }) => state !== "waiting")) {
     problems.push("No leader: a majority of the nodes must be up and connected before the cluster can answer.");
@@ -208,7 +214,7 @@ export function clusterProblems(reports: readonly ServerReport[]): string[] {
   return problems;
 }
 
-/** Names the clusters if the servers are in more than one. */
+/** Returns a message that lists the clusters, if the servers belong to more than one cluster. */
 function clustersOf(up: readonly ReachableServer[]): string[] {
   const clusters = [...Map.groupBy(up.filter(({ clusterId }) => clusterId !== ""), ({ clusterId }) => clusterId)];
   if (clusters.length < 2) return [];
@@ -246,15 +252,17 @@ export function findLeader(reports: readonly ServerReport[]): ReachableServer | 
   return leader;
 }
 
-/** Formats a value as text: bytes in hexadecimal, which terminals can show and scripts can parse. */
+/**
+ * Formats a value as text. Binary values are written in hexadecimal, which terminals can show and scripts can parse.
+ */
 export function renderValue(value: string | Uint8Array): string {
   return typeof value === "string" ? value : `0x${value.toHex()}`;
 }
 
 /**
  * Formats a key or value as a field of machine-readable output. A string that contains one of the `separators` would
- * look like another line or field, so it is JSON-quoted, as is a string that could be mistaken for such a quoted one.
- * Other strings are unchanged.
+ * look like several lines or fields, so it is quoted as JSON. A string that could be mistaken for the result of such
+ * quoting is also quoted. Other strings are unchanged.
  */
 export function renderField(text: string, separators: RegExp): string {
   return isAmbiguous(text, separators) ? JSON.stringify(text) : text;
@@ -271,14 +279,14 @@ function isAmbiguous(text: string, separators: RegExp): boolean {
   }
 }
 
-/** Formats a key, a tab and a value as one line for programs. */
+/** Formats a key and a value as one tab-separated line of machine-readable output. */
 export function renderPair(key: string, value: string | Uint8Array): string {
   return `${renderField(key, /[\n\t]/)}\t${renderField(renderValue(value), /\n/)}`;
 }
 
 /**
- * Escapes control characters other than line feed and tab, as `\x1b`, so that a stored value cannot move the cursor or change
- * colours.
+ * Escapes control characters other than line feed and tab, so that a stored value cannot move the cursor or change
+ * colours. For example, ESC becomes `\x1b`.
  */
 export function renderForTerminal(value: string): string {
   return value.replace(

@@ -1,5 +1,5 @@
 /**
- * Shared by the cluster commands: the shell's context, and the wrapper through which they make calls.
+ * The shell's context, and the wrapper through which the cluster commands make their calls.
  *
  * @module
  */
@@ -30,9 +30,9 @@ export interface CallOptions {
   readonly signal?: AbortSignal;
 }
 
-/** The part of a Clerk that get, put and append use; narrow, so that tests can fake it. */
+/** The part of a Clerk that `get`, `put` and `append` use. The interface is small so that tests can fake it. */
 export interface Store {
-  /** Returns the value of `key` and its version, "" and 0 if it is missing. */
+  /** Returns the value and the version of `key`. A missing key has the value "" and the version 0. */
   get(key: string, options?: CallOptions & { readonly consistency?: Consistency }): Promise<ReadResult>;
   /** Sets the value of `key`. */
   put(key: string, value: Value, options?: CallOptions & { readonly lease?: number }): Promise<unknown>;
@@ -40,28 +40,28 @@ export interface Store {
   append(key: string, value: Value, options?: CallOptions): Promise<unknown>;
 }
 
-/** The part of a `MembersClient` that commands use; narrow, so that tests can fake it. */
+/** The part of a `MembersClient` that commands use. The type is small so that tests can fake it. */
 export type MemberCalls = Pick<MembersClient, "list" | "add" | "remove" | "move" | "lead">;
 
 /** Options of one call of {@link MemberCalls}: its limits and its progress callbacks. */
 export type MemberCallOptions = Omit<MembersClientOptions, "network" | "clock" | "clusterName">;
 
-/** The part of a `TokensClient` that commands use; narrow, so that tests can fake it. */
+/** The part of a `TokensClient` that commands use. The type is small so that tests can fake it. */
 export type TokenCalls = Pick<TokensClient, "add" | "remove" | "list" | typeof Symbol.asyncDispose>;
 
 /** A running shell. */
 export interface ShellContext {
   /** The cluster's keys and values. */
   readonly store: Store;
-  /** The cluster's Clerk, for all other commands on keys. */
+  /** The cluster's Clerk, for the key operations that {@link store} does not offer. */
   readonly clerk: Clerk | ShardClerk;
   /** Whether the store is sharded. */
   readonly isSharded: boolean;
   /** Whether a child process may read standard input; false while the shell reads commands from it. */
   readonly stdinIsFree: boolean;
-  /** Creates a client of the cluster's members for one call. */
+  /** Creates a membership client for one call. */
   readonly members: (options: MemberCallOptions) => MemberCalls;
-  /** Creates a client of the cluster's tokens for one call. */
+  /** Creates an access token client for one call. */
   readonly tokens: () => TokenCalls;
   /** Requests the status of every server, and reports servers that cannot be reached as down. */
   readonly askServers: (signal: AbortSignal) => Promise<readonly ServerReport[]>;
@@ -73,7 +73,7 @@ export interface ShellContext {
   readonly timeoutMs: number | null;
   /** Keys used so far, for completion. */
   readonly recentKeys: Set<string>;
-  /** Cancels the call in flight when aborted. It is replaced for every line. */
+  /** Cancels the call in flight when aborted. Each input line gets a new signal. */
   signal: AbortSignal;
   /** Number of calls in flight. */
   callsInFlight: number;
@@ -87,15 +87,18 @@ export interface ShellContext {
 
 /** A command on a cluster, or on the prompt itself. */
 export interface ShellCommand extends Command<ShellContext> {
-  /** How many words the prompt takes as keys and values even if they begin with two dashes; 0 by default. */
+  /**
+   * The number of leading arguments that the prompt treats as keys and values even if they begin with `--`. Defaults to
+   * 0.
+   */
   readonly literalWords?: number;
   /** True if the command is unavailable in a sharded store; false by default. */
   readonly needsOneCluster?: boolean;
 }
 
 /**
- * Timeout for polling the servers' status while a call waits, in milliseconds. It is below the one-second interval
- * between notices.
+ * Timeout, in milliseconds, for polling the servers' status while a call waits. It is shorter than the one-second
+ * interval between notices.
  */
 const statusTimeoutMs = 800;
 
@@ -145,7 +148,9 @@ export async function withShell<T>(target: ClusterTarget, body: (context: ShellC
   return await body(context);
 }
 
-/** Shows what a call is waiting for, based on the status of all servers, not only the one that the Clerk tried last. */
+/**
+ * Shows what a call is waiting for. It polls the status of all servers, not only the server that the Clerk tried last.
+ */
 async function explainWaiting(context: ShellContext, state: ClientWaiting): Promise<void> {
   const reports = await context.askServers(AbortSignal.timeout(statusTimeoutMs));
   // The call may have been answered in the meantime.
@@ -160,7 +165,7 @@ async function askServer(clerk: Clerk | ShardClerk, address: string, signal: Abo
   }
 }
 
-/** Returns the innermost message, without the address, which the caller shows. */
+/** Returns the message of the innermost cause. The address is removed, because the caller already shows it. */
 function reasonOf(error: unknown, address: string): string {
   if (!(error instanceof Error)) return String(error);
   if (error.cause instanceof Error) return reasonOf(error.cause, address);
@@ -186,7 +191,7 @@ type Verb =
   | "lease"
   | "read";
 
-/** Runs one call until it is answered, times out or is cancelled. `key` is "" for calls without one. */
+/** Runs one call until it is answered, times out or is cancelled. `key` is "" if the call has no key. */
 export async function call<T>(
   context: ShellContext,
   verb: Verb,
@@ -203,7 +208,7 @@ export async function call<T>(
     context.lastCallMs = performance.now() - start;
     return result;
   } catch (error) {
-    // Report the reason of the abort, not the error that it caused.
+    // If the call was aborted, report why it was aborted rather than the resulting error.
     const { suffix, exitCode } = describeOutcome(verb, error);
     if (context.signal.aborted) throw new Interrupted(`Interrupted${suffix}`, exitCode);
     if (timeout?.aborted) {
@@ -227,7 +232,7 @@ function waitedFor(context: ShellContext): string {
   return cause === null ? "" : ` (${cause.text})`;
 }
 
-/** Returns the outcome of a cancelled call as the end of a sentence, and the exit code. */
+/** Returns the exit code for a cancelled call, and a message suffix that describes the outcome. */
 function describeOutcome(verb: Verb, error: unknown): { readonly suffix: string; readonly exitCode: number } {
   if (verb === "get" || verb === "scan" || verb === "export" || verb === "read") {
     return { suffix: "", exitCode: exitFailed };
@@ -238,7 +243,7 @@ function describeOutcome(verb: Verb, error: unknown): { readonly suffix: string;
     : { suffix: `; the ${verb} may still take effect`, exitCode: exitUnknown };
 }
 
-/** Confirms a write on a terminal; scripts use the exit code. */
+/** Prints "ok" after a write if the output is a terminal. Scripts use the exit code instead. */
 export function printDone(context: ShellContext): void {
   if (context.output.isTerminal) context.output.result("ok");
   printTime(context);
@@ -249,7 +254,10 @@ export function printTime(context: ShellContext): void {
   if (context.showTime) context.output.note(palette(context.output.colors).faint(renderDuration(context.lastCallMs)));
 }
 
-/** Returns the maximum line width: the terminal's, or Infinity with `--wide` or if output is not a terminal. */
+/**
+ * Returns the maximum line width. This is the terminal's width, or Infinity if `--wide` is given or the output is not a
+ * terminal.
+ */
 export function columnsFor({ output }: Pick<ShellContext, "output">, flags: Flags): number {
   return output.isTerminal && !flags.isSet("wide") ? output.columns : Infinity;
 }

@@ -75,8 +75,8 @@ const commandLineOnly = new Set([
 ]);
 
 /**
- * Normalizes the words typed at the prompt. `known` holds the command names, such as "member" and "member list".
- * Ignores the case of the command, and a prompt or a leading `balsa` that was pasted with it.
+ * Normalizes the words typed at the prompt. `known` holds the command names, such as "member" and "member list". The
+ * command name is case-insensitive. A pasted prompt or a leading `balsa` is removed.
  */
 export function normalizeWords(words: readonly string[], known: ReadonlySet<string>): readonly string[] {
   const [first = "", ...rest] = words;
@@ -91,10 +91,12 @@ export function normalizeWords(words: readonly string[], known: ReadonlySet<stri
   return name === undefined ? words : [name, ...rest];
 }
 
-/** Returns what to type instead of an unknown command, as the end of a sentence, or "" if there is no suggestion. */
+/**
+ * Returns a message suffix that suggests what to type instead of an unknown command, or "" if there is no suggestion.
+ */
 export function suggestionFor(name: string, [word = ""]: readonly string[] = []): string {
   const other = Object.entries(equivalents).find(([, names]) => names.includes(name.toLowerCase()))?.[0];
-  // Redis has patterns where Balsa has prefixes.
+  // Redis selects keys by pattern, whereas Balsa selects them by prefix.
   const prefix = other === "scan" && /^[^*?[]+\*$/.test(word) ? `, as in: scan --prefix ${word.slice(0, -1)}` : "";
   if (other !== undefined) return `: here it is "${other}"${prefix}`;
   const explanation = explanations.find(([words]) => words.test(name.toLowerCase()))?.[1];

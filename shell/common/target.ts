@@ -12,13 +12,13 @@ import type { Output } from "./output.ts";
 
 /** How to connect to a cluster. */
 export interface ClusterTarget {
-  /** Addresses of its nodes, `HOST:PORT`. */
+  /** Addresses of the cluster's nodes, `HOST:PORT`. */
   readonly servers: readonly string[];
-  /** Its name; nodes of another cluster refuse every call. Any cluster by default. */
+  /** The cluster's name. Nodes of another cluster refuse every call. By default, any cluster is accepted. */
   readonly clusterName?: string;
   /** Files for TLS; none by default. */
   readonly tls?: TlsOptions | undefined;
-  /** The caller's token, for a cluster that has tokens. */
+  /** The caller's access token, for a cluster that requires one. */
   readonly token?: string | undefined;
   /** Timeout of one call in milliseconds; null for none. */
   readonly timeoutMs: number | null;
@@ -26,11 +26,11 @@ export interface ClusterTarget {
   readonly output: Output;
   /** See `ShellContext.stdinIsFree`; false by default. */
   readonly stdinIsFree?: boolean;
-  /** Whether `servers` are the controller of a sharded store; false by default. */
+  /** Whether `servers` are the addresses of a sharded store's controller. Defaults to false. */
   readonly isSharded?: boolean;
 }
 
-/** The options of every command: certificates and a token. */
+/** The authentication options that every command accepts: certificates and an access token. */
 export const identityOptions: readonly Option[] = [
   ["--tls-cert <file:string>", "Use TLS with this certificate (PEM); see: balsa tls init"],
   ["--tls-key <file:string>", "The certificate's private key"],
@@ -50,7 +50,7 @@ export function readTls(flags: Flags): TlsOptions | undefined {
   );
 }
 
-/** Returns the certificate and the token of a command. */
+/** Returns the TLS files and the access token that a command was given. */
 export function readIdentity(
   flags: Flags,
   servers: readonly string[],
@@ -99,7 +99,7 @@ export async function readTarget(flags: Flags, output: Output, local: string = l
   };
 }
 
-/** Returns the servers given with `--servers`, or else `local` if it is running. */
+/** Returns the servers given with `--servers`. Without that flag, it returns `local` if a server is listening there. */
 export async function findServers(flags: Flags, local: string): Promise<readonly string[]> {
   const servers = flags.text("servers");
   if (servers !== null) return readServers(servers);

@@ -1,6 +1,6 @@
 /**
- * Shows what a call is waiting for: on a terminal as a temporary line, elsewhere as a line on standard error whenever
- * the kind of reason changes.
+ * Shows what a call is waiting for. On a terminal, the notice is a temporary line. Otherwise, a line is written to
+ * standard error whenever the kind of cause changes.
  *
  * @module
  */
@@ -10,7 +10,7 @@ import { clip, findLeader, palette, type ServerReport } from "./render.ts";
 
 /** The reason why a call is waiting. */
 interface WaitCause {
-  /** Equal for causes that differ only in details. */
+  /** The category of the cause. Causes that differ only in details have the same kind. */
   readonly kind: string;
   /** A sentence without a full stop. */
   readonly text: string;
@@ -43,7 +43,7 @@ export function describeWaiting(state: ClientWaiting, reports: readonly ServerRe
   return { kind: "minority", text: `Waiting for a leader: ${answering}, ${majority} are needed${missing}` };
 }
 
-/** Describes the wait from the client's own state alone, as "Waiting …". */
+/** Describes the wait using only the client's own state. The result begins with "Waiting". */
 export function describeReason({ reason, server, detail }: ClientWaiting): string {
   const more = detail === "" ? "" : ` (${detail})`;
   switch (reason) {

@@ -8,8 +8,8 @@ import { Clerk, KvServer, type KvStatus } from "../../mod.ts";
 import { choosePorts } from "../process/local_cluster.ts";
 
 /**
- * A TCP proxy that can cut the link from one node to another. As in a network partition, neither end gets an error:
- * bytes are held back until the link is restored.
+ * A TCP proxy that can cut the link from one node to another. As in a network partition, neither end gets an error. The
+ * proxy holds the bytes back until the link is restored.
  */
 export class LinkProxy implements Disposable {
   readonly #listener: Deno.TcpListener;
@@ -27,14 +27,14 @@ export class LinkProxy implements Disposable {
     return `127.0.0.1:${this.#listener.addr.port}`;
   }
 
-  /** Listens. `target` returns the port to connect to; it is called for the first connection. */
+  /** Starts a proxy on a free port. `target` is called for each connection, and returns the port to forward to. */
   static listen(target: () => number): LinkProxy {
     const proxy = new LinkProxy(Deno.listen({ hostname: "127.0.0.1", port: 0 }));
     void proxy.#accept(target);
     return proxy;
   }
 
-  /** Cuts the link in both directions. Does nothing if it is cut. */
+  /** Cuts the link in both directions. Does nothing if the link is already cut. */
   cut(): void {
     if (this.#reopen !== null) return;
     const { promise, resolve } = Promise.withResolvers<void>();
@@ -75,7 +75,7 @@ export class LinkProxy implements Disposable {
       far.setNoDelay(true);
       await Promise.race([this.#pump(near, far), this.#pump(far, near)]);
     } catch {
-      // Refused or reset: both ends see their connections close.
+      // The connection was refused or reset. Both ends will see their connections close.
     } finally {
       for (const connection of far === null ? [near] : [near, far]) {
         this.#connections.delete(connection);
@@ -172,10 +172,10 @@ export class DemoCluster implements AsyncDisposable {
     await server?.[Symbol.asyncDispose]();
   }
 
-  /** Returns a Clerk on the nodes `ids`, all by default. */
+  /** Returns a Clerk that connects to the nodes `ids`, or to all nodes by default. */
   clerk(ids: readonly string[] = this.ids): Clerk {
-    // Servers redirect to the leader by the address that they dial, and that link may be cut. On loopback, a server
-    // that does not respond within this timeout is down.
+    // A server redirects clients to the leader through its own proxied link, and that link may be cut. The attempt
+    // timeout can be short, because on loopback a server that does not respond within it is down.
     return new Clerk(ids.map((id) => `127.0.0.1:${this.#node(id).port}`), {
       attemptTimeoutMs: 400,
       timeoutMs: Infinity,
@@ -224,7 +224,10 @@ export class DemoCluster implements AsyncDisposable {
   }
 }
 
-/** Returns the milliseconds until `condition` holds, or null if it does not within `limitMs`. */
+/**
+ * Waits until `condition` holds, and returns the elapsed milliseconds. Returns null if it does not hold within
+ * `limitMs`.
+ */
 export async function timeUntil(condition: () => boolean, limitMs: number): Promise<number | null> {
   const start = performance.now();
   while (!condition()) {

@@ -1,5 +1,5 @@
 /**
- * The chapters of the demo. Each changes a running cluster, explains what happens, and checks its claims.
+ * The chapters of the demo. Each chapter changes a running cluster, explains what happens, and checks its claims.
  *
  * @module
  */
@@ -28,7 +28,7 @@ export class Narrator {
     return this.#claims;
   }
 
-  /** Number of wrong claims. */
+  /** Number of claims that turned out to be false. */
   get failed(): number {
     return this.#failed;
   }
@@ -50,7 +50,7 @@ export class Narrator {
     if (result !== "") this.#output.result(`   ${result}`);
   }
 
-  /** Prints a claim and whether it is true; one wrong claim makes the demo fail. */
+  /** Prints a claim and whether it is true. A single false claim makes the demo fail. */
   claim(isTrue: boolean, claim: string): void {
     this.#claims += 1;
     if (!isTrue) this.#failed += 1;
@@ -85,7 +85,7 @@ export async function electLeader({ narrator, cluster }: Stage): Promise<void> {
   narrator.claim(leaders.length === 1, "no other node leads that term");
 }
 
-/** put, append, get. */
+/** A client puts a key, appends to it and reads it. */
 export async function putGetAppend({ narrator, clerk }: Stage): Promise<void> {
   narrator.chapter("put, append, get");
   await clerk.put("color", "blue");
@@ -98,7 +98,7 @@ export async function putGetAppend({ narrator, clerk }: Stage): Promise<void> {
   narrator.claim(await clerk.get("missing") === "", "a key that was never written has the empty value");
 }
 
-/** Thousands of keys, written and read back by one client with many calls in flight. */
+/** One client writes thousands of keys and reads them back, with many calls in flight. */
 export async function manyKeys({ narrator, clerk }: Stage): Promise<void> {
   const count = 5000;
   narrator.chapter(`${count} keys`);
@@ -118,7 +118,7 @@ export async function manyKeys({ narrator, clerk }: Stage): Promise<void> {
   narrator.claim(wrong === 0, `all ${count} values are what was put`);
 }
 
-/** The leader fails; the others elect a new one and lose nothing. */
+/** The leader fails. The remaining nodes elect a new leader, and no data is lost. */
 export async function loseLeader({ narrator, cluster, clerk }: Stage): Promise<void> {
   narrator.chapter("The leader fails");
   const old = cluster.leader();
@@ -234,7 +234,7 @@ export async function splitNetwork({ narrator, cluster, clerk }: Stage): Promise
   );
 }
 
-/** The minority must not answer with an outdated value, unless the client permits it. */
+/** Checks that the minority does not answer with an outdated value, unless the client asks for a stale read. */
 async function askMinority(narrator: Narrator, cluster: DemoCluster, minority: readonly string[]): Promise<void> {
   await using clerk = cluster.clerk(minority);
   const outcome = await clerk.get("side", { signal: AbortSignal.timeout(600) }).catch((error: unknown) => error);
@@ -246,7 +246,7 @@ async function askMinority(narrator: Narrator, cluster: DemoCluster, minority: r
   narrator.claim(stale === "before the split", `unless it asks for a stale read, which returns: ${stale}`);
 }
 
-/** All replicas are equal. */
+/** Checks that all replicas have the same state. */
 export async function compareReplicas({ narrator, cluster, clerk }: Stage): Promise<void> {
   narrator.chapter("Five equal replicas");
   await clerk.put("end", "of the demo");

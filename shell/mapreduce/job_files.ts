@@ -102,8 +102,8 @@ export function checkOutput(output: string): string {
 }
 
 /**
- * Creates the work directory, which must not exist: this also prevents two runs with the same output. Then tests the
- * final rename with an empty directory.
+ * Creates the work directory. The directory must not exist yet, which also prevents two concurrent runs with the same
+ * output. Then renames an empty directory to the output path, to check that the job's final rename will work.
  */
 export function makeWorkDirectory(path: string, outputDirectory: string): void {
   try {

@@ -1,5 +1,5 @@
 /**
- * Runs a job on this machine: starts coordinators and workers as processes, from input files to output directory.
+ * Runs a whole job on this machine, with coordinators and workers as child processes.
  *
  * @module
  */
@@ -41,13 +41,13 @@ class SilentWorkers {
   #sinceMs = 0;
   #isReported = false;
 
-  /** `timeoutMs` must exceed the longest silence of a busy worker. */
+  /** `timeoutMs` must be longer than the longest time for which a busy worker sends nothing. */
   constructor(timeoutMs: number, onProblem: (text: string) => void) {
     this.#timeoutMs = timeoutMs;
     this.#onProblem = onProblem;
   }
 
-  /** Checks a status, and reports once for each period of silence. */
+  /** Checks a status, and reports a problem once for each period in which all workers are silent. */
   check({ nowMs, workers }: MapReduceStatus): void {
     const lastSeenMs = Math.max(0, ...workers.map(({ silentMs }) => nowMs - silentMs));
     if (lastSeenMs !== this.#lastSeenMs) {
@@ -77,7 +77,7 @@ export interface LocalJobOptions {
   readonly module: string;
   /** Paths that the job may read besides its inputs and its module's directory. */
   readonly read: readonly string[];
-  /** Hosts that the job may load modules from, besides its own. */
+  /** Hosts that the job may load modules from, in addition to the host of the job's own module. */
   readonly importHosts: readonly string[];
   /** Patterns of input files. */
   readonly inputs: readonly string[];
@@ -91,7 +91,7 @@ export interface LocalJobOptions {
   readonly workers: number;
   /** Number of coordinator processes: 1, or 3 to survive the loss of one. Ignored with `servers`. */
   readonly coordinators: number;
-  /** Running coordinators to use; null to start some for this job. */
+  /** Addresses of running coordinators to use, or null to start new coordinators for this job. */
   readonly servers: readonly string[] | null;
   /** The TLS files for connections to running coordinators, if they need them. */
   readonly tls?: TlsOptions | undefined;
@@ -115,11 +115,17 @@ export interface LocalJobOptions {
 
 /** Polling interval for the job's status, in milliseconds. */
 const pollMs = 100;
-/** With more input files than this, workers get read permission for the directories instead of for each file. */
+/**
+ * Maximum number of input files for which workers get read permission individually. Above it, workers get permission
+ * for the files' directories.
+ */
 const maxListedInputs = 64;
-/** How long a job's module and its imports may take to load, in milliseconds. */
+/** Timeout, in milliseconds, for loading a job's module and its imports. */
 const loadTimeoutMs = 60_000;
-/** Workers exit when no coordinator responds for this long, in milliseconds; longer than any election. */
+/**
+ * Time without a response from any coordinator, in milliseconds, after which a worker exits. It is longer than any
+ * election takes.
+ */
 const giveUpMs = 60_000;
 
 /** A running job. */
@@ -130,7 +136,9 @@ export class LocalJob implements AsyncDisposable {
   readonly job: string;
   /** The coordinators' addresses. */
   readonly addresses: readonly string[];
-  /** Null if the job uses running coordinators. */
+  /**
+   * The coordinators that were started for this job, or null if the job uses coordinators that were already running.
+   */
   readonly coordinators: LocalCoordinators | null;
   readonly #options: LocalJobOptions;
   readonly #client: CoordinatorClient;
@@ -300,7 +308,7 @@ function workerAccess(
 ): WorkerAccess {
   const url = new URL(module);
   const isLocal = url.protocol === "file:";
-  // A path with a comma cannot be listed, but its directory may be.
+  // A path that contains a comma cannot appear in a permission list, so its directory is listed instead.
   const isListed = (path: string): boolean => inputs.length <= maxListedInputs && !path.includes(",");
   const listedInputs = inputs.map(({ path }) => isListed(path) ? path : dirname(path));
   return {
@@ -336,7 +344,7 @@ async function mapsLines(module: string, access: WorkerAccess, signal: AbortSign
   return decoder.decode(stdout).trimEnd().endsWith("lines");
 }
 
-/** Shows a job's progress: a bar on a terminal, occasional lines elsewhere. */
+/** Shows a job's progress. A terminal gets a progress bar, and other outputs get an occasional line. */
 export class ProgressBar {
   readonly #output: Output;
   #shown = "";

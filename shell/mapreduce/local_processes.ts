@@ -16,14 +16,17 @@ import {
 } from "./settings.ts";
 import type { NodeSettings } from "../process/node_settings.ts";
 
-/** Coordinators are no longer restarted after this many consecutive exits before listening. */
+/**
+ * Number of consecutive failed starts after which coordinators are no longer restarted. A start fails if the process
+ * exits before it listens.
+ */
 const maxFailedStarts = 5;
 
 /** Options of {@link LocalCoordinators}. */
 interface LocalCoordinatorsOptions {
-  /** The parent of their data directories. */
+  /** The parent directory of the coordinators' data directories. */
   readonly directory: string;
-  /** The directory of their logs. */
+  /** The directory for the coordinators' log files. */
   readonly logDirectory: string;
   /** Number of coordinators. */
   readonly count: number;
@@ -33,7 +36,7 @@ interface LocalCoordinatorsOptions {
 
 /** Coordinators that run for the duration of one job. */
 export class LocalCoordinators implements AsyncDisposable {
-  /** Their addresses. */
+  /** The coordinators' addresses. */
   readonly addresses: readonly string[];
   readonly #settings: readonly NodeSettings[];
   readonly #children = new Map<string, Child<NodeSettings>>();
@@ -79,7 +82,7 @@ export class LocalCoordinators implements AsyncDisposable {
     }));
   }
 
-  /** Kills the coordinators. That is safe: all acknowledged writes are on disk, and their job is over. */
+  /** Kills the coordinators. This is safe, because all acknowledged writes are on disk and the job is over. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#isStopping = true;
     await Promise.all([...this.#children.values()].map((child) => child.end()));
@@ -108,7 +111,7 @@ export class LocalCoordinators implements AsyncDisposable {
   }
 }
 
-/** The job fails after this many consecutive workers are lost without progress. */
+/** Number of workers that may be lost in a row, with no progress in between, before the job fails. */
 const maxLossesInARow = 20;
 
 /** Options of {@link LocalWorkers}. */
@@ -119,7 +122,7 @@ interface LocalWorkersOptions {
   readonly settings: Omit<WorkerSettings, "worker">;
   /** The workers' permissions. */
   readonly access: WorkerAccess;
-  /** The workers' memory for long-lived objects, in MiB. */
+  /** Each worker's heap size for long-lived objects (V8's old space), in MiB. */
   readonly heapMebibytes: number;
   /** The log file of all workers. */
   readonly logFile: string;
@@ -155,13 +158,14 @@ export class LocalWorkers implements AsyncDisposable {
     return [...this.#children].map(({ pid }) => pid);
   }
 
-  /** Called when the job makes progress. Earlier losses no longer count. */
+  /** Resets the count of lost workers. Call it when the job makes progress. */
   progressed(): void {
     this.#losses = 0;
   }
 
   /**
-   * Kills the workers immediately: the job's code may be blocking the thread, and incomplete attempts are discarded.
+   * Kills the workers immediately. A graceful stop could hang, because the job's code may be blocking the thread.
+   * Incomplete attempts are discarded anyway.
    */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#isStopping = true;

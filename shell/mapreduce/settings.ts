@@ -1,7 +1,7 @@
 /**
- * The command lines of the MapReduce processes: their settings and permissions. Each process gets only what it needs: a
- * coordinator its port, its peers and its directory; a worker the coordinators, its inputs, the job's module and the
- * directories that it writes to.
+ * The command lines of the MapReduce processes, with their settings and permissions. Each process gets only the
+ * permissions that it needs. A coordinator may access its port, its peers and its directory. A worker may access the
+ * coordinators, its inputs, the job's module and the directories that it writes to.
  *
  * @module
  */
@@ -11,7 +11,10 @@ import type { TlsOptions } from "../../mod.ts";
 import { netPermission, type NodeSettings, toArguments } from "../process/node_settings.ts";
 import { runScript, threadSources } from "../scripts.ts";
 
-/** The default cluster name. It differs from the key/value store's, so that neither accepts the other's connections. */
+/**
+ * The default cluster name. It differs from the key/value store's default, so that the two kinds of cluster refuse each
+ * other's connections.
+ */
 export const defaultMapReduceClusterName = "balsa-mapreduce";
 
 /** Exit code of a worker that is blocked by the job's code (EX_TEMPFAIL). Another worker replaces it. */
@@ -19,7 +22,7 @@ export const exitStuck = 75;
 
 /** The coordinators and how to connect to them. */
 export interface ClusterSettings {
-  /** Their addresses, `HOST:PORT`. */
+  /** The coordinators' addresses, `HOST:PORT`. */
   readonly servers: readonly string[];
   /** The cluster's name. */
   readonly clusterName: string;
@@ -33,9 +36,9 @@ export interface WorkerSettings extends ClusterSettings {
   readonly worker: string;
   /** See `WorkerOptions.job`; null for any job. */
   readonly job: string | null;
-  /** Whether it exits when no job is running. */
+  /** Whether the worker exits when no job is running. */
   readonly exitWhenIdle: boolean;
-  /** It exits when no coordinator responds for this long, in milliseconds. */
+  /** Time without a response from any coordinator, in milliseconds, after which the worker exits. */
   readonly giveUpMs: number;
   /** See `WorkerOptions.bufferBytes`; null for the default. */
   readonly bufferBytes: number | null;
@@ -43,9 +46,9 @@ export interface WorkerSettings extends ClusterSettings {
 
 /** A worker's permissions. */
 export interface WorkerAccess {
-  /** Files and directories that it may read. */
+  /** Files and directories that the worker may read. */
   readonly read: readonly string[];
-  /** Directories that it may write and read. */
+  /** Directories that the worker may write and read. */
   readonly write: readonly string[];
   /** Hosts that modules may be loaded from. */
   readonly importHosts: readonly string[];
@@ -59,21 +62,22 @@ interface WorkerLoad {
   readonly bufferBytes: number;
 }
 
-/** A worker's base heap size, in MiB: code, and one block for each file in a merge. */
+/** A worker's base heap size, in MiB. It covers the code, and one block for each file in a merge. */
 const idleHeapMebibytes = 40;
 /**
- * Semi-space size for short-lived objects, in MiB; V8 uses three times this amount. V8's default makes a worker larger
- * than necessary. With half this value a worker is a sixth slower, because more objects are copied twice.
+ * Size of V8's semi-space for short-lived objects, in MiB. V8 uses three times this amount. V8's default would make a
+ * worker use more memory than necessary. Half of this value would make a worker slower by a sixth, because more objects
+ * would be copied twice.
  */
 const semiSpaceMebibytes = 16;
 
 /**
- * Returns the old-space size for long-lived objects, in MiB. V8 collects garbage lazily, so a worker grows to this
- * size. It should therefore be no larger than the load requires.
+ * Returns the size of V8's old space for long-lived objects, in MiB. V8 collects garbage lazily, so a worker's heap
+ * grows to this size. The size should therefore be no larger than the load requires.
  */
 export function heapMebibytesFor({ largestTextBytes, bufferBytes }: WorkerLoad): number {
   // A string with characters beyond Latin-1 takes two bytes per character, and `map` may allocate as much again. The
-  // buffer size is an estimate; with garbage, it takes twice as much.
+  // buffer size is an estimate, and including garbage the buffer takes twice that much.
   const loadMebibytes = (4 * largestTextBytes + 2 * bufferBytes) / 1024 / 1024;
   return idleHeapMebibytes + Math.ceil(loadMebibytes);
 }
@@ -96,18 +100,21 @@ export function workerCommandLine(settings: WorkerSettings, access: WorkerAccess
   return runScript("worker_process", options, ["work", JSON.stringify(settings)], access.importHosts);
 }
 
-/** Returns the command line of a process that only checks whether a module is a job, with the permissions of a worker. */
+/**
+ * Returns the command line of a process that only checks whether a module is a job. The process gets a worker's read
+ * and import permissions.
+ */
 export function checkCommandLine(moduleUrl: string, access: WorkerAccess): string[] {
   return runScript("worker_process", [readPermission(access)], ["check", moduleUrl], access.importHosts);
 }
 
 function readPermission({ read, write }: WorkerAccess, others: readonly string[] = []): string {
-  // A worker loads its own code again for each job, in a thread that needs permission for it.
+  // A worker runs each job in a new thread, which needs permission to read Balsa's own source files.
   const own = threadSources.filter(({ protocol }) => protocol === "file:").map((url) => fileURLToPath(url));
   return `--allow-read=${listed([...read, ...write, ...own, ...others])}`;
 }
 
-/** Returns a list of paths for a permission. Throws {@link JobError} if one has a comma, which Deno cannot escape. */
+/** Joins paths into a permission list. Throws {@link JobError} if a path contains a comma, which Deno cannot escape. */
 function listed(paths: readonly string[]): string {
   const path = paths.find((path) => path.includes(","));
   if (path === undefined) return [...new Set(paths)].join(",");

@@ -15,8 +15,9 @@ import { untilInputEnds } from "../process/run_server.ts";
 import { scriptAt } from "../scripts.ts";
 
 /**
- * Executes tasks until none are left or the worker is asked to stop. On a stop it does not wait for the job's code,
- * which may run for a long time: the incomplete attempt is discarded, and another worker repeats it.
+ * Executes tasks until no tasks are left or the worker is asked to stop. When the worker is stopped, it does not wait
+ * for the job's code, which may run for a long time. The incomplete attempt is discarded, and another worker repeats
+ * the task.
  */
 async function work(settings: WorkerSettings): Promise<void> {
   const { worker } = settings;

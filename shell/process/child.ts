@@ -1,13 +1,16 @@
 /**
- * The processes that the shell starts: nodes, coordinators and workers. None outlives the shell: the shell holds each
- * child's standard input open, and the child exits when it closes.
+ * The processes that the shell starts: nodes, coordinators and workers. No child outlives the shell, because the shell
+ * holds each child's standard input open, and a child exits when its standard input closes.
  *
  * @module
  */
 import { eachLine } from "../../raft/internal.ts";
 import { CommandFailed } from "../common/failure.ts";
 
-/** Grace period in milliseconds before a stopping process is killed. Acknowledged writes are on disk either way. */
+/**
+ * Grace period, in milliseconds, before a stopping process is killed. Killing is safe, because acknowledged writes are
+ * already on disk.
+ */
 const stopTimeoutMs = 5000;
 
 /** Number of trailing lines of standard error that are kept to explain why a process exited. */
@@ -19,11 +22,11 @@ interface ChildOptions<Settings> {
   readonly settings: Settings;
   /** The arguments of `deno`. */
   readonly args: readonly string[];
-  /** Path of the log file to which all its output is appended. */
+  /** Path of the log file to which all output of the process is appended. */
   readonly logFile: string;
-  /** Called with each line of its standard output. */
+  /** Called with each line that the process writes to standard output. */
   readonly onOutput?: (line: string) => void;
-  /** Called if it exits unexpectedly after it has started listening. */
+  /** Called if the process exits unexpectedly after it has started listening. */
   readonly onLost?: (child: Child<Settings>) => void;
 }
 
@@ -31,11 +34,11 @@ interface ChildOptions<Settings> {
 export class Child<Settings> {
   /** See {@link ChildOptions}. */
   readonly settings: Settings;
-  /** Path of its log. */
+  /** Path of the process's log file. */
   readonly logFile: string;
-  /** Resolves when it listens. Rejects with its last error output if it exits first. */
+  /** Resolves when the process is listening. If the process exits first, this rejects with its last error output. */
   readonly listening: Promise<void>;
-  /** Resolves to its exit code once it has exited and its log is written. */
+  /** Resolves to the exit code once the process has exited and its log is written. */
   readonly ended: Promise<number>;
   readonly #process: Deno.ChildProcess;
   readonly #input: WritableStreamDefaultWriter<Uint8Array>;
@@ -86,7 +89,7 @@ export class Child<Settings> {
     return this.#process.pid;
   }
 
-  /** Its last lines on standard error. */
+  /** The last lines that the process wrote to standard error. */
   get lastLines(): string {
     return this.#lastLines.join("\n");
   }
@@ -134,12 +137,13 @@ async function copyToLog(
 }
 
 /**
- * A log that drops lines while the disk is full, and notes the gap once writes succeed again. The child keeps running.
+ * A log file that drops lines while the disk is full, so that the child can keep running. Once writes succeed again, it
+ * records how many lines are missing.
  */
 class LogFile {
   readonly #file: Deno.FsFile;
   readonly #encoder = new TextEncoder();
-  /** Lines lost since the last one that was written. */
+  /** Number of lines that were dropped since the last successful write. */
   #lost = 0;
   /** Whether the file ends in the middle of a line. */
   #isTorn = false;

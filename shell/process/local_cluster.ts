@@ -1,6 +1,6 @@
 /**
- * Clusters on this machine, with one process for each server: a store of three nodes, and a sharded store with its controller and
- * groups.
+ * Clusters that run on this machine, with one process for each server. There are two kinds: a three-node store, and a
+ * sharded store with a controller and groups.
  *
  * @module
  */
@@ -13,7 +13,7 @@ import { defaultClusterName, nodeCommandLine, type NodeSettings, type ShardSetti
 /** The process of a node. */
 export type NodeChild = Child<NodeSettings>;
 
-/** Starts a node, whose log is beside its data directory. */
+/** Starts a node. The node's log file is placed next to its data directory. */
 export function startNode(settings: NodeSettings, onLost?: (child: NodeChild) => void): NodeChild {
   const logFile = `${settings.dataDir}.log`;
   return new Child({ settings, args: nodeCommandLine(settings), logFile, ...(onLost && { onLost }) });
@@ -21,11 +21,15 @@ export function startNode(settings: NodeSettings, onLost?: (child: NodeChild) =>
 
 const firstSearchedPort = 22_000;
 const searchedPorts = 10_000;
-/** Start of the next search. It is random, not derived from the process id, which Web Workers share. */
+/**
+ * Offset at which the next port search starts. It is random rather than derived from the process id, because Web
+ * Workers share a process id.
+ */
 let searched = Math.floor(Math.random() * searchedPorts);
 
 /**
- * Returns free ports on loopback: `firstPort` and its successors, with others in place of those in use.
+ * Returns `count` free loopback ports, counting up from `firstPort`. If a port is in use, another free port is chosen
+ * instead.
  *
  * Child processes bind the ports some time after they are found. The search therefore stays below the ephemeral range
  * (32768 and up on Linux), where an outgoing connection may take a free port at any moment. Each process and each
@@ -35,7 +39,7 @@ export function choosePorts(firstPort: number, count: number): number[] {
   const held: Deno.Listener[] = [];
   try {
     return Array.from({ length: count }, (_, index) => {
-      // Keep each listener open until all ports are chosen, so that none is chosen twice.
+      // Keep each listener open until all ports are chosen, so that no port is chosen twice.
       const listener = (firstPort === 0 ? null : tryListen(firstPort + index)) ?? listenAnywhere();
       held.push(listener);
       return listener.addr.port;
@@ -66,16 +70,22 @@ export function tryListen(port: number): Deno.TcpListener | null {
   }
 }
 
-/** The smallest cluster that survives the loss of one node. */
+/** Number of nodes. Three is the smallest cluster that survives the loss of one node. */
 const nodeCount = 3;
-/** Offset from a node's port to the port of its status page: 7081 for a node at 7001. */
+/**
+ * Offset from a node's port to the port of its status page. For example, a node on port 7001 serves its page on port
+ * 7081.
+ */
 const pageOffset = 80;
 
 /** Options of {@link LocalCluster.start}. */
 interface LocalClusterOptions {
-  /** Holds a directory and a log file for each node; created if missing. */
+  /** The directory that holds each node's data directory and log file. It is created if missing. */
   readonly dataDir: string;
-  /** Port of the first node; the others follow. Another free port replaces one that is in use. */
+  /**
+   * Port of the first node. The other nodes use the following ports. If a port is in use, a free port is chosen
+   * instead.
+   */
   readonly firstPort: number;
   /** Files for TLS between the nodes; none by default. */
   readonly tls?: TlsOptions | undefined;
@@ -97,7 +107,7 @@ export class LocalCluster implements AsyncDisposable {
     return this.children.map((child) => child.settings.listen);
   }
 
-  /** Starts the nodes and waits until all listen; stops all of them if one fails to start. */
+  /** Starts the nodes and waits until all of them are listening. If a node fails to start, all nodes are stopped. */
   static async start(options: LocalClusterOptions): Promise<LocalCluster> {
     await makeDirectory(options.dataDir);
     const ids = Array.from({ length: nodeCount }, (_, index) => `n${index + 1}`);
@@ -151,9 +161,12 @@ async function makeDirectory(path: string): Promise<void> {
 
 /** Options of {@link LocalShards.start}. */
 interface LocalShardsOptions {
-  /** Holds a directory and a log file for each server; created if missing. */
+  /** The directory that holds each server's data directory and log file. It is created if missing. */
   readonly dataDir: string;
-  /** The first server's port; the others follow. A port that is taken is replaced by any free one. */
+  /**
+   * Port of the first server. The other servers use the following ports. If a port is in use, a free port is chosen
+   * instead.
+   */
   readonly firstPort: number;
   /** Number of groups. */
   readonly groups: number;
@@ -161,16 +174,21 @@ interface LocalShardsOptions {
   readonly nodes: number;
   /** Number of shards, if the data directory is new. */
   readonly shardCount: number;
-  /** Access token for joining groups, if the store requires one. */
+  /** The access token that is used to add the groups, if the store requires one. */
   readonly token?: string | undefined;
-  /** Called when a server exits unexpectedly, and again, with a reason, if it cannot be restarted. */
+  /**
+   * Called when a server exits unexpectedly. If the server cannot be restarted, this is called again with the reason.
+   */
   readonly onLost: (child: NodeChild, reason?: string) => void;
 }
 
-/** The file that keeps the ports across restarts, because groups are identified by their addresses. */
+/**
+ * The file that stores the chosen ports. Ports must not change across restarts, because groups are identified by their
+ * addresses.
+ */
 const portsFile = "ports.json";
 
-/** Delay before a server that has exited is restarted, in milliseconds. */
+/** Delay, in milliseconds, before a server that has exited is restarted. */
 const restartPauseMs = 1_000;
 
 /** A controller and groups, which run until they are stopped. A server that exits unexpectedly is restarted. */
@@ -205,7 +223,9 @@ export class LocalShards implements AsyncDisposable {
     return [...this.controllers, ...[...this.groups.values()].flat()];
   }
 
-  /** Starts the servers and waits until all listen. Stops all of them if one fails to start. */
+  /**
+   * Starts the servers and waits until all of them are listening. If a server fails to start, all servers are stopped.
+   */
   static async start(options: LocalShardsOptions): Promise<LocalShards> {
     const { dataDir, nodes } = options;
     await makeDirectory(dataDir);

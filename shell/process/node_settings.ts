@@ -1,5 +1,5 @@
 /**
- * The settings of a node: read from flags, and passed on to a child process as flags.
+ * The settings of a node. They are read from flags, and passed on to a child process as flags.
  *
  * @module
  */
@@ -17,23 +17,23 @@ import { readTls } from "../common/target.ts";
 export interface NodeSettings {
   /** This node's name. */
   readonly id: string;
-  /** Address on which it listens, `HOST:PORT`. */
+  /** The address on which the node listens, `HOST:PORT`. */
   readonly listen: string;
-  /** Address of each node of a new cluster, itself included, by name. Excludes `join`. */
+  /** The address of each node of a new cluster, including this node, keyed by name. Cannot be combined with `join`. */
   readonly peers?: Readonly<Record<string, string>> | undefined;
-  /** Addresses of nodes of a running cluster, `HOST:PORT`. Excludes `peers`. */
+  /** Addresses of nodes of a running cluster, `HOST:PORT`. Cannot be combined with `peers`. */
   readonly join?: readonly string[] | undefined;
-  /** Its data directory. */
+  /** The node's data directory. */
   readonly dataDir: string;
   /** The cluster's name; nodes of different clusters refuse each other. */
   readonly clusterName: string;
-  /** Whether it may listen on a non-loopback address without authentication. */
+  /** Whether the node may listen on a non-loopback address without authentication. */
   readonly isInsecure: boolean;
-  /** Address of its HTTP endpoints, `HOST:PORT`. */
+  /** Address of the node's HTTP endpoints, `HOST:PORT`. */
   readonly http?: string | undefined;
   /** Maximum number of open client connections. */
   readonly maxConnections?: number | undefined;
-  /** Format and level of its log. */
+  /** Format and level of the node's log output. */
   readonly log?: ConsoleLogOptions | undefined;
   /** Files for TLS; none by default. */
   readonly tls?: TlsOptions | undefined;
@@ -43,7 +43,7 @@ export interface NodeSettings {
   readonly backups?: BackupSchedule | undefined;
   /** See `KvServerOptions.upgradeAfterMs`. */
   readonly upgradeAfterMs?: number | undefined;
-  /** Further settings of a server of a shard group. */
+  /** Additional settings for a server that belongs to a shard group. */
   readonly shards?: ShardSettings | undefined;
 }
 
@@ -80,7 +80,7 @@ export const serverChoices: Readonly<Record<string, readonly string[]>> = {
   "log-level": eventLevels,
 };
 
-/** Reads the flags of a server. The server itself checks further combinations when it starts. */
+/** Reads the flags of a server. Some invalid combinations are detected only later, when the server starts. */
 export function readNodeSettings(flags: Flags): NodeSettings {
   const [listen, dataDir, http] = [flags.needed("listen"), flags.directory("data"), flags.text("http")];
   if (dataDir === "") throw new UsageError("Cannot start a node: --data is empty; write a directory");
@@ -202,7 +202,7 @@ export function fromArguments(args: readonly string[]): NodeSettings {
   };
 }
 
-/** Options with a value, as {@link Flags} names them. */
+/** The options that take a value, under the names that {@link Flags} uses. */
 const namesWithValue = [
   "id",
   "listen",
@@ -258,18 +258,20 @@ export function nodeCommandLine(settings: NodeSettings): string[] {
 /**
  * Flags for `deno run`.
  *
- * Only V8's major collections free overwritten values, because they are in the old generation by then. By default, V8
- * collects when the heap has grown to three or four times its size after the last collection: a node that overwrote a
- * million keys of 100 bytes used 1.25 GiB of memory for 0.45 GiB of data. These flags limit the growth to 50%, starting
- * from 192 MiB so that V8 does not collect a small state constantly. The same node then used 0.7 GiB at the same speed.
+ * By the time a value is overwritten, it is in V8's old generation, so only a major collection frees it. By default, V8
+ * collects when the heap has grown to three or four times its size after the last collection. With that default, a node
+ * that overwrote a million keys of 100 bytes used 1.25 GiB of memory for 0.45 GiB of data. These flags limit the growth
+ * to 50%. They also set an initial heap size of 192 MiB, so that V8 does not collect constantly while the state is
+ * small. With the flags, the same node used 0.7 GiB at the same speed.
  *
- * By default, V8 fully optimizes a function only after 3,000 calls. A node that served one put at a time was still slow
- * after 20 s. With a threshold of 300, such a put has 0.8 times the latency, and the nodes use 0.75 times the CPU time.
+ * By default, V8 fully optimizes a function only after 3,000 calls, so a node that served one put at a time was still
+ * slow after 20 s. A threshold of 300 calls reduces the latency of such puts by 20%, and the nodes' CPU time by 25%.
  *
  * Programs that embed a node must pass the flags themselves.
  *
- * V8 uses Deno's code cache only if its flags are the same. The shell runs with different flags, so it and its nodes
- * would overwrite each other's cached code at every start, which costs more than the cache saves.
+ * The code cache is disabled, because V8 uses cached code only if it was compiled with the same flags. The shell runs
+ * with different flags, so the shell and its nodes would overwrite each other's cached code at every start. That would
+ * cost more than the cache saves.
  */
 export const nodeFlags: readonly string[] = [
   "--v8-flags=--heap-growing-percent=50,--initial-heap-size=192,--invocation-count-for-turbofan=300",
@@ -280,8 +282,9 @@ export const nodeFlags: readonly string[] = [
 const loopbackHosts = ["127.0.0.1", "localhost", "[::1]"];
 
 /**
- * Returns the network permission of a local node: every port on loopback and on the hosts in its settings, because
- * members may join later. Nodes on other machines could not reach it anyway.
+ * Returns the network permission of a local node. It allows every port on loopback and on the hosts in the node's
+ * settings, because members may join later on other ports. Other hosts are not needed, because nodes on other machines
+ * could not reach this node anyway.
  */
 export function netPermission({ listen, peers = {}, join = [], shards }: NodeSettings): string {
   const addresses = [listen, ...Object.values(peers), ...join, ...shards?.controllers ?? []];

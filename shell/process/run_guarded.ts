@@ -1,18 +1,19 @@
 /**
- * Runs a user's program while a resource is held for it: a lock, or an open port. The program's descendants are
- * terminated with it, so that the next holder never starts while any of them is still running.
+ * Runs a user's program while a resource, such as a lock or an open port, is held for it. The program's descendants are
+ * terminated together with the program, so that the next holder of the resource never starts while any of them is still
+ * running.
  *
- * **Without a terminal** (systemd, cron, a script), the program leads its own process group, to which this process
- * forwards its signals. Background processes count as part of the program: it is running until the whole group has
- * exited.
+ * **Without a terminal** (systemd, cron, a script), the program leads its own process group, and this process forwards
+ * signals to that group. Background processes count as part of the program, so the program counts as running until the
+ * whole group has exited.
  *
  * **With a terminal**, the program stays in this process's group. Otherwise it could not read the terminal, and Ctrl-C
  * would not reach a calling script. Ctrl-C reaches the program directly; other signals are forwarded to it and its
  * descendants.
  *
- * **If this process dies** or is suspended, it cannot terminate anything. A guard therefore runs alongside it: a small
- * shell script in a separate session. The guard receives a deadline and kills the program unless the deadline is
- * extended in time. It also terminates the program when this process exits.
+ * **If this process dies** or is suspended, it cannot terminate anything. A guard therefore runs alongside it. The
+ * guard is a small shell script in a separate session. It receives a deadline, and kills the program unless the
+ * deadline is extended in time. The guard also terminates the program when this process exits.
  *
  * @module
  */
@@ -22,15 +23,18 @@ import { CommandFailed } from "../common/failure.ts";
 
 /** Options for running a program. */
 export interface RunOptions {
-  /** Variables that are added to its environment. */
+  /** Variables that are added to the program's environment. */
   readonly env: Readonly<Record<string, string>>;
-  /** Whether it may read the standard input. */
+  /** Whether the program may read standard input. */
   readonly stdinIsFree: boolean;
   /** The program gets SIGTERM when one of these is aborted. */
   readonly signals: readonly AbortSignal[];
   /** Limits how long the program may run; no limit by default. */
   readonly lease?: Lease;
-  /** Releases the resource after the program and its descendants have exited. Forwarded signals do not interrupt it. */
+  /**
+   * Releases the resource after the program and its descendants have exited. The signals that are forwarded to the
+   * program do not interrupt the release.
+   */
   readonly release?: () => Promise<void>;
   /** Shows a message to the user. */
   readonly note: (text: string) => void;
@@ -40,7 +44,7 @@ export interface RunOptions {
 interface Lease {
   /** The lease duration in milliseconds. */
   readonly durationMs: number;
-  /** Returns how many milliseconds are left unless it is renewed. */
+  /** Returns the milliseconds that are left until the lease expires, assuming that it is not renewed. */
   readonly remainingMs: () => number;
 }
 
@@ -54,9 +58,9 @@ function isExpiring({ durationMs, remainingMs }: Lease): boolean {
 
 /** How a program exited. */
 interface ProgramExit {
-  /** Its exit code, or 128 plus the number of the signal that terminated it. */
+  /** The program's exit code, or 128 plus the number of the signal that terminated it. */
   readonly code: number;
-  /** Whether it was terminated because its lease was about to expire. */
+  /** Whether the program was terminated because its lease was about to expire. */
   readonly isLeaseExpiring: boolean;
 }
 
@@ -81,7 +85,7 @@ export async function runGuarded(program: string, args: readonly string[], optio
     const { code, signal } = await child.status;
     if (guard.isProgramMissing()) throw missingError(program);
     const isLeaseExpiring = watch.hasSentSigterm || (code !== 0 && isExpiring(watch.lease));
-    // Background processes ignore Ctrl-C.
+    // Background processes ignore Ctrl-C, so send them SIGTERM if a signal has terminated the program.
     if (signal !== null) guard.send("SIGTERM");
     if (hasGroup) await untilGroupEnds(child.pid, () => options.note(`${program} ${leftBehind}`));
     return { code, isLeaseExpiring };
@@ -109,9 +113,9 @@ function hasTerminal(): boolean {
 }
 
 /**
- * Waits for a file named after its process id, then execs the program in its arguments. The program therefore never
- * runs before the guard knows its id and this process listens for signals. If this process dies first, the guard
- * removes the directory.
+ * The script that starts the program. It waits until a file named after its own process id exists, and then execs the
+ * program given in its arguments. The program therefore never runs before the guard knows its process id and this
+ * process is listening for signals. If this process dies first, the guard removes the directory, and the script exits.
  */
 const startScript = `
 command -v "$1" >/dev/null || { : >"$0/missing"; exit 127; }
@@ -120,11 +124,15 @@ exec "$@"
 `;
 
 /**
- * Reads one command per line: a signal to send, the number of seconds until the program is killed, or `dismissed`. Its
- * arguments are the directory that holds the program's process id, `group` if the program leads a process group, and
- * the initial deadline in seconds. It uses only POSIX features, except for fractional `sleep` and `pgrep`, which macOS
- * has; on Linux, it reads a process's children from `/proc`. The guard is not a child of this process, so it survives a
- * kill of the process tree.
+ * The guard's script. It reads one command per line. A command is a signal to send, the number of seconds until the
+ * program is killed, or `dismissed`.
+ *
+ * The script takes three arguments: the directory that holds the program's process id, the word `group` if the program
+ * leads a process group, and the initial deadline in seconds.
+ *
+ * The script uses only POSIX features, except for fractional `sleep` and `pgrep`, both of which macOS supports. On
+ * Linux, it reads a process's children from `/proc`. The guard is not a child of this process, so it survives if the
+ * process tree is killed.
  */
 const guardScript = `
 children() { cat "/proc/$1/task/"*/children 2>/dev/null || pgrep -P "$1"; }
@@ -165,7 +173,8 @@ guard "$@" <&3 3<&- &
 `;
 
 /**
- * A running guard's resources. They may be unavailable: a container image may have no shell and no writable directory.
+ * The resources of a running guard. They cannot always be created, because a container image may have no shell or no
+ * writable directory.
  */
 interface GuardParts {
   /** Contains a file named after the program's process id, and a file `missing` if the program does not exist. */
@@ -177,8 +186,8 @@ interface GuardParts {
 class Guard {
   readonly #hasGroup: boolean;
   /**
-   * Null if no guard could be started. Signals then reach only the program, or its group if it has one, and only while
-   * this process lives.
+   * The guard's resources, or null if no guard could be started. Without a guard, signals reach only the program or its
+   * process group, and only while this process is alive.
    */
   readonly #parts: GuardParts | null;
   #child: Deno.ChildProcess | null = null;
@@ -188,7 +197,7 @@ class Guard {
     this.#parts = startGuard(hasGroup, lease);
   }
 
-  /** Starts the program's process. Under a guard, it waits for {@link letRun}. */
+  /** Starts the program's process. If there is a guard, the program does not run until {@link letRun} is called. */
   start(program: string, args: readonly string[], { env, stdinIsFree }: RunOptions): Deno.ChildProcess {
     const [command, ...words] = this.#parts === null
       ? [program, ...args]
@@ -204,8 +213,8 @@ class Guard {
   }
 
   /**
-   * Passes the program's process id to the guard, which lets the program run. An empty file is used because it works on
-   * a full disk.
+   * Passes the program's process id to the guard, and thereby lets the program run. The id is passed as the name of an
+   * empty file, because that works even on a full disk.
    */
   letRun(): void {
     if (this.#parts !== null) Deno.writeTextFileSync(`${this.#parts.directory}/${this.#child?.pid}`, "");
@@ -277,7 +286,10 @@ class LeaseWatch implements Disposable {
   /** Whether the program was asked to terminate. */
   hasSentSigterm = false;
   readonly #guard: Guard;
-  /** Remaining lease time at which the program is killed, in milliseconds. It is also the check interval. */
+  /**
+   * The remaining lease time, in milliseconds, at which the program is killed. This is also the interval between
+   * checks.
+   */
   readonly #killMs: number;
   readonly #timer: ReturnType<typeof setInterval> | undefined;
   /** The guard's current deadline, in monotonic milliseconds. */
@@ -311,8 +323,8 @@ class LeaseWatch implements Disposable {
 }
 
 /**
- * Forwards signals to the program, except those that the terminal sends to it directly. Returns a function that stops
- * forwarding.
+ * Forwards signals to the program, except for the signals that the terminal already sends to the program directly.
+ * Returns a function that stops forwarding.
  */
 function forwardSignals(send: (signal: Deno.Signal) => void, hasGroup: boolean): () => void {
   const passed: readonly Deno.Signal[] = ["SIGTERM", "SIGHUP"];
@@ -329,13 +341,13 @@ function forwardSignals(send: (signal: Deno.Signal) => void, hasGroup: boolean):
   };
 }
 
-/** Polling interval for a program's remaining processes, in milliseconds. */
+/** Polling interval, in milliseconds, while waiting for a program's remaining processes. */
 const pollMs = 50;
-/** Delay before the user is notified of the wait, in milliseconds. */
+/** Delay, in milliseconds, before the user is notified that the command is waiting for those processes. */
 const noticeDelayMs = 1_000;
 /**
- * How long to wait for zombies to be reaped, in milliseconds. Until then, `kill -0` still finds them. A machine's init
- * process reaps them within seconds; a container's may never do so.
+ * Timeout, in milliseconds, for zombie processes to be reaped. `kill -0` still finds a zombie until it is reaped. A
+ * machine's init process reaps zombies within seconds, but a container's init process may never do so.
  */
 const reapTimeoutMs = 3_000;
 
@@ -360,11 +372,14 @@ function stateOf(group: number): "running" | "ended" | "gone" {
   try {
     return [...Deno.readDirSync("/proc")].some(({ name }) => runsIn(group, name)) ? "running" : "ended";
   } catch {
-    return "running"; // Not Linux: there, init reaps zombies immediately.
+    return "running"; // No /proc, so this is not Linux. On other systems, init reaps zombies immediately.
   }
 }
 
-/** Returns whether a process is running and belongs to `group`. `/proc/ID/stat` is: id, (name), state, parent, group, … */
+/**
+ * Returns whether a process is running and belongs to `group`. The fields of `/proc/ID/stat` are: id, (name), state,
+ * parent, group, …
+ */
 function runsIn(group: number, id: string): boolean {
   if (!/^\d+$/.test(id)) return false;
   try {

@@ -27,8 +27,8 @@ export function serverOptions(
 }
 
 /**
- * Milliseconds that a node stopped during startup may take to finish starting, so that it can still report a startup
- * failure.
+ * Grace period, in milliseconds, for a node that is stopped during startup. It lets the node finish starting, so that a
+ * startup failure can still be reported.
  */
 const startTimeoutMs = 1000;
 
@@ -78,7 +78,7 @@ export async function runServer(settings: NodeSettings, start: StartServer, stop
   }
 }
 
-/** Runs a server. Returns null after `stop`, or the error with which it failed. */
+/** Runs a server. Returns null if `stop` ended it. Otherwise, returns the error with which the server failed. */
 async function runOnce(
   settings: NodeSettings,
   start: StartServer,
@@ -89,7 +89,7 @@ async function runOnce(
   stop.addEventListener("abort", () => ended.resolve(null), { once: true });
   if (stop.aborted) ended.resolve(null);
   const starting = start(serverOptions(settings, ended.resolve));
-  // Startup can take a long time: with a damaged directory, the node first searches for a leader.
+  // Startup can take a long time, because a node with a damaged directory first searches for a leader.
   let isStarting = true;
   const started = starting.finally(() => isStarting = false);
   await Promise.race([started, ended.promise.then(() => waitMs(startTimeoutMs))]);

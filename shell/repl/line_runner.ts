@@ -61,7 +61,7 @@ export class LineRunner {
     if (!known.has(name)) throw unknownCommand(name, known, typed);
     if (typed.length === 1 && (typed[0] === "--help" || typed[0] === "-h")) return await this.#runWords(["help", name]);
     const { literalWords = 0 } = promptCommands.find((command) => command.name === name) ?? {};
-    // "put -- KEY VALUE" is how other command lines write a value that begins with a dash.
+    // Accept "put -- KEY VALUE", because other CLIs use that form for a value that begins with a dash.
     const dashes = typed.length === literalWords + 1 ? typed.indexOf("--") : -1;
     const rest = literalWords === 0 || dashes === -1 ? typed : typed.toSpliced(dashes, 1);
     const line = findCommand(this.#tree, [name, ...rest.slice(literalWords)]);
@@ -92,10 +92,13 @@ function usageHint(words: readonly string[]): string {
   return `usage: ${command.name} ${usage}`.trimEnd() + quoting;
 }
 
-/** Maximum length of a line in bytes: enough for the largest value, however it is escaped. */
+/** Maximum length of a line in bytes. It is enough for the largest value, regardless of how the value is escaped. */
 const maxLineBytes = 16 * 1024 * 1024;
 
-/** The shell without a terminal: runs every line of `input`, even after one fails; returns {@link exitUnknown} or {@link exitFailed} if any did. */
+/**
+ * Runs the shell without a terminal. Every line of `input` is run, even after a line has failed. If any line failed, it
+ * returns {@link exitUnknown} or {@link exitFailed}.
+ */
 export async function runBatch(context: ShellContext, input: ReadableStream<Uint8Array>): Promise<number> {
   const runner = new LineRunner(context);
   let exitCode = exitOk;

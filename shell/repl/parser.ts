@@ -1,5 +1,5 @@
 /**
- * Converts a command table into Cliffy's command tree, and Cliffy's errors into the shell's.
+ * Converts a command table into Cliffy's command tree, and converts Cliffy's errors into the shell's errors.
  *
  * @module
  */
@@ -8,7 +8,7 @@ import { type Command, Flags, inputWord } from "../common/command.ts";
 import { keyCommands } from "../commands/table.ts";
 import { describeFailure, exitUsage, type Failure, UsageError } from "../common/failure.ts";
 
-/** Adds commands to `root`; `run` runs them. */
+/** Adds commands to `root`. The parser calls `run` to execute a command. */
 export function addCommands<Context>(
   root: Parser,
   commands: readonly Command<Context>[],
@@ -67,9 +67,9 @@ function parserOf<Context>(
 
 /** A command line, split into the command's name and the remaining words. */
 export interface CommandLine {
-  /** The command that it names. */
+  /** The command that the line names. */
   readonly command: Parser;
-  /** The words of its name. */
+  /** The words of the command's name. */
   readonly names: readonly string[];
   /** All other words, in their order. */
   readonly rest: readonly string[];
@@ -127,10 +127,14 @@ export function revealWords(message: string): string {
 }
 
 /**
- * Returns the words for the parser. Rejects options with an empty value, such as an unset shell variable: without its
- * value, an option would mean something else, often all keys. Marks the arguments of key commands that look like
- * options: those after a lone `--`, and those with one dash that are longer than a short option (`-green`, `-17`).
- * Words with two dashes remain options, so that the parser reports a misspelt one.
+ * Returns the words to pass to the parser.
+ *
+ * An option with an empty value, as from an unset shell variable, is rejected. Without its value, the option would mean
+ * something else, often "all keys".
+ *
+ * In commands that operate on keys, arguments that look like options are marked as values. These are the words after a
+ * lone `--`, and the words with a single dash that are not short options (`-green`, `-17`). Words with two dashes
+ * remain options, so that the parser reports a misspelt option.
  */
 export function markValues({ command, names, rest }: CommandLine): string[] {
   const isOnKeys = keyCommands.some(({ name }) => name === (names[0] === "shards" ? names[1] : names[0]));
@@ -152,8 +156,8 @@ export function markValues({ command, names, rest }: CommandLine): string[] {
     if (given === "") {
       throw new UsageError(`Cannot use ${flag}: its value is empty; leave ${flag} out, or give it a value`);
     }
-    // Join flag and value, so that a value with one dash is not parsed as an option. Two dashes mean that the value is
-    // missing.
+    // Join flag and value, so that a value that begins with one dash is not parsed as an option. If the next word
+    // begins with two dashes, the value is missing.
     marked.push(
       ...(given === undefined
         ? [flag]
@@ -165,7 +169,7 @@ export function markValues({ command, names, rest }: CommandLine): string[] {
   return [...names, ...marked];
 }
 
-/** Returns the message and the exit code for any error, including the parser's. */
+/** Returns the message and the exit code for any error, including parser errors. */
 export function explain(error: unknown): Failure {
   if (!(error instanceof ValidationError)) return describeFailure(error);
   const message = revealWords(error.message).replace(/[.\s]+$/, "");

@@ -16,8 +16,8 @@ import { palette } from "../common/render.ts";
 import type { ShellCommand, ShellContext } from "../common/session.ts";
 
 /**
- * Shows asynchronous messages, such as a node's exit. Once the prompt is open, they do not disturb the line being
- * typed.
+ * Shows asynchronous messages, such as a notice that a node has exited. Once the prompt is open, the messages do not
+ * disturb the line being typed.
  */
 export class Announcer {
   #show: (text: string) => void;
@@ -38,7 +38,7 @@ export class Announcer {
   }
 }
 
-/** Maximum number of history lines; older ones are dropped when the file is read. */
+/** Maximum number of history lines. Older lines are dropped when the history file is read. */
 export const maxHistoryLines = 1000;
 
 /**
@@ -53,8 +53,8 @@ export function historyFile(environment: (name: string) => string | undefined): 
 }
 
 /**
- * The command history, stored in a file, oldest first. Several shells may append to it concurrently. The shell works
- * without it if the file cannot be read or written.
+ * The command history. It is stored in a file, oldest line first. Several shells may append to the file concurrently.
+ * If the file cannot be read or written, the shell works without it.
  */
 export class History {
   readonly #path: string | null;
@@ -147,7 +147,7 @@ function following(
   return [...others, ...choicesIn(expected)];
 }
 
-/** A key as node:readline describes it. */
+/** A key press, as node:readline describes it. */
 interface Key {
   readonly name?: string | undefined;
   readonly ctrl?: boolean | undefined;
@@ -207,7 +207,7 @@ export class HistorySearch {
   }
 }
 
-/** The internals of node:readline that the search needs and its type declarations do not expose. */
+/** The internals of node:readline that the history search needs. Readline's type declarations do not expose them. */
 interface Terminal {
   line: string;
   cursor: number;
@@ -316,7 +316,7 @@ class Repl {
     const colors = palette(this.#context.output.colors);
     const isEmpty = this.#interface.line === "";
     this.#context.output.control(isEmpty ? `\n${colors.faint("Use Ctrl-D or exit to quit")}\n` : "^C\n");
-    // Delete the line: to its end, then back to its start.
+    // Clear the input line: move to its end, then delete back to its start.
     this.#interface.write(null, { ctrl: true, name: "e" });
     this.#interface.write(null, { ctrl: true, name: "u" });
     this.#interface.prompt();

@@ -19,7 +19,7 @@ export type Tokens =
   | {
     /** The line can be read. */
     readonly kind: "words";
-    /** Its words; none for an empty line or a comment. */
+    /** The words of the line. The list is empty for an empty line or a comment. */
     readonly words: readonly string[];
   }
   | {
@@ -65,7 +65,7 @@ function isBlank(character: string): boolean {
   return character === " " || character === "\t";
 }
 
-/** Reads a JSON object or array, which may contain spaces. Returns null if there is none. */
+/** Reads a JSON object or array, which may contain spaces. Returns null if no such value begins at `start`. */
 function readJson(line: string, start: number): Word | null {
   if (!/[[{]/.test(line.charAt(start))) return null;
   let depth = 0;
@@ -89,7 +89,9 @@ function isJson(text: string): boolean {
   }
 }
 
-/** Returns an option whose value is in quotes, `--prefix="my keys"`; null if there is none. */
+/**
+ * Reads an option with a quoted value, such as `--prefix="my keys"`. Returns null if no such option begins at `start`.
+ */
 function readOption(line: string, start: number): Word | null {
   const [flag] = /--[\w-]+=(?=["'])/y.exec(line.slice(start)) ?? [];
   if (flag === undefined) return null;
@@ -165,7 +167,10 @@ function readPlain(line: string, start: number): Word {
   );
 }
 
-/** Rejects a quote inside a word if a later word closes it: the user may have meant to join them. */
+/**
+ * Rejects a quote inside a word if a later word closes that quote, because the user may have meant the words to be one
+ * value.
+ */
 function checkQuotes(line: string, written: string, end: number): void {
   for (const quote of ['"', "'"]) {
     const isOdd = written.replaceAll(`\\${quote}`, "").split(quote).length % 2 === 0;

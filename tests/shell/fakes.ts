@@ -39,7 +39,7 @@ export class RecordedOutput implements Output {
   }
 }
 
-/** An in-memory store. A call on the key "stuck" hangs until it is aborted; a call on "broken" fails. */
+/** An in-memory store. A call on the key "stuck" hangs until it is aborted, and a call on the key "broken" fails. */
 export class FakeStore implements Store {
   readonly values = new Map<string, string>();
 

@@ -51,7 +51,7 @@ export class Command {
     return this.throwErrors();
   }
 
-  /** Inherits no options except `--help`. */
+  /** Prevents the command from inheriting any option except `--help`. */
   noGlobals(): this {
     this.#selected.takesGlobals = false;
     return this;

@@ -30,8 +30,8 @@ function candidatesOf(command: Command, path = ""): Candidates[] {
 }
 
 /**
- * Returns two functions for bash and zsh. Each sets `candidates` or fails: the first for a command path, the second for
- * a command path followed by a flag.
+ * Returns two shell functions for bash and zsh. Each function either sets `candidates` or fails. The first function
+ * takes a command path, and the second takes a command path followed by a flag.
  */
 function functions(id: string, command: Command): string {
   const all = candidatesOf(command);
@@ -54,8 +54,8 @@ ${values.join("\n")}
 }
 
 /**
- * Returns shell code that walks the words before the cursor down the command tree. A word that is not a command is a
- * value.
+ * Returns shell code that finds the current command by following the words before the cursor through the command tree.
+ * A word that is not a command is treated as a value.
  */
 function search(id: string, wordsBefore: string): string {
   return `  local word next candidates="" names="" previous=""

@@ -2,11 +2,14 @@
 export interface ArgumentDefinition {
   name: string;
   type: "string" | "integer";
-  /** The name of its completion: the third part of `<level:string:consistency>`, or else the type. */
+  /**
+   * The name of the completion to use. This is the third part of `<level:string:consistency>`, or the type if there is
+   * no third part.
+   */
   action: string;
   /** True for `[…]`, false for `<…>`. */
   optional: boolean;
-  /** Whether it takes all remaining words: `<keys...>`. */
+  /** Whether the argument takes all remaining words, as in `<keys...>`. */
   variadic: boolean;
   /** The definition as it was written. */
   raw: string;
@@ -17,11 +20,11 @@ export interface OptionSettings {
   /** The value if the option is not given. */
   default?: string | number;
   required?: boolean;
-  /** Whether subcommands inherit it. */
+  /** Whether subcommands inherit the option. */
   global?: boolean;
-  /** Whether it may be repeated; its values are collected in an array. */
+  /** Whether the option may be repeated. Its values are then collected in an array. */
   collect?: boolean;
-  /** Whether giving it skips all other checks, as `--help` does. */
+  /** Whether giving the option skips all other checks, as `--help` does. */
   standalone?: boolean;
 }
 

@@ -19,14 +19,17 @@ function didYouMean(kind: string, given: string, known: string[]): string {
   return nearest === undefined ? "" : ` Did you mean ${kind} "${nearest}"?`;
 }
 
-/** Returns the error for an unknown command, with the closest known one as a suggestion. */
+/** Returns the error for an unknown command. The error suggests the closest known command. */
 export function unknownCommand(name: string, known: string[]): ValidationError {
   return new ValidationError(
     `Unknown command "${name}".${didYouMean("command", name, known)}`,
   );
 }
 
-/** Returns the error for an unknown flag, with a suggestion, or for a value given to a flag that takes none. */
+/**
+ * Returns the error for an unknown flag, or for a boolean flag that was given a value. The error for an unknown flag
+ * includes a suggestion.
+ */
 export function unusableFlag(text: string, known: string[]): ValidationError {
   const [flag = "", value] = text.split(/=(.*)/s);
   if (value !== undefined && known.includes(flag)) {

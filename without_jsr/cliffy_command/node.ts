@@ -36,7 +36,7 @@ export class CommandNode<Owner = unknown> {
     return this.parent?.root() ?? this;
   }
 
-  /** Returns the names of the command's ancestors, followed by its own. */
+  /** Returns the names of the command's ancestors, followed by the command's own name. */
   getPath(): string {
     return this.parent ? `${this.parent.getPath()} ${this.name}` : this.name;
   }
@@ -69,7 +69,7 @@ export class CommandNode<Owner = unknown> {
     return this.commands.find((one) => one.name === name);
   }
 
-  /** Returns the inherited options, followed by the command's own. */
+  /** Returns the inherited options, followed by the command's own options. */
   getOptions(): OptionDefinition[] {
     const own = [...this.#standardOptions(), ...this.options];
     const inherited = this.#inheritedOptions().filter((one) => !own.some(({ name }) => name === one.name));
@@ -84,7 +84,7 @@ export class CommandNode<Owner = unknown> {
     return [...further, ...offered.filter((one) => one.global && (!onlyHelp || one.name === "help"))];
   }
 
-  /** Returns the root's `--help`, and its `--version` if it has a version. */
+  /** Returns the built-in options of the root command: `--help`, and `--version` if a version is set. */
   #standardOptions(): OptionDefinition[] {
     if (this.parent) return [];
     const help = parseOption("-h, --help", "Show this help.", { standalone: true, global: true });

@@ -10,7 +10,10 @@ export function runCommand(command: CommandNode, commandLine: string[]): Promise
   return runOrDescend(command, end < 0 ? commandLine : commandLine.slice(0, end), []);
 }
 
-/** Descends into the subcommand that `words` names, or else runs `command`. `before` holds the global options seen so far. */
+/**
+ * Descends into the subcommand that `words` names. If there is no such subcommand, it runs `command`. `before` holds
+ * the global options seen so far.
+ */
 async function runOrDescend(command: CommandNode, words: string[], before: Occurrence[]): Promise<void> {
   try {
     const globals = command.getOptions().filter((option) => option.global && !option.standalone);

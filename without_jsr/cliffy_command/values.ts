@@ -9,14 +9,17 @@ function parseValue(text: string, { type }: ArgumentDefinition, subject: string)
   throw new ValidationError(`${subject} must be of type "${type}", but got "${text}".`);
 }
 
-/** Returns the value of one occurrence; `undefined` if an option that is not required has an empty value. */
+/**
+ * Returns the value of one occurrence of an option. Returns `undefined` if the value is empty and the option is not
+ * required.
+ */
 function valueOf({ option, text }: Occurrence): unknown {
   if (!option.argument || text === undefined) return true;
   if (text === "" && !option.required) return undefined;
   return parseValue(text, option.argument, `Option "--${option.name}"`);
 }
 
-/** Validates the options and returns their values, including defaults, by property. */
+/** Validates the options and returns their values, including defaults, keyed by property name. */
 export function optionValues(occurrences: Occurrence[], options: OptionDefinition[]): Record<string, unknown> {
   const values = new Map<string, unknown>();
   for (const occurrence of occurrences) {

@@ -45,7 +45,7 @@ export function assertLessOrEqual<T>(
   assertOrder(actual <= expected, "<=", actual, expected, message);
 }
 
-/** Asserts that two numbers differ by no more than `tolerance`; by default, by one part in ten million. */
+/** Asserts that two numbers differ by no more than `tolerance`. The default tolerance is one part in ten million. */
 export function assertAlmostEquals(
   actual: number,
   expected: number,

@@ -38,7 +38,7 @@ function assertIsError<E extends Error = Error>(
   );
 }
 
-/** Checks the error that `assertThrows` or `assertRejects` caught against their remaining arguments. */
+/** Checks the error that `assertThrows` or `assertRejects` caught against the expected class and message. */
 function checkCaught<E extends Error>(
   error: unknown,
   verb: "thrown" | "rejected",
@@ -58,7 +58,10 @@ function checkCaught<E extends Error>(
 
 /** Asserts that `run` throws; returns the error. */
 export function assertThrows(run: () => unknown, message?: string): unknown;
-/** Asserts that `run` throws an error of the class whose message includes `messageIncludes`; returns the error. */
+/**
+ * Asserts that `run` throws an instance of `expectedClass`, and that the error message includes `messageIncludes`.
+ * Returns the error.
+ */
 export function assertThrows<E extends Error = Error>(
   run: () => unknown,
   expectedClass: ErrorClass<E>,
@@ -86,12 +89,15 @@ export function assertThrows<E extends Error = Error>(
   throw new AssertionError(`Expected function to throw${suffix(detail)}`);
 }
 
-/** Asserts that the promise `run` returns rejects; resolves to the error. */
+/** Asserts that `run` returns a promise that rejects. Resolves to the error. */
 export function assertRejects(
   run: () => PromiseLike<unknown>,
   message?: string,
 ): Promise<unknown>;
-/** Asserts that the promise rejects with an error of the class whose message includes `messageIncludes`. */
+/**
+ * Asserts that the promise rejects with an instance of `expectedClass`, and that the error message includes
+ * `messageIncludes`.
+ */
 export function assertRejects<E extends Error = Error>(
   run: () => PromiseLike<unknown>,
   expectedClass: ErrorClass<E>,

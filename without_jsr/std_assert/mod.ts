@@ -1,8 +1,9 @@
 /**
  * Stands in for `@std/assert` where JSR cannot be reached: the assertions that the tests use, built on `node:assert`.
  *
- * Where the two differ, the stand-in is stricter, so that a test that passes here also passes with the real package:
- * `0` and `-0` are different values here, and an object without a prototype differs from a plain object.
+ * Where the stand-in differs from the real package, it is stricter, so that a test that passes here also passes with
+ * the real package. For example, `0` and `-0` are different values here, and an object without a prototype differs from
+ * a plain object.
  *
  * @module
  */

@@ -4,9 +4,11 @@ export interface ParseOptions {
   boolean?: readonly string[];
   /** Flags with a value, which is `""` if it is missing. */
   string?: readonly string[];
-  /** String flags whose values are collected in an array. Otherwise the last value counts. */
+  /** String flags whose values are collected in an array. For other flags, the last value wins. */
   collect?: readonly string[];
-  /** Called with every other argument, including positional ones. Balsa always throws from it. */
+  /**
+   * Called with each unrecognized argument, including positional arguments. Balsa always passes a function that throws.
+   */
   unknown: (argument: string) => never;
 }
 

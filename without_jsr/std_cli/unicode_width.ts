@@ -16,8 +16,9 @@ const wideRanges = `
 const wide = new RegExp(`[${wideRanges.replace(/\w+/g, "\\u{$&}").replace(/\s/g, "")}]`, "u");
 
 /**
- * Control and format characters except the soft hyphen, combining marks, and the Hangul jamo that continue a syllable. The
- * categories are the runtime's, so a mark added after Unicode 15.0 has width 0 here and 1 in the real package.
+ * Matches the characters of width 0: control and format characters except the soft hyphen, combining marks, and the
+ * Hangul jamo that continue a syllable. The Unicode categories come from the runtime, so a mark added after Unicode
+ * 15.0 has width 0 here but width 1 in the real package.
  */
 let zeroWidth: RegExp | undefined;
 

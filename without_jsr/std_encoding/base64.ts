@@ -1,7 +1,7 @@
 /**
  * Decodes base64. Padding is optional and its length is not checked.
  *
- * @throws {RangeError} If no encoding has that length.
+ * @throws {RangeError} If the length of the input is impossible for base64.
  * @throws {TypeError} For a character outside the alphabet, including whitespace.
  */
 export function decodeBase64(b64: string): Uint8Array<ArrayBuffer> {

@@ -4,7 +4,7 @@ export function encodeHex(src: string | Uint8Array | ArrayBuffer): string {
 }
 
 /**
- * Decodes hex in either case.
+ * Decodes upper-case or lower-case hex.
  *
  * @throws {RangeError} If the length is odd.
  * @throws {TypeError} For a character that is not a hex digit.

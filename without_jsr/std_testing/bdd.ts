@@ -1,6 +1,6 @@
 /**
- * Stands in for `@std/testing/bdd` where JSR cannot be reached: `describe`, `it` and their hooks, over `Deno.test`.
- * A suite is one test, and what is in it are its steps, as in the real package.
+ * Stands in for `@std/testing/bdd` where JSR cannot be reached. It implements `describe`, `it` and their hooks on top
+ * of `Deno.test`. As in the real package, a suite becomes one test, and the suite's tests become steps of that test.
  *
  * @module
  */
@@ -17,7 +17,7 @@ interface Suite {
 
 let current: Suite | undefined;
 
-/** Runs the hooks, and at the end throws what the first of those that failed has thrown. */
+/** Runs all hooks, even if some fail, and then throws the first error. */
 async function runAll(hooks: Hook[]): Promise<void> {
   const errors: unknown[] = [];
   for (const hook of hooks) {
@@ -30,7 +30,7 @@ async function runAll(hooks: Hook[]): Promise<void> {
   if (errors.length > 0) throw errors[0];
 }
 
-/** The suites around a test, the outermost first. */
+/** Returns the suites that enclose a test, outermost first. */
 function pathTo(suite: Suite | undefined): Suite[] {
   return suite ? [...pathTo(suite.parent), suite] : [];
 }
@@ -59,7 +59,7 @@ function register(name: string, run: Body): void {
   else Deno.test(name, run);
 }
 
-/** Declares a suite: the tests and suites that `declare` declares. */
+/** Declares a suite. The tests and suites that are declared inside `declare` belong to it. */
 export function describe(name: string, declare: () => void): void {
   const suite: Suite = {
     parent: current,
@@ -91,17 +91,17 @@ export function beforeAll(hook: Hook): void {
   addHook("beforeAll", hook);
 }
 
-/** Runs `hook` before each test of the suite and of the suites in it. */
+/** Runs `hook` before each test of the suite, including the tests of nested suites. */
 export function beforeEach(hook: Hook): void {
   addHook("beforeEach", hook);
 }
 
-/** Runs `hook` after each test of the suite and of the suites in it, also after one that failed. */
+/** Runs `hook` after each test of the suite, including the tests of nested suites, even if the test failed. */
 export function afterEach(hook: Hook): void {
   addHook("afterEach", hook);
 }
 
-/** Runs `hook` once, after the suite's tests, also when one has failed. */
+/** Runs `hook` once after the suite's tests, even if a test failed. */
 export function afterAll(hook: Hook): void {
   addHook("afterAll", hook);
 }

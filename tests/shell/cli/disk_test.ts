@@ -1,5 +1,5 @@
 /**
- * balsa disk, on real files.
+ * Tests `balsa disk` on real files.
  *
  * @module
  */
@@ -26,7 +26,7 @@ async function startServer(
   return await KvServer.start({ id: "n1", listen: "127.0.0.1:0", dataDir, ...flags });
 }
 
-Deno.test("balsa disk: a locked, an intact, a damaged and a missing directory", async () => {
+Deno.test("balsa disk: verify and inspect report whether a directory is locked, intact, damaged or missing", async () => {
   const parent = await Deno.makeTempDir({ prefix: "balsa-disk-" });
   const directory = `${parent}/n1`;
   try {
@@ -124,7 +124,7 @@ Deno.test("balsa disk recover: reports what would be lost, and recovers only wit
   }
 });
 
-Deno.test("balsa disk: recover and adopt fail without a data directory; recover also if the node never joined a cluster", async () => {
+Deno.test("balsa disk: recover and adopt fail without a data directory, and recover fails if the node never joined", async () => {
   const directory = await Deno.makeTempDir({ prefix: "balsa-none-" });
   try {
     for (const words of [["recover"], ["recover", "--accept-loss"], ["adopt"]]) {
@@ -143,7 +143,7 @@ Deno.test("balsa disk: recover and adopt fail without a data directory; recover 
   }
 });
 
-Deno.test("balsa disk adopt: a copy can be started", async () => {
+Deno.test("balsa disk adopt: a node can start on a copied directory after it has been adopted", async () => {
   const parent = await Deno.makeTempDir({ prefix: "balsa-adopt-" });
   try {
     await using server = await startServer(`${parent}/n1`);

@@ -7,7 +7,10 @@ import { freePorts } from "../../support/free_ports.ts";
 import { balsa } from "../../support/machines.ts";
 import { RecordedOutput } from "../fakes.ts";
 
-/** Checks a node with this settings file. In the returned notes, the temporary directory is replaced with `DIR`. */
+/**
+ * Runs `node --check` with the given settings file. In the returned notes, the temporary directory is replaced with
+ * `DIR`.
+ */
 async function check(file: (directory: string) => string): Promise<{ code: number; results: string[]; notes: string }> {
   const directory = await Deno.makeTempDir();
   await Deno.writeTextFile(`${directory}/n1.conf`, file(directory));
@@ -20,7 +23,7 @@ async function check(file: (directory: string) => string): Promise<{ code: numbe
 
 const [port = 0, other = 0] = freePorts(2);
 
-Deno.test("node --check: a node that could start", async () => {
+Deno.test("node --check: succeeds for a node that could start", async () => {
   const { code, results, notes } = await check((directory) =>
     `id = "n1"\nlisten = "127.0.0.1:${port}"\npeers = "n1=localhost:${port}"\ndata = "${directory}/new/data"\n`
   );
@@ -47,7 +50,7 @@ Deno.test("node --check: reports every problem with its line number and a remedy
   assertStringIncludes(notes, "DIR/n1.conf, line 6: Cannot read the certificate DIR/cert: there is no such file");
 });
 
-Deno.test("node --check: while the node runs, with a different node name, and with an unresolvable host", async () => {
+Deno.test("node --check: reports a running node, a different node name and an unresolvable host", async () => {
   const dataDir = await Deno.makeTempDir();
   const options = { id: "n1", listen: `127.0.0.1:${other}`, peers: { n1: `127.0.0.1:${other}` }, dataDir };
   await using _server = await KvServer.start({ ...options, onEvent: () => {} });
@@ -64,7 +67,7 @@ Deno.test("node --check: while the node runs, with a different node name, and wi
   await Deno.remove(dataDir, { recursive: true });
 });
 
-Deno.test("node --check: a certificate that peers would reject", async () => {
+Deno.test("node --check: reports a certificate that peers would reject", async () => {
   const directory = await Deno.makeTempDir();
   for (const name of ["one", "two"]) {
     const init = ["tls", "init", "--peers", `n1=127.0.0.1:${port}`, "--out", `${directory}/${name}`, "--days", "1"];

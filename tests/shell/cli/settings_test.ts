@@ -95,7 +95,7 @@ for (const [line, variable, message] of quoted) {
   });
 }
 
-Deno.test("settings: detects a directory that an earlier release named with quotes or a comment", async () => {
+Deno.test("settings: detects a directory that an earlier release created with quotes or a comment in its name", async () => {
   for (const written of ['"/srv/a b"', "/srv/a b # the large disk"]) {
     const text = `id = n1\nlisten = 127.0.0.1:1\npeers = n2=a:1\ndata = ${written}\n`;
     const run = async (directories: readonly string[]): Promise<string> => {
@@ -149,7 +149,7 @@ for (const [text, message] of files) {
   });
 }
 
-Deno.test("settings: an error about a value names its source", async () => {
+Deno.test("settings: an error about a value says where the value was set", async () => {
   const message = await errorOf("node --config node.conf", { BALSA_LISTEN: "127.0.0.1" });
   assertStringIncludes(message, 'Cannot read --listen "127.0.0.1"');
   assertStringIncludes(message, "\n--listen is from BALSA_LISTEN\n");
@@ -161,7 +161,7 @@ Deno.test("settings: node --check is accepted only on the command line", async (
   assertStringIncludes(message, "Cannot start node n9: --peers names n1, n2; add n9");
 });
 
-Deno.test("settings: the error for an unreadable file names it", async () => {
+Deno.test("settings: the error for an unreadable file names the file", async () => {
   assertEquals(
     await errorOf("node --config nowhere.conf"),
     "balsa: Cannot read --config nowhere.conf: there is no such file\nSee: balsa node --help",

@@ -77,7 +77,7 @@ Deno.test("shards status: after the last group has left, it shows where the data
   ]);
 });
 
-Deno.test("shards status: a group with a newer configuration than the controller", () => {
+Deno.test("shards status: reports a group that has a newer configuration than the controller", () => {
   const newer = status(1, { number: 9 });
   assertEquals(
     render([report(1, [newer]), report(2, [status(2, {})])]).at(-1),

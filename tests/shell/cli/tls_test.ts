@@ -1,4 +1,4 @@
-/** `balsa tls init`, and flags for certificates. */
+/** Tests `balsa tls init` and the flags for certificates. */
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { TlsFiles } from "../../../raft/ports/tls_files.ts";
 import { runProgram } from "../../../shell/program.ts";
@@ -101,7 +101,7 @@ Deno.test("unusable TLS files are reported with a remedy before any connection i
 
 const docs = new URL("../../../docs/", import.meta.url);
 
-Deno.test("docs/tls.md: its openssl commands create valid certificates", async () => {
+Deno.test("docs/tls.md: the documented openssl commands create valid certificates", async () => {
   await using place = await directory();
   const guide = await Deno.readTextFile(new URL("tls.md", docs));
   const commands = guide.split("```").find((block) => block.startsWith("sh\n# The authority")) ?? "";
@@ -113,7 +113,7 @@ Deno.test("docs/tls.md: its openssl commands create valid certificates", async (
   }
 });
 
-Deno.test("docs/deploy: its files use only existing settings", async () => {
+Deno.test("docs/deploy: the deployment files use only settings that exist", async () => {
   const conf = await Deno.readTextFile(new URL("deploy/balsa.conf", docs));
   const errorFor = async (settings: string): Promise<string> => {
     const output = new RecordedOutput();
@@ -133,7 +133,8 @@ Deno.test("docs/deploy: its files use only existing settings", async () => {
 Deno.test("tls init: keys use a named curve even if openssl defaults to explicit parameters, like older LibreSSL", async () => {
   await using place = await directory();
   const path = Deno.env.get("PATH") ?? "";
-  // A wrapper that requests explicit parameters whenever a curve is given. Later options can override that.
+  // This openssl wrapper requests explicit parameters whenever a curve is given. A later option can override the
+  // request.
   const script = `#!/bin/bash
     for word; do words+=("$word"); [[ $word == ec_paramgen_curve:* ]] && words+=(-pkeyopt ec_param_enc:explicit); done
     PATH='${path}' exec openssl "\${words[@]}"`;
@@ -151,6 +152,7 @@ Deno.test("docs/deploy: systemd restarts without limit, and the Kubernetes image
   const read = (name: string) => Deno.readTextFile(new URL(`../../../docs/deploy/${name}`, import.meta.url));
   // By default a unit that fails five times within ten seconds stays down.
   assertStringIncludes((await read("balsa.service")).split("[Service]")[0] ?? "", "\nStartLimitIntervalSec=0\n");
-  // An image name without a host refers to Docker Hub, and one without a version to the latest.
+  // An image name without a host would refer to Docker Hub, and a name without a version would refer to the latest
+  // image.
   assertMatch(await read("kubernetes.yaml"), /^ +image: [\w-]+(?:\.[\w-]+)+\/balsa:\d/m);
 });

@@ -45,7 +45,7 @@ Deno.test("cas replaces a value that matches, and fails otherwise", async () => 
   });
 });
 
-Deno.test("del deletes a key, or all with a prefix", async () => {
+Deno.test("del deletes a key, or all keys with a prefix", async () => {
   await withLines(true, async (run) => {
     assertEquals((await run("del color")).results, ["1 key deleted"]);
     assertEquals((await run("del color")).results, ["0 keys deleted"]);
@@ -113,7 +113,7 @@ Deno.test("sizes prints the largest prefixes: plain lines to a pipe, and a table
   });
 });
 
-Deno.test("txn takes a transaction as JSON and prints its branch", async () => {
+Deno.test("txn takes a transaction as JSON and prints which branch was taken", async () => {
   await withLines(false, async (run) => {
     const line =
       `txn '{"compare":[{"key":"color","value":"blue"},{"key":"count","version":1},{"key":"x","absent":true}],` +
@@ -349,7 +349,7 @@ Deno.test("watch prints changes as lines, JSON Lines or terminal text, until its
   );
 });
 
-Deno.test("lease grants, puts, keeps alive, shows, lists and revokes", async () => {
+Deno.test("the lease command grants a lease, attaches keys, and renews, shows, lists and revokes the lease", async () => {
   for (const isTerminal of [false, true]) {
     await withLines(isTerminal, async (run) => {
       const [lease = ""] = (await run("lease grant 60000")).results;
@@ -401,7 +401,7 @@ Deno.test("the shell of a sharded store does not offer leases, and explains why"
   assertEquals(complete("l", [])[0], ["leader ", "lease ", "lock "]);
 });
 
-Deno.test("import limits the large values in flight, because a sharded store sends them all concurrently", async () => {
+Deno.test("import limits the number of large values in flight, because a sharded store sends them all concurrently", async () => {
   await using cluster = await FakeCluster.start(1);
   await using clerk = cluster.clerk();
   const put = clerk.put.bind(clerk);
@@ -426,8 +426,8 @@ Deno.test("piped output quotes ambiguous keys and values, and leaves the others 
   for (const text of samples) await clerk.put(`value of ${text}`, text);
   await new LineRunner(context).run("scan");
   await new LineRunner(context).run(`watch --prefix "value of" --from 1 --limit ${samples.length}`);
-  // As specified in docs/shell.md: a field is JSON-quoted if it has a line break, or would look like such a quoted
-  // field.
+  // As specified in docs/shell.md, a field is JSON-quoted if it contains a line break, or if it could be mistaken for a
+  // field that was quoted for that reason.
   const hasBreak = (text: string): boolean =>
     text.includes("\n") || (/^".*"$/.test(text) && hasBreak(JSON.parse(text)));
   const readField = (field: string): string => /^".+"$/.test(field) && hasBreak(field) ? JSON.parse(field) : field;

@@ -45,7 +45,7 @@ Deno.test("members: changes report progress on standard error, and have no timeo
   ]);
 });
 
-Deno.test("members: Ctrl-C stops waiting for a change, and reports that it may still take effect", async () => {
+Deno.test("members: Ctrl-C stops waiting for a change, and reports that the change may still take effect", async () => {
   const { context, output } = fakeContext();
   const interrupt = new AbortController();
   context.signal = interrupt.signal;

@@ -36,7 +36,7 @@ Deno.test("tokens: rights come only from the command line, never from the enviro
   assertStringIncludes((await balsa("token add ops", variables))[2] ?? "", "it has no rights");
 });
 
-Deno.test("tokens: add prints only the secret, list shows rights, and removing the last token opens the cluster", async () => {
+Deno.test("tokens: add prints only the secret, list shows rights, and removing the last token disables access control", async () => {
   const dataDir = await Deno.makeTempDir({ prefix: "balsa-tokens-" });
   {
     const listen = "127.0.0.1:0";
@@ -52,7 +52,7 @@ Deno.test("tokens: add prints only the secret, list shows rights, and removing t
       "ops   admin        all",
       'app   read, write  "app/"',
     ]);
-    // The forms in which files and "docker run --env-file" pass the token.
+    // Files and "docker run --env-file" pass the token in these forms.
     for (const written of [`\ufeff${ops}\r\n`, `"${ops}"`]) {
       assertEquals((await balsa("token list", { ...env, BALSA_TOKEN: written }))[0], "0");
     }

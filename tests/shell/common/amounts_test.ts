@@ -35,7 +35,7 @@ const amounts: readonly (readonly [text: string, scale: Scale, amount: number])[
 ];
 
 for (const [text, scale, amount] of amounts) {
-  Deno.test(`amount: ${text}, plain numbers in ${scale.plain}`, () => {
+  Deno.test(`amount: parses ${text} when plain numbers are in ${scale.plain}`, () => {
     assertEquals(readAmount("it", text, scale, 1, max), amount);
   });
 }

@@ -15,41 +15,41 @@ function follower(address: string): ReachableServer {
   return { ...someLeader, address, role: "follower", leader: null, peers };
 }
 
-Deno.test("waiting when no server is reachable", () => {
+Deno.test("if no server is reachable, the notice says that the call waits for a server", () => {
   assertEquals(
     describeWaiting(state, [down("a:1"), down("b:2")]).text,
     "Waiting for a server: a:1, b:2 cannot be reached (connection refused)",
   );
 });
 
-Deno.test("waiting without a quorum", () => {
+Deno.test("without a quorum, the notice says how many nodes answer and how many are needed", () => {
   assertEquals(
     describeWaiting(state, [down("a:1"), follower("b:2"), down("c:3")]).text,
     "Waiting for a leader: 1 of 3 nodes answers, 2 are needed; not reachable: a:1, c:3",
   );
 });
 
-Deno.test("the cluster may be larger than the list of servers", () => {
+Deno.test("the notice counts all members of the cluster, not only the listed servers", () => {
   assertEquals(
     describeWaiting(state, [follower("b:2")]).text,
     "Waiting for a leader: 1 of 3 nodes answers, 2 are needed",
   );
 });
 
-Deno.test("waiting for an election", () => {
+Deno.test("during an election, the notice says that there is no leader yet", () => {
   assertEquals(
     describeWaiting(state, [down("a:1"), follower("b:2"), follower("c:3")]).text,
     "Waiting for a leader: 2 of 3 nodes answer, none is leader yet",
   );
 });
 
-Deno.test("waiting for a node that is in no cluster shows the node's own advice", () => {
+Deno.test("if a node is not in a cluster yet, the notice shows the node's own advice", () => {
   const waiting: ReachableServer = { ...follower("b:2"), state: "waiting", waiting: "n4 waits: run this" };
   assertEquals(describeWaiting(state, [down("a:1"), waiting]).text, "n4 waits: run this");
   assertEquals(describeWaiting(state, [someLeader, waiting]).text, "Waiting for an answer from a:1");
 });
 
-Deno.test("waiting for a leader that is up but does not answer", () => {
+Deno.test("if the leader is up but does not answer, the notice says that the call waits for an answer", () => {
   assertEquals(describeWaiting(state, [someLeader]).text, "Waiting for an answer from a:1");
 });
 
@@ -81,7 +81,7 @@ Deno.test("a notice is truncated to the terminal's width, so that it can be repl
   assertEquals(output.controls.map((control) => control.length), ["\r\x1b[K".length + output.columns - 1]);
 });
 
-Deno.test("waiting for a leader that only the other nodes can reach does not blame the cluster", () => {
+Deno.test("if only the other nodes can reach the leader, the notice does not blame the cluster", () => {
   const detail = "the leader is at n2.inside:1, which this client cannot reach: no such name";
   const far: ClientWaiting = { ...state, reason: "unreachable", server: "n2.inside:1", detail };
   assertEquals(

@@ -11,7 +11,7 @@ function echo(): { port: number; close(): Promise<void> } {
         connections.push(connection.readable.pipeTo(connection.writable).catch(() => {}));
       }
     } catch {
-      // Closed.
+      // The listener or the connection was closed.
     }
     await Promise.all(connections);
   })();
@@ -40,7 +40,7 @@ Deno.test("a link holds bytes back while it is cut, and delivers them when it is
   link.cut();
   let isBack = false;
   const second = bounce(connection, 2).finally(() => isBack = true);
-  // Twenty direct round trips show that the byte on the cut link had enough time to come back.
+  // Wait for twenty direct round trips, so that the byte on the cut link would have had enough time to come back.
   const direct = await Deno.connect({ hostname: "127.0.0.1", port: server.port });
   for (let round = 0; round < 20; round += 1) await bounce(direct, 3);
   assertEquals(isBack, false);
@@ -52,7 +52,7 @@ Deno.test("a link holds bytes back while it is cut, and delivers them when it is
   await server.close();
 });
 
-Deno.test("a connection made while the link is cut works once it is restored", async () => {
+Deno.test("a connection made while the link is cut works once the link is restored", async () => {
   const server = echo();
   const link = LinkProxy.listen(() => server.port);
   link.cut();

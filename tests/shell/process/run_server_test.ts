@@ -16,7 +16,10 @@ const settings = {
   isInsecure: false,
 };
 
-/** Returns a start function for fake servers that call `onRunning` immediately, and counts of starts and disposals. */
+/**
+ * Returns a function that starts fake servers, together with counts of starts and disposals. Each fake server calls
+ * `onRunning` immediately.
+ */
 function counted(onRunning: (onStopped: (reason: Error) => void) => void) {
   const counts = { started: 0, disposed: 0 };
   const start: StartServer = ({ onStopped }) => {
@@ -39,7 +42,7 @@ Deno.test("server: after a failure it is not restarted, and the exit code is 1",
   assertEquals(counts, { started: 1, disposed: 1 });
 });
 
-Deno.test("server: on a stop request it is disposed of, which transfers leadership, and the exit code is 0", async () => {
+Deno.test("server: a stop request disposes of the server, which transfers leadership, and exits with 0", async () => {
   const stop = new AbortController();
   const { counts, start } = counted(() => stop.abort());
   assertEquals(await runServer(settings, start, stop.signal), 0);

@@ -10,7 +10,7 @@ async function inDirectory(body: (directory: string) => void): Promise<void> {
   }
 }
 
-Deno.test("the history file is in XDG_STATE_HOME, or else under the home directory", () => {
+Deno.test("the history file is in XDG_STATE_HOME, or under the home directory if that is unset", () => {
   const lookUp = (values: Record<string, string>) => (name: string) => values[name];
   assertEquals(historyFile(lookUp({ XDG_STATE_HOME: "/s", HOME: "/h" })), "/s/balsa/history");
   assertEquals(historyFile(lookUp({ XDG_STATE_HOME: "relative", HOME: "/h" })), "/h/.local/state/balsa/history");
@@ -29,7 +29,7 @@ Deno.test("lines are kept between runs, in a file that only its owner can read",
     if (Deno.build.os !== "windows") assertEquals((Deno.statSync(path).mode ?? 0) & 0o777, 0o600);
   }));
 
-Deno.test("old lines are dropped", () =>
+Deno.test("the oldest lines are dropped when the history exceeds its limit", () =>
   inDirectory((directory) => {
     const path = `${directory}/history`;
     Deno.writeTextFileSync(path, Array.from({ length: maxHistoryLines + 5 }, (_, index) => `get k${index}\n`).join(""));
@@ -40,7 +40,7 @@ Deno.test("old lines are dropped", () =>
 
 Deno.test("an unusable history file is ignored", () =>
   inDirectory((directory) => {
-    // A file in place of a directory fails for every user, including root.
+    // Putting a file where a directory is expected causes an error for every user, including root.
     Deno.writeTextFileSync(`${directory}/blocked`, "");
     for (const path of [`${directory}/blocked/balsa/history`, directory, null]) {
       const history = History.open(path);

@@ -9,7 +9,7 @@ function streamOf(...chunks: string[]): ReadableStream<Uint8Array> {
   return ReadableStream.from(chunks.map((chunk) => new TextEncoder().encode(chunk)));
 }
 
-Deno.test("a batch prints results only", async () => {
+Deno.test("a batch prints only results", async () => {
   const { context, output } = fakeContext();
   const exitCode = await runBatch(context, streamOf("put color blue\nappend color -green\nget color\nget missing\n"));
   assertEquals(exitCode, 0);
@@ -41,7 +41,7 @@ Deno.test("a batch continues after an error, names the line, and exits with 1", 
   assertStringIncludes(output.notes[1] ?? "", 'line 3: Unknown command "frobnicate"');
 });
 
-Deno.test("a batch stops at exit", async () => {
+Deno.test("a batch stops at the exit command", async () => {
   const { context, output } = fakeContext();
   assertEquals(await runBatch(context, streamOf("get a\nexit\nget b\n")), 0);
   assertEquals(output.results.length, 1);
@@ -151,7 +151,7 @@ Deno.test("time on shows the duration of each call on standard error", async () 
   assertEquals(output.notes.length, 1);
 });
 
-Deno.test("status and leader", async () => {
+Deno.test("status prints the state of each server, and leader prints the current leader", async () => {
   const { context, output } = fakeContext();
   const runner = new LineRunner(context);
   assertEquals(await runner.run("leader"), 0);
@@ -170,7 +170,7 @@ Deno.test("status fails when no server answers", async () => {
   assertEquals(await runner.run("status"), 1);
 });
 
-Deno.test("help lists every command, or one", async () => {
+Deno.test("help lists every command, or describes a single command", async () => {
   const { context, output } = fakeContext();
   const runner = new LineRunner(context);
   await runner.run("help");
@@ -183,7 +183,7 @@ Deno.test("help lists every command, or one", async () => {
   assertEquals(output.results.at(-1)?.split("\n").length, 5);
 });
 
-Deno.test("completion offers commands, keys used before and settings", () => {
+Deno.test("completion offers commands, recently used keys and settings", () => {
   assertEquals(complete("pu", []), [["put "], "pu"]);
   assertArrayIncludes(complete("", [])[0], ["get ", "member ", "exit "]);
   assertEquals(complete("m", []), [["member "], "m"]);

@@ -24,7 +24,7 @@ const readable: readonly (readonly [line: string, words: readonly string[]])[] =
   ["  # a comment with an 'open quote", []],
   ["put tag #1", ["put", "tag", "#1"]],
   ["put emoji 👍🏽é", ["put", "emoji", "👍🏽é"]],
-  // Literal words.
+  // These words are taken literally.
   ["put a it's", ["put", "a", "it's"]],
   ['put pipe 5"', ["put", "pipe", '5"']],
   ['put user {"name":"Ada"}', ["put", "user", '{"name":"Ada"}']],
