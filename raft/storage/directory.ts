@@ -275,8 +275,8 @@ function copyError(directory: string, { memberId }: Meta): StorageError {
   return new StorageError(
     "copied",
     `Cannot open data directory ${directory}: it is a copy, and may lack what ${name} has acknowledged since. Start ${name} ` +
-      `with an empty directory: it catches up from the others. If this is the newest state of ${name}, and no process runs on ` +
-      `the original: balsa disk adopt ${directory}`,
+      `with an empty directory, and it will catch up from the other members. If this copy is the newest state of ` +
+      `${name} and no process is using the original, run: balsa disk adopt ${directory}`,
   );
 }
 

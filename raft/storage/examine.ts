@@ -204,7 +204,7 @@ class Examination {
   async #readMeta(): Promise<Meta | null> {
     if (this.#names.includes(metaName)) {
       const { meta, isWhole } = await readMeta(this.#fileSystem);
-      const remedy = "The next start repairs it from its other half";
+      const remedy = "The next start repairs the file from its intact half";
       if (!isWhole) this.#problems.push({ file: metaName, offset: 0, found: "one of its halves is damaged", remedy });
       return meta;
     }
@@ -254,7 +254,7 @@ class Examination {
     if (note !== null) return { batch: note.batch, last: note.last };
     if (this.#meta !== null) {
       const found = this.#names.includes(syncMarkerName) ? "it holds no intact record" : "the file is missing";
-      const remedy = "The next start replaces it; its information about the end of the log is lost";
+      const remedy = "The next start recreates the file, but its record of where the log ended is lost";
       this.#problems.push({ file: syncMarkerName, offset: 0, found, remedy });
     }
     return null;
@@ -322,11 +322,12 @@ function remedyOf(damaged: DamagedLog | null): string {
     return "There is no other member to repair it from: restore the directory as it was when the node last stopped";
   }
   const startEmpty =
-    "it keeps these files as damaged-…, starts with an empty directory and catches up. If a majority is " +
-    "damaged, start none of them: restore the directories as they were";
-  if (damaged === null) return `Start the node while a majority of the others is up: ${startEmpty}`;
-  return `Start the node: it takes ${describeMissing(missing)} of ${damaged.last.index} from any member that has an ` +
-    `intact copy, and keeps these files as damaged-…. If no member has one, and a majority is up, ${startEmpty}`;
+    "keeps these files as damaged-…, starts with an empty directory and catches up. If a majority of the nodes " +
+    "is damaged, do not start any of them. Restore their directories to the undamaged state instead";
+  if (damaged === null) return `Start the node while a majority of the other members is up. It then ${startEmpty}`;
+  return `Start the node. It fetches ${describeMissing(missing)} of ${damaged.last.index} from any member that ` +
+    "has an intact copy, and keeps these files as damaged-…. " +
+    `If no member has a copy and a majority is up, the node ${startEmpty}`;
 }
 
 function describeId({ index, term }: EntryId): string {

@@ -333,8 +333,8 @@ function checkHelloReply(item: Uint8Array, address: string, hello: Hello, connec
       return {
         kind: "refused",
         reason:
-          `${address} speaks version ${answer.version} of Balsa's protocol, and this side only ${firstVersion} and later; ` +
-          "use the release that runs there",
+          `${address} speaks version ${answer.version} of Balsa's protocol, but this side requires ${firstVersion} or later; ` +
+          "use the same Balsa release as that node",
       };
     case "malformed":
       return { kind: "refused", reason: `${address} answered with a malformed hello: ${answer.problem}` };

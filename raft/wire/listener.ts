@@ -158,7 +158,7 @@ export class WireListener {
         return this.#refuse(connection, {
           errorCode: "version",
           message:
-            `it speaks version ${outcome.version} of Balsa's protocol, and this node only ${firstVersion} and later`,
+            `it speaks version ${outcome.version} of Balsa's protocol, but this node requires ${firstVersion} or later`,
         });
       case "malformed":
         return this.#refuse(connection, { errorCode: "malformed", message: `malformed hello: ${outcome.problem}` });

@@ -1,7 +1,7 @@
 /**
  * `deno task disk-damage`: damages a small but realistic directory (log, two snapshots, sync marker, meta) at every
- * byte, bit and sector, and prints the results of opening it. Exits with code 1 if a wrong state was silently accepted, or
- * if an error does not identify the damage.
+ * byte, bit and sector, and prints the results of opening it. Exits with code 1 if a wrong state was silently accepted,
+ * or if an error does not identify the damage.
  *
  * @module
  */
