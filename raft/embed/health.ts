@@ -23,13 +23,16 @@ export function whyNotReady(node: ManagedNode | null): string | null {
   const problem = whyNotAlive(node) ?? (waiting === "" ? null : waiting);
   if (problem !== null) return problem;
   if (leader === null) return "the node knows no leader: a majority of the members must run and reach each other";
-  if (isDiskFull) return "the disk is full: the node takes no writes until there is diskSpace";
+  if (isDiskFull) return "the disk is full: the node accepts no writes until space is freed";
   return node.hasCaughtUp ? null : `the node is catching up: it has applied ${lastApplied} of ${commitIndex} entries`;
 }
 
 /** Measurements that are checked once a minute. */
 export interface HealthSample {
-  /** The longest durable write of the last minute, in milliseconds, including one in flight. */
+  /**
+   * Duration of the slowest durable write in the last minute, in milliseconds. A write that is still in flight counts
+   * too.
+   */
   readonly slowestWriteMs: number;
   /** Whether the data directory was deleted. */
   readonly isDirectoryDeleted: boolean;
@@ -54,11 +57,14 @@ export interface HealthSample {
 
 /** Threshold for a slow write, in milliseconds. Heartbeats do not wait for the disk, but all callers do. */
 const slowWriteMs = 500;
-/** Fraction of the disk that should be free: a new snapshot is written in full before the old one is deleted. */
+/**
+ * Minimum fraction of the disk that should be free, because a new snapshot is written in full before the old snapshot
+ * is deleted.
+ */
 const minFreeFraction = 0.1;
 /** Maximum normal clock offset, in milliseconds. Synchronized clocks differ by a few milliseconds. */
 const tolerableOffsetMs = 1_000;
-/** Allows for the slightly different heap limits that identical machines report. */
+/** Tolerance factor for the memory check, because identical machines report slightly different heap limits. */
 const memoryTolerance = 1.05;
 
 /** Returns an event and a message for each condition that may lead to an outage. */

@@ -22,7 +22,7 @@ import type { NodeOptions } from "./options.ts";
 
 /** Parts of a node that are monitored once its directory is open. */
 interface MonitoredParts {
-  /** The cluster's membership; also holds the node itself. */
+  /** The cluster's membership. It also holds a reference to the node. */
   readonly members: Members;
   /** The clock that timestamps log entries. */
   readonly clusterClock: ClusterClock;
@@ -39,7 +39,8 @@ const checkIntervalMs = 60_000;
 export type ClusterStatusSource = (signal: AbortSignal) => Promise<object> | null;
 
 /**
- * How long the cluster status is cached, in milliseconds, so that the load does not grow with the number of open pages.
+ * Time, in milliseconds, for which the cluster status is cached. Caching keeps the load constant however many browsers
+ * have the status page open.
  */
 const statusLifetimeMs = 1_000;
 
@@ -47,7 +48,10 @@ const statusLifetimeMs = 1_000;
 export class Monitor implements AsyncDisposable {
   /** The node's metrics. */
   readonly metrics: NodeMetrics = new NodeMetrics();
-  /** Reports events to `onEvent`, or else to the console. Undefined in a simulation without `onEvent`. */
+  /**
+   * Reports events to `onEvent` if it is set, and to the console otherwise. Undefined in a simulation without
+   * `onEvent`.
+   */
   readonly tell: Tell | undefined;
   readonly #events: EventLog | null;
   readonly #clock: Clock;
@@ -62,7 +66,7 @@ export class Monitor implements AsyncDisposable {
   #concerns: readonly string[] = [];
   #timer: Timer | null = null;
 
-  /** Does not start the HTTP server; see {@link serve}. */
+  /** Creates the monitor. Call {@link serve} to start the HTTP server. */
   constructor(
     { id, clusterName = "balsa", platform, tls, onEvent = platform === undefined ? warnOnConsole : undefined }:
       NodeOptions,

@@ -1,6 +1,6 @@
 /**
- * The composition root: the only file that names all concrete classes. It opens a node's data directory, its
- * connections to the other nodes, and the port that serves both peers and clients.
+ * The composition root. This is the only file that refers to all the concrete classes. It opens a node's data
+ * directory, its connections to the other nodes, and the port that serves both peers and clients.
  *
  * It reaches the host only through a {@link Platform}, so a simulation runs the same code.
  *
@@ -93,10 +93,11 @@ export interface ClientService<Request> {
 }
 
 /**
- * Opens the data directory and the port. If the options are invalid, the directory belongs to another node, or the port
- * is in use, it closes what it has opened and rejects with a message for the operator.
+ * Opens the data directory and the port. Rejects with a message for the operator if the options are invalid, the
+ * directory belongs to another node, or the port is in use. In that case, everything that was already opened is closed.
  *
- * `service` handles client requests; without it, clients are refused. It may be called as soon as the promise resolves.
+ * `service` handles client requests, and may be called as soon as the promise resolves. If it is omitted, clients are
+ * refused.
  */
 export async function openRaft<Request = never>(
   options: NodeOptions,
@@ -256,15 +257,15 @@ export async function servePort<Request>(
     nodeId: id,
     clock,
     clusterId: () => clusterId,
-    onPeer: ({ connection }) => connection.close("this is no member"),
+    onPeer: ({ connection }) => connection.close("this server is not a member"),
     onClient: (connection) => requests.accept(connection),
   });
   return { address: listener.address, [Symbol.dispose]: () => listener.close() };
 }
 
 /**
- * Returns the address that a node advertises to other members: its own entry in `--peers`, or else its listening
- * address. Returns an empty string if it listens on all interfaces.
+ * Returns the address that a node advertises to other members. This is its own entry in `--peers` if that has a fixed
+ * port, and its listening address otherwise. Returns an empty string instead of a listening address for all interfaces.
  */
 function announcedAddress(own: string | undefined, listening: string): string {
   if (own !== undefined && parseAddress(own).port !== 0) return own;
@@ -273,8 +274,8 @@ function announcedAddress(own: string | undefined, listening: string): string {
 
 /**
  * Derives the timeouts of peer connections from the election timeout. To elect a leader soon after a partition heals,
- * nodes must reconnect within a few election timeouts, so they abandon and retry connection attempts at that pace. TCP
- * retransmits a lost SYN only after 1 s, then 3 s, which is slower than an election.
+ * nodes must reconnect within a few election timeouts. They therefore abandon and retry connection attempts at that
+ * pace. Waiting for TCP would take longer than an election, because TCP retransmits a lost SYN only after 1 s and 3 s.
  */
 function peerLimits(
   timeoutMs: number,

@@ -22,33 +22,37 @@ import { checkDirectory } from "../storage/directory.ts";
 export interface NodeOptions {
   /** This node's name: 1 to 48 visible ASCII characters without "#", unique in its cluster. */
   readonly id: string;
-  /** Address on which this node listens for other nodes and for clients, `HOST:PORT`. */
+  /** The `HOST:PORT` address on which this node listens for other nodes and for clients. */
   readonly listen: string;
   /**
-   * Addresses of the nodes that bootstrap a cluster together, by name, as *this* node dials them. Its own entry is the
-   * address that others dial. All nodes must list the same names. After the bootstrap these are only initial contacts,
-   * because the log records the members and their addresses. The exception is an address that no member has ever had,
-   * such as a proxy's: it is always used.
+   * The nodes that bootstrap a cluster together, as a map from each node's name to the address at which *this* node
+   * dials it. This node's own entry is the address that the other nodes dial. All nodes must list the same names.
+   *
+   * After the bootstrap, these addresses are only initial contacts, because the log records the members and their
+   * addresses. However, an address that no member has ever had, such as the address of a proxy, is always used.
    */
   readonly peers?: Readonly<Record<string, string>> | undefined;
   /**
-   * Instead of `peers`: addresses of some nodes of a running cluster. A node with an empty directory then waits until
-   * the cluster adds it, and never bootstraps a cluster.
+   * Addresses of some nodes of a running cluster. Use this instead of `peers` to join that cluster. A node with an
+   * empty data directory then waits until the cluster adds it, and never bootstraps a cluster.
    */
   readonly join?: readonly string[] | undefined;
-  /** Directory for this node's log and snapshots; created if it is missing. Each node needs its own. */
+  /** Directory for this node's log and snapshots. It is created if it is missing. Nodes cannot share a directory. */
   readonly dataDir: string;
   /** Name of the cluster; the node refuses nodes and clients of other clusters. Defaults to "balsa". */
   readonly clusterName?: string | undefined;
   /**
-   * Enables mutual TLS with other nodes and with clients: they must present a certificate signed by one of the
-   * cluster's certificate authorities. The node's own certificate must name the hosts that others dial. All nodes and
-   * clients must then set `tls`.
+   * Enables mutual TLS. Other nodes and clients must present a certificate signed by one of the cluster's certificate
+   * authorities. This node's certificate must name the hosts at which it is dialed. If one node sets `tls`, all nodes
+   * and clients must set it.
    */
   readonly tls?: TlsOptions | undefined;
-  /** Without `tls`: allows `listen` to be reachable from other machines, although there is no authentication. */
+  /**
+   * Allows a node without `tls` to listen on an address that other machines can reach, although there is no
+   * authentication.
+   */
   readonly insecure?: boolean | undefined;
-  /** Heartbeats and election timeouts; the same on all nodes. */
+  /** Heartbeat interval and election timeout. Use the same values on all nodes. */
   readonly timing?: Partial<Timing> | undefined;
   /** Limits of the Raft core. */
   readonly limits?: Partial<RaftLimits> | undefined;
@@ -60,7 +64,7 @@ export interface NodeOptions {
   readonly http?: string | undefined;
   /** Maximum number of client connections; defaults to 4,096. Connections of members and operators do not count. */
   readonly maxConnections?: number | undefined;
-  /** Called for each event of the node, for logs; see {@link consoleLog}. */
+  /** Called for each event of the node. Use it for logging, for example with {@link consoleLog}. */
   readonly onEvent?: ((event: NodeEvent) => void) | undefined;
 }
 
@@ -174,7 +178,10 @@ function validateTiming(id: string, timing: Timing): void {
 
 /** The result of checking a node's options against its host. */
 export interface NodeFindings {
-  /** Problems that would keep the node from starting or serving, by option. Each message includes the next step. */
+  /**
+   * Problems that would keep the node from starting or serving, each paired with its option. Each message says what to
+   * do next.
+   */
   readonly problems: readonly (readonly [option: string, problem: string])[];
   /** Informational notes that are not problems. */
   readonly remarks: readonly string[];
@@ -222,7 +229,7 @@ export async function checkNode(
   return { problems, remarks };
 }
 
-/** Throws if others would refuse the node's certificate. */
+/** Throws if other nodes or clients would refuse this node's certificate. */
 function checkCertificate({ id, peers = {} }: NodeOptions, tls: TlsOptions): string | void {
   const { contents: { cert, authorities } } = new TlsFiles(tls);
   const chain = cert.match(/-----BEGIN[^]*?-----END.*/g)?.map((block) => new X509Certificate(block)) ?? [];

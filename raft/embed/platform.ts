@@ -76,7 +76,7 @@ export class MemoryPlatform implements Platform {
     this.random = options.random ?? realRandom;
   }
 
-  /** Returns the file system of a directory; the same instance on every call. */
+  /** Returns the file system of a directory. Every call for the same directory returns the same instance. */
   fileSystem(directory: string): FileSystem {
     let fileSystem = this.#directories.get(directory);
     if (fileSystem === undefined) this.#directories.set(directory, fileSystem = new MemoryFileSystem(directory));

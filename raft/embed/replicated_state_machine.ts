@@ -43,13 +43,15 @@ export interface SubmitOptions {
 
 /** Options of {@link ReplicatedStateMachine.read}. */
 export interface ReadOptions extends SubmitOptions {
-  /** "linearizable" by default. */
+  /** How fresh the read must be. Defaults to "linearizable". */
   readonly consistency?: Consistency;
 }
 
 /** The status of a node and its machine. */
 export interface ReplicatedStatus extends NodeStatus {
-  /** Cluster time as of the last entry applied, in milliseconds since the Unix epoch; 0 before the first. */
+  /**
+   * Cluster time as of the last applied entry, in milliseconds since the Unix epoch. It is 0 until an entry is applied.
+   */
   readonly clusterTimeMs: number;
   /** Number of commands submitted on this node whose outcome is still pending. */
   readonly pendingCommands: number;
@@ -92,7 +94,7 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
     });
     this.node = new RaftNode({
       ...ports,
-      // A quarter of the log's limit: enough for a follower that lags briefly, at a small cost in space.
+      // Retain a quarter of `maxRaftState`. This is enough for a follower that lags briefly, and costs little space.
       limits: { maxRetainedBytes: Math.max(0, this.#settings.maxRaftStateBytes / 4), ...ports.limits },
       applier: this.#driver,
       commands: this.#commands,
@@ -129,7 +131,7 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
     }
   }
 
-  /** Starts a member on ports that the caller opens and closes, for servers and for tests. */
+  /** Starts a member on ports that the caller opens and closes. Servers and tests use this instead of {@link start}. */
   static async attach<Command, Result, Query = never, Answer = never>(
     ports: NodePorts,
     options: MachineOptions<Command, Result, Query, Answer>,
@@ -139,7 +141,7 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
     return machine;
   }
 
-  /** This node's member id; `nameOf` returns its name. */
+  /** This node's member id. Pass it to `nameOf` to get the node's name. */
   get id(): NodeId {
     return this.node.id;
   }
@@ -154,7 +156,9 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
     return this.node.appliedIndex;
   }
 
-  /** Cluster time as of the last entry applied, in milliseconds since the Unix epoch; 0 before the first. */
+  /**
+   * Cluster time as of the last applied entry, in milliseconds since the Unix epoch. It is 0 until an entry is applied.
+   */
   get clusterTimeMs(): number {
     return this.#driver.clusterTimeMs;
   }
@@ -165,8 +169,8 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
   }
 
   /**
-   * Executes a command on every node, and resolves with its result on this one. Works only on the leader. Waits while no
-   * leader is known.
+   * Executes a command on every node, and resolves with its result on this node. Works only on the leader. If no leader
+   * is known, it first waits for an election.
    *
    * Rejects with {@link NotDoneError} if the command was not executed and never will be, and with
    * {@link UnknownOutcomeError} if the outcome is unknown.
@@ -189,9 +193,9 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
   }
 
   /**
-   * Like {@link submit}, for high throughput (on the order of 100,000 commands a second): takes encoded bytes, creates
-   * no promise, and does not wait for a leader. The caller must not modify the bytes afterwards. The callback must not
-   * throw.
+   * A variant of {@link submit} for high throughput, on the order of 100,000 commands a second. It takes encoded bytes,
+   * creates no promise, and does not wait for a leader. The caller must not modify the bytes afterwards. The callback
+   * must not throw.
    */
   submitWith(
     command: Uint8Array,
@@ -202,10 +206,10 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
   }
 
   /**
-   * Like {@link submitWith}, for servers that have already decoded the command; this avoids decoding it again.
-   * `command` must equal the decoded `encoded`, and must not change afterwards. The outcome is reported as unknown as
-   * soon as this node loses its quorum, so that clients can retry on another node. A large command gets a longer
-   * timeout, because its client would resend it.
+   * A variant of {@link submitWith} for servers that have already decoded the command, which avoids decoding it again.
+   * `command` must equal the result of decoding `encoded`, and must not change afterwards. The outcome is reported as
+   * unknown as soon as this node loses its quorum, so that clients can retry on another node. A large command gets a
+   * longer timeout, because a timeout would make its client resend it.
    */
   submitDecoded(command: Command, encoded: Uint8Array, callback: SubmitCallback<Result>): void {
     this.#submit(encoded, command, callback, this.#settings.timeoutMs + encoded.length / slowestBytesPerMs);
@@ -300,7 +304,7 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
   }
 
   /**
-   * Returns a view of the current state: the bytes of a snapshot, for a backup. The caller must release it.
+   * Returns a view of the current state in the snapshot format, for use as a backup. The caller must release the view.
    *
    * @internal
    */
@@ -362,7 +366,10 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
   }
 }
 
-/** A command of this size, plus all other fields of its message, fits in a peer frame of 4 MiB. */
+/**
+ * Upper limit for `maxCommandBytes`. A command of this size fits in a 4 MiB peer frame along with the rest of its
+ * message.
+ */
 const commandBytesLimit = 3 * 1024 * 1024;
 
 /** Fills in defaults. Throws a RangeError on invalid settings. */
@@ -406,7 +413,7 @@ class LeaderWatch {
     for (const resolve of [...this.#waiting]) resolve();
   }
 
-  /** Resolves at {@link wake}, after `timeoutMs` or when the signal is aborted, whichever is first. */
+  /** Resolves when {@link wake} is called, `timeoutMs` has passed or the signal is aborted, whichever happens first. */
   wait(timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
     return new Promise((resolve) => {
       const end = (): void => {

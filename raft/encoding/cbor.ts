@@ -10,16 +10,16 @@
  * | 2 | byte strings | a `Uint8Array` |
  * | 3 | text strings | always valid UTF-8; lone surrogates cannot be encoded |
  * | 4 | arrays | |
- * | 5 | maps | text keys only, ascending bytewise by their encodings (so shorter keys first), no duplicates |
+ * | 5 | maps | unique text keys, sorted bytewise by their encodings (so shorter keys come first) |
  * | 7 | `false` `true` `null` | F4, F5, F6 |
  * | 7 | float64 | FB, only for finite numbers that are not integers of the range above; -0 is written as 0 |
  *
- * All lengths and arguments have their shortest form (section 4.2.1), and all lengths are definite. Refused: tags, `undefined`,
- * other simple values, half and single floats, NaN and infinities, indefinite lengths, bytes after the item. Values are nested
- * at most {@link maxDepth} deep and have at most {@link maxItems} items. A declared length or count is compared with the
- * remaining bytes *before* any memory is allocated.
+ * All lengths and arguments use their shortest form (section 4.2.1), and all lengths are definite. The decoder rejects
+ * tags, `undefined`, other simple values, half- and single-precision floats, NaN, infinities, indefinite lengths and
+ * trailing bytes. Values are nested at most {@link maxDepth} deep and have at most {@link maxItems} items. A declared
+ * length or count is compared with the remaining bytes *before* any memory is allocated.
  *
- * @example A value and its bytes
+ * @example Encode and decode a value
  * ```ts
  * import { decodeCbor, encodeCbor } from "./cbor.ts";
  *
@@ -44,8 +44,8 @@ export function encodeCbor(value: CborValue): Uint8Array {
 }
 
 /**
- * Returns the value that `bytes` encode. Byte strings are views into `bytes`; maps have no prototype. Throws a
- * {@link CborError} for bytes outside the subset, and for bytes after the value.
+ * Decodes `bytes`. Byte strings in the result are subarrays of `bytes`, and maps are objects without a prototype.
+ * Throws a {@link CborError} if the encoding is outside the subset or has trailing bytes.
  */
 export function decodeCbor(bytes: Uint8Array): CborValue {
   const reader = new CborReader(bytes);

@@ -7,7 +7,7 @@
 import { Buffer } from "node:buffer";
 import { CborError, type CborValue, maxDepth, maxItems } from "./cbor_value.ts";
 
-/** Throws for invalid UTF-8 instead of decoding it as U+FFFD, and keeps a byte order mark. */
+/** This decoder throws on invalid UTF-8 instead of substituting U+FFFD. It does not strip a byte order mark. */
 const utf8Decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 /**
@@ -40,7 +40,10 @@ const typeNames = [
 
 /** How a {@link CborReader} treats its input. */
 export interface CborReaderOptions {
-  /** Copies byte strings, for an input that will be overwritten; otherwise they are views into it. */
+  /**
+   * Whether to copy byte strings. Set it if the input will be overwritten. By default, byte strings are subarrays of
+   * the input.
+   */
   readonly copyBytes?: boolean;
 }
 
@@ -48,9 +51,9 @@ export interface CborReaderOptions {
 export class CborReader {
   readonly #bytes: Uint8Array;
   readonly #copyBytes: boolean;
-  /** Offset of the next item: 0 <= #offset <= #bytes.length. */
+  /** Offset of the next item, between 0 and the length of the input. */
   #offset: number;
-  /** Items so far in the {@link value} being read. */
+  /** Number of items read so far in the current call of {@link value}. */
   #items = 0;
 
   /** Starts reading at `offset`. */
@@ -70,7 +73,10 @@ export class CborReader {
     this.#offset = offset;
   }
 
-  /** Reads the head of an array. Returns the number of its items: at most {@link maxItems}, and at most the remaining bytes. */
+  /**
+   * Reads the head of an array and returns its item count. The count exceeds neither {@link maxItems} nor the number of
+   * remaining bytes.
+   */
   array(): number {
     return this.#countOf(this.#head(arrayType), 1);
   }
@@ -93,7 +99,7 @@ export class CborReader {
     return this.#head(unsignedType);
   }
 
-  /** Reads a byte string: a view into the input, or a copy, see {@link CborReaderOptions}. */
+  /** Reads a byte string. The result is a subarray of the input, unless {@link CborReaderOptions.copyBytes} is set. */
   bytes(): Uint8Array {
     const { start, end } = this.#string(bytesType);
     return this.#copyBytes ? this.#bytes.slice(start, end) : this.#bytes.subarray(start, end);
@@ -106,8 +112,9 @@ export class CborReader {
   }
 
   /**
-   * Reads the first two bytes of an array of fewer than 24 items whose first item is a number below 24. Returns them as one
-   * number, an index for a table: see `CborWriter.tag`. Returns -1 for any other item, and does not read it.
+   * Reads the first two bytes of an array that has fewer than 24 items and starts with a number below 24. Returns the
+   * item count and that number combined into one table index (see `CborWriter.tag`). For any other item, returns -1
+   * without advancing.
    */
   tag(): number {
     const head = this.#bytes[this.#offset] ?? 0;
@@ -150,7 +157,7 @@ export class CborReader {
     return this.#bytes[this.#offset] === 0xfb ? this.#double() : this.integer();
   }
 
-  /** Reads the next item if it is `null`. Returns whether it was. */
+  /** Skips the next item if it is `null`. Returns whether it skipped an item. */
   skipNull(): boolean {
     if (this.#bytes[this.#offset] !== 0xf6) return false;
     this.#offset++;
@@ -229,7 +236,7 @@ export class CborReader {
     return members;
   }
 
-  /** Whether one encoded key is bytewise before another. No encoded key is a prefix of another one. */
+  /** Whether the left encoded key sorts bytewise before the right one. No encoded key is a prefix of another key. */
   #ascends(leftStart: number, leftEnd: number, rightStart: number, rightEnd: number): boolean {
     const length = Math.min(leftEnd - leftStart, rightEnd - rightStart);
     for (let at = 0; at < length; at++) {
@@ -306,7 +313,7 @@ export class CborReader {
     return all < 0x80;
   }
 
-  /** Returns the major type of the next item; 7 at the end. */
+  /** Returns the major type of the next item, or 7 at the end of the input. */
   #typeHere(): number {
     return (this.#bytes[this.#offset] ?? 0xff) >>> 5;
   }

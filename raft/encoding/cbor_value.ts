@@ -14,7 +14,7 @@ export type CborValue =
   | readonly CborValue[]
   | { readonly [key: string]: CborValue };
 
-/** Deepest nesting of arrays and maps; the outermost one counts as 1. */
+/** Maximum nesting depth of arrays and maps. The outermost array or map has depth 1. */
 export const maxDepth = 16;
 
 /**
@@ -23,7 +23,7 @@ export const maxDepth = 16;
  */
 export const maxItems = 65_536;
 
-/** Bytes outside the subset, or a value that it cannot express. */
+/** Thrown when bytes are outside the subset, or when the subset cannot express a value. */
 export class CborError extends Error {
   override readonly name = "CborError";
 }

@@ -8,7 +8,7 @@ import { CborError, type CborValue, maxDepth, maxItems } from "./cbor_value.ts";
 const utf8Encoder = new TextEncoder();
 const doubleScratch = new DataView(new ArrayBuffer(8));
 
-/** Major types, already in the upper three bits of an initial byte (RFC 8949 section 3). */
+/** Major types, shifted into the upper three bits of an initial byte (RFC 8949 section 3). */
 const unsignedType = 0x00;
 const negativeType = 0x20;
 const bytesType = 0x40;
@@ -16,15 +16,15 @@ const textType = 0x60;
 const arrayType = 0x80;
 const mapType = 0xa0;
 
-/** Bytes of the longest head. */
+/** Maximum size of an item's head, in bytes. */
 const maxHeadBytes = 9;
 
 /** Writes one CBOR item after another into a buffer. */
 export class CborWriter {
   #buffer: Uint8Array;
-  /** Bytes written: 0 <= #length <= #buffer.length. */
+  /** Number of bytes written. It never exceeds the length of the buffer. */
   #length = 0;
-  /** Items so far in the {@link value} being written. */
+  /** Number of items written so far in the current call of {@link value}. */
   #items = 0;
 
   /** `initialBytes` is the initial size of the buffer, which doubles as needed. */
@@ -37,7 +37,7 @@ export class CborWriter {
     return this.#length;
   }
 
-  /** Drops all bytes, or those after the first `length`. Earlier {@link view}s become invalid. */
+  /** Truncates the output to `length` bytes. Arrays returned by earlier calls of {@link view} become invalid. */
   reset(length = 0): void {
     this.#length = length;
   }
@@ -48,7 +48,10 @@ export class CborWriter {
     this.#head(arrayType, count);
   }
 
-  /** Starts an array of `tag / 24` items, fewer than 24, with the number `tag % 24` as its first item. */
+  /**
+   * Starts an array and writes its first item. `tag` is 24 times the item count plus the first item. Both must be below
+   * 24.
+   */
   tag(tag: number): void {
     this.#reserve(2);
     this.#buffer[this.#length++] = arrayType | Math.floor(tag / 24);
@@ -103,7 +106,9 @@ export class CborWriter {
     this.#byte(0xf6);
   }
 
-  /** Writes any finite number: as an integer if it is one (-0 becomes 0), otherwise as a float64. */
+  /**
+   * Writes a finite number. A safe integer is written as an integer (-0 becomes 0), and any other number as a float64.
+   */
   float(value: number): void {
     if (Number.isSafeInteger(value)) return this.integer(value);
     if (!Number.isFinite(value)) throw cannotEncode(`${value}: numbers must be finite`);
@@ -140,7 +145,7 @@ export class CborWriter {
     return pool.copy(this.#buffer, 0, this.#length);
   }
 
-  /** Returns all bytes written, without a copy: valid until the next write. */
+  /** Returns all bytes written, without copying them. The result is valid until the next write. */
   view(): Uint8Array {
     return this.#buffer.subarray(0, this.#length);
   }
@@ -167,7 +172,7 @@ export class CborWriter {
   #elements(elements: readonly unknown[], depth: number): void {
     this.array(elements.length);
     this.#count(elements.length);
-    // By index, so that a hole is `undefined`, which is refused.
+    // Iterate by index, so that a hole in a sparse array reads as `undefined` and is rejected.
     for (let at = 0; at < elements.length; at++) this.#value(elements[at], depth + 1);
   }
 
@@ -190,7 +195,10 @@ export class CborWriter {
     if (this.#items > maxItems) throw cannotEncode(`a value of more than ${maxItems} items`);
   }
 
-  /** Writes a string of fewer than 24 characters if it is ASCII, into reserved space. Returns whether it did. */
+  /**
+   * Writes a string of fewer than 24 characters into reserved space. Returns false, and writes no item, if the string
+   * is not ASCII.
+   */
   #shortAscii(value: string): boolean {
     const buffer = this.#buffer;
     const start = this.#length + 1;
@@ -249,7 +257,7 @@ function putUint32(buffer: Uint8Array, at: number, value: number): number {
   return at + 4;
 }
 
-/** Returns the bytes of a head with this argument. */
+/** Returns the size in bytes of a head with this argument. */
 function argumentBytes(argument: number): number {
   if (argument < 24) return 1;
   if (argument < 0x100) return 2;
@@ -257,7 +265,7 @@ function argumentBytes(argument: number): number {
   return argument < 0x1_0000_0000 ? 5 : 9;
 }
 
-/** RFC 8949 section 4.2.1: keys ascend bytewise by their encodings, which begin with the length in UTF-8. */
+/** Orders keys bytewise by their encodings (RFC 8949 section 4.2.1). An encoding begins with the key's UTF-8 length. */
 function byEncodedKey([left]: readonly [string, unknown], [right]: readonly [string, unknown]): number {
   const leftBytes = utf8Encoder.encode(left);
   const rightBytes = utf8Encoder.encode(right);
@@ -273,9 +281,9 @@ function cannotEncode(what: string): CborError {
   return new CborError(`Cannot encode ${what}`);
 }
 
-/** Size of each allocation of a pool. */
+/** Size of the chunks that a pool allocates. */
 const chunkBytes = 64 * 1024;
-/** Larger arrays are allocated separately. */
+/** Maximum size of a pooled array. Larger arrays are allocated separately. */
 const maxPooledBytes = 4 * 1024;
 
 /**
@@ -289,7 +297,7 @@ const maxPooledBytes = 4 * 1024;
  */
 export class Pool {
   #chunk: Uint8Array<ArrayBuffer> = new Uint8Array(0);
-  /** Used bytes of the chunk: 0 <= #used <= #chunk.length. */
+  /** Number of bytes used in the current chunk. It never exceeds the chunk's length. */
   #used = 0;
 
   /** Returns a copy of `bytes` from `start` to `end`. */

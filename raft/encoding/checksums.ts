@@ -1,8 +1,9 @@
 /**
  * Two non-cryptographic checksums. An attacker can construct collisions for both.
  *
- * Data that is stored or sent has a CRC-32, the variant of zlib, Ethernet and PNG (polynomial 0x04C11DB7), because Deno
- * has a native implementation. 9 KiB take 0.2 µs, compared with 10 µs for a table-driven CRC-32C in TypeScript.
+ * Data that is stored or sent is protected by a CRC-32. Balsa uses the variant of zlib, Ethernet and PNG (polynomial
+ * 0x04C11DB7), because Deno implements it natively. It takes 0.2 µs for 9 KiB, compared with 10 µs for a table-driven
+ * CRC-32C in TypeScript.
  *
  * The digest that replicas use to compare their states mixes 32-bit words into a 32-bit state, using the rounds and the
  * finalizer of MurmurHash3 (Austin Appleby, public domain).
@@ -25,7 +26,7 @@ export function checksumOfText(text: string): number {
   return crc32(new TextEncoder().encode(text));
 }
 
-/** Mixes a word into the state of a digest. With the same word, different states stay different. */
+/** Mixes a word into the state of a digest. Mixing the same word into two different states gives different results. */
 export function mixWord(state: number, word: number): number {
   let scrambled = Math.imul(word, 0xcc9e2d51);
   scrambled = Math.imul((scrambled << 15) | (scrambled >>> 17), 0x1b873593);

@@ -1,11 +1,13 @@
 /**
- * Encodes log entries, configurations and snapshot metadata as CBOR, identically on disk and on the wire. All are arrays:
+ * Encodes log entries, configurations and snapshot metadata as CBOR. The encoding is the same on disk and on the wire,
+ * and each item is a CBOR array:
  *
  * ```text
  * EntryId       = [index, term]
  * Configuration = [[[member id, address, votes], …], [former address, …], version]     members sorted by id, no duplicates
- *                 votes: 0 for a learner; 1 for a voter; 2 for a voter of C_old only, 3 of C_old and C_new, 4 of C_old
- *                 that is a learner in C_new, while joint
+ *                 votes: 0 for a learner, 1 for a voter (of C_new, during joint consensus)
+ *                        during joint consensus also: 2 for a voter of C_old only, 3 for a voter of C_old and C_new,
+ *                        4 for a voter of C_old that is a learner in C_new
  *                 version: omitted if it is 3; see `core/version.ts`
  * SnapshotMeta  = [EntryId, Configuration]
  * Entry         = [index, term, kind, clusterTimeMs, payload]
@@ -16,8 +18,9 @@
  *                 kind 4, a dated recovery:  payload is [recoveredAtMs, Configuration]; since version 7
  * ```
  *
- * Index, term and clusterTimeMs are unsigned; index and term are at most 2^52, and at least 1 in an entry. Member ids have 1
- * to 64 characters (UTF-16 units) and are sorted by code unit; addresses have at most 261 characters.
+ * The index, term and clusterTimeMs are unsigned. The index and term are at most 2^52, and in an entry they are at
+ * least 1. Member ids have 1 to 64 UTF-16 code units and are sorted by code unit. Addresses have at most 261
+ * characters.
  *
  * @module
  */
@@ -73,7 +76,10 @@ export function writeEntry(writer: CborWriter, entry: Entry): void {
   }
 }
 
-/** Reads an entry. A command's data comes from `reader.bytes()`, so it is usually a view. Throws {@link CborError}. */
+/**
+ * Reads an entry. A command's data comes from `reader.bytes()`, so it is usually a subarray of the input. Throws a
+ * {@link CborError} if the entry is invalid.
+ */
 export function readEntry(reader: CborReader): Entry {
   reader.expectArray(5);
   const index = readPosition(reader);
@@ -109,7 +115,10 @@ const maxAddressLength = 261;
 /** The version of a configuration whose encoding omits the version. */
 const impliedVersion = 3;
 
-/** Bits of a member's `votes` field: voter (in C_new while joint), and voter in C_old. */
+/**
+ * Bits of a member's `votes` field. The first marks a current voter (of C_new during joint consensus), and the second a
+ * voter of C_old.
+ */
 const votesNow = 1;
 const votedBefore = 2;
 /** Used instead of these bits for a voter in C_old that is a learner in C_new. */
@@ -119,7 +128,7 @@ const demoted = 4;
 export function writeConfiguration(writer: CborWriter, configuration: Configuration): void {
   const { voters, outgoing, learners, addresses, formerAddresses, version } = configuration;
   const members = [...new Set([...voters, ...outgoing, ...learners])].sort();
-  // Sets, because a hostile frame can have 65,536 members, and comparing all pairs of them would take seconds.
+  // Use sets, because a hostile frame can have 65,536 members, and comparing all pairs of them would take seconds.
   const [now, before, learns] = [new Set(voters), new Set(outgoing), new Set(learners)];
   writer.array(version === impliedVersion ? 2 : 3);
   writer.array(members.length);
@@ -200,7 +209,7 @@ export function readSnapshotMeta(reader: CborReader): SnapshotMeta {
   return { last: readEntryId(reader), configuration: readConfiguration(reader) };
 }
 
-/** Reads a term or an index: from 0 to 2^52, so that arithmetic on it stays exact. Throws {@link CborError}. */
+/** Reads a term or an index. Throws a {@link CborError} if it exceeds 2^52, so that arithmetic on it stays exact. */
 export function readPosition(reader: CborReader): number {
   const position = reader.unsigned();
   if (position > maxTerm) throw new CborError(`Cannot accept ${position} as a term or index: 2^52 is the limit`);

@@ -1,7 +1,7 @@
 /**
- * Validates individual fields, both of a caller's arguments, with messages that say what to correct, and of received
- * data, which is never trusted. Types are also checked at run time, because TypeScript cannot check the output of
- * `JSON.parse`.
+ * Validates individual fields. Some functions check a caller's arguments, and return messages that say what to correct.
+ * The others check received data, which is never trusted. Types are checked at run time too, because TypeScript cannot
+ * check the output of `JSON.parse`.
  *
  * @module
  */
@@ -10,7 +10,7 @@ import { truncate } from "./truncate.ts";
 
 /** Limits of a string or byte array. */
 export interface TextLimits {
-  /** The field's name in messages: "the key". */
+  /** The field's name in error messages, for example "the key". */
   readonly name: string;
   /** Minimum length: 0 or 1. */
   readonly least: 0 | 1;
@@ -18,13 +18,13 @@ export interface TextLimits {
   readonly most: number;
   /** Whether the string is a key, which determines the item's shard. */
   readonly isKey?: boolean;
-  /** Further advice for a value of the wrong type, after "give a string or a Uint8Array". */
+  /** Advice that is appended to "give a string or a Uint8Array" when a value has the wrong type. */
   readonly advice?: string;
 }
 
 /** Limits of an integer. */
 export interface IntegerLimits {
-  /** The field's name in messages: "limit". */
+  /** The field's name in error messages, for example "limit". */
   readonly name: string;
   /** Minimum value. */
   readonly least: number;
@@ -99,7 +99,7 @@ function textSize(text: string, maxBytes: number): number {
   return length > maxBytes || 3 * length <= maxBytes ? length : utf8Bytes(text);
 }
 
-/** Valid CBOR that does not match the protocol or format. The message names the field. */
+/** Thrown when valid CBOR does not match the protocol or format. The message names the field. */
 export class ShapeError extends Error {
   override readonly name = "ShapeError";
 }
@@ -112,7 +112,7 @@ export function integerFrom(value: CborValue | undefined, min: number, max: numb
   return value;
 }
 
-/** Largest counter, version or id, so that arithmetic on them stays exact. */
+/** Maximum value of a counter, version or id. The limit keeps arithmetic on these values exact. */
 export const maxCounter = 2 ** 48;
 
 /** Returns `value` if it is an integer from `min` to {@link maxCounter}; throws otherwise. */

@@ -20,7 +20,7 @@ export interface ClusterOrigin {
   readonly formerIds: readonly string[];
 }
 
-/** Maximum number of predecessors that are remembered, so that their ids fit into a hello. */
+/** Maximum number of predecessors that a cluster remembers. The limit lets their ids fit into a `Hello` message. */
 export const maxFormerIds = 32;
 
 /** Writes an origin. */

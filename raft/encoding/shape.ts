@@ -2,7 +2,8 @@
  * Defines the format of each command and reply in one place. One function visits all fields of an item; reading,
  * writing and validation all use that function.
  *
- * An item is a CBOR array: its code, then its fields in order ({@link OneOf}), or the fields alone ({@link record}).
+ * An item is encoded as a CBOR array. With {@link OneOf}, the array holds the item's code followed by its fields. With
+ * {@link record}, it holds only the fields.
  *
  * @module
  */
@@ -29,15 +30,15 @@ export interface Shape<Item> {
   read(from: CborReader): Item;
   /** Visits the item's fields with `io`. */
   walk?(io: Fields, item: Item): void;
-  /** Returns the approximate size of an item in bytes; for items that can exceed a kilobyte. */
+  /** Returns the approximate size of an item, in bytes. Implement it for items that can exceed a kilobyte. */
   bytesOf?(item: Item): number;
 }
 
 /** Limits of a list. */
 export interface ListLimits {
-  /** The list's name in messages: "then". */
+  /** The list's name in error messages, for example "then". */
   readonly name: string;
-  /** The name of one item in messages: "operation". */
+  /** The name of one item in error messages, for example "operation". */
   readonly item: string;
   /** Maximum number of items. */
   readonly most: number;
@@ -70,9 +71,9 @@ export interface Fields {
 
 /** The definition of one kind of item. */
 export interface Definition<Item extends { readonly kind: string }> {
-  /** The kind. */
+  /** The name of this kind. */
   readonly kind: Item["kind"];
-  /** Its number in the encoding: any integer >= 0. Never reuse the code of a removed kind. */
+  /** The non-negative integer that identifies this kind in the encoding. Never reuse the code of a removed kind. */
   readonly code: number;
   /** The first cluster version that supports this kind; by default all versions do. See `core/version.ts`. */
   readonly since?: number;
@@ -86,9 +87,12 @@ export type ItemOf<Table> = {
 }[keyof Table];
 
 interface Tagged<Item extends { readonly kind: string }> {
-  /** The length of the array: the code and the fields. */
+  /** The length of the CBOR array, which holds the code and the fields. */
   readonly length: number;
-  /** Length and code as one number (see `CborReader.tag`); -1 if either is above 23 and needs a longer CBOR head. */
+  /**
+   * The length and the code combined into one number (see `CborReader.tag`). It is -1 if either of them exceeds 23 and
+   * so needs a longer CBOR head.
+   */
   readonly tag: number;
   readonly definition: Definition<Item>;
   /** Whether the item has lists, and so may contain nested items. */
@@ -106,7 +110,7 @@ export class OneOf<Item extends { readonly kind: string }> implements Shape<Item
   /** Caches the kind of the last item, since consecutive items usually have the same kind. */
   #latest: Tagged<Item> | undefined;
 
-  /** `name` is the name of an item in messages. */
+  /** `name` is what error messages call an item of this union. */
   constructor(name: string, definitions: readonly Definition<Item>[]) {
     this.#name = name;
     this.definitions = definitions;
@@ -189,7 +193,7 @@ export class OneOf<Item extends { readonly kind: string }> implements Shape<Item
   }
 }
 
-/** Returns the shape of items of a single kind: an array of their fields. */
+/** Returns the shape for items that have only one kind. Such an item is encoded as an array of its fields. */
 export function record<Item>(fields: (io: Fields, item: Item) => Item): Shape<Item> {
   const inspector = new FieldInspector();
   fields(inspector, unknown as Item);
@@ -281,7 +285,7 @@ class FieldReader implements Fields {
   }
 
   get #reader(): CborReader {
-    if (this.from === null) throw new Error("fields are read from a reader");
+    if (this.from === null) throw new Error("Cannot read fields: no reader is set");
     return this.from;
   }
 }
@@ -320,7 +324,7 @@ class FieldWriter implements Fields {
   }
 
   binary(text: string, limits: TextLimits): string {
-    // `Buffer` would drop the high byte.
+    // `Buffer` would silently drop the high byte of a character above U+00FF.
     if (/[\u0100-\uffff]/.test(text)) {
       throw new ShapeError(`${limits.name} has a character above U+00FF; use one character for each byte`);
     }
@@ -364,7 +368,7 @@ class FieldWriter implements Fields {
   }
 
   get #writer(): CborWriter {
-    if (this.to === null) throw new Error("fields are written to a writer");
+    if (this.to === null) throw new Error("Cannot write fields: no writer is set");
     return this.to;
   }
 }
@@ -375,9 +379,9 @@ export class FieldInspector implements Fields {
   count = 0;
   /** All keys, including those in lists. */
   readonly keys: string[] = [];
-  /** The highest `since` of the items visited so far, including nested items; 0 if none has one. */
+  /** The highest `since` of the items visited so far, including nested items. It is 0 if no item sets `since`. */
   since = 0;
-  /** Whether there are lists. */
+  /** Whether any visited field is a list. */
   hasLists = false;
 
   text(text: string, limits: TextLimits): string {

@@ -17,7 +17,7 @@ const headBytes = 4;
  */
 const maxFrameBytes = 16 * 1024 * 1024;
 
-/** The end of a sequence. */
+/** The empty frame that terminates a sequence. */
 export const endFrame: Uint8Array = new Uint8Array(headBytes);
 
 /** Returns a frame with the item that `write` writes. */
@@ -34,15 +34,17 @@ export function frameOf(writer: CborWriter, write: () => void): Uint8Array {
 export class FrameReader {
   readonly #onFrame: (item: CborValue) => void;
   readonly #onRest: (bytes: Uint8Array) => void;
-  /** Received bytes of an incomplete frame, its length included. */
+  /** The bytes received so far of an incomplete frame, including its length prefix. */
   #rest = new Uint8Array(0);
   #hasEnded = false;
-  /** Offset in the sequence of the end of the frame that is being passed to `onFrame`. */
+  /**
+   * Byte offset at which the current frame ends, counted from the start of the sequence. Read it from within `onFrame`.
+   */
   end = 0;
 
   /**
-   * `onFrame` gets the item of each frame, `onRest` the bytes after the end of the sequence. Both get views that are valid only
-   * during the call.
+   * `onFrame` receives the item of each frame. `onRest` receives the bytes after the end of the sequence. The bytes
+   * passed to either callback are valid only during the call.
    */
   constructor(
     onFrame: (item: CborValue) => void,
@@ -59,9 +61,12 @@ export class FrameReader {
     return this.#hasEnded;
   }
 
-  /** Adds bytes. Throws a {@link ShapeError} or a `CborError` for an invalid frame, and any error of the callbacks. */
+  /**
+   * Adds bytes. Throws a {@link ShapeError} or a `CborError` if a frame is invalid. Errors thrown by the callbacks
+   * propagate.
+   */
   push(chunk: Uint8Array): void {
-    // The last chunk of a view may be empty; that does not count as trailing bytes.
+    // The last chunk of a snapshot may be empty, which does not count as trailing bytes.
     if (chunk.length === 0) return;
     if (this.#hasEnded) return this.#onRest(chunk);
     let bytes = chunk;
@@ -85,7 +90,7 @@ export class FrameReader {
       this.#onFrame(decodeCbor(bytes.subarray(at, at + length)));
       at += length;
     }
-    // A copy, since the chunk may be a view that is valid only during this call.
+    // Copy the bytes, because the caller may reuse the chunk after this call.
     this.#rest = bytes.slice(at);
   }
 }

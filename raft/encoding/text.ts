@@ -1,16 +1,16 @@
 /**
- * Decodes user-supplied text: files and streams as editors, spreadsheets and other systems write them.
+ * Decodes user-supplied text from files and streams, in the forms that editors, spreadsheets and other systems produce:
  *
- * - UTF-8, with or without a byte order mark (BOM). Invalid bytes are an error that reports their position. Otherwise a
- *   file in a Windows code page would lose characters, and two keys could become equal.
- * - UTF-16, detected by its BOM or by the zero bytes in its first characters (RFC 4627, section 3).
- * - Lines end in LF or CRLF, which is optional for the last line. A bare CR ends a line only if the input has no LF, as
- *   in exports of old Mac spreadsheets.
+ * - UTF-8 is accepted with or without a byte order mark (BOM). Invalid bytes cause an error that gives their position.
+ *   Without this check, a file in a Windows code page would lose characters, and two keys could become equal.
+ * - UTF-16 is detected by its BOM or by the zero bytes in its first characters (RFC 4627, section 3).
+ * - Lines end in LF or CRLF. The last line needs no line ending. A bare CR ends a line only if the input has no LF, as
+ *   in files exported by old Mac spreadsheets.
  *
  * @module
  */
 
-/** Default maximum size of a line or a whole input, in bytes: the maximum length of a string in V8. */
+/** Default maximum size of a line or a whole input, in bytes. It equals the maximum length of a string in V8. */
 export const maxTextBytes: number = 512 * 1024 * 1024 - 24;
 
 /** Options for reading text. */
@@ -24,7 +24,7 @@ export interface TextOptions {
   readonly onInvalid?: (() => void) | undefined;
 }
 
-/** The input cannot be decoded. The message says where, and what to do. */
+/** Thrown when the input cannot be decoded. The message gives the position and says what to do. */
 export class TextError extends Error {
   /** Shown by `String(error)`. */
   override readonly name = "TextError";
@@ -103,7 +103,7 @@ function encodingOf([a, b, c, d]: Uint8Array): Encoding {
   }
   if (a === 0xff && b === 0xfe) return { encoding: "utf-16le", bomLength: 2 };
   if (a === 0xfe && b === 0xff) return { encoding: "utf-16be", bomLength: 2 };
-  // Two characters below U+0100 without a BOM.
+  // Without a BOM, UTF-16 is recognized if the first two characters are below U+0100.
   if (a && b === 0 && c && d === 0) return { encoding: "utf-16le", bomLength: 0 };
   if (a === 0 && b && c === 0 && d) return { encoding: "utf-16be", bomLength: 0 };
   return { encoding: "utf-8", bomLength: 0 };
@@ -113,8 +113,8 @@ function encodingOf([a, b, c, d]: Uint8Array): Encoding {
 const headBytes = 4;
 
 /**
- * Whether to wait for more bytes. A complete line is never held back, because it may be a command whose sender waits
- * for the reply.
+ * Whether more bytes are needed to detect the encoding. A complete line is never held back, because it may be a command
+ * whose sender is waiting for the reply.
  */
 function isTooShort(head: Uint8Array): boolean {
   return head.length < headBytes && (!head.includes(lineFeed) || (head[0] ?? 0) >= 0xef || head.includes(0));
@@ -156,11 +156,11 @@ function decodeUtf16(decoder: TextDecoder, bytes: Uint8Array, stream = false): s
     return decoder.decode(bytes, { stream });
   } catch (error) {
     if (!(error instanceof TypeError)) throw error;
-    throw new TextError("it is UTF-16 with half a character in it, or cut short; save it as UTF-8");
+    throw new TextError("it is UTF-16, but has a lone surrogate or is cut short; save it as UTF-8");
   }
 }
 
-/** `linesBefore` is used only for the error message. */
+/** Decodes UTF-8. `linesBefore` is used only to compute the line number in an error message. */
 function decodeUtf8(bytes: Uint8Array, onInvalid: TextOptions["onInvalid"], linesBefore: number): string {
   try {
     return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
@@ -221,7 +221,7 @@ class PendingBytes {
     this.length = length;
   }
 
-  /** Returns the first bytes; valid until the next {@link add}. */
+  /** Removes and returns the first `count` bytes. The result is valid until the next call of {@link add}. */
   take(count: number): Uint8Array {
     const bytes = this.#bytes.subarray(this.#taken, this.#taken + count);
     this.#taken += count;

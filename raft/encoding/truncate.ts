@@ -1,5 +1,6 @@
 /**
- * Shortens strings for messages. `slice` alone can split a surrogate pair, and CBOR cannot encode half of one.
+ * Shortens strings for messages. Using `slice` alone could split a surrogate pair, and CBOR cannot encode a lone
+ * surrogate.
  *
  * @module
  */

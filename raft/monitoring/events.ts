@@ -1,6 +1,6 @@
 /**
- * Events that a node reports to its operator. This file defines each of them once, with its level; log lines and the table in
- * `docs/monitoring.md` use these definitions.
+ * Events that a node reports to its operator. This file defines each event and its level. The log lines and the table
+ * in `docs/monitoring.md` are based on these definitions.
  *
  * @module
  */
@@ -9,7 +9,7 @@ import type { Clock } from "../ports/clock.ts";
 /** "info": normal operation. "warn": the node works, but should be checked. "error": the node needs intervention. */
 export type EventLevel = "info" | "warn" | "error";
 
-/** Every event: its level, and when it happens. */
+/** The level and description of every event. */
 export const nodeEvents = {
   listening: ["info", "The node has loaded its data directory and is listening."],
   httpListening: ["info", "The node serves HTTP; the message gives the address."],
@@ -92,7 +92,7 @@ export interface NodeEvent {
 export interface EventLogOptions {
   /** The node's name. */
   readonly node: string;
-  /** Timestamps events and times the suppression of repeats. */
+  /** The clock used to timestamp events and to rate-limit repeated events. */
   readonly clock: Clock;
   /**
    * Called for each event. If it throws or returns a rejected promise, the event is written to the console and the node
@@ -109,7 +109,7 @@ const maxTracked = 1_000;
 /** Emits events. A repeated event is reported once a minute, with a count. */
 export class EventLog {
   readonly #options: EventLogOptions;
-  /** Reported events, by event and message, oldest first. */
+  /** Recently reported events, keyed by event name and message, oldest first. */
   readonly #reported = new Map<
     string,
     { readonly atMs: number; readonly event: EventName; message: string; count: number }
@@ -120,7 +120,7 @@ export class EventLog {
     this.#options = options;
   }
 
-  /** Reports an event, or counts it if it repeats. */
+  /** Reports an event. If the same event was reported recently, it is only counted. */
   readonly tell: Tell = (event, message) => {
     this.flush();
     const key = `${event} ${message}`;
@@ -149,7 +149,7 @@ export class EventLog {
 
 /**
  * Calls a listener supplied by the application. A listener must not crash the node, so an error that it throws is
- * written to the console, after the text from `describe`. `name` is the option that holds the listener.
+ * written to the console, after the text from `describe`. `name` is the name of the option that supplied the listener.
  */
 export function callListener(name: string, call: () => void, describe: () => string): void {
   // The listener may be async, and an unhandled rejection would terminate the process.
@@ -212,7 +212,10 @@ export function textLine({ timeMs, level, node, event, message, count }: NodeEve
   return `${new Date(timeMs).toISOString()} ${level} ${node} ${event}: ${oneLine(message)}${repeated}`;
 }
 
-/** Returns an event as a JSON object with time, level, node, event, message and, if it is not 1, count. */
+/**
+ * Formats an event as a JSON object with the fields `time`, `level`, `node`, `event` and `message`. A repeated event
+ * also has `count`.
+ */
 export function jsonLine({ timeMs, level, node, event, message, count }: NodeEvent): string {
   const time = new Date(timeMs).toISOString();
   return JSON.stringify({ time, level, node, event, message, ...(count > 1 ? { count } : {}) });

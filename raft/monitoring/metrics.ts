@@ -135,9 +135,9 @@ function makeInstrument(kind: keyof InstrumentKinds): Counter | Gauge | Histogra
   return kind === "counter" ? new Counter() : kind === "gauge" ? new Gauge() : new Histogram();
 }
 
-/** One value of a counter or gauge, in the unit of the metric's name. */
+/** One value of a counter or gauge, in the unit that the metric's name specifies. */
 export interface Sample {
-  /** Labels that distinguish the series of a metric; empty if there is only one. */
+  /** Labels that distinguish the series of a metric. Empty if the metric has only one series. */
   readonly labels: Readonly<Record<string, string>>;
   /** The value. */
   readonly value: number;
@@ -156,16 +156,19 @@ export class Counter {
 
 /** A value that goes up and down. */
 export class Gauge {
-  /** The series; empty while there is no value. */
+  /** The current value of each series. Empty while the gauge has no value. */
   samples: Sample[] = [];
 
-  /** Adds the value of one series; does nothing without a value. */
+  /** Adds the value of one series. Does nothing if `value` is undefined. */
   set(value: number | boolean | undefined, labels: Sample["labels"] = {}): void {
     if (value !== undefined) this.samples.push({ labels, value: Number(value) });
   }
 }
 
-/** Upper bounds of the histogram buckets, in seconds: from a write to a fast disk up to what callers see as an outage. */
+/**
+ * Upper bounds of the histogram buckets, in seconds. They range from the duration of a fast disk write to a delay that
+ * callers see as an outage.
+ */
 export const bucketBounds: readonly number[] = [
   0.0001,
   0.00025,
@@ -191,7 +194,7 @@ export class Histogram {
   readonly counts: number[] = new Array(bucketBounds.length + 1).fill(0);
   /** The sum of all durations, in seconds. */
   sum = 0;
-  /** Called for each duration, in seconds, since OpenTelemetry has its own histograms. */
+  /** Called with each recorded duration, in seconds. It feeds OpenTelemetry, which keeps its own histograms. */
   onRecord: ((seconds: number) => void) | null = null;
 
   /** Records a duration. */
@@ -229,7 +232,7 @@ const firstBoundMs = 0.01;
 const bins = 108;
 
 interface Slice {
-  /** Start of the slice in multiples of {@link sliceMs}; -1 for an unused one. */
+  /** Start time of the slice divided by {@link sliceMs}, or -1 if the slice is unused. */
   number: number;
   maxMs: number;
   readonly counts: Uint32Array;
@@ -289,8 +292,9 @@ export class RecentDurations {
 }
 
 /**
- * Returns the midpoint of the bin in which the cumulative count reaches `wanted`. It is rounded to microseconds,
- * because the last bit of `**` differs between runtimes, and simulations must be deterministic across them.
+ * Returns the midpoint of the bin in which the cumulative count reaches `wanted`. The result is rounded to
+ * microseconds, because the `**` operator's last bit differs between runtimes, and a simulation must give the same
+ * result on all of them.
  */
 function middleOf(totals: Float64Array, wanted: number): number {
   let sum = 0;

@@ -1,5 +1,6 @@
 /**
- * The statistics that a state machine can report, and the gauge for each. The layers in between pass them through unread.
+ * The statistics that a state machine can report, and the gauge for each statistic. The layers between the state
+ * machine and the metrics pass the statistics on without interpreting them.
  *
  * @module
  */

@@ -15,18 +15,18 @@ import {
 } from "../core/types.ts";
 import type { NodeContext } from "./context.ts";
 
-/** Maximum number of entries applied between two clock reads; fewer when the state machine is slow. */
+/** Maximum number of entries applied between two clock reads. Slices are smaller when the state machine is slow. */
 const maxSliceEntries = 256;
-/** A slice that takes longer than this, in milliseconds, halves the size of the next slice; a faster one doubles it. */
+/** Target duration of a slice, in milliseconds. The slice size is halved after a slower slice and doubled otherwise. */
 const slowSliceMs = 1;
 
 /** Committed entries and snapshots that are not applied yet. */
 export class ApplyQueue {
   readonly #node: NodeContext;
-  /** Batches of entries; {@link #offset} entries of the first one are applied. */
+  /** Batches of entries. The first {@link #offset} entries of the first batch have already been applied. */
   #batches: (readonly Entry[])[] = [];
   #offset = 0;
-  /** Entries in the next slice; 1 <= #sliceEntries <= maxSliceEntries. */
+  /** Number of entries in the next slice, between 1 and {@link maxSliceEntries}. */
   #sliceEntries = 16;
   /** The snapshot to restore before any batch is applied. */
   #snapshot: SnapshotMeta | null = null;
@@ -51,7 +51,8 @@ export class ApplyQueue {
   }
 
   /**
-   * The last applied entry, and the configuration at it. While a slice is being applied: the last entry of the slice.
+   * The last applied entry and the configuration in effect at that entry. While a slice is being applied, this is the
+   * last entry of the slice.
    */
   get applied(): SnapshotMeta {
     return { last: this.#last, configuration: this.#configuration };
@@ -73,12 +74,12 @@ export class ApplyQueue {
     return this.#last.index;
   }
 
-  /** The last entry that the state contains once it can be read; includes a snapshot that is being restored. */
+  /** The last entry that a read will see. During a restore, this is the last entry of the snapshot being restored. */
   get readable(): EntryId {
     return this.#target ?? this.#last;
   }
 
-  /** Whether a snapshot is being restored or will be next. The state machine must not be read then. */
+  /** Whether a snapshot is being restored or is about to be. The state machine must not be read during that time. */
   get isRestoring(): boolean {
     return this.#restoring !== null || this.#snapshot !== null;
   }
@@ -103,7 +104,7 @@ export class ApplyQueue {
     if (known.length > 0) this.#batches.push(known);
   }
 
-  /** Applies at least one slice, then more until the queue is empty, a restore starts or `deadlineMs` has passed. */
+  /** Applies at least one slice. Continues until the queue is empty, a restore starts or `deadlineMs` has passed. */
   run(deadlineMs: number): void {
     const { clock } = this.#node;
     let startedMs = clock.monotonicMs();
@@ -148,7 +149,7 @@ export class ApplyQueue {
       );
       if (entry.kind === "configuration") this.#configuration = entry.configuration;
     }
-    // A new object, because a reference to the entry would keep its command in memory.
+    // Copy the id, because a reference to the entry would keep its command in memory.
     this.#last = { index, term };
     this.#node.applier.apply(entries);
   }

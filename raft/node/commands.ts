@@ -1,18 +1,21 @@
 /**
- * Tracks commands in flight, from submission to outcome. Until then a command is in one of two places:
+ * Tracks commands from their submission until their outcome is known. A command in flight is in one of two places:
  *
  * | the command is | outcome if its node stops now |
  * |---|---|
  * | queued: waiting for the next turn, the end of an election or log quota | certainly not done |
  * | in the log, in a slot identified by index *and* term | unknown: another node may have it and become leader |
  *
- * The entry applied at a slot's index decides the outcome. If it has the command's term, the command was executed; otherwise it
- * never will be. An applied entry of a later term before the slot also decides: the slot is lost, and may stay empty forever.
+ * The entry applied at a slot's index decides the outcome. If that entry has the slot's term, the command was executed.
+ * Otherwise it never will be. The slot is also lost if an entry with a later term is applied at an earlier index. The
+ * slot's own index may then stay empty forever.
  *
- * Nothing else decides the outcome. A later leader may still commit an entry of a deposed leader, even one that was truncated on
- * this node. So callers wait until their timeout, and are not notified afterwards. When this node loses its quorum, callers that
- * can retry on another node immediately get an unknown outcome. So do callers whose slot is covered by a received snapshot, which
- * contains the state but not the results.
+ * Nothing else decides the outcome, because a later leader may still commit an entry of a deposed leader, even an entry
+ * that was truncated on this node. Callers therefore wait until their timeout, and are not notified afterwards. There
+ * are two exceptions, in which a caller gets an unknown outcome immediately:
+ *
+ * - This node loses its quorum, and the caller can retry on another node.
+ * - This node receives a snapshot that covers the caller's slot. A snapshot contains the state but not the results.
  *
  * @module
  */
@@ -25,7 +28,7 @@ import type { Histogram } from "../monitoring/metrics.ts";
 import type { SubmitOutcome, UnknownReason } from "./errors.ts";
 import type { Clock, Timer } from "../ports/clock.ts";
 
-/** Called exactly once with the outcome of a command. Must not throw: that stops the node. */
+/** Called exactly once with the outcome of a command. Must not throw, because an exception stops the node. */
 export type SubmitCallback<Result> = (outcome: SubmitOutcome<Result>) => void;
 
 /** The outcome of a proposal, for a program that applies log entries itself. */
@@ -35,16 +38,16 @@ export type ProposeOutcome =
    * index.
    */
   | { readonly kind: "accepted"; readonly entry: EntryId }
-  /** Not appended on any node; `leader` is the node to ask instead, if known. */
+  /** The command was not appended on any node. `leader` is the node to ask instead, if known. */
   | {
     readonly kind: "refused";
     readonly reason: RefusalReason | "stopped" | "diskFull";
     readonly leader: NodeId | null;
   }
-  /** The node has failed while it appended the entry. */
+  /** The node failed while it was appending the entry. */
   | { readonly kind: "unknown" };
 
-/** Called exactly once with the outcome. Must not throw: that stops the node. */
+/** Called exactly once with the outcome. Must not throw, because an exception stops the node. */
 export type ProposeCallback = (outcome: ProposeOutcome) => void;
 
 /** Why a command is not appended. */
@@ -54,7 +57,10 @@ type Refusal = (ProposeOutcome & { readonly kind: "refused" })["reason"];
 interface Submitted<Result, Command> {
   /** The command as stored in the log. */
   readonly encoded: Uint8Array;
-  /** The decoded command, if the caller has it. Such a caller serves a client, which can retry on another node. */
+  /**
+   * The decoded command, if the caller has it. A caller that provides it is serving a client that can retry on another
+   * node.
+   */
   readonly command: Command | undefined;
   /** When it was submitted, and when it times out, in monotonic milliseconds. */
   readonly startedMs: number;
@@ -78,7 +84,7 @@ export interface CommandHost {
   wake(): void;
 }
 
-/** The node's view of the commands, independent of their type and their results. */
+/** The methods of {@link Commands} that the node uses. They do not depend on the command and result types. */
 export interface NodeCommands
   extends Pick<Commands<never>, "attach" | "hasWaiting" | "append" | "refuseOverdue" | "abandon"> {
   /** See {@link Commands.add}. */
@@ -87,7 +93,7 @@ export interface NodeCommands
 
 type Slots<Result, Command> = NumberedSlots<Submitted<Result, Command>>;
 
-/** Accuracy of deadlines, in milliseconds. */
+/** Interval between scans for commands that have timed out, in milliseconds. */
 const timeoutScanMs = 50;
 
 /** The commands in flight on one node. */
@@ -102,7 +108,7 @@ export class Commands<Result, Command = never> {
   /** Commands in the log, grouped by the term in which this node proposed them; usually one term. No group is empty. */
   readonly #terms = new Map<Term, Slots<Result, Command>>();
   #sweep: Timer | null = null;
-  /** When the current entries arrived, in monotonic milliseconds. */
+  /** When the entries that are being applied were received, in monotonic milliseconds. */
   #executedMs = 0;
 
   /** `durations` records how long commands take. */
@@ -116,7 +122,7 @@ export class Commands<Result, Command = never> {
     this.#node = node;
   }
 
-  /** Number of callers that wait for a result. */
+  /** Number of callers that are waiting for a result. */
   get size(): number {
     let size = this.#waiting.length;
     for (const slots of this.#terms.values()) size += slots.size;
@@ -133,7 +139,7 @@ export class Commands<Result, Command = never> {
 
   // Queued commands.
 
-  /** Whether commands wait for {@link append}. */
+  /** Whether any command is waiting for {@link append}. */
   get hasWaiting(): boolean {
     return this.#waiting.length > 0;
   }
@@ -148,8 +154,8 @@ export class Commands<Result, Command = never> {
     let usedBytes = 0;
     for (const command of this.#waiting) {
       if (usedBytes >= quotaBytes) break;
-      // If this throws, the node stops before it sends any of these entries, so the commands count as queued and not
-      // done.
+      // If this throws, the node stops before it sends any of these entries. The commands are then still in the queue,
+      // and are reported as not done.
       proposed.push({ command, outcome: core.propose(command.encoded, clusterTimeMs) });
       usedBytes += command.encoded.length + entryOverheadBytes;
     }
@@ -170,7 +176,7 @@ export class Commands<Result, Command = never> {
     return usedBytes;
   }
 
-  /** Refuses commands that have waited since the previous call. A leader calls it at regular intervals. */
+  /** Refuses the commands that were already queued at the previous call. A leader calls this at regular intervals. */
   refuseOverdue(): void {
     const overdue = this.#waiting.splice(0, this.#overdue);
     this.#overdue = this.#waiting.length;
@@ -184,7 +190,7 @@ export class Commands<Result, Command = never> {
     return this.#terms.get(term)?.get(index)?.command;
   }
 
-  /** Reads the clock once for all entries that are applied next. */
+  /** Called before a slice of entries is applied. Reads the clock once for the whole slice. */
   begin(): void {
     if (this.#durations !== undefined && this.#terms.size > 0) this.#executedMs = this.#clock.monotonicMs();
   }
@@ -212,9 +218,9 @@ export class Commands<Result, Command = never> {
   }
 
   /**
-   * Fails all slots of `term`, because an entry of a later term is committed and none of these slots precedes it. Terms
-   * never decrease along a log, so no log contains both. A node whose log lacks the committed entry never becomes
-   * leader (paper section 5.4.3).
+   * Fails all slots of `term`. Called when an entry of a later term is committed at or before the first of these slots.
+   * Terms never decrease along a log, so no log can contain both that entry and one of these commands. A node whose log
+   * lacks the committed entry never becomes leader (paper section 5.4.3).
    */
   #failSuperseded(term: Term, slots: Slots<Result, Command>): void {
     this.#terms.delete(term);

@@ -1,5 +1,6 @@
 /**
- * The contexts shared by the components of a node and by those of a replicated state machine.
+ * The context that the components of a node share, and the context that the components of a replicated state machine
+ * share.
  *
  * @module
  */
@@ -17,7 +18,7 @@ export interface NodeContext extends Pick<RaftNodeOptions, "id" | "storage" | "c
   readonly version: number;
   /** The node's timing. */
   readonly timing: Timing;
-  /** The core, for reading only. */
+  /** The Raft core. Components may read its state but must not modify it. */
   readonly raft: Raft;
   /** Sends a message to a peer. */
   readonly send: (message: PeerMessage) => void;

@@ -1,6 +1,6 @@
 /**
- * A command can fail in two ways. One that was *not done* can safely be retried on any node. One with an *unknown* outcome may
- * have been executed, or may still be.
+ * A command can fail in two ways. If it was *not done*, it can safely be retried on any node. If its outcome is
+ * *unknown*, it may have been executed already, or may be executed later.
  *
  * A node stops with an error if it has lost acknowledged data, or has diverged from the other replicas
  * (`replica_check.ts`).
@@ -20,9 +20,11 @@ export type NotDoneReason =
   | "slotLost"
   /** The command is larger than `maxCommandBytes`. */
   | "tooLarge"
-  /** The leader's disk is full. Commands continue once it has space, or once another node leads. */
+  /**
+   * The leader's disk is full. Commands are accepted again once the disk has free space or another node is the leader.
+   */
   | "diskFull"
-  /** For a stale read: the node is not a member, or has not caught up with a leader since it started. */
+  /** A stale read was refused because the node is not a member, or has not caught up with a leader since it started. */
   | "notCaughtUp"
   /** The node has stopped. */
   | "stopped"
@@ -33,24 +35,24 @@ export type NotDoneReason =
 
 /** Why it is unknown whether a command was executed. */
 export type UnknownReason =
-  /** Its entry was not decided before the caller's timeout. */
+  /** The caller's timeout expired before the command's entry was known to be committed or lost. */
   | "timeout"
   /** The leader lost its quorum. It may never learn the outcome. */
   | "noQuorum"
-  /** The node stopped before the command was decided. */
+  /** The node stopped before it learned the outcome. */
   | "stopped"
-  /** A snapshot from another node replaced the part of the log with the command. */
+  /** A snapshot from another node replaced the part of the log that contained the command. */
   | "compacted"
   /** The caller's signal was aborted after the command had been proposed. */
   | "aborted";
 
 /** The outcome of a command. */
 export type SubmitOutcome<Result> =
-  /** Committed and executed here. */
+  /** The command was committed, and executed on this node. */
   | { readonly kind: "done"; readonly result: Result }
-  /** Not executed, and never will be. `leader` may accept it. */
+  /** The command was not executed and never will be. `leader` may accept a retry. */
   | { readonly kind: "notDone"; readonly reason: NotDoneReason; readonly leader: NodeId | null }
-  /** It may have been executed, or may still be. */
+  /** The command may have been executed already, or may be executed later. */
   | { readonly kind: "unknown"; readonly reason: UnknownReason };
 
 /** The outcome of a read. */
@@ -59,7 +61,7 @@ export type ReadOutcome<Answer> =
   | { readonly kind: "done"; readonly answer: Answer }
   /** The machine's `query` threw. */
   | { readonly kind: "failed"; readonly error: unknown }
-  /** Not served. Retrying is safe, here or at `leader`. */
+  /** The read was not served. It is safe to retry on this node or on `leader`. */
   | { readonly kind: "notDone"; readonly reason: NotDoneReason; readonly leader: NodeId | null };
 
 const notDoneMessages: Readonly<Record<NotDoneReason, string>> = {
@@ -91,7 +93,7 @@ export class NotDoneError extends Error {
   override readonly name = "NotDoneError";
   /** Why the command was not executed. */
   readonly reason: NotDoneReason;
-  /** The leader, if known: it may accept the command. */
+  /** The leader, if known. The command can be retried there. */
   readonly leader: NodeId | null;
 
   /** Created by the replicated state machine. */
@@ -103,7 +105,7 @@ export class NotDoneError extends Error {
   }
 }
 
-/** The command may have been executed, or may still be. Retrying may execute it twice. */
+/** The command may have been executed already, or may be executed later. Retrying may execute it twice. */
 export class UnknownOutcomeError extends Error {
   /** The class name, for logs. */
   override readonly name = "UnknownOutcomeError";
@@ -119,8 +121,8 @@ export class UnknownOutcomeError extends Error {
 
 /**
  * The node's data directory lacks entries or votes that the node has acknowledged. The directory is an older copy, or
- * the disk has lost data that it reported as durable. The node stops, because acknowledged writes could be lost
- * otherwise. Nothing was changed.
+ * the disk has lost data that it reported as durable. The node stops, because acknowledged writes could otherwise be
+ * lost. It does not modify the directory.
  */
 export class LostDataError extends Error {
   /** The class name, for logs. */
@@ -131,7 +133,7 @@ export class LostDataError extends Error {
     const name = nameOf(id);
     super(
       `Cannot continue as ${name}: its data directory lacks data that it has acknowledged (${reason}). Move the directory ` +
-        `away and start ${name} with an empty one: it catches up from the others.`,
+        `away and start ${name} with an empty one. It then catches up from the other members.`,
     );
   }
 }

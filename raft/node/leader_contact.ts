@@ -10,13 +10,13 @@ import type { NodeContext } from "./context.ts";
 /** After this many missed heartbeats the leader may be gone, and callers are no longer redirected to it. */
 const missedHeartbeats = 3;
 
-/** How long callers wait for a new leader, in milliseconds. Few elections take longer. */
+/** How long callers wait for a new leader, in milliseconds. Most elections finish within this time. */
 const electionMs = 400;
 
-/** Tracks which leader a node has heard from, and how long it has been without one. */
+/** Tracks which leader a node has heard from, and how long the node has had no leader. */
 export class LeaderContact {
   readonly #node: NodeContext;
-  /** Ticks since {@link leader} was last known, or since the start. */
+  /** Ticks since this node last knew a {@link leader}, or since startup if it has never known one. */
   #ticksWithout = 0;
   #lastLeader: NodeId | null = null;
   /** The commit index and term at the first contact with a leader since startup; null until then. */
@@ -33,7 +33,7 @@ export class LeaderContact {
     return raft.role === "leader" || raft.ticksSinceLeader <= this.silenceTicks ? raft.leader : null;
   }
 
-  /** Ticks without a message after which a leader may be gone. */
+  /** Number of ticks without a message after which the leader is presumed to be gone. */
   get silenceTicks(): number {
     return missedHeartbeats * this.#node.timing.heartbeatTicks;
   }
@@ -46,7 +46,7 @@ export class LeaderContact {
     return this.#lastLeader !== id || !isCutOff({ id, role, leader, votedFor });
   }
 
-  /** Records the commit index of a leader of `term`, which may be this node. */
+  /** Records the commit index of the leader of `term`. That leader may be this node. */
   heard(commitIndex: LogIndex, term: Term): void {
     this.#firstHeard ??= { index: commitIndex, term };
   }
@@ -84,7 +84,10 @@ export function isCutOff(
   return votedFor === id && leader === null && role !== "candidate";
 }
 
-/** Returns the voter with the longest log, among those that the leader has heard from within `silentTicks`; null if none. */
+/**
+ * Returns the voter with the longest log, considering only voters that the leader has heard from within the last
+ * `silentTicks` ticks. Returns null if there is no such voter.
+ */
 export function successorIn(
   { progress, configuration: { voters } }: Pick<RaftStatus, "progress" | "configuration">,
   silentTicks: number,

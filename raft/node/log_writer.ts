@@ -6,10 +6,10 @@
  * or apply its entries, grant a vote, or count its own copy towards a quorum. Heartbeats and reads need no disk, so
  * they continue.
  *
- * A leader with a full disk refuses new commands. If the leader cannot write a batch, for lack of space or within
- * {@link maxWriteTimeouts} election timeouts, and a quorum has stored that batch, it transfers leadership to one of
- * those voters. Otherwise it remains leader: voters with full disks cannot store a vote, so the cluster would be left
- * without a leader and could not serve reads.
+ * A leader with a full disk refuses new commands. A leader may be unable to write a batch, because its disk is full or
+ * because the write takes {@link maxWriteTimeouts} election timeouts. If a quorum has stored that batch, the leader
+ * transfers leadership to a voter in that quorum. Otherwise it remains leader. Voters with full disks cannot store a
+ * vote, so stepping down would leave the cluster without a leader and unable to serve reads.
  *
  * @module
  */
@@ -44,7 +44,7 @@ export class LogWriter {
     return this.#isFull;
   }
 
-  /** Resolves when the write in flight completes; null when there is none. */
+  /** A promise that resolves when the write in flight completes, or null if no write is in flight. */
   get writing(): Promise<void> | null {
     return this.#writing;
   }
@@ -72,7 +72,7 @@ export class LogWriter {
     return hasQuorum(configuration, hasBatch) ? configuration.voters.find(hasBatch) ?? null : null;
   }
 
-  /** Stops sending messages and reporting to the core, even when the write in flight completes. */
+  /** Stops the writer. If a write in flight completes later, no messages are sent and the core is not notified. */
   stop(): void {
     this.#isStopped = true;
   }

@@ -13,17 +13,17 @@ import type { NodeStatus } from "./status.ts";
 export interface ClusterView {
   /** The leader that the node follows, possibly itself; null if there is none. */
   readonly leader: NodeId | null;
-  /** The latest configuration in its log. */
+  /** The latest configuration in the node's log. */
   readonly configuration: Configuration;
 }
 
 /** A running node, as its membership logic sees it. */
 export interface ManagedNode {
-  /** Its member id. */
+  /** The node's member id. */
   readonly id: NodeId;
-  /** The part of its log that other nodes may read. */
+  /** The part of the node's log that other nodes may read. */
   readonly readableState: ReadableState;
-  /** Its status. */
+  /** Returns the node's status. */
   status(): NodeStatus;
   /** See `RaftNode.hasCaughtUp`. */
   readonly hasCaughtUp: boolean;
@@ -41,7 +41,7 @@ export interface ManagedNode {
 export interface ReadableState {
   /** Latest term the node has seen. */
   readonly currentTerm: Term;
-  /** Its log. */
+  /** The node's log. */
   readonly log: {
     /** Index of the first entry that has not been compacted. */
     readonly firstIndex: LogIndex;
@@ -57,8 +57,8 @@ export interface ReadableState {
 /** Decides whether a node participates in a cluster, and with which member id; see `raft/members/`. */
 export interface MembersPort {
   /**
-   * Resolves once the node belongs to a cluster, with the cluster's first entry if the node's log may lack it. Until
-   * then the node neither sends nor receives messages. Rejects with the error that stops the node.
+   * Resolves once the node belongs to a cluster. Until then the node neither sends nor receives messages. The value is
+   * the cluster's first entry if the node's log may lack that entry, and null otherwise. A rejection stops the node.
    */
   readonly entered: Promise<ConfigurationEntry | null>;
   /** A message for operators: what the node is waiting for and what to do next. Empty for an active member. */
@@ -80,8 +80,8 @@ export interface MembersPort {
 }
 
 /**
- * How long all members must have supported a version before a leader raises the cluster version automatically, in
- * milliseconds. Until then an operator can still roll back to the older release.
+ * Default upgrade delay, in milliseconds. A leader raises the cluster version automatically once all members have
+ * supported the new version for this long. Until then an operator can still roll back to the older release.
  */
 export const defaultUpgradeAfterMs: number = 10 * 60 * 1000;
 

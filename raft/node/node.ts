@@ -39,15 +39,15 @@ import { Ticker } from "./ticker.ts";
 import type { Timer } from "../ports/clock.ts";
 import type { StorageStatus } from "../storage/storage.ts";
 
-/** How long the state machine may run before it yields to the event loop, in milliseconds. */
+/** Time, in milliseconds, for which the state machine may run before the node yields to the event loop. */
 const applySliceMs = 5;
 
-/** Delay before retrying commands that exceeded the log quota, in milliseconds. */
+/** Delay, in milliseconds, before commands that exceeded the log quota are retried. */
 const paceMs = 5;
 
 /**
- * A message whose term exceeds the current term by more than this is refused. No cluster holds that many elections, and
- * one such message could exhaust the range of terms.
+ * Maximum term increase. A message is refused if its term exceeds the current term by more than this. No cluster holds
+ * that many elections, and a single such message could exhaust the range of terms.
  */
 const maxTermStep = 2 ** 32;
 
@@ -74,13 +74,13 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
   #turnTimer: Timer | null = null;
   /** Runs a turn to retry commands that exceeded the log quota. */
   #paceTimer: Timer | null = null;
-  /** The last index reported to the core as applied; <= appliedIndex. */
+  /** The last index reported to the core as applied. It never exceeds {@link appliedIndex}. */
   #reportedIndex: LogIndex;
   #state: NodeState = "running";
   #failure: Error | null = null;
   #transportClosed: Promise<void> | null = null;
   #ticks = 0;
-  /** Set by {@link #participate}. Until then, ticks only time out waiting callers. */
+  /** Set by {@link #participate}. Until then, a tick does nothing except expire requests that have timed out. */
   #isParticipating = false;
   /** The view last reported to `members`. */
   #lastView: { readonly leader: NodeId | null; readonly configuration: Configuration } | null = null;
@@ -213,7 +213,7 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
     return this.#raft.log.configuration.version;
   }
 
-  /** Proposes a command. Commands of one turn of the event loop are proposed as one batch. */
+  /** Proposes a command. Commands proposed in the same turn of the event loop form one batch. */
   propose(command: Uint8Array, callback: ProposeCallback): void {
     this.#commands.add({ encoded: command, onProposed: callback });
   }
@@ -253,7 +253,7 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
     callback({ kind: "ready", index });
   }
 
-  /** Changes the membership through joint consensus; `accepted` means that the change has started. */
+  /** Changes the membership through joint consensus. The outcome `accepted` means that the change has started. */
   changeConfiguration(membership: Membership, callback: ProposeCallback): void {
     if (this.#state !== "running") return callback({ kind: "refused", reason: "stopped", leader: null });
     let outcome: ProposalOutcome;
@@ -268,7 +268,9 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
     else callback({ kind: "accepted", entry: outcome });
   }
 
-  /** Transfers leadership to another voter, if this node leads; `onStatus` reports whether it worked. */
+  /**
+   * Transfers leadership to another voter if this node is the leader. `onStatus` reports the resulting leader change.
+   */
   transferLeadership(to: NodeId): void {
     this.#enqueue({ type: "transferLeader", to });
   }
@@ -304,15 +306,15 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
   }
 
   /**
-   * Reports the state's digest at `index`, an integer in [0, 2^32) that is equal for equal states. The applier calls
-   * this while it applies that entry. The node compares digests with the other replicas, and stops with a
-   * {@link DivergenceError} if its own is wrong.
+   * Reports the digest of the state at `index`. A digest is an integer in [0, 2^32), and equal states have equal
+   * digests. The applier calls this method while it applies the entry at `index`. The node compares digests with the
+   * other replicas, and stops with a {@link DivergenceError} if its own digest is wrong.
    */
   reachedDigest(index: LogIndex, digest: number): void {
     if (this.#state === "running") this.#replicaCheck.reached(index, digest);
   }
 
-  /** Asks the other replicas for their states' digests at `index`. */
+  /** Asks the other replicas for their state digests at `index`. */
   askDigests(index: LogIndex): void {
     if (this.#state === "running") this.#replicaCheck.ask(index);
   }
@@ -371,7 +373,7 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
     if (message.type === "AppendEntries" && message.term >= this.#raft.currentTerm) {
       this.#contact.heard(message.leaderCommit, message.term);
     }
-    // Over quota, the message is dropped. The leader notices at its next heartbeat and resends the entries.
+    // Drop the message if the log exceeds its quota. The leader notices at its next heartbeat and resends the entries.
     const isOverQuota = message.type === "AppendEntries" && message.entries.length > 0 &&
       this.#options.logQuota?.isExceeded === true;
     if (!isOverQuota) this.#enqueue({ type: "message", message });
@@ -391,7 +393,7 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
     this.#raft.step({ type: "tick", nowMs });
   }
 
-  /** Ticks until the next one that can have an effect. */
+  /** Number of ticks until the next tick that can have an effect. */
   get #idleTicks(): number {
     const { leader, ticksToHeartbeat, ticksSinceLeader } = this.#raft;
     const hasRequests = this.#commands.hasWaiting || this.#reads.isBusy;
@@ -426,7 +428,8 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
   wake(): void {
     if (this.#isTurnDue || this.#state !== "running") return;
     this.#isTurnDue = true;
-    // Callers that continue in microtasks would starve timers and sockets. Let those run first.
+    // Callers that keep submitting from microtasks would starve timers and sockets, so let timers and sockets run
+    // first.
     if (this.#ticker.isOverdue()) this.#turnLater();
     else queueMicrotask(() => this.#turn());
   }
@@ -450,8 +453,8 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
       let deadlineMs: number | null = null;
       do {
         while (this.#raft.hasReady()) this.#processReady(this.#raft.takeReady());
-        // A follower acknowledges new entries first, because callers wait for that, and applies older ones later: in
-        // the turn after the write, or in an earlier one when the disk is slow.
+        // A follower acknowledges new entries before it applies older entries, because callers are waiting for the
+        // acknowledgement. It applies them in the turn after the write, or in an earlier turn if the disk is slow.
         const { writing } = this.#writer;
         isDeferred = this.#raft.role !== "leader" && writing !== null && writing !== writingBefore;
         // Most turns apply nothing, and reading the clock costs as much as such a turn.

@@ -27,7 +27,9 @@ export type RaftLimits = Pick<
   | "maxRetainedBytes"
 >;
 
-/** With these limits every AppendEntries fits into a peer's frame (4 MiB; a single command may have 1.5 MiB). */
+/**
+ * The default limits. They ensure that every AppendEntries fits into a 4 MiB peer frame, even with a 1.5 MiB command.
+ */
 export const defaultLimits: RaftLimits = {
   maxAppendBytes: 1024 * 1024,
   maxAppendEntries: 4096,
@@ -37,7 +39,7 @@ export const defaultLimits: RaftLimits = {
   maxRetainedBytes: 0,
 };
 
-/** Limits the growth of the log. Without one the log grows without limit. */
+/** Limits the growth of the log. Without a quota, the log can grow indefinitely. */
 export interface LogQuota {
   /**
    * Returns how many bytes of commands a leader may append now; the last command may exceed the quota. If the result is
@@ -54,7 +56,9 @@ export interface LogQuota {
 export interface Applier {
   /** Applies committed entries of every kind, in order. An exception stops the node. */
   apply(entries: readonly Entry[]): void;
-  /** Replaces the whole state with a snapshot. No entry is applied meanwhile. A rejection stops the node. */
+  /**
+   * Replaces the whole state with a snapshot. No entry is applied meanwhile. If the promise rejects, the node stops.
+   */
   restore(snapshot: SnapshotMeta, chunks: AsyncIterable<Uint8Array>): Promise<void>;
 }
 
@@ -74,7 +78,9 @@ export interface NodePorts {
   readonly timing?: Partial<Timing> | undefined;
   /** The core's limits; default {@link defaultLimits}. */
   readonly limits?: Partial<RaftLimits> | undefined;
-  /** The highest cluster version that the node supports; defaults to that of this release. See `core/version.ts`. */
+  /**
+   * The highest cluster version that the node supports. Defaults to the version of this release. See `core/version.ts`.
+   */
   readonly version?: number | undefined;
   /** Decides when the node starts participating; by default it does so immediately. */
   readonly members?: MembersPort | undefined;
@@ -89,7 +95,8 @@ export interface RaftNodeOptions extends NodePorts {
   /** Applies committed entries. */
   readonly applier: Applier;
   /**
-   * Tracks the commands of the state machine above; by default only those of {@link RaftNode.propose} are tracked.
+   * Tracks the commands of the state machine that uses this node. By default, only commands passed to
+   * {@link RaftNode.propose} are tracked.
    *
    * @internal
    */
@@ -98,27 +105,37 @@ export interface RaftNodeOptions extends NodePorts {
   readonly logQuota?: LogQuota | undefined;
   /** Called when the role, the term or the known leader has changed. Must not throw. */
   readonly onStatus?: ((status: NodeStatus) => void) | undefined;
-  /** Called once when the node has stopped: with null after `stop`, with the error after a failure. Must not throw. */
+  /**
+   * Called once when the node has stopped. The argument is the error after a failure, and null after `stop`. Must not
+   * throw.
+   */
   readonly onStopped?: ((reason: Error | null) => void) | undefined;
 }
 
-/** Options of a replicated machine, apart from those of its node. */
+/** The options of a replicated state machine, excluding the options of its node. */
 export interface MachineOptions<Command, Result, Query = never, Answer = never> {
   /** The machine, in its initial state. The log and snapshots restore its last state. */
   readonly machine: StateMachine<Command, Result, Query, Answer>;
   /**
-   * Log size on disk, in bytes, above which a snapshot is taken; -1 for never, 32 MiB by default. Only entries after
-   * the newest snapshot count. The leader applies backpressure to keep the log below four times this size, or below the
-   * size of the state if that is larger; see `snapshots.ts`. The data directory also holds the two newest snapshots,
-   * the log back to the older one, and a fixed overhead of 20 to 28 KiB.
+   * Snapshot threshold, in bytes. A snapshot is taken when the log on disk exceeds this size, counting only entries
+   * after the newest snapshot. The default is 32 MiB, and -1 disables snapshots. The leader applies backpressure to
+   * keep the log below four times this size, or below the size of the state if that is larger (see `snapshots.ts`). The
+   * data directory also holds the two newest snapshots, the log entries between them, and a fixed overhead of 20 to 28
+   * KiB.
    */
   readonly maxRaftState?: number | undefined;
-  /** Maximum size of an encoded command in bytes; 1.5 MiB by default, and at most 3 MiB, to fit a peer's frame. */
+  /**
+   * Maximum size of an encoded command, in bytes. The default is 1.5 MiB. The limit is 3 MiB, so that a command fits
+   * into a peer frame.
+   */
   readonly maxCommandBytes?: number | undefined;
   /** Default timeout of submits and reads, in milliseconds; 10,000 by default. */
   readonly timeoutMs?: number | undefined;
   /** Called when the node's role, term or known leader has changed. Must not throw. */
   readonly onStatus?: ((status: NodeStatus) => void) | undefined;
-  /** Called once when the node has stopped: with the error if it failed, otherwise with null. Must not throw. */
+  /**
+   * Called once when the node has stopped. The argument is the error if the node failed, and null otherwise. Must not
+   * throw.
+   */
   readonly onStopped?: ((reason: Error | null) => void) | undefined;
 }

@@ -16,12 +16,12 @@ import type { Random } from "../ports/clock.ts";
 export type ReadIndexOutcome =
   /** The state machine has applied `index`: a read now is linearizable. */
   | { readonly kind: "ready"; readonly index: LogIndex }
-  /** This node cannot confirm reads now; `leader` is the node to ask instead, if known. */
+  /** This node cannot confirm reads now. `leader` is the node to ask instead, if known. */
   | { readonly kind: "refused"; readonly reason: "notLeader" | "stopped"; readonly leader: NodeId | null }
-  /** No round was answered, or the index was not applied, in time. */
+  /** The timeout expired before a round was answered or before the read index was applied. */
   | { readonly kind: "timeout" };
 
-/** Called exactly once. Must not throw: that stops the node. */
+/** Called exactly once. Must not throw, because an exception stops the node. */
 export type ReadIndexCallback = (outcome: ReadIndexOutcome) => void;
 
 interface Reader {
@@ -46,7 +46,7 @@ export class Reads {
   readonly #retryMs: number;
   readonly #onServed: (requestedMs: readonly number[]) => void;
   #waiting: Reader[] = [];
-  /** By ascending context; few. */
+  /** The unanswered rounds, in ascending order of context. There are only a few at a time. */
   #rounds: Round[] = [];
   #confirmed: Confirmed[] = [];
   #nextContext: number;
@@ -133,7 +133,7 @@ export class Reads {
     return this.#waiting.length > 0 || this.#rounds.length > 0 || this.#confirmed.length > 0;
   }
 
-  /** Whether reads wait for {@link stepAll}. */
+  /** Whether any read is waiting for {@link stepAll}. */
   get hasWaiting(): boolean {
     return this.#waiting.length > 0;
   }

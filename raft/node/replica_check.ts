@@ -1,20 +1,20 @@
 /**
- * Digests of the replicas' states, compared at equal indexes to find out which replica is wrong.
+ * Compares the replicas' state digests at the same log index, to find out whether a replica has diverged.
  *
  * At each checkpoint a node sends the digest of its state to all other members. Each node evaluates the digests that it
  * has received for an index against the configuration active at that index:
  *
- * - A majority has a different digest: this node has diverged, and stops.
- * - A majority, including this node, agrees: any member with a different digest has diverged, and will detect that itself.
- * - All voters have sent a digest, and none has a majority (two nodes that differ, or three that all do): every node
- *   stops.
- * - Digests differ, and the missing ones would decide: this node requests them at each election timeout, and stops if the
- *   result is still undecided after {@link maxUndecidedTimeouts} timeouts. Agreement with the majority at a later index
- *   also settles it, because diverged states stay different.
+ * - If a majority has a different digest, this node has diverged and stops.
+ * - If a majority agrees with this node, any member with a different digest has diverged and will detect that itself.
+ * - If all voters have sent a digest and no digest has a majority, every node stops. This happens when two of two nodes
+ *   differ, or when all three of three do.
+ * - If the digests differ and the result depends on digests that are still missing, this node requests those at each
+ *   election timeout. It stops if the result is still undecided after {@link maxUndecidedTimeouts} timeouts. Agreement
+ *   with the majority at a later index also decides the result, because diverged states stay different.
  *
- * A node that receives a digest different from its own replies once with its own, so a node that was offline during the
- * comparison learns the result later. Lost messages are harmless, because the next checkpoint repeats the comparison.
- * Learners send and receive digests, but do not count towards a majority.
+ * A node that receives a digest that differs from its own replies once with its own digest. In this way, a node that
+ * was offline during the comparison learns the result later. Lost messages are harmless, because the next checkpoint
+ * repeats the comparison. Learners send and receive digests, but do not count towards a majority.
  *
  * @module
  */
@@ -24,7 +24,7 @@ import type { Configuration, Entry, LogIndex, NodeId } from "../core/types.ts";
 import { crc32, mixWord } from "../encoding/checksums.ts";
 import type { NodeContext } from "./context.ts";
 
-/** Digests are compared at indexes that are multiples of this. */
+/** Checkpoint interval, in entries. Digests are compared at indexes that are multiples of this number. */
 export const checkpointEntries = 256;
 
 /** The digest of a replica that has applied nothing. */
@@ -33,38 +33,42 @@ const emptyDigest = 0x62616c73;
 const kindWords: Readonly<Record<Entry["kind"], number>> = { command: 1, noop: 2, configuration: 3 };
 
 /**
- * A 32-bit digest of everything that a replica has applied: the position and kind of each entry, the result of each command,
- * and at every checkpoint the state itself, if the machine has a digest of it. Replicas that have applied the same entries
- * have the same digest. Once a replica has diverged, its digest stays different, because mixing equal words into different
- * digests leaves them different. So the next comparison makes up for a missed one. Every snapshot contains the digest
- * (`state_machine.ts`), which continues from there after a restore.
+ * A 32-bit digest of everything that a replica has applied. It covers the position and kind of each entry and the
+ * result of each command. If the state machine has a `digest()` method, it also covers the state at every checkpoint.
  *
- * A comparison detects:
+ * Replicas that have applied the same entries have the same digest. Once a replica has diverged, its digest stays
+ * different, because mixing equal words into different digests leaves them different. If a comparison is missed, the
+ * next comparison therefore still finds the difference. Every snapshot contains the digest (see `state_machine.ts`), so
+ * the computation continues from that value after a restore.
  *
- * - a command that had a different result on one node, or was repeated or skipped there: always;
- * - a diverged state: at the next checkpoint if the machine has a `digest()` that covers the difference; otherwise as soon as
- *   it affects a result;
- * - different commands: by their effects; for a machine without `digest()` also by their bytes;
- * - a snapshot that restores to a different state than the original: immediately and locally, if the machine has `digest()`.
+ * The following faults are detected:
  *
- * It does not detect a bug that affects all replicas equally, wrong answers to queries, or memory corruption if the digest is
- * updated incrementally instead of computed from the state (`KvStateMachine.digest` therefore verifies some keys on each call).
- * Detection lags by up to {@link checkpointEntries} entries and one message.
+ * - A command that had a different result on one node, or was repeated or skipped there, is always detected.
+ * - A diverged state is detected at the next checkpoint if the machine's `digest()` covers the difference. Otherwise it
+ *   is detected as soon as it affects a result.
+ * - Different commands are detected by their effects. If the machine has no `digest()`, their bytes are compared too.
+ * - If the machine has `digest()`, a node immediately detects a snapshot that does not restore to the original state.
  *
- * It costs a few multiplications per entry and a few more per result. It never recomputes a hash that the machine stores.
+ * A comparison does not detect a bug that affects all replicas equally, or wrong answers to queries. It also misses
+ * memory corruption if the machine updates its digest incrementally instead of computing it from the state. For that
+ * reason, `KvStateMachine.digest` verifies some keys on each call. Detection is delayed by up to
+ * {@link checkpointEntries} entries plus one message delay.
+ *
+ * The digest costs a few multiplications per entry and a few more per result. It never recomputes a hash that the
+ * machine stores.
  */
 export class ReplicaDigest {
-  /** A 32-bit integer, signed. */
+  /** The digest, as a signed 32-bit integer. */
   #state: number;
   readonly #hashesCommands: boolean;
 
-  /** Continues from `word`. Set `hashesCommands` if the machine has no digest of its state. */
+  /** Creates a digest with the initial value `word`. Set `hashesCommands` if the machine has no digest of its state. */
   constructor(hashesCommands: boolean, word: number = emptyDigest) {
     this.#hashesCommands = hashesCommands;
     this.#state = word | 0;
   }
 
-  /** The digest; an integer in [0, 2^32). */
+  /** The digest, as an integer in [0, 2^32). */
   get word(): number {
     return this.#state >>> 0;
   }
@@ -84,9 +88,9 @@ export class ReplicaDigest {
 
 /** Which replica is wrong. */
 export type DivergenceVerdict =
-  /** This replica: a majority has a different state. */
+  /** This replica is wrong, because a majority has a different state. */
   | "minority"
-  /** Unknown: no state has a majority. */
+  /** The wrong replica cannot be identified, because no state has a majority. */
   | "noMajority";
 
 /**
@@ -96,7 +100,7 @@ export type DivergenceVerdict =
 export class DivergenceError extends Error {
   /** The class name, for logs. */
   override readonly name = "DivergenceError";
-  /** Where the difference was found; the states may have diverged earlier. */
+  /** The log index at which the difference was found. The states may have diverged earlier. */
   readonly index: LogIndex;
   /** Which replica is wrong. */
   readonly verdict: DivergenceVerdict;
@@ -121,7 +125,8 @@ export class DivergenceError extends Error {
 const digestVersion = 1;
 
 /**
- * How many checkpoints are kept, for this node and for the others. A node that lags further behind needs a snapshot.
+ * Number of checkpoints for which this node keeps its own and the other members' digests. A node that lags further
+ * behind needs a snapshot.
  */
 const maxCheckpoints = 1024;
 
@@ -135,16 +140,16 @@ interface OwnDigest {
   readonly answered: Set<NodeId>;
 }
 
-/** Compares this replica's digests with the others'. */
+/** Compares this replica's digests with those of the other replicas. */
 export class ReplicaCheck {
   readonly #node: NodeContext;
-  /** By index, ascending. */
+  /** This node's digests by log index, in ascending order. */
   readonly #ownDigests = new Map<LogIndex, OwnDigest>();
-  /** By index, in the order of the first message. */
+  /** The other members' digests by log index. The indexes are in the order in which their first digest arrived. */
   readonly #received = new Map<LogIndex, Map<NodeId, number>>();
-  /** Undecided indexes, each with the number of election timeouts that it has been undecided. */
+  /** For each undecided index, the number of election timeouts for which it has been undecided. */
   readonly #undecided = new Map<LogIndex, number>();
-  /** Members whose wrong state was reported. */
+  /** Members for which a `stateDiffers` event has already been emitted. */
   readonly #reported = new Set<NodeId>();
   #agreedIndex: LogIndex = 0;
 
@@ -224,7 +229,7 @@ export class ReplicaCheck {
     const hasMajority = (value: number): boolean => hasQuorum(configuration, (member) => digestOf(member) === value);
     const others = [...received].filter(([member, value]) => value !== digest && isVoter(configuration, member));
     if (hasMajority(digest)) return this.#agree(index, others.map(([member]) => member));
-    // No digest differs, or not any more.
+    // No other voter currently has a different digest.
     if (others.length === 0) return void this.#undecided.delete(index);
     if (others.some(([, value]) => hasMajority(value))) return this.#stop(index, "minority");
     const voters = [...configuration.voters, ...configuration.outgoing];
@@ -244,7 +249,7 @@ export class ReplicaCheck {
       this.#node.tell?.(
         "stateDiffers",
         `The state of ${member} differs from that of a majority at index ${index} (${this.#describe(index)}): ` +
-          `it must stop, and this node continues`,
+          `that member must stop, and this node continues`,
       );
     }
   }

@@ -17,9 +17,9 @@ import { DiskFullError } from "../storage/storage.ts";
 export interface SnapshotView {
   /** Index, term and configuration of the snapshot. */
   readonly snapshot: SnapshotMeta;
-  /** The bytes before the machine's bytes. */
+  /** The snapshot header, which precedes the state machine's data. */
   readonly header: Uint8Array;
-  /** The machine's bytes. */
+  /** The state machine's data. */
   readonly source: SnapshotSource;
 }
 
@@ -27,46 +27,49 @@ export interface SnapshotView {
 interface SnapshottedState {
   /** Takes a consistent view of the current state. */
   view(): SnapshotView;
-  /** Index of the last entry that must not be replayed after a restart; 0 for none. */
+  /** Index of the last entry that must not be replayed after a restart, or 0 if there is no such entry. */
   readonly snapshotDue: LogIndex;
-  /** Index of the last entry that shrank the state substantially; 0 for none. */
+  /** Index of the last entry that shrank the state substantially, or 0 if there is no such entry. */
   readonly shrunkAt: LogIndex;
 }
 
 /** Minimum expected duration of a snapshot, in milliseconds. */
 const minExpectedMs = 100;
-/** Pause before retrying after a full disk, in milliseconds. It doubles each time if the log is short. */
+/**
+ * Delay, in milliseconds, before a snapshot that failed on a full disk is retried. While the log is short, the delay
+ * doubles with each retry.
+ */
 const retryMs = 1000;
 const maxRetryMs = 10 * 60 * 1000;
-/** A snapshot of duration d is followed by a pause of this many times d. */
+/** The pause after a snapshot lasts this many times as long as the snapshot took. */
 const pauseFactor = 2;
-/** Longest time in milliseconds that streaming may block the event loop. */
+/** Maximum time, in milliseconds, for which streaming may block the event loop. */
 const sliceMs = 5;
 
 /**
  * Takes the snapshots of one node, one at a time, and streams them to storage without blocking the event loop.
  *
  * A snapshot is due when the log on disk exceeds `maxRaftStateBytes`. Two rules prevent back-to-back snapshots when the
- * state is large or the limit is tiny. First, each snapshot must free at least half the limit. Second, each is followed
- * by a pause of twice its duration, unless the log has reached half its bound ({@link LogPace}). That is at least half
- * the size of the state, so at most two bytes of snapshot are written for each byte of log. A snapshot that becomes due
- * during the pause is taken after it.
+ * state is large or the limit is tiny. First, each snapshot must free at least half the limit. Second, each snapshot is
+ * followed by a pause of twice its duration, unless the log has reached half its bound (see {@link LogPace}). Half the
+ * bound is at least half the size of the state, so at most two bytes of snapshot are written for each byte of log. A
+ * snapshot that becomes due during the pause is taken when the pause ends.
  *
- * When the state has shrunk substantially, two snapshots follow, because storage keeps the newest two: one immediately,
- * the other when the log reaches an eighth of the limit.
+ * When the state has shrunk substantially, two snapshots are taken, because storage keeps the newest two. The first is
+ * taken immediately, and the second when the log reaches an eighth of the limit.
  */
 export class Snapshotter {
   readonly #machine: MachineContext;
   readonly #state: SnapshottedState;
-  /** The last index of the newest snapshot on disk, and of the previous one; 0 <= #olderIndex <= #savedIndex. */
+  /** The last indexes of the newest and the second newest snapshot on disk. #olderIndex never exceeds #savedIndex. */
   #savedIndex: LogIndex = 0;
   #olderIndex: LogIndex = 0;
   #running: Promise<void> | null = null;
-  /** While set, no snapshot starts: the state is being replaced, or the node has stopped. */
+  /** Prevents snapshots from starting. Set while the state is being replaced, and after the node has stopped. */
   #isHeld = false;
   #isStopped = false;
   #pauseUntilMs = -Infinity;
-  /** Start of the current or last snapshot. */
+  /** Start time of the current or most recent snapshot. */
   #startedMs = -Infinity;
   #lastDurationMs = 0;
   /** Set while a due snapshot waits for the end of the pause. */
@@ -85,13 +88,15 @@ export class Snapshotter {
     return this.#running !== null;
   }
 
-  /** Expected duration of the current or next snapshot in milliseconds, estimated from the last one. */
+  /**
+   * Expected duration of the current or next snapshot, in milliseconds. The estimate is based on the previous snapshot.
+   */
   get expectedMs(): number {
     const elapsedMs = this.#running === null ? 0 : this.#machine.clock.monotonicMs() - this.#startedMs;
     return Math.max(minExpectedMs, this.#lastDurationMs, elapsedMs);
   }
 
-  /** Waits for the current snapshot, and starts no other until {@link restored}. */
+  /** Waits for the current snapshot to finish, and prevents new snapshots until {@link restored} is called. */
   async hold(): Promise<void> {
     this.#isHeld = true;
     await this.#running;
@@ -103,7 +108,7 @@ export class Snapshotter {
     this.#savedIndex = this.#olderIndex = index;
   }
 
-  /** Cancels the current snapshot, and starts no other. */
+  /** Cancels the current snapshot and prevents new snapshots. */
   stop(): void {
     this.#isHeld = true;
     this.#isStopped = true;
@@ -118,7 +123,7 @@ export class Snapshotter {
     const { logBytes, snapshotBytes } = node().storageStatus();
     const pauseMs = this.#pauseUntilMs - clock.monotonicMs();
     if (pauseMs <= 0 || logBytes > urgentLogBytes(maxRaftStateBytes, snapshotBytes)) return this.#start();
-    // There may be no further entry that calls check().
+    // Set a timer, because there may be no further entry to trigger check().
     this.#pause ??= clock.after(pauseMs, () => {
       this.#pause = null;
       this.check();
@@ -146,7 +151,7 @@ export class Snapshotter {
     try {
       view = this.#state.view();
     } catch (error) {
-      // At the end of a pause there is no caller that could stop the node.
+      // Stop the node here, because this method may have been called from a timer, where nothing would catch the error.
       return onFailed(error);
     }
     this.#running = node().saveSnapshot(view.snapshot, this.#stream(view)).finally(() => {
@@ -164,7 +169,10 @@ export class Snapshotter {
     }).catch(onFailed);
   }
 
-  /** Uses a timer, because commands may be blocked on this snapshot, so no new entry would trigger check(). */
+  /**
+   * Schedules a retry. A timer is needed because commands may be blocked on this snapshot, in which case no new entry
+   * would trigger check().
+   */
   #retryLater(): void {
     if (this.#isStopped) return;
     if (this.#isLogLong()) this.#retryPauses.reset();
@@ -191,22 +199,24 @@ export class Snapshotter {
 /** Maximum bytes of a snapshot in one InstallSnapshot. */
 export const chunkBytes: number = 1024 * 1024;
 
-/** How many chunks may wait to be stored. More are dropped; the leader sends them again. */
+/** Maximum number of chunks waiting to be stored. Further chunks are dropped, and the leader sends them again. */
 const maxWaitingChunks = 8;
 
 /** The chunks last sent to a follower. */
 interface Stream {
   /** The chunk that the core last requested. */
   readonly requested: SnapshotSend | null;
-  /** The chunk that was pipelined behind it, if any, and the chunk after that (null at the end of the snapshot). */
+  /**
+   * The chunk that was sent ahead of the core's request, if any, and its successor (null at the end of the snapshot).
+   */
   readonly pipelined: { readonly sent: SnapshotSend; readonly next: SnapshotSend | null } | null;
 }
 
 const newStream: Stream = { requested: null, pipelined: null };
 
 /**
- * Snapshots that this node is sending and receiving, in chunks. The core decides which chunk to send or to store, and never sees
- * the bytes. Received chunks are stored one at a time. Per follower, one chunk is read at a time.
+ * Sends and receives snapshots in chunks. The core decides which chunk to send or to store, but never sees the bytes.
+ * Received chunks are stored one at a time. For each follower, one chunk is read at a time.
  *
  * Chunks are pipelined: while a follower stores one chunk, the next is already being sent, so that both disks and the
  * network work concurrently. If the pipelined chunk is lost, the core requests it again, and it is resent without
@@ -218,7 +228,9 @@ export class SnapshotExchange {
   readonly #received: InstallSnapshot[] = [];
   #storing: Promise<void> | null = null;
   #paused = false;
-  /** Followers that a chunk is being sent to, each with the next request; null if there is none. */
+  /**
+   * The followers to which a chunk is being sent. The value is the follower's next request, or null if none is queued.
+   */
   readonly #sends = new Map<NodeId, SnapshotSend | null>();
   /** The chunks last sent to each follower. */
   readonly #streams = new Map<NodeId, Stream>();
@@ -251,7 +263,7 @@ export class SnapshotExchange {
     }
   }
 
-  /** Stores a chunk from a leader, after earlier ones. */
+  /** Queues a chunk from a leader. Chunks are stored in the order of their arrival. */
   receive(chunk: InstallSnapshot): void {
     if (this.#received.length >= maxWaitingChunks) return;
     this.#received.push(chunk);
@@ -267,7 +279,7 @@ export class SnapshotExchange {
     if (!paused) this.#store();
   }
 
-  /** Sends a chunk. Of several requests for one follower, only the latest counts. */
+  /** Sends a chunk. If several requests for one follower are waiting, only the latest is served. */
   send(request: SnapshotSend): void {
     if (this.#sends.has(request.to)) {
       this.#sends.set(request.to, request);
@@ -279,7 +291,7 @@ export class SnapshotExchange {
     reading.then(() => this.#reading.delete(reading));
   }
 
-  /** Starts no new transfer; resolves when the storage is no longer in use. */
+  /** Prevents new transfers. Resolves when the storage is no longer in use. */
   async stop(): Promise<void> {
     this.#stopped = true;
     this.#received.length = 0;
@@ -337,13 +349,14 @@ export class SnapshotExchange {
     const isRepeated = isSameChunk(requested, request);
     const wasPipelined = isSameChunk(pipelined?.sent, request);
     const next = wasPipelined ? pipelined?.next ?? null : await this.#sendChunk(request);
-    // A follower that has stored nothing yet may be unreachable, and one that needs a chunk resent may be slow.
+    // Do not pipeline if the follower has stored nothing yet, because it may be unreachable. Do not pipeline after a
+    // resend either, because the follower may be slow.
     const canPipeline = request.offset > 0 && !isRepeated && next !== null && !this.#stopped;
     const sent = canPipeline ? { sent: next, next: await this.#sendChunk(next) } : null;
     this.#streams.set(request.to, { requested: request, pipelined: sent });
   }
 
-  /** Sends a chunk. Resolves to the next one, or null after the last. */
+  /** Sends a chunk. Resolves to the request for the next chunk, or to null if this was the last chunk. */
   async #sendChunk(request: SnapshotSend): Promise<SnapshotSend | null> {
     const { id, storage, send, enqueue } = this.#node;
     const { to, term, snapshot, offset } = request;
@@ -364,12 +377,12 @@ function isSameChunk(one: SnapshotSend | null | undefined, other: SnapshotSend):
 
 /** The bound is at least this many times `maxRaftState`, however small the state is. */
 const boundFactor = 4;
-/** The bound is at least this large: more than the hard state and any configuration need. */
+/** Minimum log bound. It exceeds the space needed for the hard state and any configuration. */
 const minBoundBytes = 4096;
 /** A follower's log may reach this many times the bound. */
 const followerFactor = 2;
 
-/** Returns the bound of the log in bytes. */
+/** Returns the upper bound on the log size, in bytes. */
 export function logBoundBytes(maxRaftStateBytes: number, snapshotBytes: number): number {
   return Math.max(boundFactor * maxRaftStateBytes, snapshotBytes, minBoundBytes);
 }
@@ -396,7 +409,7 @@ interface SnapshotPace {
  * Applies backpressure to the log: bounds its size, and limits its growth rate while a snapshot is being written.
  *
  * A snapshot of a large state takes a long time, during which the log grows on disk and in memory. The log may become
- * as large as the state, which amortizes the cost of snapshots (thesis section 5.1.2), but no larger. Let L be
+ * as large as the state, but no larger. This amortizes the cost of snapshots (thesis section 5.1.2). Let L be
  * `maxRaftState`, and S the size of the newest snapshot:
  *
  *     bound  = max(4 L, S, 4 KiB)         urgent = bound / 2
@@ -405,17 +418,19 @@ interface SnapshotPace {
  *     follower:  log <= 2 bound + one AppendEntries + the leader's uncommitted entries
  *     directory: 3 S + urgent + bound + two segments of the log, which reaches back to the older of two snapshots
  *
- * Beyond `urgent`, a snapshot does not wait for the pause after the last one, and a leader appends commands
- * no faster than
+ * Once the log exceeds `urgent`, snapshots are taken without a pause between them, and a leader limits the rate at
+ * which it appends commands to:
  *
  *     d log / dt = (bound - log) / duration of the snapshot
  *
- * A snapshot that takes as long as the previous one leaves a third of the headroom unused. One that takes longer
- * throttles commands progressively, but never stops them abruptly. Excess commands are queued in order. Accepted
- * commands are still replicated, written and applied, and reads and heartbeats continue; throttling also gives the
- * snapshot time to finish. A follower accepts the entries that its leader has accepted. If its snapshots take far
- * longer than the leader's, its log reaches twice the bound. It then drops entries as if they were lost in transit, and
- * later receives them again, or a snapshot instead.
+ * A snapshot that takes as long as the previous snapshot leaves a third of the headroom unused. If it takes longer,
+ * commands are throttled progressively, but never stopped abruptly. Excess commands are queued in order. Accepted
+ * commands are still replicated, written and applied, and reads and heartbeats continue. Throttling also gives the
+ * snapshot time to finish.
+ *
+ * A follower normally accepts all entries that its leader has accepted. If the follower's snapshots take far longer
+ * than the leader's, the follower's log reaches twice the bound. The follower then drops entries as if they were lost
+ * in transit. It later receives either those entries again or a snapshot.
  *
  * A log beyond `urgent` always shrinks eventually: each entry is either applied or waiting for a quorum, and the
  * applied entries exceed half of L, so a snapshot is due.

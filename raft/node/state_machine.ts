@@ -1,20 +1,20 @@
 /**
- * The interface of a deterministic state machine, whose commands every node applies in the same order, and the format of its
- * snapshots: a header, then the state machine's bytes.
+ * The interface of a deterministic state machine and the format of its snapshots. Every node applies the same commands
+ * in the same order. A snapshot consists of a header followed by the state machine's bytes:
  *
  *     offset 0   u8    format version (2)
  *            1   f64   cluster time in milliseconds
  *            9   f64   index of the last entry applied
  *           17   f64   term of that entry
- *           25   u8    1 if the replica's digest is known, plus 2 if the machine's is
+ *           25   u8    flags: 1 = the replica's digest is known, 2 = the machine's digest is known
  *           26   u32   the replica's digest (`replica_check.ts`), 0 if it is not known
  *           30   u32   the machine's digest, 0 if it is not known
  *           34         the machine's bytes
  *
- * Version 1 is still read. It has no digests: the machine's bytes begin at 25.
+ * Format version 1 can still be read. It has no digests, so the machine's bytes begin at offset 25.
  *
- * Integers up to 2^53 are exact in a big-endian float64. Index and term repeat the snapshot's metadata, so that a snapshot
- * under a wrong name is detected before it is applied. Storage adds the checksums.
+ * Integers up to 2^53 are exact in a big-endian float64. The index and term repeat the snapshot's metadata, so that a
+ * snapshot file with a wrong name is detected before it is applied. The storage layer adds the checksums.
  *
  * @module
  */
@@ -22,7 +22,7 @@ import type { EntryId, LogIndex, Term } from "../core/types.ts";
 import { type CborValue, decodeCbor, encodeCbor } from "../encoding/cbor.ts";
 import type { StateFigures } from "../monitoring/state_metrics.ts";
 
-/** The position and time of a command; equal on every node. */
+/** The log position and cluster time of a command. They are the same on every node. */
 export interface ApplyContext {
   /** Index of the command's entry. */
   readonly index: LogIndex;
@@ -32,9 +32,11 @@ export interface ApplyContext {
   readonly clusterTimeMs: number;
 }
 
-/** A consistent view of the state, streamed while the machine continues. */
+/** A consistent view of the state. It is streamed while the machine continues to apply commands. */
 export interface SnapshotSource {
-  /** Returns the view's bytes, in chunks of about 64 KiB, so that producing one does not block the event loop. */
+  /**
+   * Returns the view's bytes. Chunks should be about 64 KiB, so that producing a chunk does not block the event loop.
+   */
   chunks(): AsyncIterable<Uint8Array>;
   /** Releases the view. Called once, even if the view was never read. */
   release(): void;
@@ -59,9 +61,12 @@ export function sourceOf(slices: Iterable<Uint8Array>): SnapshotSource {
 export interface CommandCodec<Command> {
   /** Encodes a command. */
   encode(command: Command): Uint8Array;
-  /** Decodes a command. Throws on invalid bytes. May keep the view, but must not write to it. */
+  /** Decodes a command. Throws on invalid bytes. It may keep a reference to `bytes`, but must not modify them. */
   decode(bytes: Uint8Array): Command;
-  /** Returns the first version that supports a command; see `core/version.ts`. Without this, all versions support all. */
+  /**
+   * Returns the first cluster version that supports a command (see `core/version.ts`). If this method is omitted, every
+   * version supports every command.
+   */
   sinceOf?(command: Command): number;
 }
 
@@ -70,15 +75,17 @@ export interface CommandCodec<Command> {
  * clocks, randomness or I/O, and its results must not depend on the order of an unordered collection.
  */
 export interface StateMachine<Command, Result, Query = never, Answer = never> {
-  /** Encodes commands. Without it they must be CBOR values (see `encoding/cbor.ts`). */
+  /** Encodes and decodes commands. Without a codec, commands must be CBOR values (see `encoding/cbor.ts`). */
   readonly commandCodec?: CommandCodec<Command>;
-  /** Executes a command, synchronously. If it throws, the node stops; the same command fails on every node. */
+  /**
+   * Executes a command synchronously. If this method throws, the node stops. The same command then fails on every node.
+   */
   apply(command: Command, context: ApplyContext): Result;
   /**
-   * Called on every node at the point in the log where the cluster was recovered. Commands that were executed after
-   * this point are lost, but clients may have seen their results, so do not reuse the ids or versions that they issued.
-   * `recoveredAtMs` is the wall-clock time of the recovery, so it differs between recoveries; it is missing before
-   * cluster version 7.
+   * Called on every node at the point in the log where the cluster was recovered. Commands that the old cluster
+   * executed after this point are lost. Clients may have seen their results, so do not reuse the ids or versions that
+   * those commands issued. `recoveredAtMs` is the wall-clock time of the recovery, so it differs between recoveries. It
+   * is undefined before cluster version 7.
    */
   recovered?(clusterTimeMs: number, recoveredAtMs?: number): void;
   /**
@@ -89,33 +96,36 @@ export interface StateMachine<Command, Result, Query = never, Answer = never> {
   /** Answers a query without changing the state. */
   query?(query: Query): Answer;
   /**
-   * Returns a 32-bit digest of the whole state, equal on replicas with equal states. It is called every 256 entries and at each
-   * snapshot, so update it incrementally to keep the call cheap. It lets replicas detect promptly that their states
-   * differ; without it they detect only different results. A restored state must have the same digest as when the
-   * snapshot was taken, even on a node that runs another version of the machine.
+   * Returns a 32-bit digest of the whole state. Replicas with equal states must return equal digests. This method is
+   * called every 256 entries and at each snapshot, so update the digest incrementally to keep the call cheap. It lets
+   * replicas detect promptly that their states differ. Without it, they detect only different results. A restored state
+   * must have the same digest as when the snapshot was taken, even on a node that runs another version of the machine.
    */
   digest?(): number;
   /**
-   * Returns a digest of the parts of the state that earlier versions of the machine do not have; 0 while those are
-   * empty. Replicas compare it along with {@link digest}, but it is not stored in snapshots, so that earlier versions
+   * Returns a digest of the parts of the state that earlier versions of the machine do not have, or 0 while those parts
+   * are empty. Replicas compare it along with {@link digest}. It is not stored in snapshots, so that earlier versions
    * can open new backups.
    */
   newerDigest?(): number;
   /**
-   * Index of the last entry that must not be replayed after a restart; 0 for none. A snapshot that covers it is taken
-   * immediately.
+   * Index of the last entry that must not be replayed after a restart, or 0 if there is no such entry. A snapshot that
+   * covers this entry is taken immediately.
    */
   readonly snapshotDue?: LogIndex;
   /**
-   * Index of the last entry that shrank the state substantially; 0 for none. Both snapshots on disk are then replaced
-   * soon, because they are still as large as the old state.
+   * Index of the last entry that shrank the state substantially, or 0 if there is no such entry. Both snapshots on disk
+   * are then replaced soon, because they are still as large as the old state.
    */
   readonly shrunkAt?: LogIndex;
-  /** Index of the last entry after which the replicas must compare their states; 0 for none. */
+  /** Index of the last entry after which the replicas must compare their states, or 0 if there is no such entry. */
   readonly compareAt?: LogIndex;
   /** Returns the size of the state, for metrics. */
   figures?(): StateFigures;
-  /** Returns a 32-bit digest of a result, if there is a cheaper way than to hash each property. */
+  /**
+   * Returns a 32-bit digest of a result. Implement it if you can do so more cheaply than the default, which hashes each
+   * property.
+   */
   digestOfResult?(result: Result): number;
   /** Takes a consistent view of the whole current state. */
   snapshot(): SnapshotSource;
@@ -124,8 +134,8 @@ export interface StateMachine<Command, Result, Query = never, Answer = never> {
 }
 
 /**
- * Returns the default codec, for commands that are CBOR values. The encoder checks this when a command is submitted. An
- * encoded command decodes to an equal value, and so to a Command.
+ * Returns the default codec, which requires commands to be CBOR values. The encoder checks this when a command is
+ * submitted. Decoding yields a value equal to the original command, so the cast to `Command` is safe.
  */
 export function cborCodec<Command>(): CommandCodec<Command> {
   return {
@@ -137,14 +147,14 @@ export function cborCodec<Command>(): CommandCodec<Command> {
 // The format of snapshots.
 
 const formatVersion = 2;
-/** Bytes of the header, by version. */
+/** Size of the header in bytes, for each format version. */
 const headerBytes: Readonly<Record<number, number>> = { 1: 25, 2: 34 };
 const hasReplicaDigest = 1;
 const hasMachineDigest = 2;
 
 /** The header before the machine's bytes. */
 export interface SnapshotHeader {
-  /** Cluster time of the snapshot: the maximum over all applied entries. */
+  /** Cluster time of the snapshot, which is the latest timestamp of any applied entry. */
   readonly clusterTimeMs: number;
   /** The last entry that the machine had applied. */
   readonly applied: EntryId;
@@ -154,7 +164,7 @@ export interface SnapshotHeader {
   readonly machineDigest: number | null;
 }
 
-/** The bytes are not a valid snapshot. */
+/** Thrown when bytes are not a valid snapshot. */
 export class SnapshotFormatError extends Error {
   override readonly name = "SnapshotFormatError";
 }

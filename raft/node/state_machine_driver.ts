@@ -26,7 +26,7 @@ import { digestOf } from "./value_digest.ts";
 interface DrivenMachine<Command, Result, Query, Answer> extends MachineContext {
   /** The state machine. */
   readonly machine: StateMachine<Command, Result, Query, Answer>;
-  /** Encodes its commands. */
+  /** Encodes and decodes the machine's commands. */
   readonly codec: CommandCodec<Command>;
   /** The commands in flight. */
   readonly commands: Commands<Result, Command>;
@@ -40,12 +40,12 @@ export class StateMachineDriver<Command, Result, Query, Answer> implements Appli
   readonly logQuota: LogQuota | undefined;
   readonly #options: DrivenMachine<Command, Result, Query, Answer>;
   readonly #snapshotter: Snapshotter;
-  /** The maximum over all applied entries. */
+  /** The latest timestamp of any applied entry. */
   #clusterTimeMs = 0;
   /** The version of the last configuration applied. */
   #clusterVersion = 0;
   #appliedIndex: LogIndex = 0;
-  /** Null after a snapshot without a digest. */
+  /** The replica's digest. It is null after restoring a snapshot that has no digest. */
   #digest: ReplicaDigest | null;
   #isRestoring = false;
   #waitingReads: (() => void)[] = [];
@@ -58,14 +58,16 @@ export class StateMachineDriver<Command, Result, Query, Answer> implements Appli
     this.logQuota = options.maxRaftStateBytes < 0 ? undefined : new LogPace(options, this.#snapshotter);
   }
 
-  /** Cluster time as of the last entry applied, in milliseconds since the Unix epoch; 0 before the first. */
+  /**
+   * Cluster time as of the last applied entry, in milliseconds since the Unix epoch. It is 0 until an entry is applied.
+   */
   get clusterTimeMs(): number {
     return this.#clusterTimeMs;
   }
 
   /**
-   * Whether this replica's state can be compared with others; false after restoring an old-format snapshot without a
-   * digest.
+   * Whether this replica's state can be compared with that of other replicas. It is false after restoring an old-format
+   * snapshot that has no digest.
    */
   get isComparable(): boolean {
     return this.#digest !== null;
@@ -106,7 +108,10 @@ export class StateMachineDriver<Command, Result, Query, Answer> implements Appli
     this.#snapshotter.check();
   }
 
-  /** Replaces the machine's state with a stored snapshot. Callers that wait for an entry in it get an unknown outcome. */
+  /**
+   * Replaces the machine's state with a stored snapshot. Callers whose entries the snapshot covers get an unknown
+   * outcome.
+   */
   async restore(snapshot: SnapshotMeta, chunks: AsyncIterable<Uint8Array>): Promise<void> {
     this.#isRestoring = true;
     await this.#snapshotter.hold();
@@ -138,7 +143,7 @@ export class StateMachineDriver<Command, Result, Query, Answer> implements Appli
     else callback();
   }
 
-  /** Queries the machine. Throws what the machine throws. */
+  /** Queries the machine. Errors thrown by the machine propagate to the caller. */
   query(query: Query): Answer {
     const { machine } = this.#options;
     if (machine.query === undefined) throw new Error("Cannot read: the state machine has no query method");
@@ -158,7 +163,7 @@ export class StateMachineDriver<Command, Result, Query, Answer> implements Appli
     return { snapshot, header, source: machine.snapshot() };
   }
 
-  /** Stops snapshots, and calls back waiting reads, which then find the node stopped. */
+  /** Stops taking snapshots. Runs the callbacks of waiting reads, which then see that the node has stopped. */
   stop(): void {
     this.#snapshotter.stop();
     const reads = this.#waitingReads;
@@ -167,7 +172,7 @@ export class StateMachineDriver<Command, Result, Query, Answer> implements Appli
   }
 
   #advanceTime(clusterTimeMs: number): void {
-    // The bootstrap configuration has no time. Every command has one.
+    // The bootstrap configuration has no timestamp, but every command does.
     const isFirst = this.#clusterTimeMs === 0;
     this.#clusterTimeMs = clusterTimeMs;
     if (isFirst && this.#clusterVersion >= scopedIdsVersion) this.#options.machine.bootstrapped?.(clusterTimeMs);

@@ -12,7 +12,7 @@
  */
 import type { Clock, Timer } from "../ports/clock.ts";
 
-/** Counts ticks, and wakes the node for the next one that matters. */
+/** Counts ticks, and wakes the node for the next tick that can have an effect. */
 export class Ticker {
   readonly #clock: Clock;
   readonly #tickMs: number;
@@ -32,7 +32,7 @@ export class Ticker {
     this.#onWake = onWake;
   }
 
-  /** Starts; the first tick is one tick length from now. */
+  /** Starts the ticker. The first tick is due one tick interval from now. */
   start(): void {
     this.#dueMs = this.#clock.monotonicMs() + this.#tickMs;
     this.wakeIn(1);
@@ -53,7 +53,7 @@ export class Ticker {
     return this.#timer !== null && this.#clock.monotonicMs() > this.#wakeMs + this.#tickMs / 2;
   }
 
-  /** Counts the due ticks, up to one past the tick that the timer was set for. */
+  /** Runs the ticks that are due, but at most one tick beyond the tick that the timer was set for. */
   catchUp(): void {
     // A timer may fire slightly early. Count its tick anyway.
     const nowMs = Math.max(this.#clock.monotonicMs(), this.#timer === null ? this.#wakeMs : -Infinity);
@@ -64,7 +64,7 @@ export class Ticker {
     if (this.#dueMs <= nowMs) this.#dueMs = nowMs + this.#tickMs;
   }
 
-  /** Wakes the node in `ticks` ticks, or earlier; >= 1. */
+  /** Wakes the node after at most `ticks` ticks. `ticks` must be at least 1. */
   wakeIn(ticks: number): void {
     const wakeMs = this.#dueMs + (ticks - 1) * this.#tickMs;
     if (this.#dueMs === Infinity || (this.#timer !== null && this.#wakeMs <= wakeMs)) return;

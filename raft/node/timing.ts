@@ -9,22 +9,25 @@
  * only if they do.
  */
 export interface Timing {
-  /** Duration of a tick in milliseconds; > 0. Heartbeats and election timeouts are counted in ticks. */
+  /** Duration of a tick, in milliseconds. Must be positive. Heartbeats and election timeouts are counted in ticks. */
   readonly tickMs: number;
-  /** Ticks between heartbeats of a leader; >= 1. */
+  /** Heartbeat interval, in ticks. Must be at least 1. */
   readonly heartbeatTicks: number;
-  /** Ticks without a leader before a follower campaigns, drawn from [n, 2n); > 2 * heartbeatTicks. */
+  /**
+   * Minimum election timeout, in ticks. The actual timeout is chosen at random between this value and twice this value.
+   * Must be greater than `2 * heartbeatTicks`.
+   */
   readonly electionTimeoutTicks: number;
   /**
-   * The maximum ratio between the rates of two nodes' monotonic clocks; >= 1. Only lease reads rely on it: the larger
-   * the bound, the shorter the lease. See {@link RaftConfig.clockDriftBound}.
+   * The maximum ratio between the rates of two nodes' monotonic clocks. Must be at least 1. Only lease reads rely on
+   * it. A larger bound gives a shorter lease. See {@link RaftConfig.clockDriftBound}.
    */
   readonly clockDriftBound: number;
 }
 
 /**
- * Heartbeats every 50 ms and elections after 300 to 600 ms, suitable for nodes in one data centre. Clock rates may
- * differ by a factor of two, which gives a lease of 112 ms.
+ * The default timing, suitable for nodes in one data centre. The heartbeat interval is 50 ms, and the election timeout
+ * is 300 to 600 ms. Clock rates may differ by a factor of two, which gives a lease of 112 ms.
  */
 export const defaultTiming: Timing = {
   tickMs: 25,
@@ -39,8 +42,8 @@ export function electionTimeoutMs(timing: Timing): number {
 }
 
 /**
- * The minimum throughput assumed for a large request, from the client to the leader and on to a follower: 0.4 Mbit/s.
- * Timeouts are extended by the transfer time at this rate. Otherwise retries of a request that is still in transit
- * would saturate a slow link.
+ * Minimum assumed transfer rate (0.4 Mbit/s) for a large request on its way from the client through the leader to a
+ * follower. Timeouts are extended by the transfer time at this rate. Otherwise, retries of a request that is still in
+ * transit would saturate a slow link.
  */
 export const slowestBytesPerMs = 50;

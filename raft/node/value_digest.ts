@@ -3,10 +3,10 @@
  * digests, except with a probability of about 2^-32.
  *
  * The digest covers numbers, strings, booleans, bigints, null and undefined, bytes, dates, arrays, maps, sets and the
- * enumerable properties of other objects. The order of properties, and of the items of maps and sets, does not count. It does
- * not cover functions, symbols and private fields. To stay cheaper than computing the result, it covers only part of a
- * large result: {@link maxItems} items, {@link maxDepth} levels, and the length, start and end of a long string or byte
- * array.
+ * enumerable properties of other objects. It ignores the order of properties and of the items in maps and sets. It does
+ * not cover functions, symbols or private fields. The digest must be cheaper to compute than the result, so it covers
+ * only part of a large result: {@link maxItems} items, {@link maxDepth} levels, and the length, start and end of a long
+ * string or byte array.
  *
  * @module
  */
@@ -14,7 +14,7 @@ import { finishMix, mixWord } from "../encoding/checksums.ts";
 
 const maxItems = 256;
 const maxDepth = 8;
-/** Number of code units or bytes hashed at each end of a string or byte array that is longer than twice this. */
+/** Number of code units or bytes hashed at each end of a long string or byte array. Short values are hashed in full. */
 const edgeUnits = 256;
 
 /** The initial value of each type's digest. */
@@ -101,7 +101,7 @@ function digestOfArray(items: readonly unknown[], depth: number): number {
  */
 function digestOfItems(items: ReadonlyMap<unknown, unknown> | ReadonlySet<unknown>, depth: number): number {
   let sum = mixWord(seeds.object, items.size);
-  // The first items of a large collection depend on its order, so only its size counts.
+  // Which items come first depends on the insertion order, so only the size of a large collection is hashed.
   if (items.size > maxItems) return sum;
   for (const item of items) sum = (sum + finishMix(digestOf(item, depth))) | 0;
   return sum;

@@ -1,6 +1,6 @@
 /**
- * The ports for time and randomness. Timeouts and cluster time depend on the clock; safety does not, except for leader
- * leases (`core/lease.ts`).
+ * The ports for time and randomness. Timeouts and cluster time depend on the clock. Safety does not depend on it,
+ * except when leader leases are used (see `core/lease.ts`).
  *
  * @module
  */
@@ -15,12 +15,13 @@ export interface Timer {
 
 /** Time, real or simulated. */
 export interface Clock {
-  /** Monotonic time in milliseconds, from an arbitrary start, with fractions. */
+  /** Monotonic time in fractional milliseconds, measured from an arbitrary origin. */
   monotonicMs(): number;
-  /** Wall-clock time in whole milliseconds since the Unix epoch; may jump. */
+  /** Wall-clock time in whole milliseconds since the Unix epoch. It may jump forwards or backwards. */
   wallMs(): number;
   /**
-   * Receives the cluster time of the replicated state, for a clock that continues its wall-clock time from that value.
+   * Receives the cluster time of the replicated state. A clock that implements this method continues its wall-clock
+   * time from that value.
    */
   follow?(wallMs: number): void;
   /** Calls `callback` once, `delayMs` from now or later. */
@@ -43,7 +44,7 @@ export function sleep(clock: Clock, delayMs: number, signal?: AbortSignal): Prom
   });
 }
 
-/** The maximum delay of `setTimeout`, in milliseconds. With a longer delay it fires immediately. */
+/** The maximum delay of `setTimeout`, in milliseconds. A timer with a longer delay fires immediately. */
 const longestTimerMs = 2 ** 31 - 1;
 
 /** The clock of this machine. */
@@ -71,8 +72,8 @@ function unref(handle: unknown): void {
 }
 
 /**
- * One timer for all periodic checks with the same period. Wake-ups dominate the CPU cost of an idle connection, and
- * with a thousand busy clients, separate timers would account for a sixth of the cost.
+ * A single timer that runs all periodic checks with the same period. Wake-ups dominate the CPU cost of an idle
+ * connection. Even with a thousand busy clients, separate timers would account for a sixth of the CPU time.
  */
 export class SharedTimer {
   static readonly #all = new WeakMap<Clock, Map<string, SharedTimer>>();
@@ -124,11 +125,11 @@ export class SharedTimer {
 
 /** A source of random numbers, real or seeded. */
 export interface Random {
-  /** Uniform in [0, 1). */
+  /** Returns a uniformly distributed number in [0, 1). */
   next(): number;
 }
 
-/** Random numbers of the runtime. */
+/** The runtime's random number generator. */
 export const realRandom: Random = { next: () => Math.random() };
 
 /**
@@ -141,7 +142,7 @@ export class Backoff {
   readonly #random: Random | null;
   #nextMs: number;
 
-  /** Starts at `shortestMs`; no pause exceeds `longestMs`. */
+  /** The first pause is `shortestMs`, and no pause exceeds `longestMs`. */
   constructor(shortestMs: number, longestMs = Infinity, random: Random | null = null) {
     this.#shortestMs = this.#nextMs = shortestMs;
     this.#longestMs = longestMs;

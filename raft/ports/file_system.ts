@@ -7,9 +7,9 @@
 
 /** An open file that is read and written at given offsets. */
 export interface StorageFile {
-  /** Bytes in the file. */
+  /** Returns the size of the file, in bytes. */
   size(): Promise<number>;
-  /** Reads up to `length` bytes at `offset`; fewer only at the end of the file. */
+  /** Reads `length` bytes at `offset`. Returns fewer bytes only at the end of the file. */
   read(offset: number, length: number): Promise<Uint8Array>;
   /** Writes all of `bytes` at `offset`. Durable after {@link sync}. */
   write(offset: number, bytes: Uint8Array): Promise<void>;
@@ -18,13 +18,13 @@ export interface StorageFile {
   /** Makes all writes to this file durable (fdatasync). Must not be retried after a failure. */
   sync(): Promise<void>;
   /**
-   * Returns a string that identifies the file: it survives a rename but not a copy. Empty if the file system provides
-   * none.
+   * Returns a string that identifies the file. A renamed file keeps its identity, but a copy gets a new one. The string
+   * is empty if the file system cannot identify files.
    */
   identity(): Promise<string>;
   /**
-   * Returns the fallback {@link identity}, which may have been recorded before an upgrade made more file metadata
-   * available.
+   * Returns the {@link identity} that is used when less file metadata is available. A node may have recorded that
+   * identity before an upgrade made more metadata available.
    */
   formerIdentity?(): Promise<string>;
   /** Releases the file. */
@@ -36,8 +36,8 @@ export interface FileOptions {
   /** Creates an empty file (mode 0600), and fails if the name exists. */
   readonly create?: boolean;
   /**
-   * Marks the file as latency-critical: clients wait for each write, so writes may block the event loop if that is
-   * faster.
+   * Marks the file as latency-critical, which means that clients wait for each write. Writes to such a file may block
+   * the event loop if that is faster.
    */
   readonly isUrgent?: boolean;
 }
@@ -50,7 +50,7 @@ export interface DiskRoom {
   readonly totalBytes: number;
 }
 
-/** A lock on a directory. It is released when the process exits, at the latest. */
+/** A lock on a directory. It is released when it is disposed of or when the process exits. */
 export interface DirectoryLock {
   /** Releases the lock. */
   [Symbol.dispose](): void;
@@ -91,9 +91,9 @@ export type StorageErrorCode =
   | "foreign"
   /** Durable data is damaged or missing. */
   | "corrupt"
-  /** The last batch is torn, and nothing proves that it was not acknowledged. */
+  /** The last batch is torn, and the node may have acknowledged it. */
   | "uncertain"
-  /** The directory is a copy, which may lack later votes and acknowledgements of the original. */
+  /** The directory is a copy, so it may lack votes and acknowledged entries that were later written to the original. */
   | "copied"
   /** A file has a format that this version of Balsa does not support. */
   | "version"

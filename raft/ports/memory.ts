@@ -22,7 +22,7 @@ const blockBytes = 64 * 1024;
 /** A file's content, which all its open handles share, even after the file is deleted. */
 class Content {
   #size = 0;
-  /** Blocks by number. Missing ones were never written, and read as zeros. */
+  /** The blocks, by block number. A missing block was never written, and reads as zeros. */
   readonly #blocks = new Map<number, Uint8Array>();
 
   get size(): number {
@@ -57,7 +57,10 @@ class Content {
     this.#size = size;
   }
 
-  /** Calls `act` for each block of a range, with its number, the part within the block, and the offset of that part in the range. */
+  /**
+   * Calls `act` for each block that a byte range overlaps. `act` receives the block number, the bounds of the overlap
+   * within the block, and the overlap's offset within the range.
+   */
   #eachPart(offset: number, length: number, act: (number: number, from: number, to: number, at: number) => void): void {
     for (let at = 0; at < length;) {
       const number = Math.floor((offset + at) / blockBytes);
@@ -199,7 +202,7 @@ class MemorySocket implements Socket {
   /** The other end. */
   #peer: MemorySocket | null = null;
   #handler: SocketHandler | null = null;
-  /** "ending" means closed, but the other end has yet to receive the bytes already written. */
+  /** "ending" means that this end is closed, but the other end has yet to receive the bytes already written. */
   #state: "open" | "ending" | "closed" = "open";
   #isPaused = false;
   #arrivals: Arrival[] = [];
@@ -244,7 +247,7 @@ class MemorySocket implements Socket {
     if (this.#state === "closed" || (this.#state === "ending" && options.flush)) return;
     const isFirst = this.#state === "open";
     this.#state = options.flush ? "ending" : "closed";
-    // This end no longer needs what the other one has sent.
+    // Discard the data that the other end has sent, because this end no longer needs it.
     this.#arrivals = [];
     if (!options.flush) this.#other.#drop();
     if (!isFirst) return;
@@ -295,7 +298,7 @@ class MemorySocket implements Socket {
       } else {
         this.#state = "closed";
         this.#arrivals = [];
-        // So that `closed` is called only once.
+        // Clear the handler, so that `closed` is called only once.
         this.#handler = null;
         return handler.closed(arrival.reason, arrival.isFinished);
       }

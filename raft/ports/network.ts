@@ -1,6 +1,6 @@
 /**
- * The network port: byte streams with callbacks, small enough to simulate. Also has the code that its implementations
- * share: addresses, error messages and the write queue.
+ * The network port, which provides byte streams with callbacks. The interface is small enough to simulate. This file
+ * also has the code that the implementations share: addresses, error messages and the write queue.
  *
  * It uses callbacks instead of web streams, because a promise and a chunk object per read would dominate the cost of a
  * small message.
@@ -8,9 +8,12 @@
  * @module
  */
 
-/** Callbacks of a {@link Socket}'s owner. Never called in the turn in which the owner gets the socket. */
+/**
+ * The callbacks of a {@link Socket}'s owner. They are never called in the event loop turn in which the owner gets the
+ * socket.
+ */
 export interface SocketHandler {
-  /** Called with received bytes. The view is valid only during the call. */
+  /** Called with received bytes. The array is valid only during the call. */
   data(bytes: Uint8Array): void;
   /**
    * Called exactly once when the connection is closed: by the peer, by an error or by {@link Socket.close}.
@@ -21,22 +24,22 @@ export interface SocketHandler {
 
 /** One end of a byte stream. */
 export interface Socket {
-  /** The address of the other side, for messages. */
+  /** The address of the other side, for use in log and error messages. */
   readonly remoteAddress: string;
   /** Whether the peer has a client certificate, and so must not act as a node. Absent without TLS. */
   readonly isOnlyClient?: boolean | undefined;
   /** Bytes accepted by {@link write} and not yet taken by the operating system. */
   readonly queuedBytes: number;
-  /** Starts reading. Call it once, in the turn in which you get the socket. */
+  /** Starts reading. Call it once, in the same turn of the event loop in which you get the socket. */
   start(handler: SocketHandler): void;
   /**
-   * Queues bytes without copying them: the caller must not change them afterwards. All bytes of one turn of the event loop are
-   * sent together. Does nothing after the connection was closed.
+   * Queues bytes without copying them, so the caller must not change them afterwards. All bytes written in one turn of
+   * the event loop are sent together. Does nothing if the connection is closed.
    */
   write(bytes: Uint8Array): void;
   /** Pauses or resumes reading, for backpressure. */
   setPaused(paused: boolean): void;
-  /** Closes the connection. Queued bytes are sent first with `flush`, and dropped otherwise. */
+  /** Closes the connection. If `flush` is set, queued bytes are sent first. Otherwise they are dropped. */
   close(reason: string, options?: { readonly flush?: boolean }): void;
   /** Lets the process exit while the connection is open. Absent in simulated sockets. */
   unref?(): void;
@@ -44,7 +47,7 @@ export interface Socket {
 
 /** An open port. */
 export interface Listener {
-  /** Where it listens, `HOST:PORT`, with the port the system chose if 0 was asked for. */
+  /** The listening address, as `HOST:PORT`. If port 0 was requested, it contains the assigned port. */
   readonly address: string;
   /** Stops listening; accepted connections stay open. */
   close(): void;
@@ -64,8 +67,8 @@ export class ConnectionRefusedError extends Error {
 /** Opens and accepts connections. */
 export interface Network {
   /**
-   * Listens on `HOST:PORT`, or rejects with a message that gives the reason. A network that requires certificates
-   * accepts only connections with a valid one, and calls `refuse` for the others.
+   * Listens on `HOST:PORT`, or rejects with a message that gives the reason. A network that requires certificates calls
+   * `refuse` instead of `accept` for each connection without a valid certificate.
    */
   listen(address: string, accept: (socket: Socket) => void, refuse?: Refuse): Promise<Listener>;
   /** Connects to `HOST:PORT`. Rejects if that fails (see {@link ConnectionRefusedError}) or if `signal` is aborted. */
@@ -76,11 +79,11 @@ export interface Network {
 export interface Address {
   /** A name or an IP address, without brackets. */
   readonly hostname: string;
-  /** From 0 to 65,535; 0 lets the system choose, when listening. */
+  /** A port from 0 to 65,535. When listening, 0 lets the system choose a port. */
   readonly port: number;
 }
 
-/** A string that is not a valid address. */
+/** Thrown when a string is not a valid address. */
 export class AddressError extends Error {
   override readonly name = "AddressError";
 }
@@ -167,12 +170,12 @@ export class WriteQueue {
   /** Queued buffers; the first #head of them have been consumed. */
   #buffers: Uint8Array[] = [];
   #head = 0;
-  /** Total bytes queued, including the chunk being written; >= 0. */
+  /** Total number of queued bytes, including the chunk that is being written. */
   #bytes = 0;
   #writingBytes = 0;
   #gatherBuffer = emptyBuffer;
 
-  /** Bytes that the operating system has not taken. */
+  /** Number of bytes that have not been handed to the operating system yet. */
   get bytes(): number {
     return this.#bytes;
   }

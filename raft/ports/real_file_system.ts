@@ -1,8 +1,9 @@
 /**
  * The {@link FileSystem} of a real machine, built on `node:fs`, which Deno, Node and Bun all provide.
  *
- * Some calls block the event loop and some are asynchronous, because a round trip to the thread pool takes as long as a
- * fast disk (measured: a 512-byte append with fdatasync takes 0.11 ms blocking and 0.20 ms asynchronously):
+ * Some calls block the event loop instead of running asynchronously, because a round trip to the thread pool takes as
+ * long as a write to a fast disk. In one measurement, a 512-byte append with fdatasync took 0.11 ms as a blocking call
+ * and 0.20 ms as an asynchronous call.
  *
  * - `sync` blocks if recent fsyncs were fast and few bytes are unsynced, in this file and all others. Otherwise it is
  *   asynchronous. So a disk that becomes slow blocks the event loop only once.
@@ -27,37 +28,42 @@ import {
 /** Name of the lock file, which contains the id of the process that holds the lock. */
 export const lockFileName = "lock";
 /**
- * Reads and writes of up to this many bytes block the event loop. The limit is below the block size of snapshots, so
- * that snapshot I/O does not block other work.
+ * Maximum size of a blocking read or write. It is below the block size of snapshots, so that snapshot I/O does not
+ * block other work.
  */
 const blockingTransferBytes = 32 * 1024;
 /**
- * The corresponding limit for latency-critical files. Copying this much takes 0.1 ms, less than a round trip to the
- * thread pool.
+ * Maximum size of a blocking read or write of a latency-critical file. Copying this many bytes takes 0.1 ms, which is
+ * less than a round trip to the thread pool.
  */
 const blockingUrgentBytes = 512 * 1024;
 /** An fsync may block only if it has at most this many bytes to write. */
 const blockingSyncBytes = 512 * 1024;
-/** An fsync may block only while the smoothed duration of fsyncs is below this, in milliseconds. */
+/**
+ * Latency threshold, in milliseconds. An fsync may block only while the smoothed fsync duration is below this value.
+ */
 const blockingSyncMs = 0.5;
 
 /**
  * Before Deno 2.7.12, concurrent positional reads and writes share the file position, and so may access the wrong
- * offset. On those versions they are serialized.
+ * offset. On those versions, reads and writes are serialized.
  */
 const sharesPosition = isDenoBefore("2.7.12");
 
 /** Durations of recent fsyncs in one directory. */
 class SyncLatency {
-  /** Smoothed duration in milliseconds; Infinity before the first fsync, so that it is awaited. */
+  /** Smoothed duration, in milliseconds. It starts at Infinity, so that the first fsync is asynchronous. */
   #smoothedMs = Infinity;
 
-  /** Number of asynchronous fsyncs in progress, such as a snapshot's. A blocking fsync might have to wait for them. */
+  /**
+   * Number of asynchronous fsyncs in progress, for example of a snapshot file. A blocking fsync might have to wait for
+   * them.
+   */
   #awaited = 0;
 
   /**
-   * Unsynced bytes of large writes to any file, such as a snapshot; >= 0. The kernel may flush them long before their
-   * own fsync, and every other fsync then has to wait.
+   * Number of unsynced bytes from large writes to any file, such as a snapshot. The kernel may flush these bytes long
+   * before their file is synced, and every other fsync then has to wait.
    */
   bulkBytes = 0;
 
@@ -91,7 +97,7 @@ class RealFile implements StorageFile {
   #bulkBytes = 0;
   /** Reads and writes of up to this many bytes block. */
   readonly #blockingBytes: number;
-  /** Settles with the latest transfer; see {@link sharesPosition}. */
+  /** Settles when the most recent read or write completes. See {@link sharesPosition}. */
   #latest: Promise<unknown> = Promise.resolve();
 
   constructor(file: number, latency: SyncLatency, blockingBytes: number) {
@@ -149,8 +155,8 @@ class RealFile implements StorageFile {
   }
 
   /**
-   * Returns the file's creation time, which differs for a copy, or its inode number if that time is unknown. The time
-   * is in whole milliseconds, because runtimes disagree on the fraction.
+   * Returns the file's creation time, because a copy has a different creation time. Falls back to the inode number if
+   * the creation time is unknown. The time is in whole milliseconds, because runtimes disagree on the fraction.
    */
   // deno-lint-ignore require-await
   async identity(): Promise<string> {
@@ -207,7 +213,7 @@ export class RealFileSystem implements FileSystem {
     }
   }
 
-  /** Locks the directory. The lock is released when the process exits, at the latest. */
+  /** Locks the directory until the lock is disposed of or the process exits. */
   async lock(): Promise<DirectoryLock> {
     const path = this.#path(lockFileName);
     const lock = await lockFile(path, `${process.pid}\n`);
@@ -249,16 +255,19 @@ export class RealFileSystem implements FileSystem {
     await syncDirectory(this.directory);
   }
 
-  /** Returns size and free space of the disk; null without permission (on Deno `--allow-sys=statfs`). */
+  /**
+   * Returns the size and free space of the disk. Returns null if the permission is missing (`--allow-sys=statfs` on
+   * Deno).
+   */
   async room(): Promise<DiskRoom | null> {
-    // Checked first, so that Deno does not prompt for it at the terminal.
+    // Query the permission first, so that Deno does not prompt for it at the terminal.
     const permission = await globalThis.Deno?.permissions.query({ name: "sys", kind: "statfs" });
     if (permission !== undefined && permission.state !== "granted") return null;
     const { bavail, blocks, bsize, frsize }: fs.StatsFs & { readonly frsize?: number } = await fs.promises.statfs(
       this.directory,
     );
-    // Block counts are in units of the fragment size, which FUSE and virtiofs make smaller than the block size. Older
-    // runtimes do not report it.
+    // Block counts are in units of the fragment size, which is smaller than the block size on FUSE and virtiofs. Older
+    // runtimes do not report the fragment size.
     const unit = frsize || bsize;
     return { freeBytes: bavail * unit, totalBytes: blocks * unit };
   }
@@ -301,19 +310,21 @@ export function folderOf(path: string): string {
   return name.slice(0, end) || "/";
 }
 
-/** Whether this process may read a path. Deno would otherwise prompt for it at the terminal. */
+/**
+ * Whether this process may read a path. Checking first keeps Deno from prompting for the permission at the terminal.
+ */
 async function mayRead(path: string): Promise<boolean> {
   return typeof Deno === "undefined" || (await Deno.permissions.query({ name: "read", path })).state === "granted";
 }
 
 /**
- * Returns why this process may not write to a path, as a sentence fragment; null if it may, or if that cannot be
- * determined without trying. `existing` is the path itself or its nearest existing ancestor.
+ * Returns why this process may not write to a path, as a sentence fragment. Returns null if it may write there, or if
+ * that cannot be determined without trying. `existing` is the path itself or its nearest existing ancestor.
  */
 export async function whyNotWritable(path: string, existing: string): Promise<string | null> {
   if (typeof Deno !== "undefined") {
     const write = await Deno.permissions.query({ name: "write", path });
-    if (write.state !== "granted") return `Deno may not; start it with --allow-write=${path}`;
+    if (write.state !== "granted") return `Deno lacks the permission; start it with --allow-write=${path}`;
     // Deno compares the file's mode with the user's ids, and reading those needs the sys permission.
     if ((await Deno.permissions.query({ name: "sys" })).state !== "granted") return null;
   }
@@ -327,7 +338,7 @@ const noSyncCodes: ReadonlySet<unknown> = new Set(["EINVAL", "ENOTSUP", "EOPNOTS
 /** The file system does not support fsync on directories, so file names cannot be made durable. */
 export class NoDirectorySyncError extends StorageError {}
 
-/** Fsyncs a directory. Windows has no such call; it preserves the order of metadata changes anyway. */
+/** Fsyncs a directory. Does nothing on Windows, which has no such call but preserves the order of metadata changes. */
 async function syncDirectory(path: string): Promise<void> {
   if (process.platform === "win32") return;
   const directory = await promisify<number>((done) => fs.open(path, "r", done));
@@ -378,9 +389,9 @@ export function isHeld(error: unknown): boolean {
  * Deno, Node and Bun acquire the same lock in different ways, so each of them respects the locks of the others:
  *
  * - Deno has an API for file locks.
- * - Node and Bun do not. On macOS and Windows they can lock a file when they open it.
- * - On Linux they run the `flock` command with the open file as its standard input. The lock belongs to the open file, so this
- *   process still holds it after the command has exited.
+ * - Node and Bun have no such API. On macOS and Windows they can lock a file when they open it.
+ * - On Linux, Node and Bun run the `flock` command with the open file as its standard input. The lock belongs to the
+ *   open file, so this process still holds it after the command has exited.
  */
 export async function lockFile(path: string, text: string): Promise<DirectoryLock | null> {
   return typeof Deno === "undefined" ? await lockByOpening(path, text) : await lockOnDeno(path, text);

@@ -2,10 +2,11 @@
  * The {@link Network} of a real machine: built on `Deno.listen` and `Deno.connect` in Deno, and on `node:net` in Node
  * and Bun.
  *
- * Two optimizations make small messages cheap. In Deno, a socket reuses one read buffer. And a socket coalesces all
- * bytes that are written during one turn of the event loop, or during another write, into one system call.
+ * Two optimizations make small messages cheap. First, a socket in Deno reuses one read buffer. Second, a socket
+ * coalesces into one system call all bytes that are written during one turn of the event loop, or while another write
+ * is in progress.
  *
- * Unlike the code above the port, this file uses the runtime's timers directly.
+ * Code that uses the ports takes its timers from a `Clock`, but this file uses the runtime's timers directly.
  *
  * @module
  */
@@ -23,7 +24,7 @@ import {
   WriteQueue,
 } from "./network.ts";
 
-/** Whether this is Deno, and older than `version`. */
+/** Whether the runtime is a Deno release older than `version`. */
 export function isDenoBefore(version: string): boolean {
   const { deno } = globalThis.Deno?.version ?? { deno: version };
   return deno.localeCompare(version, "en", { numeric: true }) < 0;
@@ -100,7 +101,7 @@ class DenoListener implements Listener {
 
   #acceptNext(accept: (socket: Socket) => void): void {
     this.#listener.accept().then((connection) => {
-      // Accept the next connection before the callback, so that an error in the callback cannot stop the loop.
+      // Start accepting the next connection first, so that an error in the callback cannot stop the loop.
       if (this.#isOpen) this.#acceptNext(accept);
       accept(new DenoSocket(connection));
     }, () => {
@@ -119,7 +120,10 @@ const lingerTimeoutMs = 1_000;
  */
 abstract class RuntimeSocket implements Socket {
   abstract readonly remoteAddress: string;
-  /** While "ending" it writes the queued bytes, then waits for the other side, and discards what arrives. */
+  /**
+   * In the "ending" state, the socket writes its queued bytes, waits for the other side to close, and discards any
+   * input.
+   */
   protected state: "open" | "ending" | "closed" = "open";
   protected closeReason = "";
   protected readonly queue = new WriteQueue();
@@ -164,7 +168,9 @@ abstract class RuntimeSocket implements Socket {
     if (this.state === "ending") this.#linger();
   }
 
-  /** Calls the handler. Its errors are bugs, so they are thrown and not reported as errors of the network. */
+  /**
+   * Calls the handler. An error from the handler is a bug, so it is rethrown instead of reported as a network error.
+   */
   protected deliver(handler: SocketHandler, bytes: Uint8Array): void {
     if (this.state !== "open") return;
     try {
@@ -287,14 +293,14 @@ class DenoSocket extends RuntimeSocket {
 }
 
 /**
- * Timeout for each address of a host name before the next one is tried. Node's default of 250 ms is too short for
- * distant nodes.
+ * Connect timeout for each IP address of a host name, after which the next address is tried. Node's default of 250 ms
+ * is too short for distant nodes.
  */
 const addressTimeoutMs = 2_500;
 
 /**
- * TCP sockets on `node:net`, for Node and Bun. In Deno, {@link DenoNetwork} uses a third less CPU time for a small
- * message.
+ * TCP sockets based on `node:net`, for Node and Bun. Deno uses {@link DenoNetwork} instead, which needs a third less
+ * CPU time for a small message.
  */
 export class NodeNetwork implements Network {
   /** See {@link Network.listen}. */

@@ -1,9 +1,10 @@
 /**
- * Internal thresholds, such as the size of a batch, a chunk or a history. Code behind a threshold runs only under loads
- * that tests rarely reach, so the simulator shrinks thresholds at random, as FoundationDB does with its knobs.
+ * Internal thresholds, such as the size of a batch, a chunk or a history. Some code runs only when a threshold is
+ * exceeded, which takes a load that tests rarely reach. The simulator therefore shrinks thresholds at random, as
+ * FoundationDB does with its knobs.
  *
- * The values are global to the process, so all simulated nodes agree on them. Limits that users can observe, such as the
- * size of a value, are not thresholds: the simulator reaches those with large arguments.
+ * The values are global to the process, so all simulated nodes agree on them. Limits that users can observe, such as
+ * the maximum size of a value, are not thresholds. The simulator reaches such limits by passing large arguments.
  *
  * @module
  */
@@ -19,10 +20,13 @@ interface Registered extends Threshold {
   readonly key: string;
 }
 
-/** By `owner.key`. */
+/** All defined thresholds, keyed by `owner.key`. */
 const registry = new Map<string, Registered>();
 
-/** Defines the thresholds of a module. Read each from the returned object where it is used; do not copy it at load time. */
+/**
+ * Defines the thresholds of a module. Read a value from the returned object each time it is needed. Do not copy it at
+ * load time.
+ */
 export function defineThresholds<Key extends string>(
   owner: string,
   thresholds: Readonly<Record<Key, Threshold>>,
@@ -36,8 +40,8 @@ export function defineThresholds<Key extends string>(
 }
 
 /**
- * For tests: sets each threshold of the loaded modules to what `choose` returns for it, until the result is disposed of.
- * `name` is `owner.key`; undefined keeps the current value.
+ * Overrides the thresholds of all loaded modules until the result is disposed of. For use in tests. `choose` receives
+ * each threshold's name as `owner.key`, and returns the new value, or undefined to keep the current value.
  */
 export function overrideThresholds(choose: (name: string, threshold: Threshold) => number | undefined): Disposable {
   const previous = [...registry].map(([name, { values, key, normal, tiny }]) => {

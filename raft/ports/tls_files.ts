@@ -19,7 +19,7 @@ export interface TlsOptions {
   readonly ca: string;
 }
 
-/** A file that cannot be used. The message says which one, why, and what to do. */
+/** Thrown when a TLS file cannot be used. The message names the file, gives the reason and says what to do. */
 export class TlsFilesError extends Error {
   /** The class name, for logs. */
   override readonly name = "TlsFilesError";
@@ -40,13 +40,13 @@ export interface Authority {
 
 /** Content of the files. */
 export interface TlsContents {
-  /** Certificate, key and CAs in PEM format, for a server. */
+  /** The certificate, key and CAs in PEM format, for incoming connections. */
   readonly cert: string;
   readonly key: string;
   readonly ca: string;
-  /** The same, parsed by the TLS library, for a client. */
+  /** The certificate, key and CAs as parsed by the TLS library, for outgoing connections. */
   readonly secureContext: SecureContext;
-  /** The authorities, at least one. */
+  /** The trusted CAs. There is at least one. */
   readonly authorities: readonly Authority[];
 }
 
@@ -109,13 +109,13 @@ function read(paths: TlsOptions): TlsContents {
   const problem = problemOf(certificate);
   if (problem !== null) throw new TlsFilesError(`Cannot use the certificate ${paths.cert}: it ${problem}`);
   const authorities = authoritiesOf(paths.ca, ca);
-  const tooWeak = "strong enough: a key has 2,048 bits with RSA, and 256 on a curve";
+  const tooWeak = "strong enough: an RSA key needs 2,048 bits, and an elliptic curve key needs 256";
   const contents = { cert: cert.join(""), key, ca: ca.join("") };
   const secureContext = parse(paths.key, tooWeak, () => createSecureContext(contents));
   return { ...contents, authorities, secureContext };
 }
 
-/** When a certificate expires. Both times in milliseconds since the Unix epoch. */
+/** The expiry of a certificate. Both times are in milliseconds since the Unix epoch. */
 export interface CertificateExpiry {
   /** The time from which other nodes refuse the certificate, because it or its CA has expired. */
   readonly expiresMs: number;
@@ -136,12 +136,12 @@ export function certificateExpiryOf({ cert, ca }: TlsOptions): CertificateExpiry
       // During a CA rotation, the file also contains the old CA.
       Math.max(...authorities),
     );
-    // Warn late for certificates that are renewed every few weeks, to avoid a warning in each cycle, but at least two
-    // days before expiry.
+    // Warn later about short-lived certificates, so that a renewal every few weeks does not cause a warning each time.
+    // Always warn at least two days before expiry.
     const lifetimeMs = endMs - own.validFromDate.getTime();
     return { expiresMs: endMs, warnMs: endMs - Math.max(2 * dayMs, Math.min(30 * dayMs, lifetimeMs / 4)) };
   } catch {
-    // The files were usable at startup; `TlsFiles` reports problems with changed ones.
+    // The files were usable at startup. If they have changed since, `TlsFiles` reports the problem.
     return null;
   }
 }
@@ -197,7 +197,7 @@ function authoritiesOf(path: string, blocks: readonly string[]): Authority[] {
       );
     }
     const { publicKey } = certificate;
-    // Throws for an unsupported curve, with which every certificate would seem forged.
+    // This throws for an unsupported curve. With such a curve, every certificate would appear to be forged.
     parse(path, "signed with RSA, Ed25519, P-256 or P-384", () => certificate.verify(publicKey));
     return { certificate, publicKey, signed: new Set() };
   });
@@ -221,7 +221,10 @@ function dayOf(date: Date): string {
   return date.toISOString().slice(0, 10);
 }
 
-/** Whether a certificate has version 3: `[0] { INTEGER 2 }` at the beginning of the signed part, which version 1 lacks. */
+/**
+ * Whether a certificate is X.509 version 3. Its signed part then begins with `[0] { INTEGER 2 }`, a field that version
+ * 1 lacks.
+ */
 function isVersion3(der: Uint8Array): boolean {
   const outer = headerBytes(der, 0);
   const at = outer + headerBytes(der, outer);

@@ -26,13 +26,13 @@ import { type Authority, nameIn, problemOf, TlsFiles, TlsFilesError, type TlsOpt
 /** Timeout for a connection to complete its handshake, in milliseconds. */
 const handshakeTimeoutMs = 5_000;
 /**
- * Maximum number of connections that have sent nothing yet. Beyond that the oldest is closed, since real clients send
- * immediately.
+ * Maximum number of connections that have sent nothing yet. When the limit is exceeded, the oldest such connection is
+ * closed, since real clients send immediately.
  */
 const maxSilent = 1_024;
 /**
- * Maximum number of connections that are in the handshake or being refused. Further connections are closed, and retry
- * later.
+ * Maximum number of connections that are in the handshake or being refused. Further connections are closed, and their
+ * clients retry later.
  */
 const maxHandshakes = 1_024;
 
@@ -162,7 +162,7 @@ class Handshakes {
     });
     this.#silent.add(socket);
     const [oldest] = this.#silent;
-    if (this.#silent.size > maxSilent) oldest?.close("it sent nothing, and others wait");
+    if (this.#silent.size > maxSilent) oldest?.close("it sent nothing, and newer connections are waiting");
   }
 
   /** Decides from a connection's first bytes whether it may start a handshake. Closes the connection if not. */
@@ -235,8 +235,8 @@ class Handshakes {
 /**
  * A stream that the TLS library reads from and writes to, on top of a socket.
  *
- * The library could use the operating system's connection directly. But in Deno 2.9 it never pauses reading, so a
- * paused receiver would buffer all bytes in memory, and would miss the end of the stream.
+ * The library could use the operating system's connection directly. But in Deno 2.9 the library never pauses reading,
+ * so a paused receiver would buffer all bytes in memory, and would miss the end of the stream.
  */
 export class EncryptedStream extends Duplex {
   /** The socket. Its handler must call {@link receive} and {@link socketClosed}. */
@@ -252,7 +252,7 @@ export class EncryptedStream extends Duplex {
     this.socket = socket;
   }
 
-  /** Passes received bytes to the library. The view is valid only during the call. */
+  /** Passes received bytes to the TLS library. They are copied, because the array is valid only during the call. */
   receive(bytes: Uint8Array): void {
     if (!this.destroyed && this.closeReason === "") this.push(bytes.slice());
   }
@@ -281,17 +281,17 @@ export class TlsSocket implements Socket {
   readonly #tls: TLSSocket;
   readonly #below: EncryptedStream;
   #handler: SocketHandler | null = null;
-  /** Why it was closed, or will be once all bytes are written; empty while it is open. */
+  /** Why the socket was closed, or will be closed once all bytes are written. Empty while the socket is open. */
   #closeReason = "";
   #isCloseReported = false;
   #isPaused = false;
-  /** Bytes that were decrypted while the owner had paused. */
+  /** Bytes that were decrypted while reading was paused. */
   #held: Uint8Array[] = [];
-  /** Whether the other side has closed the connection after the held bytes. */
+  /** Whether the other side has closed the connection. The close is reported after the held bytes are delivered. */
   #hasEnded = false;
   #isCorked = false;
 
-  /** Call it in the turn in which the handshake has finished. */
+  /** Must be called in the same turn of the event loop in which the handshake finishes. */
   constructor(tls: TLSSocket, below: EncryptedStream, isOnlyClient: boolean) {
     this.#tls = tls;
     this.#below = below;
@@ -358,7 +358,7 @@ export class TlsSocket implements Socket {
   #end(reason: string): void {
     if (this.#isCloseReported) return;
     this.#isCloseReported = true;
-    // Runtimes differ in which they report first: the end of the TLS stream, or the end of the underlying connection.
+    // Runtimes differ in whether they first report the end of the TLS stream or the end of the underlying connection.
     const { isFinished } = this.#below.closeReason === "" ? { isFinished: this.#hasEnded } : this.#below;
     const isClosedByPeer = isFinished && this.#closeReason === "";
     this.#closeReason ||= reason || "closed by the other side";
@@ -368,9 +368,12 @@ export class TlsSocket implements Socket {
   }
 }
 
-/** Only the library checks the key usage, and only in the first handshake of a session. */
+/**
+ * The reason given for a wrong key usage. Only the TLS library checks key usage, and only in the first handshake of a
+ * session.
+ */
 const wrongPurpose =
-  "is for another purpose; a node's extendedKeyUsage is serverAuth, clientAuth, and a client's clientAuth";
+  "is for another purpose; extendedKeyUsage must be serverAuth and clientAuth for a node, and clientAuth for a client";
 
 /** Maximum number of intermediate certificates between the peer's certificate and the CA's. */
 const maxIntermediates = 8;
@@ -425,7 +428,7 @@ export function problemOfHost(certificate: X509Certificate, hostname: string): s
   return `is for ${names === "" ? "no host" : names}, not for ${hostname}; make one that names ${hostname}`;
 }
 
-/** Whether a certificate names hosts. A node's does, a client's does not. */
+/** Whether a certificate names hosts. Node certificates name hosts, and client certificates do not. */
 export function namesHosts({ subjectAltName }: X509Certificate): boolean {
   return /(^|, )(DNS|IP Address):/.test(subjectAltName ?? "");
 }

@@ -37,7 +37,10 @@ async function assertDiverged(cluster: Cluster, victim: Member): Promise<void> {
   const [reason] = victim.stopped;
   assert(reason instanceof DivergenceError, String(reason));
   assertEquals(reason.verdict, "minority");
-  assertMatch(reason.message, /states differ at index \d+ \(n1 has [0-9a-f]{8}, n2 has .*\)\. A majority has another/);
+  assertMatch(
+    reason.message,
+    /states differ at index \d+ \(n1 has [0-9a-f]{8}, n2 has .*\)\. A majority has a different/,
+  );
   const error = await assertRejects(() => victim.replica.submit("refused"), NotDoneError);
   assertEquals(error.reason, "stopped");
   await assertRejects(() => victim.replica.read("all", { consistency: "stale" }), NotDoneError, "stopped");
@@ -126,7 +129,7 @@ Deno.test("a replica that reaches a checkpoint late, after a partition, still re
   await assertDiverged(cluster, away);
 });
 
-Deno.test("two replicas that differ both stop, because neither can prove that it is right", async () => {
+Deno.test("if the replicas of a two-node cluster differ, both stop, because neither has a majority", async () => {
   await using cluster = await Cluster.start(2);
   await cluster.elect();
   const corrupted = cluster.member("n2").journal;

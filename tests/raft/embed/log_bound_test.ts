@@ -34,8 +34,8 @@ class Bench {
   }, this.snapshots);
 
   /**
-   * For `forMs`, admits as many commands of `commandBytes` as allowed every 5 ms, up to `offered` each time. Returns
-   * the number admitted.
+   * Runs for `forMs`. Every 5 ms, offers `offered` commands of `commandBytes` each, and admits as many as the quota
+   * allows. Returns the total number admitted.
    */
   run(forMs: number, commandBytes: number, offered: number = Infinity): number {
     let count = 0;
@@ -51,7 +51,7 @@ class Bench {
   }
 }
 
-Deno.test("the log bound is the largest of four times the limit, the state's size and one page", () => {
+Deno.test("the log bound is the largest of four times the limit, the state's size and 4 KiB", () => {
   assertEquals(logBoundBytes(1_000_000, 0), 4_000_000);
   assertEquals(logBoundBytes(1_000_000, 10_000_000), 10_000_000);
   assertEquals(logBoundBytes(1, 0), 4_096);
@@ -121,12 +121,12 @@ Deno.test("a command that exceeds the allowance delays the following commands", 
   const bench = new Bench();
   bench.logBytes = urgentBytes;
   assertEquals(bench.run(5, 10_000), 1);
-  // The debt of a little less than 10,000 bytes goes down by 40,000 a second.
+  // The command leaves a debt of just under 10,000 bytes, which is repaid at 40,000 bytes per second.
   assertEquals(bench.run(240, 10_000), 0);
   assertEquals(bench.run(10, 10_000), 1);
 });
 
-Deno.test("a follower is full at twice the bound, but only while a snapshot is running", () => {
+Deno.test("a follower's quota is exceeded above twice the bound, but only while a snapshot is running", () => {
   const bench = new Bench();
   bench.logBytes = 2 * boundBytes;
   assertEquals(bench.pace.isExceeded, false);
@@ -256,7 +256,7 @@ Deno.test("a follower with a blocked snapshot stays within twice the bound, dela
   }
   maxBytes = Math.max(maxBytes, await watchLog(cluster, slow, 300));
   assert(maxBytes <= 2 * smallBoundBytes + 5 * lineBytes && maxBytes > 2 * smallBoundBytes, `${maxBytes}`);
-  assert(slow.journal.lines.length < 150, "it was never full");
+  assert(slow.journal.lines.length < 150, "the follower never exceeded its quota");
   held.journalOf(slow).unblock();
   await cluster.clock.until("it has caught up", () => slow.journal.lines.length === 150);
   assert(logBytesOf(slow) <= 2 * smallBoundBytes);

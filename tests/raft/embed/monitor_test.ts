@@ -1,4 +1,4 @@
-/** All kinds of nodes are monitored in the same way. */
+/** Tests that all kinds of nodes are monitored in the same way. */
 import { assert, assertEquals, assertMatch, assertRejects, assertStringIncludes } from "@std/assert";
 import { KvServer, MemoryPlatform, type NodeEvent, replicate, ShardServer } from "../../../mod.ts";
 import type { ClusterStatus } from "../../../raft/service/status.ts";

@@ -8,7 +8,7 @@ import { encodeCbor } from "../../../raft/encoding/cbor.ts";
 import { NotDoneError, UnknownOutcomeError } from "../../../raft/node/errors.ts";
 import { Cluster, type Member } from "../node/support/cluster.ts";
 
-Deno.test("a command submitted to the leader is executed on all members, once, with its result", async () => {
+Deno.test("a command submitted to the leader is executed once on every member, and its result is returned", async () => {
   await using cluster = await Cluster.start(3);
   const leader = await cluster.elect();
   assertEquals(await cluster.outcome(leader.replica.submit("one")), 1);
@@ -45,7 +45,7 @@ Deno.test("a follower refuses a command and names the leader", async () => {
   }
 });
 
-Deno.test("when the leader stops, another one takes over and nothing is lost", async () => {
+Deno.test("when the leader stops, another member takes over and nothing is lost", async () => {
   await using cluster = await Cluster.start(3);
   const first = await cluster.elect();
   await cluster.outcome(first.replica.submit("before"));
@@ -110,7 +110,7 @@ Deno.test("a partitioned leader fails pending commands after an election timeout
   assertEquals(outcomes, ["unknown noQuorum", "notDone notLeader"]);
 });
 
-Deno.test("a command submitted while there is no leader waits up to 400 ms for the next one", async () => {
+Deno.test("a command submitted while there is no leader waits up to 400 ms for a new leader", async () => {
   await using cluster = await Cluster.start(3);
   const leader = await cluster.elect();
   await cluster.clock.advance(100);
@@ -144,7 +144,7 @@ Deno.test("a command submitted while there is no leader waits up to 400 ms for t
   assertEquals(outcomes.length, 2, "later commands fail immediately");
 });
 
-Deno.test("a command pending when the node stops has an unknown outcome, and a later one is not done", async () => {
+Deno.test("a command pending when the node stops has an unknown outcome, and a command submitted afterwards is reported as notDone", async () => {
   await using cluster = await Cluster.start(3);
   const leader = await cluster.elect();
   cluster.network.drop = () => true;
@@ -219,7 +219,8 @@ Deno.test("a leader with a lease reads without messages; a follower or a leader 
   const atFollower = await readByLease(cluster, follower);
   assertEquals(atFollower.lines, 1);
   assert(atFollower.sent > 0);
-  // The process stalls for longer than the lease, and the read runs first afterwards: it must contact a quorum.
+  // The process stalls for longer than the lease. The read is the first thing to run afterwards, so it must contact a
+  // quorum.
   cluster.clock.stall(120);
   const afterPause = await readByLease(cluster, leader);
   assertEquals(afterPause.lines, 1);
@@ -254,7 +255,7 @@ Deno.test("a deposed leader does not serve a stale result for a linearizable rea
   assertEquals(await cluster.outcome(read), ["old", "new"]);
 });
 
-Deno.test("a submit aborted before it is proposed is not done, and one aborted afterwards is unknown", async () => {
+Deno.test("aborting a submit rejects with NotDoneError before the command is proposed, and with UnknownOutcomeError afterwards", async () => {
   await using cluster = await Cluster.start(3);
   const early = await assertRejects(
     () => cluster.outcome(cluster.member("n1").replica.submit("x", { signal: AbortSignal.abort() })),
@@ -289,7 +290,7 @@ Deno.test("a machine that throws stops the node, and pending calls fail", async 
   assert(stopped[0]?.message.includes("cannot swallow poison"), stopped[0]?.message);
 });
 
-Deno.test("cluster time is equal on all members, and does not go back with the leader's clock", async () => {
+Deno.test("cluster time is equal on all members, and does not decrease when the leader's clock is set back", async () => {
   await using cluster = await Cluster.start(3);
   const leader = await cluster.elect();
   for (const offsetMs of [0, 5, -60_000, 0]) {

@@ -37,7 +37,7 @@ Deno.test("a snapshot frees at least half the limit, so a large state does not c
   const member = cluster.member("n1");
   member.journal.paddingBytes = 100_000;
   await submitMany(cluster, member, 1_000);
-  // 1,000 entries of about 35 bytes: at most one snapshot per 500 bytes.
+  // There are 1,000 entries of about 35 bytes each, and at most one snapshot is taken per 500 bytes.
   assert(member.journal.snapshots <= 80, `${member.journal.snapshots} snapshots`);
 });
 
@@ -119,7 +119,7 @@ Deno.test("a read that waits for a restore is refused when the node stops", asyn
   await stop;
 });
 
-Deno.test("a machine whose snapshot fails stops the node, and the view is released", async () => {
+Deno.test("if the state machine's snapshot throws, the node stops and the snapshot source is released", async () => {
   await using cluster = await Cluster.start(1, { maxRaftState: 1_000 });
   const { journal, replica, stopped } = cluster.member("n1");
   journal.snapshot = () => ({
@@ -138,7 +138,7 @@ Deno.test("a machine whose snapshot fails stops the node, and the view is releas
   assertEquals([stopped[0]?.message, journal.released], ["cannot describe myself", 1]);
 });
 
-Deno.test("a snapshot's header is parsed for every chunk size", async () => {
+Deno.test("a snapshot's header is parsed correctly whatever the chunk size", async () => {
   const position = { clusterTimeMs: 1_700_000_000_123, applied: { index: 2 ** 40, term: 7 } };
   const header = { ...position, replicaDigest: 0xfedcba98, machineDigest: null };
   const whole = new Uint8Array([...encodeSnapshotHeader(header), 1, 2, 3]);

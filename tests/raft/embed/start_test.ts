@@ -1,5 +1,5 @@
 /**
- * Starting members on real files and sockets, and the validation of their options.
+ * Tests starting members on real files and sockets, and validating their options.
  *
  * @module
  */
@@ -126,7 +126,7 @@ Deno.test("invalid options are refused with a message that says what to change",
   }
 });
 
-Deno.test("a port in use is an error, and the data directory is released", async () => {
+Deno.test("if the port is in use, opening a node fails and releases the data directory", async () => {
   const dataDir = await Deno.makeTempDir();
   try {
     const settings = options(dataDir);
@@ -140,7 +140,7 @@ Deno.test("a port in use is an error, and the data directory is released", async
   }
 });
 
-Deno.test("a data directory in use is refused", async () => {
+Deno.test("a data directory that another node has open is refused", async () => {
   const dataDir = await Deno.makeTempDir();
   try {
     await using _opened = await openRaft(options(dataDir));

@@ -38,7 +38,7 @@ Deno.test("cbor fuzz: random bytes are either refused or canonical", () => {
   }
 });
 
-Deno.test("cbor fuzz: every input of one or two bytes, and every head followed by zeros", () => {
+Deno.test("cbor fuzz: the decoder throws only CborError for every input of one or two bytes, and for every head followed by zeros", () => {
   for (let first = 0; first < 256; first++) {
     tryDecode(Uint8Array.of(first));
     const padded = new Uint8Array(64);
@@ -68,8 +68,8 @@ Deno.test("cbor fuzz: a small frame cannot cause a large allocation", () => {
     for (const bomb of bombs) assertThrows(() => decodeCbor(bomb), CborError);
   }
   const after = Deno.memoryUsage();
-  // 70,000 refusals allocate mostly the errors themselves, which are garbage. Preallocating each array would take 10^11
-  // bytes.
+  // The 70,000 refusals allocate little besides the error objects, which become garbage. Preallocating each array would
+  // take 10^11 bytes.
   assertLess(after.heapUsed + after.external - before.heapUsed - before.external, 256 * 2 ** 20);
   assertLess(performance.now() - start, 20_000);
 });

@@ -1,4 +1,4 @@
-/** Writing and reading item by item. */
+/** Tests writing and reading CBOR item by item. */
 import { assert, assertEquals, assertNotStrictEquals, assertStrictEquals, assertThrows } from "@std/assert";
 import { CborError, encodeCbor } from "../../../raft/encoding/cbor.ts";
 import { CborReader } from "../../../raft/encoding/cbor_reader.ts";
@@ -48,7 +48,7 @@ Deno.test("cbor stream: an item of an unexpected type is refused", () => {
   refuse("00", (reader) => reader.end());
 });
 
-Deno.test("cbor stream: a count is checked when it is read", () => {
+Deno.test("cbor stream: an array count that exceeds the input or the item limit is refused immediately", () => {
   assertThrows(
     () => new CborReader(Uint8Array.fromHex("9a0001000000")).array(),
     CborError,
@@ -67,7 +67,7 @@ Deno.test("cbor stream: the writer refuses counts that no reader accepts", () =>
   assertThrows(() => new CborWriter().integer(2 ** 53), CborError);
 });
 
-Deno.test("cbor stream: finish copies, view does not, reset starts over", () => {
+Deno.test("cbor stream: finish() copies the bytes, view() shares them, and reset() empties the writer", () => {
   const writer = new CborWriter(16);
   writer.text("abc");
   const copy = writer.finish();
@@ -80,7 +80,7 @@ Deno.test("cbor stream: finish copies, view does not, reset starts over", () => 
   assertEquals(writer.length, 4);
 });
 
-Deno.test("cbor stream: byte strings are views, or copies with copyBytes", () => {
+Deno.test("cbor stream: byte strings share the input's buffer unless copyBytes is set", () => {
   const bytes = encodeCbor(Uint8Array.of(1, 2, 3));
   assertStrictEquals(new CborReader(bytes).bytes().buffer, bytes.buffer);
   const copy = new CborReader(bytes, 0, { copyBytes: true }).bytes();

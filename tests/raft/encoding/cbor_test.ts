@@ -20,14 +20,14 @@ function nested(depth: number, innermost: CborValue = 0): CborValue {
   return value;
 }
 
-Deno.test("cbor: RFC 8949 appendix A, rows within the subset round-trip", () => {
+Deno.test("cbor: the examples of RFC 8949 appendix A that are within the subset round-trip", () => {
   for (const { hex, value } of acceptedVectors) {
     assertEquals(plain(decodeCbor(Uint8Array.fromHex(hex))), value);
     assertEquals(encodeCbor(value).toHex(), hex);
   }
 });
 
-Deno.test("cbor: RFC 8949 appendix A, rows outside the subset are refused", () => {
+Deno.test("cbor: the examples of RFC 8949 appendix A that are outside the subset are refused", () => {
   for (const { hex, because } of refusedVectors) assertRefused(hex, because);
 });
 
@@ -63,7 +63,7 @@ Deno.test("cbor: arguments must have their shortest form", () => {
   assertRefused("b800", /shortest form/);
 });
 
-Deno.test("cbor: numbers have one encoding", () => {
+Deno.test("cbor: each number has exactly one encoding", () => {
   assertEquals(encodeCbor(-0).toHex(), "00");
   assertEquals(encodeCbor(2 ** 53).toHex(), "fb4340000000000000");
   assertEquals(decodeCbor(encodeCbor(Number.MIN_VALUE)), Number.MIN_VALUE);
@@ -106,14 +106,14 @@ Deno.test("cbor: strings longer than the input are refused", () => {
   assertRefused("7b001fffffffffffff61", /truncated/);
 });
 
-Deno.test("cbor: counts are compared with the remaining bytes", () => {
+Deno.test("cbor: an item count that exceeds the remaining bytes is refused", () => {
   assertRefused("9a0200000000", /33554432 items do not fit into the remaining bytes/);
   assertRefused("9b001fffffffffffff", /do not fit into the remaining bytes/);
   assertRefused("bb001fffffffffffff", /do not fit into the remaining bytes/);
   assertRefused("a26161", /do not fit into the remaining bytes/);
 });
 
-Deno.test("cbor: at most 65,536 items", () => {
+Deno.test("cbor: an array of more than 65,536 items is refused", () => {
   const largest = new Array<number>(maxItems).fill(0);
   assertEquals(decodeCbor(encodeCbor(largest)), largest);
   assertThrows(() => encodeCbor([...largest, 0]), CborError, "65537 items");
@@ -122,7 +122,7 @@ Deno.test("cbor: at most 65,536 items", () => {
   assertThrows(() => decodeCbor(bytes), CborError, "65536 is the limit");
 });
 
-Deno.test("cbor: items are counted over the whole value", () => {
+Deno.test("cbor: the item limit applies to the whole value, including nested arrays", () => {
   const half = new Array<number>(maxItems / 2).fill(0);
   assertThrows(() => encodeCbor([half, half]), CborError, "more than 65536 items");
   const writer = new CborWriter();
@@ -139,9 +139,9 @@ Deno.test("cbor: nesting is limited when encoding and when decoding", () => {
   assertRefused("a16161".repeat(maxDepth + 1) + "00", /nested more than 16 deep/);
 });
 
-Deno.test("cbor: map keys ascend by their encodings, shorter ones first", () => {
+Deno.test("cbor: map keys are sorted by their encodings, so shorter keys come first", () => {
   const value = { b: 1, aa: 2, a: 3, "": 4, "\u00fc": 5, zz: 6 };
-  // "" a b aa zz ü: two ASCII characters are as long as one two-byte character, so the bytes decide.
+  // The expected order is "", "a", "b", "aa", "zz", "ü". The last three all have two bytes, so their bytes decide.
   assertEquals(encodeCbor(value).toHex(), "a6600461610361620162616102627a7a0662c3bc05");
   assertEquals(plain(decodeCbor(encodeCbor(value))), value);
   // UTF-16 order would put U+1F600 (D83D DE00) before U+FFFD, but keys are compared as UTF-8.
@@ -178,8 +178,8 @@ Deno.test("cbor: keys must be strings", () => {
 });
 
 Deno.test("cbor: invalid UTF-8 is refused", () => {
-  // A stray continuation byte, an overlong slash, a surrogate, beyond U+10FFFF, a truncated character; in long strings
-  // too.
+  // The cases are a stray continuation byte, an overlong slash, a surrogate, a code point beyond U+10FFFF, and a
+  // truncated character. Each is tested alone and at the end of a long string.
   for (const bad of ["80", "c0af", "eda080", "f4908080", "e282"]) {
     assertRefused((0x60 + bad.length / 2).toString(16) + bad, /not valid UTF-8/);
     const long = "61".repeat(100) + bad;
@@ -214,7 +214,7 @@ Deno.test("cbor: values without an encoding are refused", () => {
   }
 });
 
-Deno.test("cbor: decoded byte strings are views of the input", () => {
+Deno.test("cbor: decoded byte strings share the input's buffer", () => {
   const bytes = encodeCbor([Uint8Array.of(1, 2, 3)]);
   const decoded = decodeCbor(bytes);
   assert(Array.isArray(decoded) && decoded[0] instanceof Uint8Array);

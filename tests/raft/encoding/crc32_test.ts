@@ -3,12 +3,12 @@ import { assertEquals } from "@std/assert";
 import { crc32 } from "../../../raft/encoding/checksums.ts";
 import { SeededRandom } from "../../../raft/testing/seeded_random.ts";
 
-Deno.test("crc32: the standard check value", () => {
+Deno.test("crc32: the checksum of '123456789' is the standard check value", () => {
   assertEquals(crc32(new TextEncoder().encode("123456789")), 0xcbf43926);
   assertEquals(crc32(new Uint8Array(0)), 0);
 });
 
-/** The definition: one bit at a time. */
+/** A reference implementation that follows the definition of CRC-32, one bit at a time. */
 function plainCrc32(bytes: Uint8Array): number {
   let remainder = 0xffffffff;
   for (const byte of bytes) {
@@ -18,7 +18,7 @@ function plainCrc32(bytes: Uint8Array): number {
   return ~remainder >>> 0;
 }
 
-Deno.test("crc32: equals the definition at every length and alignment", () => {
+Deno.test("crc32: matches the reference implementation at every length and alignment", () => {
   const random = new SeededRandom("crc32");
   const bytes = Uint8Array.from({ length: 64 }, () => random.integer(256));
   for (let start = 0; start < 8; start++) {
@@ -29,7 +29,7 @@ Deno.test("crc32: equals the definition at every length and alignment", () => {
   }
 });
 
-Deno.test("crc32: a checksum can be continued", () => {
+Deno.test("crc32: computing a checksum in two parts gives the same result", () => {
   const bytes = Uint8Array.from({ length: 100 }, (_, at) => at * 7);
   for (let cut = 0; cut <= bytes.length; cut++) {
     assertEquals(crc32(bytes.subarray(cut), crc32(bytes.subarray(0, cut))), crc32(bytes));

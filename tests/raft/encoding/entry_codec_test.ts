@@ -128,7 +128,7 @@ Deno.test("entry codec: a configuration has the same bytes for any order of its 
   assertEquals(readConfiguration(new CborReader(bytes)), one);
 });
 
-Deno.test("entry codec: a member without an address has an empty one", () => {
+Deno.test("entry codec: a member without an address is encoded with an empty address", () => {
   const bytes = written((writer) => writeConfiguration(writer, simpleConfiguration(["n1"])));
   assertEquals(bytes, encodeCbor([[["n1", "", 1]], []]));
   assertEquals(readConfiguration(new CborReader(bytes)).addresses, new Map([["n1", ""]]));
@@ -190,12 +190,12 @@ Deno.test("entry codec: the empty configuration cannot be decoded", () => {
   assertThrows(() => readConfiguration(new CborReader(bytes)), CborError, "it has no voters");
 });
 
-Deno.test("entry codec: a frame full of members is decoded quickly", () => {
+Deno.test("entry codec: a configuration with 65,536 members is decoded quickly", () => {
   const ids = Array.from({ length: 65_536 }, (_, at) => at.toString().padStart(5, "0"));
   const startMs = performance.now();
   const configuration = simpleConfiguration(ids);
   const bytes = written((writer) => writeConfiguration(writer, configuration));
   assertEquals(readConfiguration(new CborReader(bytes)).voters.length, ids.length);
-  // Takes 0.1 s; a quadratic comparison of the members would take many seconds.
+  // This takes 0.1 s. A quadratic comparison of the members would take many seconds.
   assertLess(performance.now() - startMs, 2_000);
 });

@@ -39,7 +39,7 @@ Deno.test("fields: a number is accepted if it is an integer within the bounds", 
   assertEquals(integerProblem(10, { ...limits, advice: "use a smaller limit" }), "limit is 10; use a smaller limit");
 });
 
-Deno.test("fields: an invalid value is reported by its type", () => {
+Deno.test("fields: error messages describe an invalid value by its type", () => {
   const named: readonly (readonly [unknown, string])[] = [
     [null, "null"],
     [undefined, "undefined"],

@@ -1,6 +1,6 @@
 /**
- * Items defined by one field visitor: valid items round-trip, and invalid items are refused when writing and when
- * reading.
+ * Tests items that are defined by a field visitor. Valid items round-trip, and invalid items are refused both when they
+ * are written and when they are read.
  */
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { CborError, type CborValue, encodeCbor } from "../../../raft/encoding/cbor.ts";
@@ -100,7 +100,10 @@ Deno.test("one of: an item is an array of its code and its fields, and is read a
   assertEquals(itemFrom(things, bytesOf(things, other)), other);
 });
 
-/** Invalid values for a box's fields, each with its error message and its encoding; null if it cannot be encoded. */
+/**
+ * Invalid values for a box's fields, each with its error message and its encoding. The encoding is null if the value
+ * cannot be encoded.
+ */
 const invalidFields: readonly [field: keyof Box, value: unknown, problem: string, inBytes: CborValue | null][] = [
   ["label", "", "the label is empty; use at least one character", ""],
   ["label", "123456789", "the label has 9 bytes or more; use at most 8", "123456789"],
@@ -131,7 +134,7 @@ const invalidFields: readonly [field: keyof Box, value: unknown, problem: string
   ["inside", [{ kind: "stone" }, { kind: "coin" }], "thing 1: the label is undefined; give a string", [[23], [0]]],
 ];
 
-Deno.test("one of: every field is checked, with the reason, when it is written and when it is read", () => {
+Deno.test("one of: an invalid field is refused with a reason when it is written, and is also refused when it is read", () => {
   const names = ["kind", "label", "note", "value", "size", "isOpen", "color", "tags", "inside"];
   for (const [field, wrong, problem, inBytes] of invalidFields) {
     const thing = { ...full, [field]: wrong } as Thing;
@@ -198,14 +201,18 @@ Deno.test("one of: all keys of an item are found, including those in lists", () 
   const thing: Box = { ...full, note: "no key", inside: [{ kind: "coin", name: "c" }, { kind: "stone" }] };
   assertEquals(things.keysOf(thing), ["a", "t", "c"]);
   assertEquals(things.keysOf({ kind: "stone" }), []);
-  assertEquals([things.sinceOf({ kind: "stone" }), things.sinceOf(thing)], [0, 4], "a coin is in its list");
+  assertEquals(
+    [things.sinceOf({ kind: "stone" }), things.sinceOf(thing)],
+    [0, 4],
+    "the box contains a coin, which requires version 4",
+  );
   const inspector = new FieldInspector();
   things.walk(inspector, thing);
   assertEquals(inspector.count, fields.length - 1, "fields of nested items are not counted");
   assertEquals(things.keysOf({ kind: "box" } as Box), [], "missing fields are left to validation");
 });
 
-Deno.test("one of: a refused item leaves no bytes in the next one", () => {
+Deno.test("one of: a refused item does not affect the next item that is written or read", () => {
   assertThrows(() => bytesOf(things, { ...full, inside: [{ kind: "cat" } as never] }), ShapeError);
   assertEquals(itemFrom(things, bytesOf(things, full)), full);
   assertThrows(() => itemFrom(things, encodeCbor([...fields.slice(0, 8), [[4]]])), ShapeError);

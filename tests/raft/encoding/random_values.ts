@@ -1,5 +1,5 @@
 /**
- * Random values of the CBOR subset, for properties that must hold for all of them.
+ * Generates random values of the CBOR subset for property tests.
  *
  * @module
  */

@@ -17,7 +17,7 @@ export interface AcceptedVector {
 export interface RefusedVector {
   /** The encoding. */
   readonly hex: string;
-  /** Its diagnostic notation in the table. */
+  /** The example's diagnostic notation, as given in the RFC's table. */
   readonly diagnostic: string;
   /** The expected error message. */
   readonly because: RegExp;
@@ -72,7 +72,7 @@ const simple = /only false, true, null and float64/;
 const finite = /must be finite/;
 const indefinite = /indefinite lengths/;
 
-/** Rows that must not decode. */
+/** Examples that the decoder must refuse. */
 export const refusedVectors: readonly RefusedVector[] = [
   { hex: "1bffffffffffffffff", diagnostic: "18446744073709551615", because: beyond },
   { hex: "c249010000000000000000", diagnostic: "18446744073709551616", because: tag },

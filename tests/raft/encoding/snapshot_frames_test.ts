@@ -28,7 +28,7 @@ function read(bytes: Uint8Array, size: () => number): { items: string[]; rest: s
   return { items, rest, hasEnded: reader.hasEnded };
 }
 
-Deno.test("frames: items are read from chunks of any size, and later bytes are passed on", () => {
+Deno.test("frames: items are read from chunks of any size, and bytes after the end frame are passed to onRest", () => {
   const items = [["head", 1], [], "x".repeat(300), 7];
   const bytes = join(...items.map(frame), endFrame, Uint8Array.of(1, 2, 3), endFrame);
   const random = new SeededRandom("cuts");
@@ -48,7 +48,7 @@ Deno.test("frames: items are read from chunks of any size, and later bytes are p
   assertEquals(read(bytes.subarray(0, 20), () => 7).hasEnded, false);
 });
 
-Deno.test("frames: a frame is its length and one item", () => {
+Deno.test("frames: a frame consists of a length prefix and one item", () => {
   assertEquals(frame([1, "a"]).toHex(), "00000004" + encodeCbor([1, "a"]).toHex());
 });
 

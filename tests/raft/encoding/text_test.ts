@@ -1,4 +1,6 @@
-/** Text as editors, spreadsheets and other systems write it, in blocks of any size. */
+/**
+ * Tests decoding text in the forms that editors, spreadsheets and other systems produce, split into blocks of any size.
+ */
 import { assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { decodeText, readLines, readText, TextError, type TextOptions } from "../../../raft/encoding/text.ts";
 
@@ -47,7 +49,7 @@ for (const [form, bytes] of Object.entries(written)) {
   });
 }
 
-Deno.test("text: a command is not held back to see whether more follows", async () => {
+Deno.test("text: a short complete line is yielded without waiting for more input", async () => {
   async function* pipe(): AsyncGenerator<Uint8Array> {
     yield await Promise.resolve(encode("?\n"));
     throw new Error("waits for the answer");
@@ -55,7 +57,7 @@ Deno.test("text: a command is not held back to see whether more follows", async 
   assertEquals((await readLines(pipe()).next()).value, ["?"]);
 });
 
-Deno.test("text: invalid UTF-8 is refused with line, byte and remedy", async () => {
+Deno.test("text: invalid UTF-8 is refused with a message that gives the line, the byte and a remedy", async () => {
   const bytes = new Uint8Array([...encode("first\nsecond Caf"), 0xe9, ...encode("\nthird")]);
   for (const size of [1, 4, 100]) {
     const error = await assertRejects(() => linesIn(bytes, size), TextError);
@@ -67,7 +69,7 @@ Deno.test("text: invalid UTF-8 is refused with line, byte and remedy", async () 
   assertThrows(() => decodeText(new Uint8Array([0xff, 0xfe, 0, 0, 65, 0, 0, 0])), TextError, "UTF-32");
 });
 
-Deno.test("text: invalid bytes can be counted instead", async () => {
+Deno.test("text: with onInvalid, invalid bytes are reported and decoded as U+FFFD", async () => {
   let count = 0;
   const bytes = new Uint8Array([65, 0xe9, 10, 66, 10]);
   assertEquals(await linesIn(bytes, 3, { onInvalid: () => count++ }), ["A\ufffd", "B"]);

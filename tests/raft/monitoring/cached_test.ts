@@ -3,7 +3,7 @@ import { assertEquals, assertStrictEquals } from "@std/assert";
 import { cachedFor } from "../../../raft/monitoring/cached.ts";
 import { ManualClock } from "../../support/manual_clock.ts";
 
-Deno.test("cachedFor: shares a promise until its lifetime after settling, and does not cache null", async () => {
+Deno.test("cachedFor: reuses a promise while it is pending and for lifetimeMs after it settles, and does not cache null", async () => {
   const clock = new ManualClock();
   let reads = 0;
   let answer = Promise.withResolvers<number>();

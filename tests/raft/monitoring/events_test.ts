@@ -33,7 +33,7 @@ Deno.test("events: a repeated event is reported once a minute, with a count", ()
   assertEquals(emitted.splice(0), ["a 4"]);
   clock.advanceNow(60_000);
   log.flush();
-  assertEquals(emitted, [], "it has not happened again");
+  assertEquals(emitted, [], "the event has not occurred again");
   log.tell("connectionRefused", "a");
   assertEquals(emitted, ["a 1"]);
 });
@@ -49,7 +49,7 @@ Deno.test("events: different events with the same message are both reported, and
   assertEquals(emitted.at(-1), "0 1", "the first event was evicted");
 });
 
-Deno.test("log lines: as text, and as JSON", () => {
+Deno.test("log lines: an event is formatted as text and as JSON", () => {
   assertEquals(textLine(event), "2026-01-01T00:00:00.000Z warn n1 peerLost: Lost the connection from n2");
   assertMatch(textLine({ ...event, count: 7 }), /from n2 \(7 times since the last report\)$/);
   assertEquals(JSON.parse(jsonLine(event)), {

@@ -22,7 +22,7 @@ Deno.test("http: a healthy node returns ok, and an unhealthy one returns its pro
   assertStringIncludes((await get("/metrics"))[1], "# TYPE balsa_leader_changes_total counter\n");
 });
 
-Deno.test("http: /status.json returns the cluster status, or the reason there is none yet", async () => {
+Deno.test("http: /status.json returns the cluster status, or the reason why it is not available yet", async () => {
   assertEquals(await get("/status.json"), [200, '{"self":"n1"}']);
   assertEquals(await get("/status.json", "the node is opening its data directory"), [
     503,
@@ -30,7 +30,7 @@ Deno.test("http: /status.json returns the cluster status, or the reason there is
   ]);
 });
 
-Deno.test("http: the page is small and loads nothing but the status", async () => {
+Deno.test("http: the status page is small and loads no external resources", async () => {
   const [status, page] = await get("/");
   assertEquals(status, 200);
   assert(page.length < 60_000, `the page has ${page.length} characters`);

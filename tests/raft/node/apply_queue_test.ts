@@ -64,7 +64,7 @@ Deno.test("a snapshot replaces the entries queued before it; later entries wait 
   assertEquals(subject.applied.last, { index: 12, term: 1 });
 });
 
-Deno.test("nothing is applied after a version that the node does not support, whether in an entry or in a snapshot", () => {
+Deno.test("applying stops at an entry or snapshot whose cluster version the node does not support", () => {
   const later = { ...configuration, version: 4 };
   const entries = queue();
   const change = { kind: "configuration", index: 3, term: 1, clusterTimeMs: 0, configuration: later } as const;

@@ -1,5 +1,6 @@
 /**
- * When a node's state may be read without contacting a leader, and how a leader hands over before it stops.
+ * Tests when a node's state may be read without contacting a leader, and how a leader transfers leadership before it
+ * stops.
  *
  * @module
  */
@@ -10,7 +11,10 @@ import { settle } from "../../support/manual_clock.ts";
 import { Bench } from "./support/bench.ts";
 import { Cluster, type Member } from "./support/cluster.ts";
 
-/** Delivers entries of the given terms after an empty log, with a commit index, from the leader of `term`. */
+/**
+ * Delivers an AppendEntries from the leader of `term`. It starts at index 1 and has one entry for each element of
+ * `terms`.
+ */
 async function receiveEntries(
   bench: Bench,
   term: number,
@@ -33,7 +37,7 @@ Deno.test("a node has caught up once it has applied the entries that were commit
   assertEquals([node.appliedIndex, node.hasCaughtUp], [3, true], "entries committed later do not count");
 });
 
-Deno.test("a new leader's commit index may be too low: an entry of its term must be applied as well", async () => {
+Deno.test("a node has not caught up until it applies an entry of the leader's term, because a new leader's commit index may be too low", async () => {
   const bench = new Bench(["n1", "n2", "n3"]);
   await using node = await bench.start();
   // All nodes have restarted. Entry 2 was committed, but the leader of term 5 cannot know that yet.

@@ -62,7 +62,7 @@ Deno.test("commands beyond the log quota wait in order; the last appended comman
   assertEquals([host.commands.hasWaiting, host.commands.size], [false, 4]);
 });
 
-Deno.test("a command that the core refuses is not done; earlier commands are unaffected", () => {
+Deno.test("a command that the core refuses is reported as notDone, and earlier commands are unaffected", () => {
   const host = new FakeHost();
   for (const name of ["a", "b", "c"]) host.submit(name);
   host.append(Infinity, (at) => at === 0 ? { index: 9, term: 1 } : "overloaded");
@@ -71,14 +71,14 @@ Deno.test("a command that the core refuses is not done; earlier commands are una
   assertEquals(host.reported.slice(2), ["a done nine"]);
 });
 
-Deno.test("a command that the node refuses is not done", () => {
+Deno.test("a command that the node refuses is reported as notDone", () => {
   const host = new FakeHost();
   host.refusal = { reason: "diskFull", leader: "n1" };
   host.submit("a");
   assertEquals([host.reported, host.commands.size], [["a notDone diskFull"], 0]);
 });
 
-Deno.test("a proposer receives its entry id, or the reason for the refusal and the leader", () => {
+Deno.test("a proposer receives its entry id if accepted, and the reason and the current leader if refused", () => {
   const host = new FakeHost();
   const outcomes: unknown[] = [];
   for (let count = 0; count < 3; count++) {
@@ -109,7 +109,7 @@ Deno.test("a command that has waited for a whole interval is refused as overload
   assertEquals(host.reported.slice(1), ["3 notDone overloaded"]);
 });
 
-Deno.test("when the node stops, queued commands are not done and appended commands are unknown; each caller is notified once", () => {
+Deno.test("when the node stops, each queued command is reported once as notDone, and each appended command once as unknown", () => {
   const host = new FakeHost();
   host.wait(5, 2);
   host.wait(5, 4);
@@ -120,7 +120,7 @@ Deno.test("when the node stops, queued commands are not done and appended comman
   assertEquals(host.clock.pendingTimers, 0);
 });
 
-Deno.test("when the core throws, all commands of that turn are not done, because none has been sent", () => {
+Deno.test("when the core throws, all commands of that turn are reported as notDone, because no entry has been sent yet", () => {
   const host = new FakeHost();
   for (const name of ["a", "b", "c"]) host.submit(name);
   const fail = (): never => {
@@ -139,7 +139,7 @@ Deno.test("if a callback stops the node, the other callers still get an outcome"
   assertEquals(host.reported, ["a unknown stopped"]);
 });
 
-Deno.test("a slot applied in the caller's term is done; in another term it is lost", () => {
+Deno.test("a command is done if the entry applied at its index has its term, and is lost otherwise", () => {
   const host = new FakeHost();
   for (const index of [5, 6, 7]) host.wait(index, 2);
   host.commands.executed(5, 2, "five");
@@ -149,7 +149,7 @@ Deno.test("a slot applied in the caller's term is done; in another term it is lo
   assertEquals(host.commands.size, 0);
 });
 
-Deno.test("an entry of a later term fails all later slots of earlier terms, but not those of its own term", () => {
+Deno.test("applying an entry fails all pending commands of earlier terms, but not those of the entry's own term", () => {
   const decidedBy = (commit: (commands: Commands<string>) => void): string[] => {
     const host = new FakeHost();
     host.wait(6, 2);
@@ -164,7 +164,7 @@ Deno.test("an entry of a later term fails all later slots of earlier terms, but 
   assertEquals(decidedBy((commands) => commands.executed(6, 3, "another caller's")), lost);
 });
 
-Deno.test("callers of two terms may wait for one slot: each outcome depends on the caller's term", () => {
+Deno.test("if commands from two terms wait for the same index, only the command with the applied entry's term is done", () => {
   const decidedAs = (term: number): string[] => {
     const host = new FakeHost();
     host.wait(5, 2);
@@ -177,7 +177,7 @@ Deno.test("callers of two terms may wait for one slot: each outcome depends on t
   assertEquals(decidedAs(4), ["5@2 notDone slotLost", "5@4 done x"]);
 });
 
-Deno.test("a deadline times out only its own command, whose later outcome is not reported", async () => {
+Deno.test("a command times out at its own deadline, and a result that arrives later is not reported", async () => {
   const host = new FakeHost();
   const { clock, commands, reported } = host;
   host.wait(5, 2, clock.monotonicMs() + 1_000);

@@ -43,7 +43,7 @@ Deno.test("thesis 6.4.1: a lease read uses the current time, not that of the las
   const read = (): void => node.readLease((outcome) => outcomes.push(outcome), 1_000);
   read();
   assertEquals(outcomes, [{ kind: "ready", index: 1 }], "in the same turn");
-  // A read after SIGSTOP and SIGCONT, before any timer: the lease of 112 ms has expired.
+  // Simulate SIGSTOP and SIGCONT. The 112 ms lease has expired, and the read runs before any timer fires.
   bench.clock.stall(115);
   const sent = bench.count("AppendEntries");
   read();

@@ -22,7 +22,10 @@ function batchUpTo(index: LogIndex): PersistBatch {
   return { hardState: null, logStart: null, entries: [], messagesAfterPersist: [vote], last: { index, term: 3 } };
 }
 
-/** Returns the status of a leader whose followers have these match indexes; without any, that of a follower. */
+/**
+ * Returns the status of a leader whose followers have these match indexes. With no argument, returns a follower's
+ * status.
+ */
 function statusWith(
   matchIndexes: Readonly<Record<NodeId, LogIndex>> = {},
 ): Pick<RaftStatus, "configuration" | "progress"> {
@@ -94,7 +97,7 @@ Deno.test("only one batch is written at a time, even while the disk is full", as
   assertThrows(() => log.write(batchUpTo(5)), Error, "cannot write a batch");
 });
 
-Deno.test("a write to a full disk is retried once per election timeout; one event reports the full disk, and one the recovery", async () => {
+Deno.test("a write to a full disk is retried once per election timeout, and diskFull and roomAgain are each emitted once", async () => {
   const { writer: log, trace, answer } = writer();
   log.write(batchUpTo(4));
   await settle();
@@ -121,7 +124,7 @@ Deno.test("a write to a full disk is retried once per election timeout; one even
   assertEquals(trace.length, 7);
 });
 
-Deno.test("any other write error fails the node, and no message is sent", async () => {
+Deno.test("a write error other than a full disk fails the node, and no message is sent", async () => {
   const { writer: log, trace, answer } = writer();
   log.write(batchUpTo(4));
   await settle();

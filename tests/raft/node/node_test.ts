@@ -1,5 +1,5 @@
 /**
- * The driver: the order of its effects, and its failures.
+ * Tests the order in which the driver carries out effects, and how it handles failures.
  *
  * @module
  */
@@ -16,7 +16,7 @@ import { Cluster } from "./support/cluster.ts";
 
 const encode = (text: string): Uint8Array => new TextEncoder().encode(text);
 
-/** For an AppendEntries that needs no confirmation of a read. */
+/** The fields of an AppendEntries that is not part of a read confirmation round. */
 const noRound = { readRound: 0, usesLease: false } as const;
 
 Deno.test("a vote is sent only after it is durable", async () => {
@@ -24,7 +24,7 @@ Deno.test("a vote is sent only after it is durable", async () => {
   await using _node = await bench.start();
   bench.isDiskHeld = true;
   const lastLog = { index: 0, term: 0 };
-  // A leadership transfer, because a node that has just started would not vote otherwise.
+  // Mark the request as a leadership transfer, because a node that has just started would not vote otherwise.
   bench.deliver({ type: "RequestVote", from: "n2", to: "n1", term: 1, lastLog, leadershipTransfer: true });
   await settle();
   assertEquals(bench.count("RequestVoteReply"), 0);
@@ -32,7 +32,7 @@ Deno.test("a vote is sent only after it is durable", async () => {
   assertEquals(bench.count("RequestVoteReply"), 1);
 });
 
-Deno.test("a leader sends entries during its own write, and counts its own copy only after it", async () => {
+Deno.test("a leader sends entries while it writes them, and counts its own copy only once the write is durable", async () => {
   await using cluster = await Cluster.start(3);
   const leader = await cluster.elect();
   await cluster.clock.advance(100);
@@ -57,7 +57,7 @@ Deno.test("a disk that blocks the event loop does not delay entries for follower
   const bench = new Bench(["n1", "n2", "n3"]);
   await using _node = await bench.start();
   const order: string[] = [];
-  // Like a socket, which writes in a microtask.
+  // Send in a microtask, as a socket does.
   bench.onSend = ({ type, to }) => queueMicrotask(() => void order.push(`${type} to ${to}`));
   await bench.clock.until("it asks for votes", () => bench.count("PreVote") > 0);
   const header = { from: "n2", to: "n1", voteGranted: true } as const;
@@ -118,7 +118,7 @@ Deno.test("proposals of one turn cause one write and one message per follower", 
   assertEquals(entries, Array.from({ length: 100 }, (_, at) => (entries[0] ?? 0) + at));
 });
 
-Deno.test("entries that arrive during a write share the next one", async () => {
+Deno.test("entries that arrive during a write are batched into the next write", async () => {
   const bench = new Bench(["n1"]);
   await using node = await bench.start();
   await bench.clock.until("it leads", () => node.status().role === "leader" && bench.applied.length === 1);
@@ -256,7 +256,7 @@ Deno.test("a caller that continues in microtasks does not starve timers", async 
   bench.clock.after(10, () => isTimerFired = true);
   readAgain();
   await bench.clock.until("the timer fires", () => isTimerFired);
-  assert(reads < 200, `${reads} reads of 1 ms went first`);
+  assert(reads < 200, `${reads} reads of 1 ms each ran before the timer`);
 });
 
 Deno.test("an unanswered read is retried with a new context, and a reply to the old context is ignored", async () => {
@@ -423,7 +423,7 @@ Deno.test("a broken invariant in a membership change stops the node", async () =
   assertEquals([node.state, node.failure?.name, bench.stopped.length], ["failed", "InvariantError", 1]);
 });
 
-Deno.test("a snapshot has the configuration at its index", async () => {
+Deno.test("a snapshot's metadata contains the configuration in effect at the snapshot's index", async () => {
   await using cluster = await Cluster.start(3);
   const leader = await cluster.elect();
   await cluster.outcome(leader.replica.submit("x"));

@@ -1,5 +1,5 @@
 /**
- * Rounds of reads.
+ * Tests the confirmation rounds of linearizable reads.
  *
  * @module
  */

@@ -70,7 +70,7 @@ function chunkAt(offset: number): InstallSnapshot {
   return { type: "InstallSnapshot", from: "n2", to: "n1", term: 2, snapshot, offset, data, checksum: 0, done: false };
 }
 
-Deno.test("chunks are stored one at a time, and each is reported", async () => {
+Deno.test("chunks are stored one at a time, and each stored chunk is reported to the core", async () => {
   const { exchange: subject, events, calls, answerChunk } = exchange();
   subject.receive(chunkAt(0));
   subject.receive(chunkAt(4));
@@ -104,7 +104,7 @@ Deno.test("after a complete snapshot nothing more is stored until the node has p
   assertEquals(calls.length, 2);
 });
 
-Deno.test("a chunk is read and sent; a missing one is reported", async () => {
+Deno.test("a requested chunk is read and sent, and a missing snapshot is reported to the core", async () => {
   const { exchange: subject, events, sent, answerRead } = exchange();
   subject.send({ to: "n2", snapshot, offset: 0, term: 2 });
   const chunk = { data: new Uint8Array([1, 2]), checksum: 7, done: true };
@@ -158,7 +158,7 @@ Deno.test("a lost pipelined chunk is resent without pipelining", async () => {
   assertEquals(calls[4], "read 10 at 12", "the same offset in another snapshot is read again");
 });
 
-Deno.test("while a chunk for a follower is being read, only the latest request for it is kept", async () => {
+Deno.test("while a chunk for a follower is being read, only the latest further request for that follower is kept", async () => {
   const { exchange: subject, calls, answerRead } = exchange();
   for (const offset of [0, 4, 8]) subject.send({ to: "n2", snapshot, offset, term: 2 });
   subject.send({ to: "n3", snapshot, offset: 1, term: 2 });

@@ -60,7 +60,7 @@ class Bench {
     };
   }
 
-  /** Completes the save; the log then has `logBytes`, all of them applied. */
+  /** Completes the save. The log then has a size of `logBytes`, and all its entries count as applied. */
   async end(logBytes: number): Promise<void> {
     await settle();
     this.logBytes = logBytes;
@@ -97,7 +97,7 @@ class Bench {
   }
 }
 
-Deno.test("a snapshot is due when the log has passed its limit, not before", async () => {
+Deno.test("a snapshot is due when the log exceeds its limit, and not earlier", async () => {
   const bench = new Bench();
   bench.grow(1_000);
   assertEquals(bench.taken, 0);
@@ -126,7 +126,7 @@ Deno.test("snapshotDue triggers a snapshot immediately, however short the log is
   assertEquals(bench.taken, 1, "the entry is already in a snapshot");
 });
 
-Deno.test("after the state has shrunk, both snapshots on disk are replaced, the second after an eighth of the limit", async () => {
+Deno.test("after the state has shrunk, one snapshot is taken immediately, and a second when the log reaches an eighth of the limit", async () => {
   const bench = new Bench();
   bench.snapshotter.restored(5);
   bench.appliedIndex = bench.shrunkAt = 6;
@@ -141,7 +141,7 @@ Deno.test("after the state has shrunk, both snapshots on disk are replaced, the 
   await bench.end(0);
   bench.appliedIndex = 8;
   bench.grow(999);
-  assertEquals(bench.taken, 2, "both are small already");
+  assertEquals(bench.taken, 2, "both snapshots on disk are already small");
 });
 
 Deno.test("snapshots do not overlap; when one completes, the next starts if it is due", async () => {
@@ -201,7 +201,7 @@ Deno.test("an error from the state machine in a snapshot after a pause stops the
   assertEquals([bench.taken, bench.failures.map(String)], [2, ["Error: the state is damaged"]]);
 });
 
-Deno.test("there is no pause once the log exceeds half its bound (four times the limit, or the size of the state)", async () => {
+Deno.test("there is no pause between snapshots once the log exceeds half its bound (four times the limit, or the size of the state)", async () => {
   for (const [snapshotBytes, urgentBytes] of [[0, 2_048], [9_000, 4_500]] as const) {
     const bench = new Bench();
     bench.grow(1_001);
@@ -243,7 +243,7 @@ Deno.test("a snapshot is expected to take as long as the last one, and at least 
   assertEquals(bench.snapshotter.expectedMs, 900);
 });
 
-Deno.test("a long stream yields to the event loop every five milliseconds", async () => {
+Deno.test("streaming a large snapshot yields to the event loop every five milliseconds", async () => {
   const bench = new Bench();
   bench.chunkCount = 20;
   bench.chunkMs = 1;
@@ -258,7 +258,7 @@ Deno.test("a long stream yields to the event loop every five milliseconds", asyn
   assert(turns >= 4, `${turns} turns`);
 });
 
-Deno.test("hold waits for the running snapshot, and no snapshot starts until the state is restored", async () => {
+Deno.test("hold() waits for the running snapshot, and no snapshot starts until the state is restored", async () => {
   const bench = new Bench();
   bench.grow(1_001);
   let isHeld = false;

@@ -1,5 +1,5 @@
 /**
- * Ticks from a clock that stalls.
+ * Tests the ticker, including with a clock that stalls.
  *
  * @module
  */
@@ -28,7 +28,7 @@ function started(): { readonly clock: ManualClock; readonly ticker: Ticker; read
   return { clock, ticker, ticks: () => ticks };
 }
 
-Deno.test("a second has forty ticks of 25 ms", async () => {
+Deno.test("a ticker with a 25 ms interval ticks forty times per second", async () => {
   const { clock, ticks } = started();
   await clock.advance(1_000);
   assertEquals(ticks(), 40);
@@ -88,7 +88,7 @@ Deno.test("any n ticks take at least (n - 3) * tickMs, which leases rely on (cor
   }
 });
 
-Deno.test("stop prevents further ticks, even in the middle of catching up", async () => {
+Deno.test("stop() prevents further ticks, even in the middle of catching up", async () => {
   const clock = new ManualClock();
   let ticks = 0;
   const ticker = busyTicker(clock, () => {

@@ -6,7 +6,7 @@
 import { assertEquals, assertNotEquals } from "@std/assert";
 import { digestOf } from "../../../raft/node/value_digest.ts";
 
-/** Factories of pairwise different values. */
+/** Factories for test values. No two factories return equal values. */
 const values: readonly (() => unknown)[] = [
   () => undefined,
   () => null,
@@ -66,7 +66,7 @@ Deno.test("equal values have equal digests, and different values have different 
   }
 });
 
-Deno.test("the order of properties and of the items of maps and sets does not count", () => {
+Deno.test("the order of properties and of the items of maps and sets does not affect the digest", () => {
   assertEquals(digestOf({ a: 1, b: [2] }), digestOf({ b: [2], a: 1 }));
   assertEquals(digestOf(new Map([["a", 1], ["b", 2]])), digestOf(new Map([["b", 2], ["a", 1]])));
   assertEquals(digestOf(new Set(["a", "b"])), digestOf(new Set(["b", "a"])));

@@ -15,14 +15,14 @@ Deno.test("address: valid addresses round-trip", () => {
   assertEquals(parseAddress("[::1]:7001"), { hostname: "::1", port: 7001 });
 });
 
-Deno.test("address: invalid addresses are refused with the expected format", () => {
+Deno.test("address: invalid addresses are refused with a message that shows the expected format", () => {
   const bad = ["", "7001", "host", "host:", ":7001", "host:65536", "host:1e3", "host:-1", "::1:7001", "[::1]", "a b:1"];
   for (const text of [...bad, "host:70010", "http://host:80", "host:7001 "]) {
     assertThrows(() => parseAddress(text), AddressError, `Cannot use the address "${text}": write HOST:PORT`);
   }
 });
 
-Deno.test("address: loopback", () => {
+Deno.test("address: isLoopback accepts only loopback hosts", () => {
   for (const host of ["localhost", "127.0.0.1", "127.8.8.8", "::1", "::ffff:127.0.0.1"]) assert(isLoopback(host), host);
   for (const host of ["0.0.0.0", "::", "10.0.0.1", "127.evil.com", "1270.0.1.1"]) assert(!isLoopback(host), host);
 });

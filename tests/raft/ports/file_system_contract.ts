@@ -15,7 +15,7 @@ export interface FileSystemFixture extends AsyncDisposable {
   readonly second: FileSystem;
 }
 
-/** Registers the suite under `name`; `create` returns a fixture without files. */
+/** Registers the suite under `name`. `create` must return a fixture with an empty directory. */
 export function fileSystemContract(name: string, create: () => Promise<FileSystemFixture>): void {
   const test = (what: string, run: (fixture: FileSystemFixture) => Promise<void>): void => {
     Deno.test(`${name}: ${what}`, async () => {
@@ -76,7 +76,7 @@ function contentTests(test: Register): void {
     file.close();
   });
 
-  test("bytes may be changed once their write has resolved", async ({ fileSystem }) => {
+  test("changing a buffer after its write has resolved does not affect the file", async ({ fileSystem }) => {
     const file = await fileSystem.open("one", { create: true });
     const bytes = pattern(100, 1);
     await file.write(0, bytes);
@@ -85,7 +85,7 @@ function contentTests(test: Register): void {
     file.close();
   });
 
-  test("a write past the end fills the gap with zeros; truncate shortens and extends", async ({ fileSystem }) => {
+  test("a write past the end fills the gap with zeros, and truncate() can shorten or extend a file", async ({ fileSystem }) => {
     const file = await fileSystem.open("one", { create: true });
     await file.write(8, new Uint8Array([1, 2, 3]));
     assertEquals(await file.read(0, 20), new Uint8Array([0, 0, 0, 0, 0, 0, 0, 0, 1, 2, 3]));
@@ -110,7 +110,7 @@ function nameTests(test: Register): void {
     again.close();
   });
 
-  test("names are listed in order; rename replaces, remove removes", async ({ fileSystem }) => {
+  test("list() sorts names, rename() replaces its target, and remove() deletes a file", async ({ fileSystem }) => {
     for (const [slot, file] of ["b", "c", "a"].entries()) {
       const opened = await fileSystem.open(file, { create: true });
       await opened.write(0, new Uint8Array([slot]));

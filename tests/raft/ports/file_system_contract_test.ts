@@ -1,5 +1,6 @@
 /**
- * Runs the file system contract on the real file system and on the crash-simulating one of the storage tests.
+ * Runs the file system contract on the real file system and on `CrashFileSystem`, which the storage tests use to
+ * simulate crashes.
  *
  * @module
  */

@@ -14,7 +14,7 @@ export interface NetworkHarness extends AsyncDisposable {
   readonly listenAddress: string;
   /** An address at which nothing ever listens. */
   readonly deadAddress: string;
-  /** Lets time pass until `condition` holds; rejects when it never does. */
+  /** Lets time pass until `condition` holds. Rejects if it never holds. */
   until(condition: () => boolean): Promise<void>;
 }
 
@@ -124,7 +124,7 @@ const checks: Record<string, Check> = {
     await hangUp(harness, near, far, listener);
   },
 
-  async "the handler may answer from within data"(harness) {
+  async "the handler may write from within its data callback"(harness) {
     const { near, far, listener } = await connect(harness);
     far.onData = (bytes) => far.socket.write(bytes.slice());
     near.socket.write(pattern(100_000));
@@ -162,7 +162,7 @@ const checks: Record<string, Check> = {
     listener.close();
   },
 
-  async "the handler may close the socket from within data"(harness) {
+  async "the handler may close the socket from within its data callback"(harness) {
     const { near, far, listener } = await connect(harness);
     far.onData = () => far.socket.close("no more");
     near.socket.write(pattern(10));
@@ -171,7 +171,7 @@ const checks: Record<string, Check> = {
     listener.close();
   },
 
-  async "a paused end receives nothing until it resumes, and then everything"(harness) {
+  async "a paused end receives nothing until it resumes, and then receives everything"(harness) {
     const { near, far, listener } = await connect(harness);
     far.socket.setPaused(true);
     near.socket.write(pattern(200_000));
@@ -203,8 +203,8 @@ const checks: Record<string, Check> = {
   async "isFinished is set only for the end whose peer closed the connection"(harness) {
     for (const flush of [false, true]) {
       const { near, far, listener } = await connect(harness);
-      // Make sure that the bytes that TLS sends after its handshake are read. Left unread, they would turn the close
-      // into a reset.
+      // Make sure that the bytes sent by TLS after its handshake have been read. Unread bytes would turn the close into
+      // a reset.
       far.socket.write(pattern(1));
       await harness.until(() => near.received.length === 1);
       near.socket.close("had enough", { flush });
@@ -298,7 +298,7 @@ const checks: Record<string, Check> = {
   },
 };
 
-/** Runs the suite on an implementation; `create` makes a fresh one for each test. */
+/** Runs the suite on an implementation. `create` makes a fresh harness for each test. */
 export function networkContract(name: string, create: () => NetworkHarness | Promise<NetworkHarness>): void {
   for (const [title, check] of Object.entries(checks)) {
     Deno.test(`${name}: ${title}`, async () => {

@@ -90,7 +90,7 @@ Deno.test("the deletion of an open directory is detected", () =>
     assertEquals(fileSystem.isDeleted(), true);
   }));
 
-Deno.test("an unwritable directory is reported as such", () =>
+Deno.test("opening an unwritable directory fails with an io error that names the directory", () =>
   withDirectory(async (parent) => {
     await Deno.writeTextFile(`${parent}/file`, "not a directory");
     const error = await assertRejects(
@@ -103,7 +103,7 @@ Deno.test("an unwritable directory is reported as such", () =>
 
 Deno.test("a directory is not mistaken for a copy when its file system starts to report creation times", () =>
   withDirectory(async (parent) => {
-    /** Like NFS before Linux 6.17: files have an inode number only. */
+    /** Behaves like NFS before Linux 6.17, where files have an inode number but no creation time. */
     class OlderFileSystem extends RealFileSystem {
       override async open(...args: Parameters<RealFileSystem["open"]>) {
         const file = await super.open(...args);
@@ -112,7 +112,7 @@ Deno.test("a directory is not mistaken for a copy when its file system starts to
     }
     const fileSystem = new OlderFileSystem(parent);
     const storage = await FileStorage.open({ ...owner, clock: realClock, fileSystem });
-    // Only the directory of a member can be a copy.
+    // The copy check applies only to the directory of a cluster member, so record a cluster id.
     await storage.meta.update(() => ({ clusterId: "k3" }));
     await storage[Symbol.asyncDispose]();
     await (await open(parent))[Symbol.asyncDispose]();

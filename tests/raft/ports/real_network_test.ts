@@ -7,8 +7,8 @@ import { networkContract } from "./network_contract.ts";
 import { until } from "../../support/until.ts";
 
 /**
- * Returns an address that no other process uses. Once closed, a system-assigned port could be reassigned to another
- * test, or to an outgoing connection that then connects to itself.
+ * Returns an address that no other process uses. A system-assigned port would not do. Once closed, it could be
+ * reassigned to another test, or to an outgoing connection that then connects to itself.
  */
 function freeAddress(): string {
   return `127.0.0.1:${freePorts(1)[0]}`;
@@ -75,7 +75,7 @@ for (
     for (let byte = 0; byte < 100; byte++) socket.write(Uint8Array.of(byte));
     assertEquals(socket.queuedBytes, 100);
     const buffer = new Uint8Array(1_000);
-    // One write of the sender is one segment on loopback, and so one read.
+    // On the loopback interface, each write becomes one TCP segment, and so arrives in one read.
     assertEquals(await raw.read(buffer), 100);
     assertEquals(buffer.subarray(0, 100), Uint8Array.from({ length: 100 }, (_, at) => at));
     await until(() => socket.queuedBytes === 0);
@@ -102,7 +102,7 @@ for (
     close();
   });
 
-  Deno.test(`${name}: the last bytes reach a client that is still sending`, async () => {
+  Deno.test(`${name}: close with flush delivers the last bytes even to a client that is still sending`, async () => {
     const { socket, raw, close } = await rawConnection(network);
     // Closing with unread input would normally make the kernel send a reset, which destroys the data in flight.
     const talk = (async () => {

@@ -18,11 +18,11 @@ const forms: Record<string, (text: string) => string | Uint8Array> = {
   "text in a code page": (text) => new Uint8Array([0xfc, 10, ...new TextEncoder().encode(text)]),
   "CRLF line endings": (text) => text.replaceAll("\n", "\r\n"),
   "indented lines": (text) => text.replace(/^/gm, "    "),
-  "UTF-16, as PowerShell writes it": utf16,
+  "PowerShell's UTF-16 encoding": utf16,
 };
 
 for (const [form, change] of Object.entries(forms)) {
-  Deno.test(`TLS files: read with ${form}`, async () => {
+  Deno.test(`TLS files: files with ${form} are read correctly`, async () => {
     const changed = { cert: `${files.cert}.2`, key: `${files.key}.2`, ca: `${files.ca}.2` };
     for (const name of ["cert", "key", "ca"] as const) {
       const content = change(await Deno.readTextFile(files[name]));

@@ -29,7 +29,7 @@ for (const [name, make] of Object.entries({ real: () => new DenoNetwork(), memor
   }));
 }
 
-/** Starts a listener that greets accepted clients, and sends the others the reason for their refusal. */
+/** Starts a listener that greets accepted clients, and sends refused clients the reason for the refusal. */
 async function listen(network: Network, files = certificates.of("node")) {
   const accepted: Socket[] = [];
   const refused: string[] = [];
@@ -173,7 +173,7 @@ for (const [who, prepare, complaint] of impostors) {
   });
 }
 
-Deno.test("tls: host names are matched as in etcd: addresses, names and one-level wildcards; 0.0.0.0 always matches", async () => {
+Deno.test("tls: as in etcd, a host matches by IP address, name or one-level wildcard, and 0.0.0.0 always matches", async () => {
   const names = "subjectAltName=DNS:*.balsa.default.svc,DNS:localhost,IP:10.0.0.1";
   await certificates.add({ name: "names", extensions: names });
   const network = new MemoryNetwork();

@@ -101,6 +101,9 @@ Deno.test("node --check: needs no more permissions than the node itself", async 
   assertEquals((await check("--data", `${directory}/data`)).code, 0);
   const { code, err } = await check("--data", `${directory}/data`, "--backups", `${directory}/backups`);
   assertEquals(code, 2);
-  assertStringIncludes(err, `--backups: Cannot write to ${directory}: Deno may not; start it with --allow-write=`);
+  assertStringIncludes(
+    err,
+    `--backups: Cannot write to ${directory}: Deno lacks the permission; start it with --allow-write=`,
+  );
   await Deno.remove(directory, { recursive: true });
 });

@@ -1,5 +1,6 @@
 /**
- * A cluster in one process: replicated journals in memory, with a clock that the test advances.
+ * An in-process cluster that replicates a {@link Journal}. It uses in-memory storage and a clock that the test
+ * advances.
  *
  * @module
  */
