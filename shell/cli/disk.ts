@@ -33,7 +33,7 @@ export const diskCommands: readonly Command<Output>[] = [
   {
     name: "disk inspect",
     arguments: "<directory:string>",
-    description: "Print the member, the records of its log, its snapshots and its sync marker.",
+    description: "Print the member's identity, log records, snapshots and sync marker.",
     options: [jsonOption],
     run: inspect,
   },
@@ -47,7 +47,7 @@ export const diskCommands: readonly Command<Output>[] = [
   {
     name: "disk adopt",
     arguments: "<directory:string>",
-    description: "Let a node start on a copied directory: the copy must be the newest, and the only one in use.",
+    description: "Allow a node to start on a copied directory. The copy must be the newest and the only one in use.",
     run: adopt,
   },
 ];
@@ -186,7 +186,7 @@ async function adopt(output: Output, _flags: Flags, [directory = ""]: readonly s
   const kept = `${directory} is now the directory of ${name}, up to entry ${lastIndex} of its log.`;
   output.result(
     others.length > 0
-      ? `${kept} Start ${name} on it, and never again on the one that it was copied from.`
+      ? `${kept} Start ${name} on it, and never use the original directory again.`
       : `${kept} It lists no other member, so ${name} is now a single-node cluster.\n${nextSteps(name, others)}`,
   );
   return exitOk;

@@ -89,7 +89,7 @@ export const mapReduceCommands: readonly Command<Output>[] = [
       ["--id <id:string>", "This coordinator's name, one of those in --peers", { required: true }],
       ["--listen <address:string>", "HOST:PORT to listen on", { required: true }],
       ["--peers <list:string>", "Address of each member: c1=HOST:PORT,c2=HOST:PORT,…", { required: true }],
-      ["--data <directory:string>", "Its data directory; created if missing", { required: true }],
+      ["--data <directory:string>", "Data directory; created if missing", { required: true }],
       clusterOption,
       ["--insecure", "Allow --listen on a non-loopback address without authentication"],
       ...serverOptionRows,

@@ -26,7 +26,7 @@ export const nodeCommand: Command<Output> = {
     ["--listen <address:string>", "HOST:PORT to listen on", { required: true }],
     ["--peers <list:string>", "The nodes of a new cluster, itself included: n1=HOST:PORT,n2=HOST:PORT,…"],
     ["--join <addresses:string>", "Instead of --peers: nodes of a running cluster, HOST:PORT,HOST:PORT,…"],
-    ["--data <directory:string>", "Its data directory; created if missing", { required: true }],
+    ["--data <directory:string>", "Data directory; created if missing", { required: true }],
     ["--cluster <name:string>", "The cluster's name", { default: defaultClusterName }],
     ...serverOptionRows,
     [

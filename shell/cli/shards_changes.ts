@@ -255,10 +255,10 @@ function refusalText(refusal: Exclude<ShardChange, { readonly kind: "changed" | 
     case "silentGroup":
       return `Cannot add group ${refusal.group}: ${refusal.problem}. Start its servers, or correct their addresses`;
     case "usedNumber":
-      return `Cannot add group ${refusal.group}: another group had that number, and its shards may be asked for yet. ` +
-        "Begin the new group with a number that was never used, and with empty directories";
+      return `Cannot add group ${refusal.group}: another group had that number, and its shards may still be requested. ` +
+        "Start the new group with a number that was never used, and with empty directories";
     case "givenUp":
-      return `Cannot add group ${refusal.group}: it was given up. Begin a new group on its machines, with a number ` +
+      return `Cannot add group ${refusal.group}: it was given up. Start a new group on its machines, with a number ` +
         "that was never used, and with empty directories";
     case "livingGroup":
       return `Cannot give up group ${refusal.group}: a majority of its servers is reachable. Remove it instead: ` +

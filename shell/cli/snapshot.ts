@@ -56,18 +56,18 @@ export const snapshotCommands: readonly Command<Output>[] = [
   {
     name: "snapshot export",
     arguments: "<file:string>",
-    description: "Print the keys of a backup as JSON Lines, which balsa import puts into a running cluster.",
+    description: "Print the keys of a backup as JSON Lines, for use with balsa import.",
     options: [prefixOption],
     run: exportKeys,
   },
   {
     name: "snapshot restore",
     arguments: "<file:string>",
-    description: "Create the data directory of a new cluster's first node; the others start with empty ones.",
+    description: "Create the data directory of a new cluster's first node. The other nodes start empty.",
     options: [
       ["--id <id:string>", "The node's name, the first of those in --peers", { required: true }],
       ["--peers <list:string>", "The nodes of the new cluster: n1=HOST:PORT,n2=HOST:PORT,…", { required: true }],
-      ["--data <directory:string>", "The node's data directory: a new or an empty one", { required: true }],
+      ["--data <directory:string>", "The node's data directory; must be new or empty", { required: true }],
       ["--cluster <name:string>", "The new cluster's name", { default: defaultClusterName }],
     ],
     run: restore,
@@ -78,7 +78,7 @@ export const snapshotCommands: readonly Command<Output>[] = [
 export const shardSnapshotCommands: readonly Command<Output>[] = [
   {
     name: "shards snapshot",
-    description: "Back up a sharded store, and start a new one from a backup, with any groups.",
+    description: "Back up a sharded store, or restore a backup onto any set of groups.",
     examples: [
       ["Save all shards", "balsa shards snapshot save --servers C1,C2,C3 backup"],
       [
@@ -104,7 +104,7 @@ export const shardSnapshotCommands: readonly Command<Output>[] = [
   {
     name: "shards snapshot export",
     arguments: "<file:string>",
-    description: "Print the keys of a backup as JSON Lines, which balsa shards import puts into a running store.",
+    description: "Print the keys of a backup as JSON Lines, for use with balsa shards import.",
     options: [prefixOption],
     run: exportShards,
   },
@@ -220,7 +220,7 @@ async function restore(output: Output, flags: Flags, [file = ""]: readonly strin
     ? ""
     : `, and ${
       others.join(", ")
-    } with EMPTY directories: they get everything from ${id}, which holds the only copy of new writes until then`;
+    } with EMPTY directories: they copy the data from ${id}. Until they have done so, only ${id} holds new writes`;
   output.result(
     `${dataDir} holds ${
       describe(backup.info)

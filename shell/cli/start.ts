@@ -26,7 +26,7 @@ export const startCommand: Command<Output> = {
   description: "Run three nodes on this machine and a shell; without a terminal, commands come from standard input.",
   options: [
     ["--data <directory:string>", "Where the nodes keep their data and logs", { default: "./balsa-data" }],
-    ["--port <port:integer>", "Port of the first node; free ones replace those in use", { default: 7001 }],
+    ["--port <port:integer>", "Port of the first node; busy ports are avoided", { default: 7001 }],
     timeoutOption,
   ],
   async run(output, flags) {
@@ -50,7 +50,7 @@ export const startCommand: Command<Output> = {
 /** The `shell` command. */
 export const shellCommand: Command<Output> = {
   name: "shell",
-  description: "A shell on a running cluster.",
+  description: "Open a shell connected to a running cluster.",
   options: targetOptions,
   run: async (output, flags) => await runShell(await readTarget(flags, output)),
 };

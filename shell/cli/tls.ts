@@ -1,3 +1,4 @@
+/**
  * tls init: uses `openssl` to create the certificates of a small cluster: a certificate authority, one certificate for
  * each node, and one certificate for clients.
  * docs/tls.md shows the same commands.

@@ -24,7 +24,7 @@ import { CommandFailed, didYouMean } from "../common/failure.ts";
 
 /** Known binary formats: their magic bytes, and advice for the user. */
 const binaryFormats: readonly (readonly [start: RegExp, what: string])[] = [
-  [/^.{4}.lbalsa-backup/s, "it is a backup: a new cluster starts from it; see: balsa snapshot restore"],
+  [/^.{4}.lbalsa-backup/s, "it is a backup. To start a new cluster from it, use balsa snapshot restore"],
   [
     /^SQLite format 3\0/,
     "it is an SQLite database, such as Deno.openKv creates; docs/deno_kv.md shows how to copy one",

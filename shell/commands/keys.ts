@@ -59,7 +59,7 @@ export const singleKeyCommands: readonly ShellCommand[] = [
     run(context, flags, [key = "", word]) {
       const lease = flags.integer("lease", 1);
       if (lease !== null && context.isSharded) {
-        throw new UsageError("Cannot use --lease: a sharded store has no such leases");
+        throw new UsageError("Cannot use --lease: a sharded store does not support this option");
       }
       const more = lease === null ? {} : { lease };
       return write(
@@ -87,7 +87,7 @@ export const singleKeyCommands: readonly ShellCommand[] = [
     name: "cas",
     arguments: "<key> <words...>",
     usage: "<key> <expected> <value>",
-    description: "Replace the value of a key if it is the expected one; fails if it is not",
+    description: "Replace a key's value if it equals the expected value; otherwise fail",
     options: [
       ["--absent", "Expect no value: cas --absent KEY VALUE"],
       ["--version <version:integer>", "Expect this version, 0 for a missing key: cas --version N KEY VALUE"],
@@ -117,11 +117,11 @@ export const singleKeyCommands: readonly ShellCommand[] = [
     description: "Print keys with their values, in order; a terminal shows as much of each as fits",
     options: [
       ["--prefix <prefix>", "Only keys with this prefix"],
-      ["--from <key>", "Only keys from this one on"],
-      ["--to <key>", "Only keys before this one"],
-      ["--limit <count:integer>", "Maximum number of keys; 100 on a terminal by default, elsewhere all"],
+      ["--from <key>", "Start at this key (inclusive)"],
+      ["--to <key>", "Stop before this key (exclusive)"],
+      ["--limit <count:integer>", "Maximum number of keys; default: 100 on a terminal, otherwise all"],
       ["--reverse", "In descending order"],
-      ["--keys", "Without the values"],
+      ["--keys", "Print only the keys"],
       ["--count", "Print only the number of keys"],
       ["--json", "Print JSON Lines"],
       wideOption,
@@ -135,7 +135,7 @@ export const singleKeyCommands: readonly ShellCommand[] = [
     options: [
       ["--prefix <prefix>", "Only keys with this prefix, grouped by what follows it"],
       ["--separators <characters>", 'A prefix ends with the first of these characters; "/:" by default'],
-      ["--limit <count:integer>", "Maximum number of prefixes; 20 on a terminal by default, elsewhere all"],
+      ["--limit <count:integer>", "Maximum number of prefixes; default: 20 on a terminal, otherwise all"],
       jsonOption,
     ],
     run: printSizes,
@@ -221,7 +221,7 @@ async function compareAndSet(context: ShellContext, flags: Flags, words: readonl
     throw new UsageError(
       count === 2
         ? "Missing argument: cas takes a key, the expected value and the new value"
-        : "cas takes key and new value here",
+        : "With --absent or --version, cas takes only a key and the new value",
     );
   }
   const value = rest.at(-1) ?? "";

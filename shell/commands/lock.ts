@@ -17,7 +17,7 @@ export const lockCommand: ShellCommand = {
   description: "Run a command while holding a lock, with the fencing token in BALSA_LOCK_TOKEN",
   options: [[
     "--lease <time:string>",
-    "Time after which others get the lock if this process dies; 10s by default",
+    "Time until the lock is released if this process dies; 10s by default",
   ]],
   run,
 };

@@ -70,7 +70,7 @@ export const memberCommands: readonly ShellCommand[] = [
     name: "member move",
     arguments: "<name> <address>",
     usage: "<name> <host:port>",
-    description: "Change the address of a member, which keeps its directory or starts with an empty one",
+    description: "Change a member's address; the member may keep its data or start with no data",
     run(context, _flags, [name = "", address = ""]) {
       const checked = [readName(name), readAddress("the address", address)] as const;
       return change(context, (members) => members.move(...checked));

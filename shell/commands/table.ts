@@ -58,7 +58,7 @@ export const promptCommands: readonly ShellCommand[] = [
     name: "help",
     arguments: "[command...]",
     usage: "[command]",
-    description: "Show this list, or one command",
+    description: "Show this list, or the help for one command",
     options: [wideOption],
     run: (context, flags, words) => printHelp(context, flags, words.length === 0 ? undefined : words.join(" ")),
   },

@@ -24,7 +24,7 @@ export const tokenCommands: readonly ShellCommand[] = [
     name: "token add",
     arguments: "<name>",
     usage: "<name> [--read] [--write] [--admin] [--prefix P]",
-    description: "Create a token with these rights and print it, once; the first one needs --admin",
+    description: "Create a token and print it only once; the first token must have --admin",
     options: [
       ["--read", "Allow reads"],
       ["--write", "Allow writes"],

@@ -14,7 +14,7 @@ export const transactionCommand: ShellCommand = {
   name: "txn",
   arguments: "<transaction>",
   usage: "<json>",
-  description: "Compare keys, then write atomically; prints the branch taken, then or else",
+  description: "Compare keys and write atomically; prints the branch taken (then/else)",
   options: [jsonOption],
   async run(context, flags, [text = ""]) {
     const transaction = readTransaction(text);

@@ -25,7 +25,7 @@ export const transferCommands: readonly ShellCommand[] = [
   {
     name: "import",
     arguments: "[file]",
-    description: "Put the keys and values of JSON Lines, from a file or standard input",
+    description: "Import keys and values as JSON Lines from a file or standard input",
     readsInput: true,
     run: importKeys,
   },

@@ -18,10 +18,10 @@ export const watchCommand: ShellCommand = {
   name: "watch",
   arguments: "[key]",
   usage: "[<key>] [--prefix P]",
-  description: "Print changes of a key, of the keys with a prefix, or of all, until Ctrl-C",
+  description: "Print changes to one key, to a prefix or to all keys, until Ctrl-C",
   options: [
     ["--prefix <prefix>", "Watch the keys with this prefix"],
-    ["--from <index:integer>", "Start with the change at this index of the log; by default with the next change"],
+    ["--from <index:integer>", "Start at this log index; by default, start with the next change"],
     ["--snapshot", "Print the current keys first, and again if the history does not reach back far enough"],
     ["--limit <count:integer>", "Stop after this many changes"],
     ["--json", "Print JSON Lines"],

@@ -79,7 +79,7 @@ export function readPeers(text: string): Record<string, string> {
     const id = part.slice(0, equals).trim();
     const address = part.slice(equals + 1).trim();
     if (part.trim() === "") {
-      complain("a peer is missing between two commas or at an end", "ID=HOST:PORT,ID=HOST:PORT,…");
+      complain("the list has an empty entry", "ID=HOST:PORT,ID=HOST:PORT,…");
     }
     if (equals === -1) complain(`"${part.trim()}" has no id`, `ID=HOST:PORT, such as n1=${part.trim()}`);
     if (id === "") complain(`"${part.trim()}" has no id before the =`, `ID=HOST:PORT, such as n1=${address}`);

@@ -56,7 +56,7 @@ const explanations: readonly (readonly [words: RegExp, explanation: string])[] =
   ],
   [
     /^(?:h|l|r|s|z|x)(?:set|get|getall|mset|push|pop|add|del|rem|range|card|len)$/,
-    "a value is a string; put JSON, or a key for each part",
+    "a value is a string; store JSON, or use a separate key for each part",
   ],
 ];
 
@@ -109,8 +109,7 @@ export function suggestionFor(name: string, [word = ""]: readonly string[] = [])
 /** Returns the error for a command that does not exist. */
 export function unknownCommand(name: string, known: Iterable<string>, words: readonly string[] = []): UsageError {
   // Text pasted from a web page can contain special spaces that do not separate words.
-  const suggestion =
-    (/\s/.test(name) ? ": it contains a space that is not an ordinary one" : suggestionFor(name, words)) ||
+  const suggestion = (/\s/.test(name) ? ": it contains a special space character" : suggestionFor(name, words)) ||
     didYouMean(name.toLowerCase(), known).replace(/^ /, "; ");
   return new UsageError(`Unknown command "${name}"${suggestion}`);
 }

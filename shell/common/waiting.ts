@@ -30,7 +30,7 @@ export function describeWaiting(state: ClientWaiting, reports: readonly ServerRe
   if (waiting !== undefined && up.every((report) => report.waiting !== "")) return { kind: "waiting", text: waiting };
   // A server that follows a leader is in a healthy cluster, even if this client cannot reach the leader.
   if (state.reason === "unreachable" && up.some((report) => report.leader !== null)) {
-    const next = "forward its port, too, or run this where all nodes can be reached";
+    const next = "forward the leader's port as well, or run this command where all nodes can be reached";
     return { kind: "unreachable", text: `Waiting for the leader: ${state.detail}; ${next}` };
   }
   const members = Math.max(...up.map((report) => report.peers.length + 1));

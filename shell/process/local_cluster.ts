@@ -55,7 +55,9 @@ function listenAnywhere(): Deno.TcpListener {
     const listener = tryListen(firstSearchedPort + position);
     if (listener !== null) return listener;
   }
-  throw new Error(`Cannot find a free port from ${firstSearchedPort} on: close programs that listen, or name a port`);
+  throw new Error(
+    `Cannot find a free port from ${firstSearchedPort} on: close programs that use these ports, or specify a port`,
+  );
 }
 
 /** Listens on a loopback port. Returns null if it is in use or reserved. */

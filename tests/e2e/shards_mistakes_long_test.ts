@@ -105,6 +105,6 @@ Deno.test("shards: wrong addresses, a group that dies while joining, a lost grou
   assertEquals(await valuesOf(keys.filter((key) => !kept.includes(key))), new Array(shardCount - kept.length).fill(""));
   const reused = await balsa("join", "2", addressOf(2));
   assertEquals(reused.code, 1);
-  assertStringIncludes(reused.err, "Begin a new group on its machines, with a number that was never used");
+  assertStringIncludes(reused.err, "Start a new group on its machines, with a number that was never used");
   assertStringIncludes((await balsa("status")).result, "all shards are where they belong");
 });

@@ -50,7 +50,7 @@ Deno.test("node --check: reports every problem with its line number and a remedy
   assertStringIncludes(notes, "DIR/n1.conf, line 6: Cannot read the certificate DIR/cert: there is no such file");
 });
 
-Deno.test("node --check: reports a running node, a different node name and an unresolvable host", async () => {
+Deno.test("node --check: accepts a node that is running, and rejects a different node name or an unresolvable host", async () => {
   const dataDir = await Deno.makeTempDir();
   const options = { id: "n1", listen: `127.0.0.1:${other}`, peers: { n1: `127.0.0.1:${other}` }, dataDir };
   await using _server = await KvServer.start({ ...options, onEvent: () => {} });

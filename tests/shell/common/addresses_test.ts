@@ -49,7 +49,7 @@ const badPeers: readonly (readonly [list: string, message: string])[] = [
   ["n1=a:1,n2=b", '"b" has no port; write n2=HOST:PORT, such as n2=127.0.0.1:7001'],
   ["n1=a:1,=b:2", '"=b:2" has no id before the ='],
   ["n1=a:1,n1=b:2", "n1 is named twice"],
-  ["n1=a:1,,n2=b:2", "a peer is missing"],
+  ["n1=a:1,,n2=b:2", "the list has an empty entry"],
   ["n1=a:0", "port 0 of n1 cannot be dialled"],
   [`${"x".repeat(65)}=a:1`, "is 65 characters long"],
 ];

@@ -86,7 +86,7 @@ Deno.test("if only the other nodes can reach the leader, the notice does not bla
   const far: ClientWaiting = { ...state, reason: "unreachable", server: "n2.inside:1", detail };
   assertEquals(
     describeWaiting(far, [{ ...follower("a:1"), leader: "n2" }]).text,
-    `Waiting for the leader: ${detail}; forward its port, too, or run this where all nodes can be reached`,
+    `Waiting for the leader: ${detail}; forward the leader's port as well, or run this command where all nodes can be reached`,
   );
   assertEquals(describeWaiting(far, [follower("a:1")]).kind, "minority");
 });

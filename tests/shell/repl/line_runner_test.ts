@@ -204,7 +204,7 @@ const foreignCommands: readonly (readonly [line: string, message: string])[] = [
   ["KEYS users:*", 'here it is "scan", as in: scan --prefix users:'],
   ["delete color", 'here it is "del"'],
   ["rm color", 'here it is "del"'],
-  ["hset user name Ada", "put JSON, or a key for each part"],
+  ["hset user name Ada", "store JSON, or use a separate key for each part"],
   ["expire color 60", "lease grant 60s"],
   ["endpoint status", 'here it is "status"'],
   ["get --prefix users", "scan --prefix"],
