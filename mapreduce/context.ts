@@ -20,7 +20,7 @@ export class StoppedError extends Error {
 export class Progress {
   /** The memory to pass to the other thread. */
   readonly memory: SharedArrayBuffer;
-  /** Steps, stop flag, and the file and line that are being mapped. */
+  /** Four shared cells: the step count, the stop flag, and the file and line that are being mapped. */
   readonly #cells: Uint32Array;
 
   /** Uses `memory` if it is given. */
@@ -35,7 +35,8 @@ export class Progress {
   }
 
   /**
-   * Counts a step: a pair, a value or a block that was read. Throws {@link StoppedError} if the task was asked to stop.
+   * Counts one step, such as processing a pair, a value or a block. Throws {@link StoppedError} if the task was asked
+   * to stop.
    */
   step(): void {
     this.#cells[0] = (this.#cells[0] ?? 0) + 1;
@@ -62,7 +63,7 @@ export class Progress {
 /** Names and sums of counters. */
 export type Counters = readonly (readonly [name: string, sum: number])[];
 
-/** Name of the counter of input files that are not valid UTF-8. */
+/** Name of the counter that counts input files with invalid UTF-8. */
 const invalidCounter = "input files with bytes that are not valid UTF-8";
 
 /** The context of one attempt at a task. */

@@ -38,7 +38,7 @@ export const coordinatorProtocol: Protocol<Command, CommandResult, CoordinatorQu
   answer: valueShape((status) => status, statusFrom),
 };
 
-/** Workers that were not heard from for this long are removed, in milliseconds of cluster time. */
+/** Time without contact, in milliseconds of cluster time, after which the coordinator forgets a worker. */
 const forgetWorkerMs = 60_000;
 
 const snapshotVersion = 2;
@@ -52,9 +52,9 @@ interface WorkerState {
 export class CoordinatorMachine implements ServedMachine<Command, CommandResult, CoordinatorQuery, MapReduceStatus> {
   /** See {@link coordinatorProtocol}. */
   readonly protocol: typeof coordinatorProtocol = coordinatorProtocol;
-  /** By name, in the order of submission. */
+  /** The jobs by name, in the order of submission. */
   #jobs = new Map<string, JobState>();
-  /** By name, the least recently heard from first. */
+  /** The workers by name. The worker that has been silent longest comes first. */
   #workers = new Map<string, WorkerState>();
   /** Cluster time of the last command. */
   #nowMs = 0;
@@ -209,8 +209,8 @@ function noted(isWanted: boolean): CommandResult {
 export type CoordinatorServer = Service<Command, CommandResult, CoordinatorQuery, MapReduceStatus>;
 
 /**
- * Rejects a job too large for a snapshot. This is checked before proposing, because the meaning of an entry must not
- * change.
+ * Rejects a job that is too large for a snapshot. The check runs before the command is proposed rather than when it is
+ * applied, because the effect of existing log entries must not change.
  */
 function validate(request: ServiceRequest<Command, CoordinatorQuery>): string | null {
   if (request.kind !== "execute" || (request.command.kind !== "batch" && request.command.kind !== "plain")) return null;
@@ -226,7 +226,7 @@ function validate(request: ServiceRequest<Command, CoordinatorQuery>): string | 
 
 /** Starts coordinators. */
 export const CoordinatorServer = {
-  /** Starts one; see {@link Service.start}. */
+  /** Starts a coordinator; see {@link Service.start}. */
   start: (options: ServiceOptions): Promise<CoordinatorServer> =>
     Service.start(new CoordinatorMachine(), options, { objection: validate }),
 };

@@ -20,7 +20,7 @@ import type { ServiceCallOptions, ServiceClientOptions } from "../raft/service/c
 export interface CoordinatorClientOptions extends Partial<Omit<ServiceClientOptions, "onWaiting">> {
   /** Cancels all calls when aborted. */
   readonly signal?: AbortSignal | undefined;
-  /** Called once when calls have waited for a while without an answer, with the reason. Must not throw. */
+  /** Called once, with the reason, when calls have waited for a while without an answer. It must not throw. */
   readonly onWaiting?: (problem: string) => void;
 }
 

@@ -4,7 +4,7 @@
  * @module
  */
 
-/** A job that is invalid or has failed; the message says why and what to change. */
+/** Thrown when a job is invalid or has failed. The message says why, and what to change. */
 export class JobError extends Error {
   /** Shown by `String(error)`. */
   override readonly name = "JobError";

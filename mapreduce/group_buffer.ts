@@ -13,13 +13,19 @@ import type { CombineFunction, JobContext, PartitionFunction } from "./job.ts";
 import type { Group } from "./run_file.ts";
 import { truncate } from "../raft/encoding/truncate.ts";
 
-/** Maximum length of a string that fits into a slot; each character must have a code from 1 to 255. */
+/** Maximum length of a string that can be packed into a slot. Each of its characters must have a code from 1 to 255. */
 const maxPackedLength = 12;
-/** 32-bit numbers per slot. */
+/** Size of a slot, in 32-bit integers. */
 const slotLength = 4;
-/** V8 copies slices shorter than this. A longer slice keeps the whole original string in memory. */
+/**
+ * Minimum length at which V8 represents a slice as a reference that keeps the whole original string in memory. Shorter
+ * slices are copied.
+ */
 const shortestSlice = 13;
-/** Slots of an empty table; a power of two. At least half of the slots are always free. */
+/**
+ * Initial number of slots. It must be a power of two. The table grows so that at least half of the slots are always
+ * free.
+ */
 const initialSlots = 4096;
 
 /**
@@ -131,7 +137,7 @@ const maxCombinedValues = 4096;
 const keyBytes = 100;
 /** Overhead of a value in bytes: its entries in the arrays and the string header. */
 const valueBytes = 32;
-/** All but the last distinct value of a key. */
+/** The earlier values of a key, with their repeat counts. The most recent value is stored separately. */
 interface Earlier {
   readonly values: string[];
   readonly times: number[];
@@ -179,7 +185,8 @@ export class GroupBuffer {
   drain(partition: PartitionFunction, reduces: number, write: (reduce: number, groups: Iterable<Group>) => void): void {
     const partitions: string[][] = Array.from({ length: reduces }, () => []);
     for (const key of this.#keys.strings()) partitions[partition(key, reduces)]?.push(key);
-    // Without a comparison function V8 compares the strings natively, also by code units, in less than half the time.
+    // Without a comparison function, V8 compares the strings natively. That gives the same code unit order in less than
+    // half the time.
     for (const [reduce, keys] of partitions.entries()) write(reduce, this.#groups(keys.sort()));
     this.#keys = new KeyTable();
     this.#values = [];
@@ -270,7 +277,10 @@ export function hashPartition(key: string, reduces: number): number {
   return (hash >>> 0) % reduces;
 }
 
-/** Returns the job's partition function with a check of its results, or {@link hashPartition} if it has none. */
+/**
+ * Returns the job's partition function, wrapped to validate its results. Returns {@link hashPartition} if the job has
+ * no partition function.
+ */
 export function checkedPartition(partition: PartitionFunction | null): PartitionFunction {
   if (partition === null) return hashPartition;
   return (key, reduces) => {

@@ -148,7 +148,7 @@ async function* inflated(source: CompressedBytes): AsyncGenerator<Uint8Array> {
 /** Feeds the decompressor until it reaches the end of the member, and puts back the unused bytes. */
 async function feed(inflate: InflateRaw, source: CompressedBytes): Promise<void> {
   for (let given = 0; !inflate.destroyed;) {
-    // The decompressor keeps its input for a while, so it gets copies.
+    // Copy the block, because the decompressor holds on to its input while the read buffer is reused.
     const block = source.some().slice();
     if (block.length === 0) break;
     given += block.length;

@@ -9,9 +9,9 @@
  * <output>/mr-out-<r>                      the same directory under its final name
  * ```
  *
- * Each attempt has its own directory, whose number the coordinator publishes once the attempt is complete. So no worker
- * reads a file that is being written, a late duplicate is harmless, and all output comes from complete attempts. The
- * output directory appears atomically, by one rename.
+ * Each attempt has its own directory, and the coordinator publishes the attempt's number only once the attempt is
+ * complete. So no worker reads a file that is being written, a late duplicate is harmless, and all output comes from
+ * complete attempts. The output directory appears atomically, by one rename.
  *
  * The work directory and the output directory must be on the same file system, which all workers share.
  *
@@ -21,7 +21,7 @@ import { JobError } from "./errors.ts";
 import { isGzip } from "./input_text.ts";
 import { maxMaps, openingBytes, tasksPerWorker, usualMapBytes } from "./limits.ts";
 
-/** The list of a map task's input files. */
+/** Returns the path of the file that lists a map task's input files. */
 function inputsPath(workDirectory: string, map: number): string {
   return `${workDirectory}/map-${map}`;
 }
@@ -31,7 +31,7 @@ export function mapDirectory(workDirectory: string, map: number, attempt: number
   return `${workDirectory}/map-${map}.${attempt}`;
 }
 
-/** The pairs of a map task for a reduce task. */
+/** Returns the path of the file with the pairs that a map task has produced for a reduce task. */
 export function runPath(workDirectory: string, map: number, attempt: number, reduce: number): string {
   return `${mapDirectory(workDirectory, map, attempt)}/reduce-${reduce}`;
 }
@@ -59,9 +59,9 @@ export function syncDirectory(path: string): void {
 
 /** An input file. */
 export interface InputFile {
-  /** Its path, as given; the job's code gets the same. */
+  /** The file's path, exactly as it was given. The job's code receives the path in this form. */
   readonly path: string;
-  /** Its uncompressed size in bytes. For gzip files this is modulo 4 GiB, because the format stores only 32 bits. */
+  /** The uncompressed size in bytes. For gzip files this is modulo 4 GiB, because the format stores only 32 bits. */
   readonly textBytes: number;
 }
 
@@ -83,8 +83,8 @@ export function examineInput(path: string): InputFile {
 }
 
 /**
- * Groups neighbouring files into map tasks: a few tasks of similar size for each worker, and more if those would be large. So a job
- * may have any number of files.
+ * Groups adjacent files into map tasks, so that a job may have any number of files. It creates a few tasks of similar
+ * size per worker, or more tasks if they would otherwise be large.
  */
 export function groupInputs(files: readonly InputFile[], workers: number): string[][] {
   const cost = ({ textBytes }: InputFile): number => textBytes + openingBytes;
@@ -122,7 +122,7 @@ export async function readInputs(workDirectory: string, map: number): Promise<re
   }
 }
 
-/** Formats a position in the input; "" for none. */
+/** Formats a position in the input. Returns "" if there is no current file. */
 export function placeName(file: string, line: number): string {
   return line === 0 ? file : `${file}, line ${line}`;
 }

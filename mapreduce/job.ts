@@ -24,7 +24,7 @@ import { createHash } from "node:crypto";
 
 /** A pair that a map function returns. */
 export interface KeyValue {
-  /** `reduce` is called once for all pairs of a key. */
+  /** The key. `reduce` is called once per key, with the values of all pairs that have this key. */
   readonly key: string;
   /** Any string. */
   readonly value: string;
@@ -42,8 +42,8 @@ export interface JobContext {
   /** The 1-based number of the line that `mapLine` was called with; 0 elsewhere. */
   readonly line: number;
   /**
-   * Adds `by` (default 1) to a counter: `context.count("lines without a date")`. The totals are shown when the job
-   * runs. Each task is counted once, however many attempts it took.
+   * Adds `by` (default 1) to a counter, as in `context.count("lines without a date")`. The totals are shown while the
+   * job runs. Each task is counted once, however many attempts it took.
    */
   count(name: string, by?: number): void;
 }
@@ -70,7 +70,10 @@ export type ReduceFunction = (
  */
 export type CombineFunction = (key: string, values: readonly string[], context: JobContext) => string;
 
-/** Returns the reduce task of a key: an integer with `0 <= result < reduces`, always the same for a key. */
+/**
+ * Returns the index of the reduce task for a key: an integer with `0 <= result < reduces`. It must always return the
+ * same index for the same key.
+ */
 export type PartitionFunction = (key: string, reduces: number) => number;
 
 /** A job's functions. It has either `mapLine` or `map`. */
@@ -81,9 +84,9 @@ export interface Job {
   readonly map: MapFunction | null;
   /** See {@link ReduceFunction}. */
   readonly reduce: ReduceFunction;
-  /** See {@link CombineFunction}; null for none. */
+  /** See {@link CombineFunction}. It is null if the job has no combine function. */
   readonly combine: CombineFunction | null;
-  /** See {@link PartitionFunction}; null for a hash of the key. */
+  /** See {@link PartitionFunction}. If it is null, keys are partitioned by their hash. */
   readonly partition: PartitionFunction | null;
 }
 
@@ -115,9 +118,9 @@ export function jobFromModule(module: Readonly<Record<string, unknown>>, where: 
 }
 
 /**
- * Imports the module at `url`; this is the only import whose specifier is not known in advance. Rejects with
- * {@link JobError} if the module cannot be loaded, is not a job, or does not match `hash`. A mismatch means that it was
- * edited after some tasks may have used the old code.
+ * Imports the module at `url`. This is the only import whose specifier is not known in advance. Rejects with
+ * {@link JobError} if the module cannot be loaded, is not a job, or does not match `hash`. A mismatch means that the
+ * module was edited after the job was submitted, so some tasks may have used the old code.
  */
 export async function loadJob(url: string, hash = ""): Promise<Job> {
   let module: Readonly<Record<string, unknown>>;
@@ -132,7 +135,7 @@ export async function loadJob(url: string, hash = ""): Promise<Job> {
   return jobFromModule(module, url);
 }
 
-/** Returns the hash of a module's file, without its imports; "" if it is not a local file. */
+/** Returns the hash of a module's own file, not including its imports. Returns "" if the module is not a local file. */
 export async function hashModule(url: string): Promise<string> {
   if (!url.startsWith("file:")) return "";
   try {

@@ -1,6 +1,6 @@
 /**
- * A job in the coordinator's state: its tasks, their order, and the outcomes of their attempts. Deterministic: the
- * caller passes the time.
+ * A job in the coordinator's state: its tasks, their order, and the outcomes of their attempts. The code is
+ * deterministic, because the caller passes in the time.
  *
  * Map tasks come first, then reduce tasks, then the one task that publishes the output. If a reduce task finds that a
  * map task's files are missing, that map task is executed again first.
@@ -44,15 +44,15 @@ class TaskState {
   attempts = 0;
   /** The worker that holds the lease on attempt {@link attempts}; "" for none. */
   worker = "";
-  /** When the lease expires, in cluster time; only valid with a worker. */
+  /** When the lease expires, in cluster time. It is only meaningful while a worker holds the lease. */
   leaseUntilMs = 0;
-  /** The winning attempt: 1 <= winner <= attempts, or 0 for none. */
+  /** The number of the winning attempt, from 1 to {@link attempts}. It is 0 while no attempt has completed. */
   winner = 0;
   /** Number of leases lost because the worker exited, went silent or was stuck. */
   losses = 0;
   /** Whether the task's counters were added to the job's. They are added once, even if a map task is executed again. */
   isCounted = false;
-  /** Attempts whose code has thrown, ascending. */
+  /** The numbers of the attempts in which the job's code has thrown, in ascending order. */
   readonly failed: number[] = [];
 
   /** Whether the result exists. */
@@ -113,8 +113,8 @@ class TaskState {
 const maxShownTasks = 64;
 
 /**
- * Returns how many parameters fit, along with the tasks, into the one CBOR value of {@link JobState.toCbor}; at least
- * 2,900.
+ * Returns the maximum number of parameters of a job, which is at least 2,900. The parameters and the tasks must fit
+ * together into the single CBOR value that {@link JobState.toCbor} returns.
  */
 export function maxParameters({ maps, reduces }: JobSpec): number {
   // A task takes 8 items plus its failed attempts; a counter or a parameter takes 3; 64 covers the other fields.
@@ -129,7 +129,7 @@ export class JobState {
   readonly #tasks: Readonly<Record<TaskKind, readonly TaskState[]>>;
   /** Why the job has failed; "" if it has not. */
   #failure = "";
-  /** The last problem of an attempt; "" if there was none. */
+  /** The most recent problem in any attempt, or "" if there has been no problem. */
   #problem = "";
   readonly #counters = new Map<string, number>();
 

@@ -33,8 +33,8 @@ export type ThreadReport =
   | { readonly kind: "stopped" };
 
 /**
- * How long a thread may take to confirm that it has stopped, in milliseconds. The process exits if it does not, so the
- * timeout must be long enough for a thread that is merely starved of CPU.
+ * Time allowed for a thread to confirm that it has stopped, in milliseconds. The process exits if the thread does not
+ * confirm in time, so the timeout must be long enough for a thread that is merely starved of CPU.
  */
 const stopTimeoutMs = 5000;
 
@@ -64,7 +64,7 @@ export class JobThread {
     this.#worker.postMessage(start, [port2]);
   }
 
-  /** Executes a task; one at a time. */
+  /** Executes a task. Only one task may run at a time. */
   execute(grant: TaskGrant): Promise<ThreadReport> {
     this.#report = Promise.withResolvers();
     this.#port.postMessage(grant);

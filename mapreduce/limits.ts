@@ -1,5 +1,5 @@
 /**
- * All limits of MapReduce and the relations between them, which a test asserts.
+ * All limits of MapReduce. A test checks that they are consistent with each other.
  *
  * @module
  */
@@ -7,18 +7,21 @@
 const mebibyte = 1024 * 1024;
 
 /**
- * Maximum map tasks per job; each may have any number of input files. Together with {@link maxReduces}, this makes a
- * job fit into one snapshot frame.
+ * Maximum number of map tasks per job. Each task may have any number of input files. Together with {@link maxReduces},
+ * this limit ensures that a job fits into one snapshot frame.
  */
 export const maxMaps = 4096;
 /** Maximum reduce tasks per job. */
 export const maxReduces = 1024;
 export { maxTextBytes } from "../raft/encoding/text.ts";
-/** Map tasks per worker if there are enough files, so that the workers finish at about the same time. */
+/**
+ * Target number of map tasks per worker, if there are enough files. Several tasks each let the workers finish at about
+ * the same time.
+ */
 export const tasksPerWorker = 4;
 /** Target input size, in bytes, of a map task that reads small files. */
 export const usualMapBytes = 32 * mebibyte;
-/** The cost of opening a file, in bytes read. */
+/** Estimated cost of opening a file, expressed as the number of bytes that could be read in the same time. */
 export const openingBytes = 16 * 1024;
 /** Maximum length of a job's description, so that it fits into a request and a log entry. */
 export const maxSpecCharacters = 400_000;
@@ -33,30 +36,43 @@ export const maxMessageCharacters = 4000;
 /** Maximum number of workers that the coordinator tracks. */
 export const maxWorkers = 1024;
 
-/** A task without progress for this long is given to another worker, in milliseconds of cluster time. */
+/**
+ * Default lease duration, in milliseconds of cluster time. A task that makes no progress for this long is reassigned to
+ * another worker.
+ */
 export const defaultLeaseMs = 10_000;
-/** The minimum lease, in milliseconds. It must outlast a few elections, or a leader change would expire every task. */
+/**
+ * Minimum lease duration, in milliseconds. It must outlast a few elections, because otherwise a leader change would
+ * expire every lease.
+ */
 export const minLeaseMs = 500;
 /**
  * Number of lease periods without progress after which an attempt is aborted. Until then, a slow attempt may still win.
  */
 export const stuckLeases = 3;
-/** A job fails once this many attempts at one task have failed or got stuck. */
+/** Maximum number of failed or stuck attempts at one task. The job fails when a task reaches this number. */
 export const maxFailures = 3;
 /**
- * A job fails once one task has lost this many workers: > {@link maxFailures}, because the job may not be the cause.
+ * Maximum number of workers that one task may lose. The job fails when a task reaches this number. This is higher than
+ * {@link maxFailures}, because a worker can die for reasons unrelated to the job.
  */
 export const maxLosses = 20;
 /** How long a worker without a task waits before it asks again, in milliseconds. */
 export const idlePollMs = 100;
 
-/** How many bytes a map task collects, approximately, before it writes them sorted. */
+/**
+ * Default size of a map task's buffer, in bytes. When the buffer reaches about this size, its pairs are sorted and
+ * written to disk.
+ */
 export const defaultBufferBytes = 32 * mebibyte;
 /** How many bytes of an input file are read at a time. */
 export const inputBlockBytes = 64 * 1024;
 /** Characters per block in a file of sorted pairs. A reader holds one block of each file in memory. */
 export const blockCharacters = 64 * 1024;
-/** Maximum size of a block in bytes. One large pair can exceed the usual size: > 3 * {@link maxPairCharacters}. */
+/**
+ * Maximum size of a block in bytes. One large pair can make a block exceed the usual size, so this must be more than
+ * three times {@link maxPairCharacters}.
+ */
 export const maxBlockBytes = 100 * mebibyte;
 /** Maximum combined length of a key and its value. */
 export const maxPairCharacters = 32 * mebibyte;

@@ -2,8 +2,8 @@
  * Executes a map task: reads its input files, calls the job's map function, and writes a sorted run for each reduce
  * task.
  *
- * Pairs are collected in memory. When there are too many, they are written sorted ("spilled"). At the end, the spills
- * of each reduce task are merged: an external sort.
+ * Pairs are collected in memory. When there are too many, they are sorted and written to disk ("spilled"). At the end,
+ * the spills for each reduce task are merged, as in an external sort.
  *
  * @module
  */
@@ -48,7 +48,7 @@ export async function runMapTask(grant: TaskGrant, files: readonly string[], too
   output.finish((reduce) => runPath(settings.workDirectory, id.index, id.attempt, reduce));
 }
 
-/** Calls the job's map function with a file or with each of its lines, and passes on all pairs. */
+/** Calls the job's map function with a file or with each of its lines, and passes all resulting pairs to `sink`. */
 export async function mapFile(
   { job, context, progress }: Pick<TaskTools, "job" | "context" | "progress">,
   inputDirectory: string,
@@ -75,7 +75,9 @@ export async function mapFile(
   }
 }
 
-/** Passes all pairs to `sink`. Returns null if it has finished, or a promise if the pairs must be awaited. */
+/**
+ * Passes all pairs to `sink`. Returns null if that completed synchronously, or a promise if the pairs must be awaited.
+ */
 function takePairs(pairs: KeyValues | Promise<KeyValues>, sink: PairSink): Promise<void> | null {
   if (pairs instanceof Promise || !isSynchronous(pairs)) return takeLater(pairs, sink);
   for (const pair of pairs) {

@@ -8,7 +8,7 @@ import type { Progress } from "./context.ts";
 import { maxMergeFiles } from "./limits.ts";
 import { type Group, RunReader, RunWriter } from "./run_file.ts";
 
-/** A run that is being read, and its position among the others. */
+/** A run that is being read, and its index in the list of runs. */
 interface Source {
   readonly reader: RunReader;
   readonly order: number;

@@ -2,7 +2,8 @@
  * MapReduce on Raft. Any number of worker processes execute a user's `map` and `reduce`. The coordinator that assigns
  * the tasks is a replicated state machine, so a job survives the loss of its leader.
  *
- * A job is a module; `job.ts` shows a complete one. `balsa mapreduce run` runs it. From code:
+ * A job is a module; `job.ts` has a complete example. Run a job with `balsa mapreduce run`, or from code as shown
+ * below.
  *
  * @example A coordinator, a worker and a job in one program
  * ```ts

@@ -100,7 +100,7 @@ export type JobSettings = {
   readonly moduleHash: string;
   /** The base directory of relative input paths. */
   readonly inputDirectory: string;
-  /** Number of reduce tasks, and so of output files: 1 <= reduces <= maxReduces. */
+  /** Number of reduce tasks, which is also the number of output files. It ranges from 1 to `maxReduces`. */
   readonly reduces: number;
   /** The directory of intermediate files; see `inputs.ts`. */
   readonly workDirectory: string;
@@ -108,13 +108,13 @@ export type JobSettings = {
   readonly outputDirectory: string;
   /** The job's parameters, as name-value pairs. */
   readonly parameters: readonly (readonly [string, string])[];
-  /** How long a task may show no progress, in milliseconds: >= minLeaseMs. */
+  /** Lease duration: how long a task may show no progress, in milliseconds. It must be at least `minLeaseMs`. */
   readonly leaseMs: number;
 };
 
 /** A job's description. The work directory has the list of input files of each map task; see `inputs.ts`. */
 export type JobSpec = JobSettings & {
-  /** Number of map tasks: 1 <= maps <= maxMaps. */
+  /** Number of map tasks, from 1 to `maxMaps`. */
   readonly maps: number;
 };
 
@@ -136,9 +136,12 @@ export type AttemptId = {
 export type Command =
   /** Runs a job. */
   | { readonly kind: "submit"; readonly spec: JobSpec }
-  /** Asks for a task, of `job` only unless that is null. */
+  /** Asks for a task. If `job` is not null, only tasks of that job are considered. */
   | { readonly kind: "claim"; readonly worker: string; readonly job: string | null }
-  /** Renews the lease. `isStuck` reports no progress for a whole lease period, so another worker may take the task. */
+  /**
+   * Renews the lease. `isStuck` means that the attempt has made no progress for a whole lease period, so another worker
+   * may take the task.
+   */
   | { readonly kind: "renew"; readonly id: AttemptId; readonly isStuck: boolean }
   /** The attempt is complete, with these counters. */
   | { readonly kind: "complete"; readonly id: AttemptId; readonly counters: Counters }
@@ -174,7 +177,7 @@ export type CommandResult =
   | { readonly kind: "wait" }
   /** No job is running, or the requested one has finished. */
   | { readonly kind: "noJob" }
-  /** `isWanted`: whether the attempt has won or may still win. */
+  /** The command was recorded. `isWanted` says whether the attempt has won or may still win. */
   | { readonly kind: "noted"; readonly isWanted: boolean };
 
 function attemptIdFrom(value: CborValue): AttemptId {
@@ -308,5 +311,5 @@ export function taskName({ task, index }: Pick<AttemptId, "task" | "index">): st
   return task === "publish" ? "the publish task" : `${task} task ${index}`;
 }
 
-/** See {@link maxFailures}. */
+/** {@link maxFailures} as a phrase for messages. */
 export const failuresText: string = maxFailures === 3 ? "three times" : `${maxFailures} times`;

@@ -3,7 +3,7 @@
  * name.
  *
  * The task is idempotent: any worker can restart it after any step, and several workers may execute it concurrently. So
- * a file that is not where a step expects it may have been moved already, or may be lost. The task succeeds only if one
+ * if a step does not find a file, the file may either have been moved already or be lost. The task succeeds only if one
  * directory holds all files.
  *
  * @module
@@ -28,7 +28,8 @@ export async function runPublishTask(grant: TaskGrant): Promise<void> {
       }
     }
   }
-  // A sandboxed worker may not open the parent. Journaling file systems also commit a rename when the renamed directory is synced.
+  // A sandboxed worker may lack permission to open the parent directory. In that case, sync the renamed directory,
+  // which also commits the rename on journaling file systems.
   const parent = dirname(outputDirectory);
   syncDirectory(
     Deno.permissions.querySync({ name: "read", path: parent }).state === "granted" ? parent : outputDirectory,

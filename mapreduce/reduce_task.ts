@@ -38,7 +38,7 @@ export async function runReduceTask(grant: TaskGrant, tools: TaskTools): Promise
   }
   output.finish();
   await Deno.rename(`${path}.part`, path);
-  // Unlike a map task, a complete reduce task is never executed again.
+  // The output must be durable, because a completed reduce task, unlike a map task, is never executed again.
   syncDirectory(directory);
   syncDirectory(settings.workDirectory);
   for (const run of few) if (run.startsWith(`${directory}/`)) await Deno.remove(run);

@@ -22,7 +22,7 @@ import { crc32 } from "node:zlib";
 import { JobError, MissingRunError } from "./errors.ts";
 import { blockCharacters, maxBlockBytes, maxPairCharacters } from "./limits.ts";
 
-/** Approximate maximum count of numbers in a block; bounds the memory for blocks of very short values. */
+/** Approximate limit on how many numbers a block holds. It bounds the memory used by blocks of very short values. */
 const blockNumbers = 16 * 1024;
 
 /** One or more values of a key. */
@@ -31,7 +31,7 @@ export interface Group {
   readonly key: string;
   /** The values, in their order. */
   readonly values: readonly string[];
-  /** The repeat count of each value: >= 1. */
+  /** The repeat count of each value, which is at least 1. */
   readonly times: readonly number[];
 }
 
@@ -143,7 +143,7 @@ export class RunReader implements Disposable {
   readonly #file: Deno.FsFile;
   readonly #decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
   readonly #payload = new ByteBuffer();
-  /** A view of the payload. */
+  /** The numbers of the current block. They share memory with the payload. */
   #numbers: Uint32Array<ArrayBuffer> = new Uint32Array();
   #nextNumber = 0;
   #text = "";
@@ -230,9 +230,14 @@ export class RunReader implements Disposable {
   }
 }
 
-/** Larger arrays are not kept, so that a single huge pair does not occupy memory until the end. */
+/**
+ * Maximum size of a buffer that is kept for reuse, so that a single huge pair does not occupy memory until the task
+ * ends.
+ */
 const maxKeptBytes = 1024 * 1024;
-/** Lengths are rounded up to a multiple of this, because blocks differ a little in length. */
+/**
+ * Allocation granularity. Buffer sizes are rounded up to a multiple of this, because blocks differ a little in length.
+ */
 const stepBytes = 32 * 1024;
 
 /**
@@ -242,7 +247,9 @@ const stepBytes = 32 * 1024;
 export class ByteBuffer {
   #bytes: Uint8Array<ArrayBuffer> = new Uint8Array();
 
-  /** Returns `length` bytes with arbitrary content. The bytes returned before must no longer be in use. */
+  /**
+   * Returns `length` bytes with arbitrary content. The bytes returned by the previous call must no longer be in use.
+   */
   take(length: number): Uint8Array<ArrayBuffer> {
     if (length > this.#bytes.length) {
       if (length > maxKeptBytes) return new Uint8Array(length);

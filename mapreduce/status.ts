@@ -27,27 +27,27 @@ export type RunningTask = {
 
 /** A job's status. */
 export type JobStatus = {
-  /** Its name. */
+  /** The job's name. */
   readonly job: string;
-  /** Its phase. */
+  /** The job's phase. */
   readonly phase: JobPhase;
-  /** Why it has failed; "" if it has not. */
+  /** Why the job has failed, or "" if it has not failed. */
   readonly message: string;
-  /** The last problem of an attempt at one of its tasks; "" if there was none. */
+  /** The most recent problem in any attempt, or "" if there has been no problem. */
   readonly problem: string;
-  /** The counters of complete tasks. */
+  /** The counters, summed over all completed tasks. */
   readonly counters: Counters;
   /** Number of map tasks. */
   readonly maps: number;
-  /** Number of completed map tasks: <= maps. */
+  /** Number of completed map tasks. */
   readonly mapsDone: number;
   /** Number of reduce tasks. */
   readonly reduces: number;
-  /** Number of completed reduce tasks: <= reduces. */
+  /** Number of completed reduce tasks. */
   readonly reducesDone: number;
   /** Total attempts so far, across all tasks. */
   readonly attempts: number;
-  /** Attempts that retried a task: < attempts. */
+  /** Number of attempts that were retries of a task. */
   readonly repeated: number;
   /** Attempts that were lost because their worker exited, went silent or was stuck. */
   readonly lost: number;
@@ -61,9 +61,9 @@ export type JobStatus = {
 export type WorkerStatus = {
   /** The worker's name. */
   readonly worker: string;
-  /** Cluster time since it was last heard from, in milliseconds. */
+  /** Time since the worker was last heard from, in milliseconds of cluster time. */
   readonly silentMs: number;
-  /** Tasks it has completed. */
+  /** Number of tasks that the worker has completed. */
   readonly completed: number;
 };
 

@@ -90,7 +90,7 @@ function serve(thread: TaskThread): void {
     thread.report({ kind: "exited", message: `the job's code has called Deno.exit(${code ?? ""})` });
     return exit(code);
   };
-  // Unhandled rejections and errors in the job's timers.
+  // Report unhandled rejections, and errors thrown in the job's timers, as failures of the task.
   globalThis.addEventListener("unhandledrejection", (event) => {
     event.preventDefault();
     thread.report({ kind: "fail", message: truncate(errorText(event.reason), maxMessageCharacters) });

@@ -50,27 +50,30 @@ import { commandPool, ServiceProtocol, type SessionCommand } from "../../raft/se
 export interface CopyName {
   /** The shard. */
   readonly shard: number;
-  /** The number of the configuration that took the shard from the copy's owner. */
+  /** The number of the configuration that took the shard away from the group that holds the copy. */
   readonly frozenAt: number;
 }
 
 /** The copy that a gained shard comes from. */
 export interface CopySource extends ShardCopy {
   /**
-   * The number of a configuration that the former owner must have before it sends or drops the copy: `frozenAt` for a
-   * regular copy, a greater one for a copy that replaces a lost one.
+   * The number of the configuration that the former owner must have applied before it sends or drops the copy. It
+   * equals `frozenAt` for a regular copy, and is greater for a copy that replaces a lost copy.
    */
   readonly since: number;
 }
 
-/** Returns whether the copy replaces a lost one. It may then be older than the lost data, or missing too. */
+/**
+ * Returns whether the copy replaces a lost copy. Such a replacement may be older than the lost data, or may be missing
+ * too.
+ */
 export function isReplacement({ since, frozenAt }: CopySource): boolean {
   return since > frozenAt;
 }
 
 /** A chunk of a copy. */
 export interface CopyChunk extends CopyName {
-  /** Its position in the copy, in bytes. */
+  /** The position of the chunk in the copy, in bytes. */
   readonly offset: number;
   /** The bytes: a part of the shard's snapshot. */
   readonly bytes: Uint8Array;
@@ -89,7 +92,10 @@ interface ShardCommand {
 /** A command of a group. */
 export type GroupCommand =
   | ShardCommand
-  /** The next configuration. With `isScoped`, new shards start at a time-based sequence number: invariant 4 of `store_identity.ts`. */
+  /**
+   * Applies the next configuration. With `isScoped`, new shards start at a time-based sequence number; see invariant 4
+   * of `store_identity.ts`.
+   */
   | { readonly kind: "configure"; readonly configuration: ShardConfiguration; readonly isScoped?: boolean }
   /** A chunk of a shard that the group is gaining. */
   | { readonly kind: "install"; readonly chunk: CopyChunk }
@@ -99,11 +105,14 @@ export type GroupCommand =
   | { readonly kind: "drop"; readonly since: number } & CopyName
   /** The former owner has dropped its copy. */
   | { readonly kind: "confirmed"; readonly group: GroupId } & CopyName
-  /** The copy to fetch was lost with a group that was given up: fetch `source` instead, or start without data if it is null. */
+  /**
+   * The copy to fetch was lost with a group that was given up. The group fetches `source` instead, or starts the shard
+   * empty if `source` is null.
+   */
   | { readonly kind: "replace"; readonly source: CopySource | null } & CopyName
-  /** The leader of this term has checked that the group has the newest configuration: the group may serve. */
+  /** Allows the group to serve. The leader of this term has checked that the group has the newest configuration. */
   | { readonly kind: "open"; readonly term: number; readonly quotaBytes: number }
-  /** From now on all shards of the group keep versions; see `Store.keepVersions`. */
+  /** From now on, all shards of the group keep key versions monotonic; see `Store.keepVersions`. */
   | { readonly kind: "versions"; readonly above: number }
   /**
    * The controller belongs to another store, or has a different configuration under the group's configuration number.
@@ -129,7 +138,7 @@ const scopedConfigureCode = 25;
 /** The first bytes of `[16, shard, …]`. */
 const shardHead = [0x83, shardCode] as const;
 
-/** Reused by all synchronous calls. */
+/** A writer that is shared by all encoding functions. This is safe because they are synchronous. */
 const sharedWriter = new CborWriter(4096);
 
 /** Returns whether a request or command for a shard starts at `offset`. */
@@ -138,7 +147,8 @@ export function isForShardAt(bytes: Uint8Array, offset: number): boolean {
 }
 
 /**
- * Returns the shard of such a request or command, and the offset of the inner request or command. Throws a CborError.
+ * Returns the shard number of a request or command for a shard, and the offset of the inner request or command. Throws
+ * a CborError if the bytes are invalid.
  */
 export function shardAt(bytes: Uint8Array, offset: number): { readonly shard: number; readonly begin: number } {
   const reader = new CborReader(bytes, offset + shardHead.length);

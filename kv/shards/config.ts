@@ -5,16 +5,16 @@
  * fixed in the first configuration. A change returns either a new configuration with the next number or the reason why
  * it was refused. Changes are deterministic: groups and shards are processed in numerical order.
  *
- * After a join, a leave or a rebalance the groups' shares differ by at most one shard, with as few moves as possible: groups
- * that had more shards before keep the extra ones. A move assigns a single shard, even if the shares become uneven; the next
- * change of the groups balances them again.
+ * After a join, a leave or a rebalance, the groups' shard counts differ by at most one. As few shards as possible are
+ * moved: the groups that had the most shards keep the extra ones. A move assigns a single shard, even if the counts
+ * become uneven. The next change to the set of groups balances them again.
  *
  * When the last group leaves, its shards have no owner, but the data stays where it was. Such a configuration remembers the
  * last owners, so that a group that joins later can fetch the shards.
  *
- * Group numbers are never reused. The configuration records the cluster id of every group that has ever joined; that id
- * is created along with the data directories. So a group that has left may rejoin, but a group with empty directories
- * needs a new number. A group that was given up can never rejoin.
+ * Group numbers are never reused. The configuration records the cluster id of every group that has ever joined, and
+ * that id is created along with the group's data directories. So a group that has left may rejoin, but a group whose
+ * servers start with empty data directories needs a new number. A group that was given up can never rejoin.
  *
  * The access tokens are part of the configuration too. So all groups have the same tokens, and a group that may have
  * missed a change does not start serving.
@@ -43,7 +43,7 @@ export type Groups = Readonly<Record<GroupId, readonly string[]>>;
 /** The owner of a shard that belongs to no group. */
 export const noGroup: GroupId = 0;
 
-/** The largest number of a group. */
+/** The largest valid group number. */
 export const maxGroupId = 2 ** 31;
 
 /**
@@ -70,13 +70,13 @@ export interface Placement {
   readonly groups: Groups;
 }
 
-/** A group that is or was in the configuration. */
+/** A current or former group of the store. */
 export interface KnownGroup {
-  /** The id of its cluster; empty if it joined without a check of its servers. */
+  /** The id of the group's cluster. It is empty if the group joined without its servers being checked. */
   readonly clusterId: string;
-  /** The addresses of its servers; if it has left, those that it had at that time. */
+  /** The addresses of the group's servers. For a group that has left, these are the addresses at the time it left. */
   readonly servers: readonly string[];
-  /** The number of the configuration that gave it up; 0 if none did. */
+  /** The number of the configuration that gave the group up, or 0 if the group was not given up. */
   readonly givenUpAt: number;
 }
 
@@ -88,13 +88,16 @@ export interface ShardConfiguration extends Placement {
   readonly store: string;
   /** All groups that have ever joined, including those in `groups`. */
   readonly known: Readonly<Record<GroupId, KnownGroup>>;
-  /** The access tokens; without any, all clients have all rights. */
+  /** The access tokens. If the list is empty, all clients have all rights. */
   readonly tokens: readonly KeptToken[];
-  /** In a configuration without groups, the last owner of each shard, or null if there never was one. Otherwise null. */
+  /**
+   * In a configuration without groups, this holds the last owner of each shard. It is null if the configuration has
+   * groups, or if no group has ever joined.
+   */
   readonly abandoned: readonly GroupId[] | null;
 }
 
-/** A copy of a shard that a group has lost. */
+/** The copy of a shard that a group keeps after the shard was reassigned. */
 export interface ShardCopy {
   /** The group that has the copy. */
   readonly group: GroupId;
@@ -112,7 +115,7 @@ export type ShardChange =
 
 /** Why a change is impossible. */
 export type ShardRefusal =
-  /** No group was given, or the configuration has none, or would have none. */
+  /** No group was given, or the configuration has no groups, or the change would leave it without groups. */
   | { readonly kind: "noGroups" }
   /** The group has already joined. */
   | { readonly kind: "alreadyJoined"; readonly group: GroupId }
@@ -126,15 +129,15 @@ export type ShardRefusal =
   | { readonly kind: "usedNumber"; readonly group: GroupId }
   /** The group was given up. */
   | { readonly kind: "givenUp"; readonly group: GroupId }
-  /** A majority of its servers does not answer, or is not ready. */
+  /** A majority of the group's servers are unreachable or not ready. */
   | { readonly kind: "silentGroup"; readonly group: GroupId; readonly problem: string }
   /** A server does not belong to the group, or the group belongs to another store. */
   | { readonly kind: "foreignGroup"; readonly group: GroupId; readonly problem: string }
-  /** The group cannot be given up, because a majority of its servers answers. */
+  /** The group cannot be given up, because a majority of its servers still answer. */
   | { readonly kind: "livingGroup"; readonly group: GroupId }
   /** There is no shard with that number. */
   | { readonly kind: "unknownShard"; readonly shard: number }
-  /** This change of the tokens is impossible. */
+  /** The requested change to the access tokens is invalid. */
   | { readonly kind: "invalidToken"; readonly problem: string };
 
 /** The message with which the controller and the groups refuse the token commands that ordinary clusters accept. */
@@ -184,7 +187,7 @@ export function isGivenUp({ known }: Pick<ShardConfiguration, "known">, group: G
   return (known[group]?.givenUpAt ?? 0) > 0;
 }
 
-/** Returns the number of the latest configuration that gave a group up; 0 for none. */
+/** Returns the number of the latest configuration that gave up a group, or 0 if no group was given up. */
 export function lastGivenUpAt({ known }: Pick<ShardConfiguration, "known">): number {
   return Math.max(0, ...Object.values(known).map(({ givenUpAt }) => givenUpAt));
 }
@@ -217,7 +220,7 @@ export function join(
   return next(configuration, balanced(configuration.shards, groups), { groups, known });
 }
 
-/** Removes groups; gives their shards to the others. */
+/** Removes groups, and gives their shards to the remaining groups. */
 export function leave(configuration: ShardConfiguration, leaving: readonly GroupId[]): ShardChange {
   if (leaving.length === 0) return { kind: "noGroups" };
   for (const group of leaving) {
@@ -249,7 +252,7 @@ export function move(configuration: ShardConfiguration, shard: number, group: Gr
   return next(configuration, configuration.shards.with(shard, group));
 }
 
-/** Balances the shares after moves. */
+/** Distributes the shards evenly again after manual moves. */
 export function rebalance(configuration: ShardConfiguration): ShardChange {
   if (Object.keys(configuration.groups).length === 0) return { kind: "noGroups" };
   const shards = balanced(configuration.shards, configuration.groups);
@@ -315,7 +318,10 @@ export function next(
   return { kind: "changed", configuration: { ...from, ...changes, number: from.number + 1, shards, abandoned } };
 }
 
-/** Maximum CBOR items of a configuration. Log entries and snapshots wrap it, and a CBOR value has at most 65,536. */
+/**
+ * Maximum number of CBOR items in a configuration. A CBOR value may have at most 65,536 items, and log entries and
+ * snapshots add their own items around the configuration.
+ */
 const maxConfigurationItems = 60_000;
 
 /**
@@ -379,8 +385,8 @@ function balanced(shards: readonly GroupId[], groups: Groups): readonly GroupId[
 //                isActive   whether the group is in the configuration; only then can it own shards
 //                givenUpAt  the number of the configuration that gave the group up; 0 for none
 //   tokens     the access tokens, as in a snapshot: [name, hash in hexadecimal, read, write, admin, prefix | null]
-//   abandoned  in a configuration without groups: the last owner of each shard, as in shards; null if there never was one.
-//              Otherwise null
+//   abandoned  in a configuration without groups, the last owner of each shard, encoded like `shards`;
+//              null if the configuration has groups, or if no group has ever joined
 // ```
 
 /** Encodes a configuration. */
@@ -428,7 +434,7 @@ function serversFrom(cbor: CborValue | undefined): readonly string[] {
   return arrayFrom(cbor, "a group's servers").map((server) => textFrom(server, "an address"));
 }
 
-/** Decodes the owner of each shard; each must be in `among`. */
+/** Decodes the owner of each shard. Every owner must be a key of `among`. */
 function ownersFrom(cbor: CborValue | undefined, among: Readonly<Record<GroupId, unknown>>): readonly GroupId[] {
   const shards = arrayFrom(cbor, "the shards").map((group) => groupFrom(group, noGroup));
   if (shards.length === 0 || shards.length > maxShardCount) {

@@ -1,5 +1,5 @@
 /**
- * Shared connections: one to each server for all callers in this program.
+ * A connection pool that opens one connection to each server and shares it among all callers.
  *
  * @module
  */
@@ -51,10 +51,10 @@ export type RequestFor = CborValue | ((version: number) => CborValue);
 export class Connections {
   readonly #options: ConnectionsOptions;
   readonly #closing = new AbortController();
-  /** By cluster and address, including those that are being opened. */
+  /** The connections, keyed by cluster name and address. This includes connections that are still being opened. */
   readonly #connections = new Map<string, Promise<SharedConnection>>();
 
-  /** Opens no connection before the first request. */
+  /** Creates the pool. Connections are opened on first use. */
   constructor(options: ConnectionsOptions) {
     this.#options = options;
   }

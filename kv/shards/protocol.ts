@@ -1,13 +1,15 @@
 /**
  * The protocol of a sharded store. This comment, `kv/protocol.ts` and the files that it refers to are enough to write a
- * client in any language. A group speaks the protocol of a cluster, except that each request names a shard.
+ * client in any language. A group uses the same protocol as an unsharded cluster, except that each request names a
+ * shard.
  *
- * **Clusters.** The controller is the cluster `shard-controller`, group 7 is the cluster `shard-group-7`. A client sends the
- * name in the handshake, so that a server of another cluster at the same address refuses it.
+ * **Clusters.** The controller's cluster is named `shard-controller`, and the cluster of group 7 is named
+ * `shard-group-7`. A client sends the name in the handshake, so that a server of another cluster at the same address
+ * refuses the connection.
  *
- * **The owners of the shards** are in configurations, which the controller stores under ordinary keys. The value of the key
- * `shards/latest` is the number of the newest one, as a decimal string; the key is missing while there is no sharded
- * store. The value of the key `shards/NUMBER` is a byte string with one CBOR item:
+ * **The owners of the shards** are recorded in configurations, which the controller stores under ordinary keys. The
+ * value of the key `shards/latest` is the number of the newest configuration, as a decimal string. That key is missing
+ * until the sharded store has been created. The value of the key `shards/NUMBER` is a byte string with one CBOR item:
  *
  * ```text
  * configuration = [number, store, [owner, …], [group, …], tokens, abandoned]
@@ -15,25 +17,30 @@
  *   group  [number, [address, …], clusterId, isActive, givenUpAt]: the addresses of its servers, HOST:PORT
  * ```
  *
- * A client needs only these parts; `config.ts` describes the rest. A configuration never changes, and all have
- * the same number of shards. The controller accepts only writes of the next configuration (`shards/controller/state.ts`).
+ * A client needs only these parts; `config.ts` describes the rest. A configuration never changes, and all
+ * configurations have the same number of shards. The controller accepts only writes of the next configuration
+ * (`shards/controller/state.ts`).
  *
- * **The shard of a key** is `hash(key) mod number of shards`. The hash is FNV-1a with 32 bits, over the key's UTF-16 code
- * units instead of bytes: start with 2166136261; for each unit, exclusive-or with the unit, then multiply by 16777619 modulo
- * 2^32. With 256 shards, "color" belongs to shard 88 and "é" to shard 68. All keys of a request must belong to the shard
- * that it names, including both keys of a rename and all keys of a transaction. The shard of a lock is that of its name. For
- * ranges, counts and watches of a prefix, the client asks every shard and merges the answers.
+ * **The shard of a key** is `hash(key) mod number of shards`. The hash is 32-bit FNV-1a, computed over the key's UTF-16
+ * code units instead of bytes. Start with 2166136261. For each code unit, XOR the hash with the unit, then multiply it
+ * by 16777619 modulo 2^32. With 256 shards, "color" belongs to shard 88 and "é" to shard 68. All keys of a request must
+ * belong to the shard that the request names, including both keys of a rename and all keys of a transaction. A lock
+ * belongs to the shard of its name. For ranges, counts and watches of a prefix, the client asks every shard and merges
+ * the answers.
  *
- * **A call** is a request for one shard, sent to the leader of the group that owns it. The reply `[1, …]` names the leader,
- * as in any cluster. The reply `[9, number]` means that the group does not serve the shard, as of that configuration: read
- * the newest configuration, and send the same bytes to the shard's owner. That group may still be fetching the shard, and
- * then answers 9 too. Sessions and leases belong to a shard and move with it: open a session at each shard that you write
- * to, and keep using it with its serial numbers wherever the shard is. The index in an answer grows by one with each command
- * that the shard executes, in any group; it starts at a large number. All of these are valid in one store only: see
- * `store_identity.ts` for what a client must do when `store` changes.
+ * **A call** is a request for one shard, sent to the leader of the group that owns the shard. The reply `[1, …]` names
+ * the leader, as in any cluster. The reply `[9, number]` means that the group does not serve the shard as of the
+ * configuration with that number. The client must then read the newest configuration, and send the same bytes to the
+ * shard's owner. If the owner is still fetching the shard, it also replies with code 9.
  *
- * **A watch** continues at the new owner with the same index. First ask the former owner until it answers 9: the new owner
- * does not have the earlier changes, and answers `[6, firstIndex]` to a client that has not seen all of them.
+ * Sessions and leases belong to a shard and move with it. Open a session for each shard that you write to, and keep
+ * using that session and its serial numbers when the shard moves. The index in an answer starts at a large number, and
+ * grows by one with each command that the shard executes, in whichever group. Sessions, leases and indexes are valid in
+ * one store only. See `store_identity.ts` for what a client must do when `store` changes.
+ *
+ * **A watch** continues at the new owner with the same index. First keep asking the former owner until it replies with
+ * code 9. This is necessary because the new owner does not have the earlier changes, and answers `[6, firstIndex]` to a
+ * client that has not seen all of them.
  *
  * The requests to a group's server:
  *
@@ -49,20 +56,20 @@
  * source = [group, frozenAt, since]            the copy of the shard that configuration frozenAt has taken from the group
  *
  * reply = as for a cluster, and
- *       | [0, frozenAt, offset, bytes, isLast] to fetch
- *       | [65, reason]                         to fetch: "behind", "coming", "givenUp", "gone" or "another", see CopyFailure
- *       | [0]                                  to drop: the copy is gone
+ *       | [0, frozenAt, offset, bytes, isLast] reply to fetch
+ *       | [65, reason]                         reply to fetch: "behind", "coming", "givenUp", "gone" or "another", see CopyFailure
+ *       | [0]                                  reply to drop: the copy is gone
  *       | [0, [group, id, clusterId, store, role, isServing, problem, number, obligations, logBytes, snapshotBytes,
  *              [[shard, state, keys, bytes, peer, frozenAt], …]]]
- *                                              to groupStatus, see GroupStatus
+ *                                              reply to groupStatus, see GroupStatus
  * ```
  *
- * Clients need the first two; groups send each other the next three; the last one is for backups.
+ * Clients need only the first two requests. Groups send each other fetch, drop and groupStatus. Backups use view.
  *
  * A server refuses a source that names a group other than its own. `since` is the number of the configuration that
- * requires the requesting group to fetch that copy; the group with the copy must have applied that configuration too.
- * Any of its servers that has done so can answer a fetch, because a copy never changes. Fetch a copy from offset 0, and
- * each chunk from the end of the previous one; all servers return the same bytes.
+ * requires the requesting group to fetch that copy. The group that holds the copy must have applied that configuration
+ * too. Any of its servers that has done so can answer a fetch, because a copy never changes. Request the first chunk at
+ * offset 0, and each further chunk at the end of the previous one. All servers return the same bytes.
  *
  * @module
  */
@@ -147,7 +154,7 @@ export interface ShardStatus {
   readonly keys: number;
   /** Bytes of keys and values; for a shard that is still being fetched, the bytes that have arrived. */
   readonly bytes: number;
-  /** The former owner of a gained shard, the next owner of a lost one; 0 for none. */
+  /** For a shard that is being gained, its former owner. For a lost shard, its next owner. 0 means no group. */
   readonly peer: GroupId;
   /** The number of the configuration that took the shard from the copy's owner; 0 for a served shard. */
   readonly frozenAt: number;
@@ -159,15 +166,21 @@ export interface GroupStatus {
   readonly group: GroupId;
   /** The server's name. */
   readonly id: string;
-  /** The id of its cluster; empty while it has none. */
+  /** The id of the server's cluster. It is empty until the server belongs to a cluster. */
   readonly clusterId: string;
-  /** The sharded store that it belongs to; empty before the first configuration. */
+  /** The id of the sharded store that the group belongs to. It is empty before the first configuration. */
   readonly store: string;
   /** "leader" or another role. */
   readonly role: string;
-  /** Whether the server leads the group and the group serves. It has then applied all entries committed before its term. */
+  /**
+   * Whether this server is the group's leader and the group is serving. If so, the server has applied all entries
+   * committed before its term.
+   */
   readonly isServing: boolean;
-  /** Why the group cannot follow the controller, for operators; empty if it can, and on followers. */
+  /**
+   * Why the group cannot follow the controller, as a message for operators. It is empty if there is no problem, and
+   * always empty on followers.
+   */
   readonly problem: string;
   /** The number of the group's configuration. */
   readonly number: number;
@@ -177,7 +190,7 @@ export interface GroupStatus {
   readonly logBytes: number;
   /** Bytes of the newest snapshot. */
   readonly snapshotBytes: number;
-  /** Shards by number. */
+  /** The status of each shard, sorted by shard number. */
   readonly shards: readonly ShardStatus[];
 }
 
@@ -185,7 +198,7 @@ const dropCode = 19;
 const fetchCode = 21;
 const groupStatusCode = 22;
 const viewCode = 23;
-/** A cluster's request for a view. */
+/** The code of a view request in the protocol of an unsharded cluster. */
 const clusterViewCode = 5;
 
 const notGivenCode = 65;
@@ -277,7 +290,7 @@ export function dropToCbor(shard: number, source: CopySource): CborValue {
 /** The request for a group's status. */
 export const groupStatusRequest: CborValue = [groupStatusCode];
 
-/** Returns the request for the next chunk of a view of the group; 0 for a new view. */
+/** Returns the request for the next chunk of a view of the group. Pass 0 to start a new view. */
 export function groupViewRequest(view: number): CborValue {
   return [viewCode, view];
 }
@@ -292,7 +305,10 @@ export function notGivenReply(reason: CopyFailure): CborValue {
   return [notGivenCode, reason];
 }
 
-/** Decodes the reply to a fetch of `shard`: the chunk, or why there is none; null for any other reply. */
+/**
+ * Decodes the reply to a fetch of `shard`. Returns the chunk, or the reason why it was not sent, or null for any other
+ * reply.
+ */
 export function chunkFromReply(shard: number, reply: CborValue): CopyChunk | CopyFailure | null {
   const items = arrayFrom(reply, "a reply");
   if (items[0] === notGivenCode) return copyFailures.find((reason) => reason === items[1]) ?? null;
@@ -306,7 +322,10 @@ export function isDone(reply: CborValue): boolean {
   return arrayFrom(reply, "a reply")[0] === 0;
 }
 
-/** Maximum rows of a status: each is an array of six items, and the rest of the reply needs a few. */
+/**
+ * Maximum number of shard rows in a status reply. Each row takes seven CBOR items (an array and its six elements), and
+ * a few items are reserved for the rest of the reply.
+ */
 const maxStatusRows = Math.floor(maxItems / 7) - 8;
 
 /**

@@ -7,18 +7,19 @@
  * backup. The invariants:
  *
  * 1. **A group follows one store.** If its controller's addresses lead to another store, it stops serving and reports
- *    why. It resumes when its own controller is back. A controller that is unreachable, empty or restored changes
- *    nothing (`shards/server/configuration_watch.ts`).
+ *    why. It resumes when its own controller is back. A controller that is merely unreachable, empty or restored does
+ *    not count as another store (`shards/server/configuration_watch.ts`).
  * 2. **A group is identified by its cluster id**, not by its number and address. Clients and other groups send nothing
  *    to a server whose cluster differs from the one in the configuration (`connections.ts`).
  * 3. **A restored store names the stores that it continues.** A client that reaches several related stores uses the one
  *    that was restored last, and never goes back (`shards/client/controller_choice.ts`).
  * 4. **Two stores do not issue the same number.** A new or restored shard starts at a sequence number that grows with
  *    the wall clock. This protects clients that do not compare stores. It assumes that the clock has not gone
- *    backwards, and that the earlier shard averaged fewer commands than {@link numbersPerMs} allows. Even otherwise, a
- *    collision requires two clients with exactly the same number.
- * 5. **A client carries state only into a store that continues its own**, where the sessions, locks and leases of the
- *    backup exist. In any other store it discards its state (`shards/client/clerk.ts`).
+ *    backwards, and that the earlier shard averaged fewer commands than {@link numbersPerMs} allows. Even if these
+ *    assumptions fail, a collision requires two clients with exactly the same number.
+ * 5. **A client keeps its state only when it switches to a store that continues its previous store**, because the
+ *    sessions, locks and leases of the backup exist there. With any other store, the client discards its state
+ *    (`shards/client/clerk.ts`).
  *
  * Earlier releases treat a store's id as an opaque string, so the lineage is encoded in it:
  *
@@ -31,7 +32,10 @@
  */
 import type { Clock, Random } from "../../raft/ports/clock.ts";
 
-/** Maximum number of former stores in an id, which is part of every configuration. */
+/**
+ * Maximum number of former stores that a store id lists. The list is bounded because the id is part of every
+ * configuration.
+ */
 const maxFormerStores = 16;
 
 /** Returns the id of a new store. `former` is the id of the store whose backup it is restored from. */
@@ -64,7 +68,10 @@ export function continues(store: string, former: string): boolean {
   return namesIn(store).includes(storeNameOf(former), 1);
 }
 
-/** Returns whether clients must prefer `store` to `other`: it continues `other`, or was restored later from a common ancestor. */
+/**
+ * Returns whether clients must prefer `store` to `other`. That is the case if `store` continues `other`, or if both
+ * have a common ancestor and `store` was restored later.
+ */
 export function supersedes(store: string, other: string): boolean {
   if (continues(store, other)) return true;
   const otherNames = namesIn(other);
@@ -73,7 +80,7 @@ export function supersedes(store: string, other: string): boolean {
   return laterMs === 0 ? store > other : laterMs > 0;
 }
 
-// Sequence numbers. The formulas are replicated: they must never change.
+// Sequence numbers. The formulas below determine replicated state, so they must never change.
 
 /** The first cluster version in which a new shard starts at {@link firstShardSequence}; see `raft/core/version.ts`. */
 export const scopedShardsSince = 7;
@@ -81,16 +88,20 @@ export const scopedShardsSince = 7;
 /** 2020-01-01T00:00:00Z. */
 const epochMs = 1_577_836_800_000;
 
-/** Times and ages are taken modulo these, about 70 and 4 years, so that a clock that is far off cannot exhaust the numbers. */
+/**
+ * Periods of about 70 years and 4 years. Times and ages are taken modulo these periods, so that a badly wrong clock
+ * cannot exhaust the sequence numbers.
+ */
 const periodMs = 2 ** 41;
 const agePeriodMs = 2 ** 37;
 
-/** The minimum count of numbers that a restored shard skips, regardless of the clocks. */
+/** Minimum number of sequence numbers that a restored shard skips, regardless of the clocks. */
 const minRestoreSkip = 2 ** 38;
 
 /**
- * Returns how many numbers a shard gets for each millisecond. The index of a page is the sum over all shards and must stay below
- * 2^53, so all shards share 4096 numbers. The cap of 16 ensures that `HostedShard.skipNumbers` skips past all of them.
+ * Returns how many sequence numbers a shard gets for each millisecond. The index of a page is the sum over all shards
+ * and must stay below 2^53, so all shards together get 4096 numbers per millisecond. The cap of 16 ensures that
+ * `HostedShard.skipNumbers` skips past every number that the shard has issued.
  */
 function numbersPerMs(shardCount: number): number {
   return Math.max(1, Math.min(16, Math.floor(4096 / shardCount)));
@@ -107,8 +118,8 @@ export function firstShardSequence(shardCount: number, clusterTimeMs: number): n
 
 /**
  * Returns the sequence number at which a shard resumes when a backup taken at `backupTimeMs` is restored into `store`.
- * It is also above the first number of a new shard. It depends on the store's id rather than the current time, because
- * an interrupted restore must serve the same bytes again.
+ * The result is also greater than the first sequence number of a new shard. It depends on the store's id rather than
+ * the current time, because an interrupted restore must serve the same bytes again.
  */
 export function restoredSequence(store: string, shardCount: number, sequence: number, backupTimeMs: number): number {
   const startMs = startTimeOf(store) ?? backupTimeMs;

@@ -5,7 +5,10 @@
  */
 import type { JobContext, KeyValue } from "../job.ts";
 
-/** Yields each matching line with its file and number. Numbers have a fixed width, so that they sort. */
+/**
+ * Yields each matching line, keyed by file name and line number. Line numbers are zero-padded, so that they sort
+ * correctly.
+ */
 export function* map(filename: string, contents: string, { parameters }: JobContext): Iterable<KeyValue> {
   const { pattern } = parameters;
   if (pattern === undefined) throw new Error("Cannot search: add --parameter pattern=…");

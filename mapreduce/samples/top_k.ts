@@ -14,7 +14,7 @@ export function* map(_filename: string, contents: string): Iterable<KeyValue> {
   for (const [word, count] of counts) yield { key: "top", value: `${word} ${count}` };
 }
 
-/** Sums the counts and returns the highest. Equally frequent words are in alphabetical order. */
+/** Sums the counts and returns the k most frequent words. Equally frequent words are in alphabetical order. */
 export function reduce(_key: string, values: Iterable<string>, { parameters }: JobContext): string {
   const counts = new Map<string, number>();
   for (const value of values) {

@@ -1,15 +1,15 @@
 /**
- * Backups of a sharded store: saves the shards of all groups to one file, and restores that file into a new store with
- * any groups.
+ * Backups of a sharded store. A backup saves the shards of all groups to one file. That file can be restored into a new
+ * store, whose groups need not match the original ones.
  *
  * **The file** has the same format as a cluster's backup (`raft/admin/backup.ts`). It contains the snapshot of an
  * imaginary group that serves all shards (`shards/machine/snapshot.ts`), so each shard is complete: keys, versions,
  * leases, locks and client sessions. The snapshot's configuration holds the number of shards and the access tokens.
  *
- * **Consistency.** Each group contributes its shards as of one point in time after the backup started; that point
- * differs between groups. Shards may move during the backup. Only a group that serves a shard has all of its
- * acknowledged writes, and no two groups serve it at the same time. So each shard is taken from the first group that is
- * seen serving it, and the groups of the newest configuration are polled until no shard is missing.
+ * **Consistency.** Each group's shards are saved as of one point in time after the backup started. That point differs
+ * between groups, and shards may move during the backup. Only a group that serves a shard has all of the shard's
+ * acknowledged writes, and no two groups serve a shard at the same time. So each shard is taken from the first group
+ * that is seen serving it, and the groups of the newest configuration are polled until no shard is missing.
  *
  * **Restore.** The backup acts as the first group of the new store, {@link backupGroup}. It serves no clients, and
  * hands its shards over to the joining groups like any group that leaves. The joining groups therefore need no special
@@ -77,7 +77,7 @@ import { refusalToCbor } from "../../../raft/service/replies.ts";
 import { FetchError, fetchView } from "../../../raft/service/views.ts";
 import type { Caller } from "../../../raft/wire/rpc_server.ts";
 
-/** How long a backup waits for moving shards without any progress, in milliseconds. */
+/** Time without progress, in milliseconds, after which a backup stops waiting for shards that are moving. */
 const stallTimeoutMs = 30_000;
 
 /** Interval between two polls of the groups, in milliseconds. */
@@ -178,9 +178,9 @@ async function viewOf(
   }
 }
 
-/** A backup of a sharded store whose checksum is correct and that contains all shards. */
+/** A verified backup of a sharded store: its checksum is correct, and it contains all shards. */
 export interface ShardsBackup {
-  /** Its origin, time and size. */
+  /** The origin, time and size of the backup. */
   readonly info: BackupInfo;
   /** A configuration from the time of the backup. */
   readonly configuration: ShardConfiguration;
@@ -229,8 +229,8 @@ export async function contentsOfShards({ offsets, chunks }: ShardsBackup): Promi
 }
 
 /**
- * Yields the keys of a backup that start with `prefix`, with their values: shard by shard, and in order within each. Only one shard is
- * in memory at a time.
+ * Yields the keys of a backup that start with `prefix`, with their values. The keys come shard by shard, and are sorted
+ * within each shard. Only one shard is in memory at a time.
  */
 export async function* entriesOfShards(
   { offsets, chunks }: ShardsBackup,
@@ -247,7 +247,7 @@ export async function* entriesOfShards(
 /** Options of {@link restoreShardsBackup}. */
 export interface RestoreShardsOptions
   extends Pick<SaveBackupOptions, "tls" | "token" | "signal">, Pick<NodeOptions, "insecure" | "platform"> {
-  /** The new store's groups, whose servers run on empty directories. */
+  /** The groups of the new store. Their servers must be running with empty data directories. */
   readonly groups: Groups;
   /**
    * The address of this machine, `HOST:PORT`, from which the groups fetch the shards. Required unless all groups are
@@ -259,9 +259,9 @@ export interface RestoreShardsOptions
 }
 
 /**
- * Restores a backup into a new sharded store. The servers of the controller and of the groups must be running on empty
- * directories. Resolves when the groups have all shards. If the restore is interrupted, call this again with the same
- * arguments.
+ * Restores a backup into a new sharded store. The servers of the controller and of the groups must be running with
+ * empty data directories. Resolves when the groups have all shards. If the restore is interrupted, call this again with
+ * the same arguments.
  */
 export async function restoreShardsBackup(
   backup: ShardsBackup,
@@ -270,7 +270,7 @@ export async function restoreShardsBackup(
 ): Promise<ShardConfiguration> {
   const { tls, token, signal, groups, onWaiting = () => {} } = options;
   const limits: CallOptions = { signal };
-  // With certificates, this program listens as a node, and nodes need no token.
+  // With TLS certificates, this program authenticates as a node, and nodes need no access token.
   if (backup.configuration.tokens.length > 0 && token === undefined && tls === undefined) {
     throw new BackupError("Cannot restore a store that has access tokens without a token that has the admin right");
   }
@@ -315,7 +315,7 @@ function listenFor({ listen, groups }: RestoreShardsOptions): string {
   throw new NodeOptionsError(`Cannot offer the shards to the groups${at}: ${needed}`);
 }
 
-/** Returns the newest configuration of the store being restored, after writing the first one if there is none. */
+/** Returns the newest configuration of the store being restored. Writes configuration 0 if the store has none yet. */
 async function initializeStore(
   { configuration: { shards, tokens, store: former }, info }: ShardsBackup,
   controllers: readonly string[],
@@ -430,7 +430,8 @@ class BackupSource {
 
   async #read(shard: number, frozenAt: number, begin: number): Promise<LostShard> {
     const hosted = await shardFromSnapshot(this.#backup.chunks(begin));
-    // Clients may still use numbers that were issued after the backup, also by an earlier restore of it.
+    // Clients may still hold sequence numbers that the original store, or an earlier restore of this backup, issued
+    // after the backup was taken.
     const { configuration, info } = this.#backup;
     hosted.resumeAt(restoredSequence(this.#store, configuration.shards.length, hosted.sequence, info.clusterTimeMs));
     return { shard, frozenAt, to: noGroup, hosted };

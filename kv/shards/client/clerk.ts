@@ -56,8 +56,8 @@ const thresholds = defineThresholds("shardClerk", {
 const replacedText = "the sharded store was replaced by another one";
 
 /**
- * A client of a sharded store, with the calls of a `Clerk`. Calls for one key are linearizable, and each write is executed
- * exactly once, also while its shard moves to another group.
+ * A client of a sharded store, with the same methods as a `Clerk`. Calls for one key are linearizable, and each write
+ * is executed exactly once, even while its shard moves to another group.
  *
  * `range`, `keys`, `scan`, `count` and `deletePrefix` query all shards and merge the results. They see each shard at
  * one point in time during the call, but not all shards at the same point. The `index` of a page is the sum of the
@@ -79,7 +79,7 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
   readonly #router: ShardRouter;
   readonly #controllerClerk: Clerk;
   readonly #shards = new Map<number, SingleShardClient>();
-  /** Leases that this Clerk holds, by the ids that its callers use. */
+  /** The leases that this Clerk holds, keyed by the lease id that callers use. */
   readonly #leases = new Map<number, ShardsLease>();
   readonly #signal: AbortSignal | undefined;
   readonly #onSignal = (): void => void this.close();
@@ -155,9 +155,10 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
 
   /**
    * See {@link KeyCalls.watch}. The changes of one shard arrive in order, exactly once; changes of different shards are
-   * unordered. The watch continues when a shard moves, but the new owner does not have the earlier changes. If the
-   * watch has not read them soon after the move, or if the shard was lost with its group, it fails with a
-   * `CompactedError`, or yields a snapshot if the options request one.
+   * unordered. The watch continues when a shard moves, but the new owner does not have the changes from before the
+   * move. If the watch has not read those changes soon after the move, or if the shard was lost with its group, the
+   * watch fails with a `CompactedError`. If the options request a snapshot, the watch yields a snapshot instead of
+   * failing.
    *
    * A watch on one key uses the indexes of that key's shard. For a prefix, each shard has its own indexes, so
    * `fromIndex` is invalid, and a snapshot may show each shard at a different point in time.
@@ -171,14 +172,15 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
   }
 
   /**
-   * Returns a lease that is renewed in the background until it is released; its `signal` is aborted if it is lost. Put keys
-   * with its id as with a `Clerk`. Only this Clerk can use the id.
+   * Returns a lease that is renewed in the background until it is released. Its `signal` is aborted if the lease is
+   * lost. To attach a key to the lease, pass the lease's id to `put`, as with a `Clerk`. Only this Clerk can use the
+   * id.
    */
   lease(options: Pick<LeaseOptions, "ttlMs"> = {}): Promise<ShardsLease> {
     const { ttlMs = defaultTtlMs } = options;
     const problem = integerProblem(ttlMs, { name: "ttlMs", least: minTtlMs, most: maxTtlMs });
     if (problem !== null) return Promise.reject(new ClerkError("invalid", `Cannot grant a lease: ${problem}`));
-    // A random id, so that another client's lease is not mistaken for one of this client.
+    // The id is random, so that another client's lease id is not mistaken for a lease of this client.
     const id = 1 + Math.floor(this.random.next() * maxCounter);
     const grant = (shard: number, limits: LeaseOptions) => this.#shard(shard).lease(limits);
     const lease = new ShardsLease({ id, ttlMs, grant, onEnded: () => void this.#leases.delete(id) });
@@ -239,7 +241,9 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
     });
   }
 
-  /** Maps this Clerk's lease ids to the ids at a shard, granting the leases that the shard does not have yet. */
+  /**
+   * Maps this Clerk's lease ids to the lease ids in a shard. Grants any lease that does not exist in that shard yet.
+   */
   async #leasesAt(
     shard: number,
     leases: readonly number[],
@@ -255,7 +259,7 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
     return ids;
   }
 
-  /** Drops everything that belongs to the previous store: invariant 5 of `store_identity.ts`. */
+  /** Drops everything that belongs to the previous store. See invariant 5 of `store_identity.ts`. */
   #resetForNewStore(): void {
     for (const shard of this.#shards.values()) shard.retire();
     this.#shards.clear();
@@ -273,7 +277,8 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
   }
 
   /**
-   * Calls the shard that owns these keys. An item without keys is invalid; it goes to shard 0, whose client rejects it.
+   * Calls the shard that owns these keys. An operation or query without keys is invalid. It goes to the client of shard
+   * 0, which rejects it.
    */
   #callShard<Options extends CallOptions, Result>(
     keys: readonly string[],
@@ -323,7 +328,7 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
   ): Promise<Result[]> {
     const { shardCount, rest } = await this.#ready(options);
     const sinceMs = rest.sinceMs ?? this.clock.monotonicMs();
-    // Take all clients now, so that a result never mixes two stores.
+    // Get the clients of all shards up front, so that a result never mixes data from two stores.
     const shards = Array.from({ length: shardCount }, (_, number) => this.#shard(number));
     const results: Result[] = [];
     const remaining = shards.values();
@@ -359,10 +364,10 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
   }
 }
 
-/** The client of one shard; makes protected calls available to {@link ShardClerk}. */
+/** The client of one shard. It exposes the protected methods of its base class to {@link ShardClerk}. */
 class SingleShardClient extends StoreCalls {
   readonly number: number;
-  /** Whether it belongs to a store that was replaced. */
+  /** Whether this client belongs to a store that was replaced. */
   isRetired = false;
 
   constructor(number: number, options: StoreCallsOptions) {
@@ -378,7 +383,7 @@ class SingleShardClient extends StoreCalls {
     return super.ask(query, options, toResult);
   }
 
-  /** A watch of a retired shard is compacted, and its snapshot is read from the new store. */
+  /** Once this client is retired, its watches report compaction, and read their snapshots from the new store. */
   override watchSource(selection: WatchSelection): WatchSource {
     const source = super.watchSource(selection);
     const orReplaced = (error: unknown): never => {
@@ -397,8 +402,8 @@ class SingleShardClient extends StoreCalls {
   }
 
   /**
-   * Returns whether {@link retire} cancelled a call that was certainly not executed, which can be retried at the new
-   * store.
+   * Returns whether the error means that {@link retire} cancelled a call before it could be executed. Such a call can
+   * be retried at the new store.
    */
   wasNotSent(error: unknown): boolean {
     return this.isRetired && error instanceof ClerkError && error.code === "closed";
@@ -409,28 +414,28 @@ class SingleShardClient extends StoreCalls {
 export interface ShardsLeaseOptions {
   /** The id that callers of the `ShardClerk` use. */
   readonly id: number;
-  /** How long it lasts without a renewal, in milliseconds. */
+  /** The time to live, in milliseconds: how long the lease lasts without a renewal. */
   readonly ttlMs: number;
-  /** Grants a lease at a shard, which is renewed in the background. */
+  /** Grants a lease in one shard. That lease is renewed in the background. */
   readonly grant: (shard: number, options: LeaseOptions) => Promise<HeldLease>;
-  /** Called once, when it is released or lost. */
+  /** Called once, when the lease is released or lost. */
   readonly onEnded: () => void;
 }
 
 /**
- * See `ShardClerk.lease`. Keys that are put with its id exist as long as it is held.
+ * A lease in a sharded store; see `ShardClerk.lease`. Keys that are attached to the lease exist as long as it is held.
  *
- * It consists of one lease at each shard that has such a key, granted when the first key is put there. These leases are
- * all renewed, and are released together. They move with their shards. If a shard loses data because its group was
- * given up, its lease may be lost too; all the others are then released.
+ * It consists of one lease in each shard that has an attached key, granted when the first such key is put there. These
+ * per-shard leases are all renewed, are released together, and move with their shards. If a shard loses data because
+ * its group was given up, the lease in that shard may be lost too. The leases in all other shards are then released.
  */
 export class ShardsLease implements AsyncDisposable {
   /** The id, for the option `lease` of `ShardClerk.put`; valid only for the client that created it. */
   readonly id: number;
-  /** How long it lasts without a renewal, in milliseconds. */
+  /** The time to live, in milliseconds: how long the lease lasts without a renewal. */
   readonly ttlMs: number;
   readonly #options: ShardsLeaseOptions;
-  /** The leases at the shards, by shard. */
+  /** The per-shard leases, keyed by shard number. */
   readonly #leases = new Map<number, HeldLease>();
   readonly #lost = new AbortController();
   #hasEnded = false;
@@ -488,7 +493,7 @@ export class ShardsLease implements AsyncDisposable {
       }, { once: true });
       return lease.id;
     }
-    // A concurrent call granted one first, or the lease was released or lost in the meantime.
+    // A concurrent call has already granted a lease in this shard, or this lease was released or lost in the meantime.
     void lease[Symbol.asyncDispose]();
     return first?.id ?? null;
   }

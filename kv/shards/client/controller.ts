@@ -3,11 +3,12 @@
  *
  * The controller is a key/value cluster called {@link controllerClusterName} that stores only configurations (see
  * `shards/controller/state.ts`). A change is a compare-and-swap transaction: it writes the next configuration only if
- * the newest one is still the one that the change was computed from. Otherwise the client recomputes the change. So any
- * number of clients may make changes concurrently, even after a long pause, and the Clerk's session deduplicates a call
- * that is sent twice.
+ * the configuration that it was computed from is still the newest. If that check fails, the client recomputes the
+ * change. So any number of clients may make changes concurrently, even after a long pause, and the Clerk's session
+ * deduplicates a call that is sent twice.
  *
- * The controller is not involved in calls for keys: groups and clients read the configurations when they change.
+ * The controller is not involved in reads and writes of keys. Groups and clients only fetch a configuration from it
+ * when the configuration changes.
  *
  * @module
  */
@@ -66,15 +67,16 @@ import { type TokenCommand } from "../../../raft/service/tokens.ts";
 
 /** Settings of a {@link ShardController}. */
 export interface ShardControllerOptions extends ClerkOptions {
-  /** Number of shards, used when the first group joins: 1 to 4096; 256 by default. */
+  /** Number of shards, from 1 to 4096. It only takes effect when the first group joins. The default is 256. */
   readonly shardCount?: number;
 }
 
 /** Settings of a join. */
 export interface JoinOptions extends CallOptions {
   /**
-   * Whether to check first that a majority of each group's servers responds, and belongs to that group and to this
-   * sharded store; true by default. Without the check, shards that are assigned to a wrong address become unavailable.
+   * Whether to check first that a majority of each group's servers respond, and that they belong to that group and to
+   * this sharded store. The default is true. Without the check, shards that are assigned to a wrong address become
+   * unavailable.
    */
   readonly asksServers?: boolean;
   /** Called about once a second with the reasons why a group cannot join yet. */
@@ -108,8 +110,8 @@ const settlePollMs = 50;
 const noticeMs = 1_000;
 
 /**
- * Reads and changes configurations. A call fails with a {@link ClerkError} if the controller does not answer in time. With
- * code "unknown" the change may have been made; {@link query} shows whether it was.
+ * Reads and changes configurations. A call fails with a {@link ClerkError} if the controller does not answer in time.
+ * If the error's code is "unknown", the change may have been made. Use {@link query} to find out.
  *
  * @example A controller on one server, and two groups
  * ```ts
@@ -174,8 +176,8 @@ export class ShardController implements AsyncDisposable {
   }
 
   /**
-   * Removes groups, and gives their shards to the others. Their servers must keep running until the others have the data; see
-   * {@link passedOn}.
+   * Removes groups, and gives their shards to the remaining groups. The servers of the removed groups must keep running
+   * until the remaining groups have the data; see {@link passedOn}.
    */
   leave(groups: readonly GroupId[], options: LeaveOptions = {}): Promise<ShardChange> {
     return this.#change((configuration) => {
@@ -185,18 +187,18 @@ export class ShardController implements AsyncDisposable {
     }, this.#shared(options));
   }
 
-  /** Moves one shard to a group, until the next change of the groups. */
+  /** Moves one shard to a group. The assignment lasts until the set of groups changes. */
   move(shard: number, group: GroupId, options: CallOptions = {}): Promise<ShardChange> {
     return this.#change((configuration) => move(configuration, shard, group), this.#shared(options));
   }
 
-  /** Distributes the shards evenly again, after moves. */
+  /** Distributes the shards evenly again after manual moves. */
   rebalance(options: CallOptions = {}): Promise<ShardChange> {
     return this.#change(rebalance, this.#shared(options));
   }
 
   /**
-   * Changes the access tokens; for `ShardTokens`.
+   * Changes the access tokens. Used by `ShardTokens`.
    *
    * @internal
    */
@@ -205,9 +207,9 @@ export class ShardController implements AsyncDisposable {
   }
 
   /**
-   * Gives up a group that is permanently lost: no group waits for it any more, and its data is never used again, even
-   * if it comes back. {@link lossOf} reports which data would be lost. Refused while a majority of the group's servers
-   * responds.
+   * Gives up a group that is permanently lost. No other group waits for it any more, and its data is never used again,
+   * even if it comes back. {@link lossOf} reports which data would be lost. The call is refused while a majority of the
+   * group's servers respond.
    */
   async giveUp(group: GroupId, options: CallOptions = {}): Promise<ShardChange> {
     const limits = this.#shared(options);
@@ -243,7 +245,7 @@ export class ShardController implements AsyncDisposable {
     });
     const statuses = memoize(async (asked: GroupId) => {
       const { latest } = await reportOf(newest, asked, this.#connections, this.#statusTimeoutMs);
-      // Only the serving leader's state is certainly up to date.
+      // Only the state of a leader that is serving is guaranteed to be up to date.
       return latest?.isServing === true ? latest : null;
     });
     const context = { newest, at: history, statusOf: statuses };
@@ -285,8 +287,8 @@ export class ShardController implements AsyncDisposable {
   }
 
   /**
-   * Waits until the owners in the newest configuration, which must have at least this number, serve all shards; resolves
-   * with that configuration. If a group that still has a shard is down, this waits until the timeout or an abort.
+   * Waits until the newest configuration has at least this number and every shard is served by its owner. Resolves with
+   * that configuration. If a group that still has a shard is down, this waits until the timeout or an abort.
    */
   async settled(number = 0, options: SettleOptions = {}): Promise<ShardConfiguration> {
     const { clock } = this.#clerk;
@@ -314,9 +316,9 @@ export class ShardController implements AsyncDisposable {
   }
 
   /**
-   * Waits until all reachable groups have a configuration with at least this number, so that its access tokens are in
-   * effect. Returns the groups that have not confirmed it. A group without a leader will resume serving with the newest
-   * configuration; a partitioned group may still be serving with an old one.
+   * Waits until all reachable groups have a configuration with at least this number, so that the access tokens of that
+   * configuration are in effect. Returns the groups that have not confirmed the configuration. A group without a leader
+   * will resume serving with the newest configuration, but a partitioned group may still be serving with an old one.
    */
   async known(number: number, options: CallOptions = {}): Promise<readonly GroupId[]> {
     const limits = this.#shared(options);
@@ -335,7 +337,7 @@ export class ShardController implements AsyncDisposable {
 
   /**
    * Waits until no group needs any more shard data from a group that has left, regardless of when the shards were
-   * reassigned. Fails with "timeout" if a group still does, or if this cannot be determined.
+   * reassigned. Fails with "timeout" if some group still needs data from it, or if this cannot be determined.
    */
   async passedOn(group: GroupId, options: SettleOptions = {}): Promise<void> {
     const { clock } = this.#clerk;
@@ -373,8 +375,8 @@ export class ShardController implements AsyncDisposable {
   }
 
   /**
-   * Makes an empty controller recover the configurations from the groups that follow it. Use it when the controller has
-   * lost its disks and there is no backup. Returns false if the controller already has a configuration.
+   * Makes an empty controller recover the configurations from the store's groups. Use this when the controller has lost
+   * its disks and there is no backup. Returns false if the controller already has a configuration.
    */
   recover(options: CallOptions = {}): Promise<boolean> {
     return this.#clerk.transaction(recoveryOf(), this.#shared(options));
@@ -414,7 +416,7 @@ export class ShardController implements AsyncDisposable {
     }
   }
 
-  /** Returns the newest configuration; writes the first one if there is none. */
+  /** Returns the newest configuration. Writes configuration 0 if the controller has none yet. */
   async #latest(limits: SharedDeadline<CallOptions>): Promise<ShardConfiguration> {
     for (;;) {
       const found = await newestConfiguration(this.#clerk, limits);
@@ -423,7 +425,7 @@ export class ShardController implements AsyncDisposable {
     }
   }
 
-  /** Writes a configuration; returns false if the previous one is no longer the newest. */
+  /** Writes a configuration. Returns false if its predecessor is no longer the newest configuration. */
   async #write(configuration: ShardConfiguration, limits: SharedDeadline<CallOptions>): Promise<boolean> {
     try {
       return await this.#clerk.transaction(writeOf(configuration), limits);

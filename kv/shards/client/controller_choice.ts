@@ -1,10 +1,10 @@
 /**
- * Chooses a controller when a client's addresses lead to the controllers of several stores: invariant 3 of
+ * Chooses a controller when a client's addresses lead to the controllers of several stores. See invariant 3 of
  * `shards/store_identity.ts`.
  *
- * A server lists its cluster's members in the handshake. Usually they include all given addresses, and there is nothing
- * to choose. Otherwise the client probes the remaining addresses once, before its first request. It compares the stores
- * again whenever a later connection reaches a cluster that it has not seen before.
+ * A server lists its cluster's members in the handshake. Usually that list includes all of the client's addresses, and
+ * there is nothing to choose. Otherwise the client probes the remaining addresses once, before its first request. It
+ * compares the stores again whenever a later connection reaches a cluster that it has not seen before.
  *
  * @module
  */
@@ -23,11 +23,11 @@ import { RpcClient } from "../../../raft/wire/rpc_client.ts";
 
 /** A sharded store that was found at some of the given addresses. */
 export interface FoundStore {
-  /** Its id; see `ShardConfiguration.store`. */
+  /** The id of the store; see `ShardConfiguration.store`. */
   readonly store: string;
   /** The servers of its controller, `HOST:PORT`. */
   readonly servers: readonly string[];
-  /** Whether clients avoid it, because a store that was restored later was found too. */
+  /** Whether clients avoid this store, because a more recently restored store was also found. */
   readonly isSuperseded: boolean;
 }
 
@@ -44,7 +44,7 @@ export class ControllerChoice {
   readonly #storeInUse: () => string | undefined;
   #initialProbe: Promise<void> | null = null;
 
-  /** `storeInUse` returns the store that the client has used so far, whose controller may be gone. */
+  /** `storeInUse` returns the id of the store that the client has used so far. That store's controller may be gone. */
   constructor(given: readonly string[], options: ClerkOptions, storeInUse: () => string | undefined = () => undefined) {
     const { network = realPlatform.network, tls, attemptTimeoutMs = defaultAttemptTimeoutMs } = options;
     this.#given = given;
@@ -54,7 +54,7 @@ export class ControllerChoice {
     this.#storeInUse = storeInUse;
   }
 
-  /** For the option `connect` of a Clerk. */
+  /** The function to pass as the `connect` option of a Clerk. */
   readonly connect: Connect = async (address, options) => {
     const client = await this.#dial(address, options);
     const { clusterId, addresses } = client.server;
@@ -107,7 +107,7 @@ export class ControllerChoice {
     return id;
   }
 
-  /** Returns the store of a cluster; null if it has none yet, or does not answer. */
+  /** Returns the id of a cluster's store, or null if the cluster has no store yet or does not answer. */
   async #storeOf(clusterId: string, signal: AbortSignal | undefined): Promise<string | null> {
     const known = this.#stores.get(clusterId);
     if (known !== undefined) return known;
@@ -116,7 +116,7 @@ export class ControllerChoice {
       clusterName: controllerClusterName,
       sessions: false,
     });
-    // A store's id never changes, so the controller needs no leader for this.
+    // A store's id never changes, so a stale read is enough, and works even if the controller has no leader.
     const limits = { consistency: "stale", timeoutMs: this.#timeoutMs, signal } as const;
     try {
       const number = await clerk.get(latestKey, limits);

@@ -13,9 +13,10 @@ const thresholds = defineThresholds("shardPages", {
 });
 
 /**
- * Returns how many entries to request from each shard. Any shard may have the first keys of the range, so all are
- * queried. But keys are distributed randomly: a shard's part of a page rarely exceeds its share by more than four
- * standard deviations (of a Poisson distribution). If it does, the page is shorter than the limit, which is allowed.
+ * Returns how many entries to request from each shard. Any shard may have the first keys of the range, so all shards
+ * are queried. But keys are distributed randomly, so the number of entries that one shard contributes to a page rarely
+ * exceeds the mean by more than four standard deviations (of a Poisson distribution). When it does, the page is shorter
+ * than the limit, which is allowed.
  */
 export function limitPerShard(limit: number, shardCount: number): number {
   // The shards reject invalid limits.

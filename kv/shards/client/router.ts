@@ -37,26 +37,32 @@ interface ShardRouterOptions {
   readonly refreshTimeoutMs: number;
   /** Called about once a second while the controller has no configuration, with a human-readable reason. */
   readonly onEmpty: (reason: string, waitedMs: number) => void;
-  /** Called when the controller's store has changed to one that was not restored from the previous store. */
+  /** Called when the controller now belongs to a different store, which was not restored from the previous store. */
   readonly onOtherStore: () => void;
 }
 
 /** Minimum time between two reads of the newest configuration, in milliseconds. */
 const refreshPauseMs = 20;
 
-/** Tracks which group owns each shard, and connects to it. */
+/** Tracks which group owns each shard, and connects the shard's client to that group. */
 export class ShardRouter {
   readonly #options: ShardRouterOptions;
   #configuration: ShardConfiguration | null = null;
-  /** "suspect" if there may be a newer configuration, "stale" if there must be one. */
+  /**
+   * The value is "suspect" if a newer configuration may exist, and "stale" if a newer configuration certainly exists.
+   */
   #freshness: "fresh" | "suspect" | "stale" = "stale";
   #refreshing: Promise<void> | null = null;
   #refreshedMs = -Infinity;
   /** When `onEmpty` was last called. */
   #noticedMs = -Infinity;
-  /** The probable leader of each group: it acted as leader, or another server named it. */
+  /**
+   * The probable leader of each group: the server that last acted as leader, or that another server named as leader.
+   */
   readonly #leaders = new Map<GroupId, string>();
-  /** Number of attempts for each group without a known leader; selects the next server. */
+  /**
+   * Number of connection attempts per group while its leader is unknown. Used to try the servers in round-robin order.
+   */
   readonly #turns = new Map<GroupId, number>();
 
   constructor(options: ShardRouterOptions) {
@@ -68,7 +74,7 @@ export class ShardRouter {
     return this.#configuration;
   }
 
-  /** Reads the newest configuration; waits until there is one. */
+  /** Reads the newest configuration. If the controller has no configuration yet, waits for the first one. */
   async latest(options: CallOptions): Promise<ShardConfiguration> {
     const attempt = "find out who has the shards";
     const reason = "the controller has no configuration yet; let a group join: balsa shards join GROUP ADDRESSES";
@@ -86,8 +92,8 @@ export class ShardRouter {
   }
 
   /**
-   * Returns the function that connects the client of a shard. If `address` is not a server of the owner, the router chooses
-   * one.
+   * Returns the function that connects the client of a shard. If the address passed to that function is not a server of
+   * the shard's owner, the router chooses one of the owner's servers.
    */
   connector(shard: number): Connect {
     return async (address, { onClosed }) => {
@@ -148,7 +154,7 @@ export class ShardRouter {
   }
 
   /**
-   * Refreshes the configuration if a newer one may exist. Waits for the refresh only if a newer one certainly exists.
+   * Refreshes the configuration if it may be out of date. Waits for the refresh only if it is certainly out of date.
    */
   async #refreshIfSuspect(): Promise<void> {
     const { clock } = this.#options;
@@ -163,7 +169,7 @@ export class ShardRouter {
     try {
       await this.#read({ timeoutMs: refreshTimeoutMs });
     } catch (error) {
-      // Use the known configuration; if it is wrong, the next attempt reads again.
+      // Keep using the cached configuration. If it is wrong, the next attempt triggers another refresh.
       if (!(error instanceof ClerkError || error instanceof ShapeError || error instanceof CborError)) throw error;
     } finally {
       this.#refreshedMs = clock.monotonicMs();
@@ -179,8 +185,8 @@ export class ShardRouter {
     // The old store's controller may return at the same addresses.
     if (supersedes(store, found.store)) return this.#configuration;
     const isOlder = found.store === store && found.number < number;
-    // A restored controller is behind this client until its groups have answered. Configurations that it still lacks
-    // after that are lost.
+    // A restored controller may have an older configuration than this client until its groups have answered. If it is
+    // still behind after that, the newer configurations are lost.
     if (!isOlder || !await configurations.isAsking(options)) this.#configuration = found;
     this.#freshness = "fresh";
     if (found.store !== store) {
@@ -201,7 +207,7 @@ interface ShardConnectionEvents {
   readonly onClosed: (reason: string) => void;
 }
 
-/** One shard's view of a shared connection. */
+/** A logical connection for one shard, on top of a shared connection. */
 class ShardConnection implements ServerConnection {
   readonly #shard: number;
   readonly #shared: SharedConnection;
@@ -255,8 +261,8 @@ class ShardConnection implements ServerConnection {
   }
 
   /**
-   * Closes this view. Also closes the shared connection if nothing has arrived on it while this shard's calls were
-   * waiting.
+   * Closes this logical connection. Also closes the shared connection if nothing has arrived on it while this shard's
+   * calls were waiting.
    */
   close(reason = "closed by the client"): void {
     if (!this.#isOpen) return;

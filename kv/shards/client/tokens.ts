@@ -11,7 +11,7 @@ import { newToken, type Token, type TokenCommand } from "../../../raft/service/t
 /**
  * Lists and changes the access tokens of a sharded store, as `TokensClient` does for a cluster. The controller and all
  * groups have the same tokens. A change is in effect when the call resolves, except in a group that is partitioned from
- * the controller: {@link remove} then rejects and names the group.
+ * the controller. In that case {@link remove} rejects with an error that names the group.
  */
 export class ShardTokens implements AsyncDisposable {
   readonly #controllers: readonly string[];

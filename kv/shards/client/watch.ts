@@ -6,9 +6,10 @@
  * needs, the watch restarts for all shards, so that a snapshot always contains all watched keys.
  *
  * A shard's history does not move with it. The former owner serves the changes up to the move for as long as it keeps
- * its copy, so the watch continues at the new owner without a gap. A watch that arrives later gets "compacted".
+ * its copy, so the watch continues at the new owner without a gap. A watch that asks for those changes after the copy
+ * was dropped gets the reply "compacted".
  *
- * The index is the sum of the shards' indexes, as in the pages of a range.
+ * The index of the watch is the sum of the shards' indexes, like the index of a page in a range read.
  *
  * @module
  */
@@ -31,7 +32,7 @@ type Received =
   | { readonly kind: "reading"; readonly cursor: ShardCursor; readonly reading: WatchReading }
   | { readonly kind: "failed"; readonly error: unknown };
 
-/** Thrown by a shard's source when the store was replaced by another one, in which its positions are meaningless. */
+/** Thrown by a shard's source when the store was replaced. The watch positions are meaningless in the new store. */
 export class StoreReplacedError extends Error {
   override readonly name = "StoreReplacedError";
 }
@@ -109,7 +110,7 @@ export class ShardsWatch implements WatchSource {
     return { entries, index: this.#index - 1 };
   }
 
-  /** The number of commands of all shards up to their positions, plus 1. */
+  /** The combined index: 1 plus the number of commands before each shard's position, summed over all shards. */
   get #index(): number {
     return this.#cursors.reduce((sum, { position }) => sum + position.index - 1, 1);
   }

@@ -4,11 +4,12 @@
  * | key | value |
  * |---|---|
  * | `shards/N` | configuration N in CBOR, see `shards/config.ts`; it never changes |
- * | `shards/latest` | the number of the newest one, as a string |
+ * | `shards/latest` | the number of the newest configuration, as a string |
  * | `shards/question` | the id of the controller's cluster while it queries the groups, followed by ` done` afterwards |
  * | `shards/answer/GROUP` | a group's answer, in CBOR |
  *
- * A restored controller posts the question to recover configurations from the groups; see `state.ts`.
+ * A restored controller recovers missing configurations from the groups. It asks them by writing `shards/question`; see
+ * `state.ts`.
  *
  * @module
  */
@@ -43,10 +44,10 @@ export const prefix = "shards/";
 /** The key with the number of the newest configuration, as a string. */
 export const latestKey = `${prefix}latest`;
 
-/** The key with the controller's question. */
+/** The key that a restored controller writes to ask the groups for their configurations. */
 export const questionKey = `${prefix}question`;
 
-/** The value that an operator writes to make an empty controller query the groups that follow it. */
+/** The value that an operator writes to {@link questionKey} to make an empty controller query the store's groups. */
 export const askText = "ask";
 
 export const answerPrefix = `${prefix}answer/`;
@@ -67,7 +68,7 @@ export function writeOf(configuration: ShardConfiguration): Transaction {
   };
 }
 
-/** Returns the transaction that makes an empty controller ask the groups that follow it. */
+/** Returns the transaction that makes an empty controller ask the store's groups for their configurations. */
 export function recoveryOf(): Transaction {
   return { compare: [{ key: latestKey, absent: true }], then: [{ kind: "put", key: questionKey, value: askText }] };
 }
@@ -79,7 +80,10 @@ export function askingIn(question: string): string | null {
 
 export const doneText = " done";
 
-/** A change of a shard's owner whose data the next owner does not have yet, or has not confirmed. */
+/**
+ * A change of a shard's owner for which the next owner has not yet received the data, or has not confirmed receiving
+ * it.
+ */
 export interface UnfinishedMove {
   readonly shard: number;
   /** The number of the configuration that took the shard from `from`. */
@@ -93,7 +97,7 @@ export interface UnfinishedMove {
 export interface GroupAnswer {
   /** The id of the cluster that posted the question. */
   readonly clusterId: string;
-  /** The group's configuration; null before the first. */
+  /** The group's configuration, or null if the group has not applied any yet. */
   readonly configuration: ShardConfiguration | null;
   readonly moves: readonly UnfinishedMove[];
 }
@@ -115,9 +119,9 @@ export function unfinishedMovesOf(group: GroupId, { gaining, lost }: Readonly<Gr
   return moves;
 }
 
-/** Returns the write of a group's answer; `shards/answer/GROUP` is its key. */
+/** Returns the write that stores a group's answer under the key `shards/answer/GROUP`. */
 export function answerOf(group: GroupId, { clusterId, configuration, moves }: GroupAnswer): AnswerWrite {
-  // Row by row, because all moves together may exceed the items of one CBOR value.
+  // Encode the moves one by one, because together they may exceed the item limit of a single CBOR value.
   const writer = new CborWriter();
   writer.array(3);
   writer.text(clusterId);

@@ -8,15 +8,16 @@
  *    unfinished moves.
  * 2. The controller immediately adopts the newest configuration among the answers, so clients can find all shards
  *    again.
- * 3. When all groups have answered, the leader writes the configurations in between and closes the question. Only
- *    groups that were offline need those. They may differ from the lost originals, but every unfinished move has the
- *    configuration number that the groups recorded for it.
+ * 3. When all groups have answered, the leader fills in the missing configurations and closes the question. Only
+ *    groups that were offline need these configurations. They may differ from the lost originals, but every unfinished
+ *    move happens at the configuration number that the groups recorded for it.
  *
  * Groups answer only their own controller. So a controller that no group follows, such as a test copy next to the live
- * store, never accepts a change. For a lost group, the client that gives it up writes an empty answer. If that group is
- * in fact running and only partitioned, or if it joined with a configuration that no other group has, rules 7 to 9 of
- * `shards/machine/machine.ts` keep it from doing harm. Those rules do not cover the first groups of a store, which
- * fetch their shards from no other group. So a controller that knows of no group waits for an answer that names one.
+ * store, never accepts a change. For a lost group, the client that gives it up writes an empty answer. That group may
+ * in fact be running and only partitioned, or a group may have joined in a configuration that no other group has. In
+ * both cases, rules 7 to 9 of `shards/machine/machine.ts` keep the group from doing harm. Those rules do not cover the
+ * first groups of a store, because those groups do not fetch their shards from another group. So a controller that
+ * knows of no group waits until an answer names at least one group.
  *
  * @module
  */
@@ -158,7 +159,7 @@ export class ControllerState {
     return question !== `${id}${doneText}` && (question !== "" || isContinuation);
   }
 
-  /** Returns why changes must wait; null if they need not. */
+  /** The reason why changes must wait, or null if changes are accepted. */
   get refusal(): Refusal | null {
     if (!this.isAsking) return null;
     const silent = this.#silentGroups(this.#answers());
@@ -174,8 +175,8 @@ export class ControllerState {
   }
 
   /**
-   * Whether any group has ever joined. The first groups fetched their shards from no other group, so only they have a
-   * record of owning them.
+   * Whether any group is known to have joined. The first groups of a store do not fetch their shards from another
+   * group, so no other group has a record that they own those shards.
    */
   get #knowsGroups(): boolean {
     return Object.keys(this.latest?.known ?? {}).length > 0;
@@ -250,8 +251,8 @@ export class ControllerState {
   }
 
   /**
-   * Returns the numbers on both sides of the highest gap in the configurations. `below` is null if none exists below
-   * the gap.
+   * Returns the numbers of the configurations just below and just above the highest gap in the sequence of
+   * configurations. `below` is null if there is no configuration below the gap.
    */
   #gapUnder(latest: number): { readonly below: number | null; readonly above: number } | null {
     const exists = (number: number): boolean => this.#read(keyOf(number)) !== "";
@@ -409,7 +410,10 @@ function configurationsIn(request: ServiceRequest<Operation, KvQuery>): ShardCon
   return request.command.commands.flatMap((one) => (one && nextConfigurationIn(one)) ?? []);
 }
 
-/** Returns the configuration in an operation that is exactly the result of {@link writeOf}; null for any other one. */
+/**
+ * Returns the configuration that an operation writes, if the operation is exactly what {@link writeOf} produces.
+ * Otherwise returns null.
+ */
 function nextConfigurationIn(operation: Operation): ShardConfiguration | null {
   const [first] = operation.kind === "transaction" ? operation.then : [];
   if (first?.kind !== "put" || typeof first.value === "string") return null;

@@ -1,10 +1,10 @@
 /**
- * A shard group as a replicated state machine: its configuration, the shards that it serves, and those that it gains or has
- * lost.
+ * The replicated state machine of a shard group. It holds the group's configuration, the shards that the group serves,
+ * the shards that it is gaining, and the shards that it has lost to other groups.
  *
  * Every change of a shard is a command in the group's log, so all replicas agree on the order of client commands and moves.
  * The state determines what the group must do next, and the leader does it (see `shards/server/mover.ts`). So a new
- * leader needs nothing from a crashed one.
+ * leader needs no information from a leader that has crashed.
  *
  * ```text
  *            configure n: this group owns it,         last chunk installed
@@ -31,30 +31,32 @@
  *    accepts no other copy, because a shard may be lost, regained and lost again in between.
  * 4. A chunk is accepted only if it belongs to the expected copy and starts where the previous chunk ended.
  *
- * A configuration can give up a group that has failed permanently. A copy that was to be fetched from that group is
- * replaced by the copy from which that group got the shard, if it still exists; otherwise the shard starts empty.
- * 5. A former owner that has applied this configuration sends and drops that copy only for groups that have applied it
- *    too. So the group that was given up can no longer fetch it, and the reply "gone" stays true.
- * 6. A group that was given up may come back without knowing it. So in each term, a group executes no command and
- *    serves no read until its leader has checked that there is no newer configuration. A group needs the controller
- *    only after an election.
+ * A configuration can give up a group that has failed permanently. If a shard was to be fetched from that group, the
+ * new owner instead fetches the older copy from which the failed group got the shard. If that older copy no longer
+ * exists, the shard starts empty.
+ * 5. Once the holder of the older copy has applied the configuration that gives up the group, it sends or drops the
+ *    copy only at the request of groups that have also applied that configuration. So the group that was given up can
+ *    no longer fetch the copy, and a reply that the copy is "gone" stays true.
+ * 6. A group that was given up may come back without knowing that it was given up. So in each term, a group executes
+ *    no command and serves no read until its leader has checked that there is no newer configuration. To keep
+ *    serving, a group therefore needs the controller only after an election.
  *
  * **Configuration numbers may be reused.** Copies are identified by configuration numbers. A controller that was
  * restored from an older backup queries the groups for the configurations that it has missed
  * (`shards/controller/state.ts`), but the only group that has such a configuration may be partitioned:
  *
- * | | the controller | group A | B and C |
+ * | step | the controller | group A | groups B and C |
  * |---|---|---|---|
- * | 1 | has configuration 8, which gives A a shard of B | applies it, and asks B for the copy "frozen at 8" | are at 7: "behind" |
- * | 2 | loses its disks, and is restored as of 7 | is partitioned from it | report that they have 7 |
- * | 3 | resumes, because A is given up or first joined in 8; a different configuration 8 gives C the shard | asks B again | B has a copy "frozen at 8", for C |
+ * | 1 | has configuration 8, which moves a shard from B to A | applies configuration 8, and asks B for the copy "frozen at 8" | are still at configuration 7, so B replies "behind" |
+ * | 2 | loses its disks, and is restored to configuration 7 | is partitioned from the controller | report that they have configuration 7 |
+ * | 3 | accepts changes again, because A is given up or only joined in configuration 8. A different configuration 8 moves the shard to C | asks B again | B has a copy "frozen at 8", but it is meant for C |
  *
  * These rules prevent a shard from getting two owners:
  * 7. The former owner's log records the next owner, and no other group gets the copy. While a shard has no owner, its
  *    copy is withheld until the next configuration.
- * 8. That log does not record who takes over from a group that was given up. So a group that has fetched the
- *    replacement for a lost copy checks, before it serves the shard, that the controller still has the same
- *    configuration.
+ * 8. The former owner's log does not record which group takes over from a group that was given up. So a group that has
+ *    fetched the replacement for a lost copy checks, before it serves the shard, that the controller still has the
+ *    same configuration.
  * 9. When the controller has been restored or recovered, each group compares its configuration with the controller's,
  *    and stops serving if they differ. It also stops if the controller belongs to another store
  *    (`shards/store_identity.ts`).
@@ -100,7 +102,7 @@ import { defineThresholds } from "../../../raft/ports/thresholds.ts";
 import type { SessionResult } from "../../../raft/service/protocol.ts";
 import type { Refusal } from "../../../raft/service/replies.ts";
 
-/** The command was not executed: the group does not serve the shard, as of this configuration. */
+/** The result of a command that was not executed, because the group does not serve the shard in its configuration. */
 export type Elsewhere = Extract<Refusal, { readonly kind: "elsewhere" }>;
 
 /** The result of a group's command. */
@@ -148,8 +150,8 @@ const accepted: GroupResult = { kind: "accepted" };
 /**
  * The disk space of dropped copies is freed by the next snapshot. A snapshot is taken immediately once the dropped
  * bytes reach both `minDroppedBytes` and `minDroppedRatio` times the bytes that the group keeps. The ratio is lower
- * after the last copy than while other copies remain, so that a move ends with one snapshot. Each of those two cases
- * writes at most 4 bytes per byte freed.
+ * once the last copy has been dropped, so that a move ends with one snapshot. With either ratio, the snapshot writes at
+ * most 4 bytes per byte freed.
  */
 const thresholds = defineThresholds("shardGroup", { minDroppedBytes: { normal: 4096, tiny: 1 } });
 const minDroppedRatio = { afterLastCopy: 1 / 4, whileCopiesRemain: 1 };
@@ -183,12 +185,12 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
     this.#options = options;
   }
 
-  /** The state, for immediate reads. */
+  /** The current state, for synchronous reads. */
   get state(): Readonly<GroupState> {
     return this.#state;
   }
 
-  /** The number of the group's configuration; 0 before the first. */
+  /** The number of the group's configuration, or 0 if the group has not applied any yet. */
   get number(): number {
     return this.#state.configuration?.number ?? 0;
   }
@@ -202,14 +204,14 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
     return keepsVersions && due.length === 0 ? null : Math.max(0, ...due);
   }
 
-  /** Returns whether the group may serve in this term: rule 6 of the module. */
+  /** Returns whether the group may serve in this term. See rule 6 in the module comment. */
   isOpenIn(term: number): boolean {
     return this.#state.openTerm === term;
   }
 
   /**
-   * Returns the copy that group `by` requests, or why it is refused. `by` is null for servers of the first release,
-   * which do not send it.
+   * Returns the copy that group `by` requests, or the reason for refusing the request. `by` is null for requests from
+   * servers of the first release, which do not send their group number.
    */
   copyFor(name: CopyName, since: number, by: GroupId | null): LostShard | CopyFailure {
     const { lost, gaining, configuration } = this.#state;
@@ -246,7 +248,7 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
     return result;
   }
 
-  /** See `StateMachine.recovered`. Copies of lost shards never change. */
+  /** See `StateMachine.recovered`. Only served shards are affected, because copies of lost shards never change. */
   recovered(clusterTimeMs: number): void {
     for (const hosted of this.#state.serving.values()) hosted.skipNumbers(clusterTimeMs);
   }
@@ -259,8 +261,9 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
   }
 
   /**
-   * Returns a digest of the group's shards, and of the command numbers and contents of those that it serves. Each call also
-   * checks some values of one shard for memory errors, a different shard each time, and throws if it finds one.
+   * Returns a digest of the group's shards, including the sequence numbers and contents of the shards that it serves.
+   * Each call also checks some values of one shard for memory errors, taking the shards in turn, and throws if it finds
+   * an error.
    */
   digest(): number {
     const { serving, lost, gaining, obligations } = this.#state;
@@ -277,14 +280,20 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
     return finishMix(digest);
   }
 
-  /** Returns a digest of the version floors for new keys; 0 until the group keeps versions. */
+  /**
+   * Returns a digest of the version floors for new keys. Returns 0 until monotonic key versions are enabled in the
+   * group.
+   */
   newerDigest(): number {
     if (!this.#state.keepsVersions) return 0;
     const shards = [...this.#state.serving].sort(([left], [right]) => left - right);
     return shards.reduce((digest, [, { store }]) => mixWord(digest, store.newerDigest()), 1);
   }
 
-  /** Returns the digest of a result. Results of shards have their own; the others differ by kind. */
+  /**
+   * Returns the digest of a result. The result of a command for a shard uses the shard's digest function. Every other
+   * kind of result has its own constant.
+   */
   digestOfResult(result: GroupResult): number {
     switch (result.kind) {
       case "elsewhere":
@@ -359,7 +368,10 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
     }
   }
 
-  /** `startMs` is the time from which new shards derive their first sequence number; with null they start at 0. */
+  /**
+   * Applies the next configuration. New shards derive their first sequence number from the time `startMs`, or start at
+   * 0 if it is null.
+   */
   #configure(next: ShardConfiguration, startMs: number | null): GroupResult {
     const state = this.#state;
     const before = state.configuration;
@@ -386,7 +398,7 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
 
   /**
    * Records the next owners of the shards that have had no owner since configuration `frozenAt` (rule 7). Members
-   * running the first release do not record this, but a group that keeps versions has no such members.
+   * running the first release do not record this, but a group with monotonic key versions has no such members.
    */
   #nameNextOwners(frozenAt: number, { shards }: ShardConfiguration): void {
     const { lost, gaining } = this.#state;
@@ -492,9 +504,9 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
   }
 
   /**
-   * Returns whether the copy must be withheld: it was meant for a group that was given up, and the requester has not
-   * applied the latest configuration that gave up a group, so it may have been given up too. Any later owner may have
-   * started to fetch this copy before being given up.
+   * Returns whether the copy must be withheld. That is the case if the copy was meant for a group that was given up,
+   * and the requester has not applied the latest configuration that gave up a group. Such a requester may have been
+   * given up too, because any later owner of the shard may have started to fetch this copy before being given up.
    */
   #isWithheld({ to }: LostShard, since: number): boolean {
     const { configuration } = this.#state;

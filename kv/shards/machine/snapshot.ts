@@ -1,20 +1,20 @@
 /**
- * The encoding of a snapshot of a shard group. Equal states have equal bytes.
+ * The encoding of a snapshot of a shard group. Equal states are encoded as identical bytes.
  *
  * A snapshot is a sequence of frames (`raft/encoding/snapshot_frames.ts`), each with one of these items:
  *
  * | frame | item |
  * |---|---|
- * | first, exactly one | `["balsa-shards", version, group, configuration, openTerm, quotaBytes]`, version being 4, configuration null for none; then `true` if the group keeps versions |
+ * | first, exactly one | `["balsa-shards", version, group, configuration, openTerm, quotaBytes]`. The version is 4, and the configuration is null if the group has none yet. `true` is appended if the group uses monotonic key versions |
  * | a served shard | `[1, shard]`; its content follows |
  * | a lost shard | `[2, shard, frozenAt, to]`; its content follows |
  * | a gained shard | `[3, shard, source, [change, …]]`; the chunks that have arrived follow |
- * | content, any number; none for a shard that has executed nothing and keeps no versions | `[4, bytes]`: a part of the shard's own snapshot (`raft/service/server/sessions.ts`) |
+ * | content, in any number of frames (omitted if the shard has executed no command and does not use monotonic key versions) | `[4, bytes]`: a part of the shard's own snapshot (`raft/service/server/sessions.ts`) |
  * | a copy that another group has yet to drop | `[5, shard, source]` |
  * | last, exactly one | `[6, number of frames before it]` |
  *
- * `shards/commands.ts` defines sources. A change is `[source]` if the group gained the shard, `[frozenAt, to]` if it lost it.
- * The frames of each kind are ordered by shard, then by `frozenAt`.
+ * `shards/commands.ts` defines the encoding of a source. A change is `[source]` if the group gained the shard, and
+ * `[frozenAt, to]` if the group lost the shard. The frames of each kind are ordered by shard, then by `frozenAt`.
  *
  * @module
  */
@@ -336,7 +336,7 @@ export async function indexOfSnapshot(chunks: AsyncIterable<Uint8Array>): Promis
     if (expected < 0) count++;
   });
   for await (const chunk of chunks) frames.push(chunk);
-  // Set by the callback, which the compiler does not see.
+  // The callback assigns `configuration`, but the compiler's control flow analysis does not see that.
   const found = configuration as ShardConfiguration | null;
   if (found === null || !frames.hasEnded || count !== expected) throw new ShapeError("the snapshot is cut short");
   const missing = found.shards.findIndex((_, shard) => !offsets.has(shard));

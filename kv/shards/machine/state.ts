@@ -1,6 +1,6 @@
 /**
- * The replicated state of a group: the shards that it serves, the shards that it has lost and keeps until the new owner
- * has them, and the shards that it is gaining.
+ * The replicated state of a group: the shards that it serves, the shards that it is gaining, and the shards that it has
+ * lost. A lost shard is one that was reassigned; the group keeps it until the new owner has the data.
  *
  * Each shard is a complete key/value store, with keys, versions, locks and client sessions. It has its own command
  * sequence numbers, which move with it. So its fencing tokens keep increasing in another group, and a call that is
@@ -22,14 +22,14 @@ import type { SessionCommand, SessionResult } from "../../../raft/service/protoc
 import { Sessions } from "../../../raft/service/server/sessions.ts";
 
 /**
- * After losing data, a shard skips to this many sequence numbers per millisecond of cluster time. That is more commands
- * than it can have executed, so no lost number is reused.
+ * Sequence numbers reserved per millisecond of cluster time. After losing data, a shard advances its sequence number to
+ * this value times the cluster time. The shard cannot have executed that many commands, so no lost number is reused.
  */
 const numbersPerMs = 16;
 
 /** A shard with its data. */
 export class HostedShard extends Sessions<Operation, Outcome, KvQuery, KvAnswer> {
-  /** Its store. */
+  /** The shard's key/value store. */
   readonly store: KvMachine;
 
   /** Creates an empty shard. */
@@ -39,7 +39,7 @@ export class HostedShard extends Sessions<Operation, Outcome, KvQuery, KvAnswer>
     this.store = store;
   }
 
-  /** Bytes of its keys and values. */
+  /** Total size of the shard's keys and values, in bytes. */
   get bytes(): number {
     return this.store.state.store.bytes;
   }
@@ -64,13 +64,19 @@ export class HostedShard extends Sessions<Operation, Outcome, KvQuery, KvAnswer>
     this.resumeAt(numbersPerMs * Math.max(this.clusterTimeMs, clusterTimeMs));
   }
 
-  /** Sets the first sequence number of a new shard. No change is missing, so a watch from index 1 still gets all of them. */
+  /**
+   * Sets the first sequence number of a new shard. No change is skipped, so a watch from index 1 still gets every
+   * change.
+   */
   startAt(sequence: number): void {
     this.skipTo(sequence);
     this.store.history.begin(this.sequence);
   }
 
-  /** Skips the numbers that lost commands may have had. Watches from an earlier position are compacted. */
+  /**
+   * Skips the sequence numbers that lost commands may have used. A watch from an earlier position gets the reply
+   * "compacted".
+   */
   resumeAt(sequence: number): void {
     this.skipTo(sequence);
     this.store.history.restart(this.sequence);
@@ -81,9 +87,9 @@ export class HostedShard extends Sessions<Operation, Outcome, KvQuery, KvAnswer>
 export interface LostShard {
   /** The shard. */
   readonly shard: number;
-  /** The number of the configuration that took it away. */
+  /** The number of the configuration that took the shard away. */
   readonly frozenAt: number;
-  /** The next owner; 0 for none. */
+  /** The next owner, or 0 if the shard has no next owner yet. */
   readonly to: GroupId;
   /** The data. */
   readonly hosted: HostedShard;
@@ -91,25 +97,25 @@ export interface LostShard {
 
 /** How a configuration has changed the ownership of a shard for this group. */
 export type OwnerChange =
-  /** This group owns it now; `source` is null if it never had an owner. */
+  /** This group now owns the shard. `source` is null if the shard never had an owner. */
   | { readonly kind: "gained"; readonly source: CopySource | null }
-  /** Another group, or none, owns it since configuration `frozenAt`. */
+  /** Since configuration `frozenAt`, the shard belongs to another group or to no group. */
   | { readonly kind: "lost"; readonly frozenAt: number; readonly to: GroupId };
 
 /** The result of adding a chunk of a copy. */
 type ChunkOutcome =
-  /** Added; more chunks must follow. */
+  /** The chunk was added, and more chunks must follow. */
   | { readonly kind: "more" }
   /** The copy is complete. */
   | { readonly kind: "complete"; readonly hosted: HostedShard }
-  /** Not added: the next chunk must have another offset. */
+  /** The chunk was not added, because it does not start where the previous chunk ended. */
   | { readonly kind: "misplaced" }
   /** The chunks are not a valid shard; all of them were dropped. */
   | { readonly kind: "damaged" };
 
 /** A shard that this group owns and is still fetching. */
 export class GainingShard {
-  /** The copy that it is fetched from. */
+  /** The copy that the shard is fetched from. */
   readonly source: CopySource;
   /** Changes of ownership by later configurations; applied when the shard is complete. */
   readonly later: OwnerChange[];
@@ -128,7 +134,7 @@ export class GainingShard {
     this.#restoring = this.#hosted.restoring();
   }
 
-  /** Bytes that have arrived; the offset of the next chunk. */
+  /** The number of bytes that have arrived, which is also the offset of the next chunk. */
   get bytes(): number {
     return this.#bytes;
   }
@@ -149,7 +155,7 @@ export class GainingShard {
       this.#restoring.end();
       return { kind: "complete", hosted: this.#hosted };
     } catch {
-      // Deterministic: all replicas have the same bytes.
+      // This failure is deterministic, because all replicas have the same bytes.
       this.#hosted = new HostedShard(this.#options);
       this.#restoring = this.#hosted.restoring();
       this.#chunks = [];
@@ -174,18 +180,21 @@ export interface Obligation extends CopySource {
 
 /** The replicated state of a group. */
 export interface GroupState {
-  /** The group's configuration; null before the first. */
+  /** The group's configuration, or null if the group has not applied any yet. */
   configuration: ShardConfiguration | null;
   /**
-   * The last term whose leader has checked that this configuration is the newest; 0 for none. Commands and reads in
-   * other terms are refused.
+   * The last term whose leader has checked that this configuration is the newest, or 0 if there is no such term.
+   * Commands and reads in other terms are refused.
    */
   openTerm: number;
-  /** Bytes of keys and values that fit into that leader's memory. Writes that would exceed it, over all shards, fail. */
+  /**
+   * The group's quota: how many bytes of keys and values fit into the memory of the leader of `openTerm`. A write fails
+   * if it would take the total of all shards above the quota.
+   */
   quotaBytes: number;
   /**
-   * Whether the served shards keep versions; see `Store.keepVersions`. This is decided by the group's log, not by the
-   * copy that a shard arrives in, because members running older releases would not see the setting in the copy.
+   * Whether the served shards use monotonic key versions; see `Store.keepVersions`. The group's log decides this. The
+   * setting in an arriving copy is ignored, because members running older releases would not see it.
    */
   keepsVersions: boolean;
   /** Shards that the group serves. */
@@ -204,20 +213,23 @@ export function emptyGroupState(): GroupState {
   return { configuration: null, openTerm: 0, quotaBytes: 0, keepsVersions: false, ...maps };
 }
 
-/** Returns a key for a copy. */
+/** Returns the map key that identifies a copy. */
 export function copyKey({ shard, frozenAt }: CopyName): string {
   return `${shard}/${frozenAt}`;
 }
 
 /** Limits for reading copies. */
 export const copyThresholds: Readonly<Record<"pieceBytes" | "maxReaders", number>> = defineThresholds("shardCopies", {
-  /** Default size of a chunk in bytes, far below the limit of a command. */
+  /** Default size of a chunk in bytes. It is far below the maximum size of a command. */
   pieceBytes: { normal: 512 * 1024, tiny: 64 },
   /** Maximum number of open readers; the least recently used one is evicted. */
   maxReaders: { normal: 32, tiny: 1 },
 });
 
-/** Returns whether the copy that consists of these chunks keeps versions; false if it is damaged. */
+/**
+ * Returns whether the copy that consists of these chunks uses monotonic key versions. Returns false if the copy is
+ * damaged.
+ */
 export function keepsVersionsIn(chunks: readonly Uint8Array[]): boolean {
   const hosted = new HostedShard({});
   const restoring = hosted.restoring();
@@ -265,7 +277,7 @@ class CopyReader {
   /** Bytes that have been encoded but not returned yet. */
   #buffered: Uint8Array = new Uint8Array(0);
   #offset = 0;
-  /** The latest chunk, in case its reply is lost. */
+  /** The most recently returned chunk. It is kept in case the reply is lost and the chunk is requested again. */
   #latest: CopyChunk | null = null;
 
   constructor(copy: LostShard, chunkBytes: number) {
@@ -320,16 +332,17 @@ class CopyReader {
   }
 }
 
-// The functions below trace the former owners of a shard through the configurations. The controller keeps all of them.
+// The functions below trace the former owners of a shard through the configurations. The controller keeps every
+// configuration.
 
 /** Returns the configuration with a number. */
 export type ConfigurationAt = (number: number) => Promise<ShardConfiguration>;
 
 /** How a group gained a shard. */
 export interface Gain {
-  /** The number of the configuration that gave it the shard. */
+  /** The number of the configuration that gave the shard to the group. */
   readonly gainedAt: number;
-  /** The copy that it fetches; null for a shard that never had an owner. */
+  /** The copy that the group fetches, or null if the shard never had an owner. */
   readonly source: ShardCopy | null;
 }
 
@@ -343,8 +356,9 @@ export async function gainOf(shard: number, { group, frozenAt }: ShardCopy, at: 
 }
 
 /**
- * Returns the replacement for a lost copy: the copy that the lost group itself was to fetch, or, if that is lost too,
- * the one before it, and so on. Returns null if there is none. `newest` determines which groups were given up.
+ * Returns the replacement for a lost copy, which is the copy that the lost group itself was supposed to fetch. If that
+ * copy is lost too, the search continues with earlier owners. Returns null if there is no replacement. `newest`
+ * determines which groups were given up.
  */
 export async function replacementFor(
   shard: number,

@@ -28,11 +28,11 @@ import type { ReplicatedStatus } from "../../../raft/embed/replicated_state_mach
 export interface GroupReport {
   /** The group. */
   readonly group: GroupId;
-  /** The status of each server, in the order of their addresses; null for one that has not answered. */
+  /** The status of each server, in the order of their addresses. An entry is null if that server has not answered. */
   readonly servers: readonly (GroupStatus | null)[];
   /**
-   * The status of the most up-to-date server, preferring the leader. Null if no server has responded, or if all that
-   * responded have different data directories than when the group joined.
+   * The status of the most up-to-date server, preferring the leader. It is null if no server has responded, or if none
+   * of the responding servers has the data directory that it had when the group joined.
    */
   readonly latest: GroupStatus | null;
 }
@@ -41,17 +41,17 @@ export interface GroupReport {
 export interface GroupWait {
   /** The group. */
   readonly group: GroupId;
-  /** The group that has the shards; null if the group does not wait for shards. */
+  /** The group from which the shards must be fetched, or null if the wait is not for shards. */
   readonly for: GroupId | null;
-  /** The shards, ascending. */
+  /** The shards that the group is waiting for, in ascending order. */
   readonly shards: readonly number[];
   /** Bytes of these shards that have arrived. */
   readonly bytes: number;
   /** Total bytes of these shards, as reported by the other group. */
   readonly allBytes: number;
-  /** Why it must wait, for operators; empty if the move makes progress. */
+  /** Why the group must wait, as a message for operators. It is empty if the move is making progress. */
   readonly reason: string;
-  /** The unreachable group, if that is the reason; otherwise null. */
+  /** The group whose unreachability causes the wait, or null if the wait has another cause. */
   readonly silent: GroupId | null;
 }
 
@@ -81,7 +81,7 @@ export async function reportsOf(
   return [...reports.values()].sort((left, right) => left.group - right.group);
 }
 
-/** Asks all servers of a group, which may have left. */
+/** Queries all servers of a group for their status. This also works for a group that has left. */
 export async function reportOf(
   { known }: Pick<ShardConfiguration, "known">,
   group: GroupId,
@@ -96,7 +96,10 @@ export async function reportOf(
   return { group, servers, latest };
 }
 
-/** Returns which groups are waiting, for whom and why: everything that keeps owners from serving their shards. */
+/**
+ * Returns everything that keeps groups from serving their shards: which groups are waiting, for which other group, and
+ * why.
+ */
 export function waitsOf(reports: readonly GroupReport[], configuration: ShardConfiguration): GroupWait[] {
   return reports.flatMap((report): GroupWait[] => {
     const { group, latest } = report;
@@ -133,12 +136,12 @@ export function waitsOf(reports: readonly GroupReport[], configuration: ShardCon
   });
 }
 
-/** Returns the wait of a group that does not wait for shards. */
+/** Creates a {@link GroupWait} for a group that is waiting for something other than shards. */
 export function waitFor(group: GroupId, reason: string): GroupWait {
   return { group, for: null, shards: [], bytes: 0, allBytes: 0, reason, silent: null };
 }
 
-/** Describes a wait, without a full stop. */
+/** Describes a wait as a sentence without a final period. */
 export function waitText({ group, for: other, shards, reason }: GroupWait): string {
   if (other === null) return `group ${group}: ${reason}`;
   const [first, second] = shards;
@@ -181,26 +184,29 @@ async function askStatus(
   }
 }
 
-/** Ranks later configurations first, then the leader, then servers that wait for no shard. */
+/**
+ * Ranks a server's status. A later configuration counts most, then being the serving leader, then having no shard left
+ * to fetch.
+ */
 function rank(status: GroupStatus | null): number {
   if (status === null) return -1;
   return 4 * status.number + (status.isServing ? 2 : 0) + (gainingOf(status).length === 0 ? 1 : 0);
 }
 
-// Determines which data is lost when a group is given up: some shards lose everything, others only the writes since that
-// group gained them.
+// The code below determines which data is lost when a group is given up. Some shards lose all their data, and other
+// shards lose only the writes since that group gained them.
 //
 // The configurations list the successive owners of a shard, and each owner may still be waiting for its predecessor. So
-// query them from the last owner backwards until one has the data. If that owner comes after the lost group, the shard
-// loses nothing.
+// the owners are queried from the last one backwards, until an owner has the data. If that owner comes after the lost
+// group, the shard loses nothing.
 
 /** A shard whose newest data is lost with a group. */
 export interface ShardLoss {
   /** The shard. */
   readonly shard: number;
   /**
-   * The group that still has the shard as it was before the lost group gained it; the writes since then are lost. Null if
-   * there is none: the shard then starts without data.
+   * The group that still has the shard as it was before the lost group gained it. The writes since then are lost. If no
+   * group has such a copy, this is null and the shard starts empty.
    */
   readonly from: GroupId | null;
   /** Whether that group is unreachable too, so it is unknown whether it has the data. */
@@ -213,7 +219,7 @@ interface LossContext {
   readonly newest: ShardConfiguration;
   /** All configurations. */
   readonly at: ConfigurationAt;
-  /** Returns a group's status from its serving leader; null if there is none. */
+  /** Returns a group's status as reported by its serving leader, or null if the group has no serving leader. */
   readonly statusOf: (group: GroupId) => Promise<GroupStatus | null>;
 }
 
@@ -223,11 +229,11 @@ type CopyState =
   | "here"
   /** The group is still waiting for the shard itself. */
   | "coming"
-  /** The next owner has fetched it. */
+  /** The next owner has fetched the copy. */
   | "gone"
   /** The group does not answer. */
   | "silent"
-  /** The group is given up, or would be. */
+  /** The group was given up, or is the group whose loss is being assessed. */
   | "lost";
 
 /** Returns what a shard would lose if the group `lost` were given up; null if it would lose nothing. */
@@ -275,7 +281,7 @@ function stateOf(
 
 // The status of a shard group, as seen by one of its servers.
 
-/** Returns the group's status. `server` is the part that only the server knows. */
+/** Returns the group's status. `server` holds the fields that are not part of the replicated state. */
 export function groupStatusOf(
   server: Pick<GroupStatus, "id" | "clusterId" | "problem">,
   machine: ShardGroupMachine,

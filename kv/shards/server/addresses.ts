@@ -27,9 +27,9 @@ import { RpcConnectError } from "../../../raft/wire/rpc_client.ts";
 export interface Introduction {
   /** The server's address. */
   readonly address: string;
-  /** Its status; null if it has not answered. */
+  /** The server's status, or null if it has not answered. */
   readonly status: GroupStatus | null;
-  /** Why it has not answered; empty if it has. */
+  /** Why the server has not answered. It is empty if the server has answered. */
   readonly reason: string;
   /** Whether a server of another cluster has this address. */
   readonly isOther: boolean;
@@ -67,9 +67,9 @@ export async function introductionsOf(
 }
 
 /**
- * Returns the id of the group's cluster if a majority of the servers belongs to it and the group follows this sharded
- * store's controller. Otherwise returns why the group cannot join, or cannot join yet ("silentGroup"). `store` is null
- * while there is no sharded store.
+ * Returns the id of the group's cluster if a majority of the servers belong to that cluster and the group follows this
+ * sharded store's controller. Otherwise returns why the group cannot join, or cannot join yet ("silentGroup"). `store`
+ * is null if the sharded store has not been created yet.
  */
 export function identityFrom(
   group: GroupId,
@@ -102,14 +102,14 @@ export function identityFrom(
   );
 }
 
-// As members change and move, the leader keeps the addresses up to date.
+// The group's leader keeps the addresses up to date when members are added, removed or moved.
 
 /** A member of a group, as the group's leader sees it. */
 export interface GroupMember {
   readonly name: string;
   /** The address that the other members use. */
   readonly address: string;
-  /** Whether the leader is connected to it. */
+  /** Whether the leader is connected to this member. */
   readonly isHeard: boolean;
 }
 
@@ -118,8 +118,9 @@ export interface GroupMember {
  * address to the name of the server that responded there, or to null if no server of this group did.
  *
  * Clients may need different addresses than the members use, so every address at which a member responds is kept. A
- * running member that responds at none of them has moved or is new, so its own address is added. The remaining
- * addresses are kept until all members are accounted for, because a member that is down may come back at one of them.
+ * running member that responds at none of the current addresses has moved or is new, so its member address is added.
+ * The remaining addresses are kept until all members are accounted for, because a member that is down may come back at
+ * one of them.
  */
 export function addressesOf(members: readonly GroupMember[], found: ReadonlyMap<string, string | null>): string[] {
   const answering = new Set(found.values());
@@ -135,8 +136,9 @@ export function addressesOf(members: readonly GroupMember[], found: ReadonlyMap<
 }
 
 /**
- * Changes the addresses of a group's servers if they are still `before`; its shards are unaffected. Requires at least
- * one group, because the number of a configuration without groups identifies the last copies.
+ * Changes the addresses of a group's servers, provided that they still equal `before`. The group's shards are
+ * unaffected. The configuration must have at least one group, because the number of a configuration without groups
+ * identifies the last copies of the shards and must not change.
  */
 export function relocate(
   configuration: ShardConfiguration,
@@ -165,13 +167,13 @@ export class GroupAddresses {
   readonly #options: WatchOptions;
   readonly #pause: Pause;
 
-  /** Does nothing before {@link run}. */
+  /** Creates the task. Call {@link run} to start it. */
   constructor(options: WatchOptions) {
     this.#options = options;
     this.#pause = new Pause(options.clock);
   }
 
-  /** Call it when the server stops. */
+  /** Call this when the server stops, so that {@link run} returns promptly. */
   wake(): void {
     if (this.#options.leader.stopped.aborted) this.#pause.wake();
   }

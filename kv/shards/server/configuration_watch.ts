@@ -131,9 +131,12 @@ export interface WatchOptions {
   readonly clock: Clock;
   /** Interval between two checks for a new configuration, in milliseconds. */
   readonly pollMs: number;
-  /** The quota that fits this node. */
+  /** The storage quota that fits into this node's memory, in bytes. */
   readonly quotaBytes: number;
-  /** Timeout of a request to another group's server, in milliseconds; requests to the controller get four times as long. */
+  /**
+   * Timeout of a request to another group's server, in milliseconds. Requests to the controller use four times this
+   * timeout.
+   */
   readonly askTimeoutMs: number;
   /** Reports events. */
   readonly tell: OpenedRaft["tell"];
@@ -162,18 +165,21 @@ export class ConfigurationWatch {
   /** The term, question and connection count when the controller last confirmed the group's configuration. */
   #confirmed = "";
 
-  /** Does nothing before {@link run}. */
+  /** Creates the task. Call {@link run} to start it. */
   constructor(options: WatchOptions) {
     this.#options = options;
     this.#pause = new Pause(options.clock);
   }
 
-  /** Why the group cannot follow the controller, for operators; empty if it can, and on followers. */
+  /**
+   * Why the group cannot follow the controller, as a message for operators. It is empty if there is no problem, and
+   * always empty on followers.
+   */
   get problem(): string {
     return this.#options.leader.leads ? this.#problem : "";
   }
 
-  /** Call it when the leader may have changed: a new leader checks immediately. */
+  /** Call this when the leader may have changed, so that a new leader checks the configuration immediately. */
   wake(): void {
     const { machine, leader } = this.#options;
     if (leader.stopped.aborted || !machine.isOpenIn(leader.term)) this.#pause.wake();
@@ -188,7 +194,9 @@ export class ConfigurationWatch {
     }
   }
 
-  /** Submits all new configurations; returns why it cannot, empty if it can. */
+  /**
+   * Submits all new configurations. Returns a description of the problem if that fails, or an empty string otherwise.
+   */
   async #follow(): Promise<string> {
     const { machine, leader, controller, askTimeoutMs, quotaBytes } = this.#options;
     try {
@@ -226,7 +234,10 @@ export class ConfigurationWatch {
     }
   }
 
-  /** Submits the configuration after this one; returns null if that was accepted, otherwise why not. */
+  /**
+   * Submits the configuration that follows the given one. Returns null if it was accepted, or else the reason (which
+   * may be empty).
+   */
   async #takeNext(configuration: ShardConfiguration | null): Promise<string | null> {
     const { leader, controller, askTimeoutMs } = this.#options;
     const number = configuration === null ? 0 : configuration.number + 1;
@@ -241,9 +252,9 @@ export class ConfigurationWatch {
   }
 
   /**
-   * Returns how the controller's configurations contradict the group's; empty if they do not. The check runs in each
-   * term, on each new connection, and whenever the controller has been restored or recovered, which changes its
-   * question. See rules 6 and 9 of `shards/machine/machine.ts`.
+   * Returns how the controller's configurations contradict the group's configuration, or an empty string if they agree.
+   * The check runs in each term, on each new connection, and whenever the controller's question changes, which happens
+   * when the controller is restored or recovered. See rules 6 and 9 of `shards/machine/machine.ts`.
    */
   async #difference(configuration: ShardConfiguration, polled: ControllerPoll): Promise<string> {
     const { newest, question, connects } = polled;
@@ -295,7 +306,7 @@ export class ConfigurationWatch {
     this.#answered = answered;
   }
 
-  /** Returns why a configuration is not for this group; empty if it is. */
+  /** Returns why this group must not apply a configuration, or an empty string if it may. */
   #mismatch({ store, known }: ShardConfiguration): string {
     const { machine, members } = this.#options;
     const { group, state: { configuration } } = machine;

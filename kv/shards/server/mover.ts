@@ -69,17 +69,17 @@ export class Mover {
   readonly #options: MoverOptions;
   readonly #attempts: Attempts;
   readonly #pause: Pause;
-  /** The server of each group that gave the last useful answer; it is asked first. */
+  /** For each group, the server that gave the last useful answer. That server is asked first. */
   readonly #answering = new Map<GroupId, string>();
 
-  /** Does nothing before {@link run}. */
+  /** Creates the mover. Call {@link run} to start it. */
   constructor(options: MoverOptions) {
     this.#options = options;
     this.#attempts = new Attempts(options.clock, options.pollMs);
     this.#pause = new Pause(options.clock);
   }
 
-  /** Call it when the group's state has changed. */
+  /** Call this when the group's state has changed. */
   wake(): void {
     this.#pause.wake();
   }
@@ -138,7 +138,7 @@ export class Mover {
       const answer = await this.#askAll(source.group, (version) => fetchToCbor(wanted, version), (reply) => {
         const found = chunkFromReply(shard, reply);
         if (typeof found !== "string") return found;
-        // A regular copy exists, or will exist: only a replacement can be gone.
+        // A regular copy exists or will exist, so keep retrying. Only a replacement can be gone for good.
         return isReplacement(source) && (found === "gone" || found === "givenUp") ? found : null;
       });
       if (answer === "later" || answer === "silent") return answer;
@@ -151,9 +151,10 @@ export class Mover {
   }
 
   /**
-   * A shard that keeps versions would lose that setting in a group that does not. So the group enables it before
-   * installing the last chunk. If a member is down or runs an older release, that is impossible, and the move proceeds
-   * anyway. Returns false if the step should be retried later.
+   * Enables monotonic key versions in this group if the arriving shard uses them, because the shard would otherwise
+   * lose that setting. This must happen before the last chunk is installed. If a member is down or runs an older
+   * release, the setting cannot be enabled, and the move proceeds anyway. Returns false if the step should be retried
+   * later.
    */
   async #prepareVersions(incoming: GainingShard, last: CopyChunk): Promise<boolean> {
     const { machine, leader } = this.#options;
@@ -168,11 +169,15 @@ export class Mover {
     if (typeof answer !== "string") return { kind: "install", chunk: answer };
     const { frozenAt } = source;
     if (answer === "gone") return { kind: "replace", shard, frozenAt, source: null };
-    // Another group was given up meanwhile: show the owner of the copy that this group has that configuration.
+    // Another group was given up in the meantime. Raise `since` to show the holder of the copy that this group has
+    // applied that configuration.
     return { kind: "replace", shard, frozenAt, source: { ...source, since: this.#options.machine.number } };
   }
 
-  /** Returns whether the controller has the group's configuration: rule 8 of `shards/machine/machine.ts`. */
+  /**
+   * Returns whether the controller still has the same configuration as the group. See rule 8 of
+   * `shards/machine/machine.ts`.
+   */
   async #isConfirmed(): Promise<boolean> {
     const { machine: { group, state: { configuration } }, configurations, askTimeoutMs } = this.#options;
     if (configuration === null) return false;
@@ -208,7 +213,7 @@ export class Mover {
     }
   }
 
-  /** Asks a former owner to drop its copy, and records that it has. */
+  /** Asks a former owner to drop its copy, and then records in the group's log that the copy was dropped. */
   async #drop(obligation: Obligation): Promise<StepOutcome> {
     const { machine, leader } = this.#options;
     const { shard, frozenAt, group } = obligation;
@@ -223,8 +228,8 @@ export class Mover {
   }
 
   /**
-   * Drops a copy that was meant for a group that was given up, as soon as the shard's owner serves the shard: then no group
-   * waits for this copy any more.
+   * Drops a copy whose intended recipient was given up. The copy is kept until the shard's current owner serves the
+   * shard, because after that no group can need the copy.
    */
   async #release({ shard, frozenAt }: LostShard, owner: GroupId, newest: ShardConfiguration): Promise<StepOutcome> {
     const { machine, leader } = this.#options;
@@ -242,8 +247,8 @@ export class Mover {
   }
 
   /**
-   * Asks the servers of a group in turn until `read` accepts an answer. Starts with the server that gave the last accepted
-   * one, so that a dead server does not cost a timeout for each chunk of a shard.
+   * Asks the servers of a group in turn until `read` accepts an answer. Starts with the server whose answer was
+   * accepted last, so that a dead server does not cost a timeout for each chunk of a shard.
    */
   async #askAll<Answer>(
     group: GroupId,
@@ -279,7 +284,7 @@ export class Mover {
 
 /** The result of a step. */
 type StepOutcome =
-  /** It is done. */
+  /** The step is complete. */
   | "done"
   /** The group has answered, but the step is not possible yet. */
   | "later"
@@ -287,21 +292,22 @@ type StepOutcome =
   | "silent";
 
 const thresholds = defineThresholds("mover", {
-  /** Steps that one group may have in flight. */
+  /** Maximum number of steps in flight to one other group. */
   maxStepsInFlight: { normal: 8, tiny: 1 },
 });
 
 /**
- * Limits the requests to other groups. Each group has its own slots, and a failed step pauses without holding one. So a dead
- * or slow group delays no other group, and no other shard.
+ * Limits the number of concurrent requests to other groups. Each group has its own slots, and a failed step does not
+ * hold a slot while it backs off. So a dead or slow group does not delay requests to other groups or for other shards.
  */
 export class Attempts {
   readonly #clock: Clock;
   readonly #backoffMs: number;
   /** Names of the steps in flight, by group. */
   readonly #inFlight = new Map<GroupId, Set<string>>();
-  /** When a failed step may run again, by name; and when a silent group may be asked again, one step at a time. */
+  /** The time at which each failed step may run again, by step name. */
   readonly #retryAtMs = new Map<string, number>();
+  /** The time at which each unresponsive group may be asked again. Such a group gets only one step at a time. */
   readonly #silent = new Map<GroupId, number>();
 
   /** A failed step pauses for `backoffMs`. */
@@ -310,7 +316,7 @@ export class Attempts {
     this.#backoffMs = backoffMs;
   }
 
-  /** Starts a step if it may run now; returns whether it may. `name` must be unique. */
+  /** Marks a step as in flight and returns true if it may run now. Otherwise returns false. `name` must be unique. */
   begin(group: GroupId, name: string): boolean {
     const nowMs = this.#clock.monotonicMs();
     const inFlight = this.#inFlight.get(group) ?? new Set();
@@ -361,7 +367,7 @@ export class GroupLeader {
     return this.#replica.node.readableState.currentTerm;
   }
 
-  /** The version that the group's cluster uses. */
+  /** The cluster version of the group. */
   get clusterVersion(): number {
     return this.#replica.node.clusterVersion;
   }
@@ -371,7 +377,7 @@ export class GroupLeader {
     return this.#replica.raiseVersion(version);
   }
 
-  /** Stops; call it when the server stops. */
+  /** Aborts {@link stopped}. Call this when the server stops. */
   stop(): void {
     this.#stop.abort(new Error("the server has stopped"));
   }
@@ -411,7 +417,7 @@ export class Pause {
     this.#clock = clock;
   }
 
-  /** Resolves after `pauseMs`, or at {@link wake}. */
+  /** Resolves after `pauseMs`, or earlier if {@link wake} is called. */
   async wait(pauseMs: number): Promise<void> {
     const woken = new AbortController();
     this.#wake = () => woken.abort();

@@ -46,8 +46,9 @@ const defaultPollMs = 100;
 const defaultAskTimeoutMs = 1_000;
 
 /**
- * A running server of a shard group. `peers` names the group's members, as for a `KvServer`. It serves no shard until the
- * group has joined: call `ShardController.join` with the addresses of its servers.
+ * A running server of a shard group. `peers` names the group's members, as for a `KvServer`. The server serves no shard
+ * until its group has joined the store. To make the group join, call `ShardController.join` with the addresses of its
+ * servers.
  *
  * @example A controller, two groups of one server each, and a client
  * ```ts
@@ -76,7 +77,7 @@ export class ShardServer implements AsyncDisposable {
   readonly id: string;
   /** The group. */
   readonly group: GroupId;
-  /** The server's address, `HOST:PORT`, with the port that the system has chosen if the option was 0. */
+  /** The server's address, `HOST:PORT`. If `listen` had port 0, this has the port that the system chose. */
   readonly address: string;
   /** The underlying node. */
   readonly node: RaftNode;
@@ -180,7 +181,7 @@ export class ShardServer implements AsyncDisposable {
     };
   }
 
-  /** Returns this server's status; its keys are those of all served shards. */
+  /** Returns this server's status. The key statistics cover all shards that the group serves. */
   status(): KvStatus {
     return kvStatusOf(this.#serving.status());
   }

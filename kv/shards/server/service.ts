@@ -104,7 +104,7 @@ export class GroupService {
     return this.#access(caller).authorizeOperator();
   }
 
-  /** See `RequestHandler`. The keys are those of all served shards. */
+  /** See `RequestHandler`. The key statistics cover all shards that the group serves. */
   figures(): Pick<ServiceStatus, "sessions" | "figures"> {
     const { state } = this.#options.machine;
     const sessions = [...state.serving.values()].reduce((sum, { size }) => sum + size, 0);
@@ -118,7 +118,7 @@ export class GroupService {
     return groupStatusOf({ id, clusterId, problem: problem() }, machine, replica.status());
   }
 
-  /** Checks what a caller may do with a shard, or with the group by default. */
+  /** Returns the access control for a caller. It applies to the given shard, or to the group if `served` is omitted. */
   #access(
     caller: Caller,
     served: Served<Operation, Outcome, KvQuery, KvAnswer> = this.#served(0, undefined),
@@ -153,7 +153,7 @@ export class GroupService {
     answerRequest(this.#access(client.caller, this.#served(shard, hosted)), request, respond, client, hold);
   }
 
-  /** Lets queries wait while the group serves the shard. */
+  /** Returns the wait queue for a shard's queries. A query can only wait while the group serves the shard. */
   #waitingAt(shard: number, hosted: HostedShard): Waiting<KvQuery, KvAnswer> {
     const { waiting } = hosted.store;
     return {
@@ -168,8 +168,8 @@ export class GroupService {
   }
 
   /**
-   * Returns the changes of a lost shard that a watch has not seen yet, since the new owner does not have them. Null if there
-   * are none, or if the copy was dropped.
+   * Returns the changes of a lost shard that a watch has not seen yet. This group must serve them, because the new
+   * owner does not have them. Returns null if there are no such changes, or if the copy was dropped.
    */
   #remainingChanges(shard: number, query: KvQuery): KvAnswer | null {
     if (query.kind !== "watch" || query.index === 0) return null;
@@ -180,7 +180,7 @@ export class GroupService {
     return hasProgress ? found : null;
   }
 
-  /** Serves one shard like a separate state machine. */
+  /** Returns an adapter that presents one shard as a separate state machine. */
   #served(
     shard: number,
     hosted: HostedShard | undefined,
@@ -190,7 +190,8 @@ export class GroupService {
     return {
       machine: { protocol: kvProtocol, waiting: hosted && this.#waitingAt(shard, hosted) },
       submit: (command, entry, callback) => {
-        // The leader can refuse in advance; only the log decides that a command is executed.
+        // As a shortcut, the leader may refuse a command before proposing it. Whether a proposed command is executed is
+        // decided when its log entry is applied.
         if (replica.leader === replica.id && !(this.#isOpen && machine.state.serving.has(shard))) {
           return callback({ kind: "done", result: this.#elsewhere });
         }
@@ -212,7 +213,10 @@ export class GroupService {
     };
   }
 
-  /** Serves views of the whole group. A view shows the served shards, so the group must be open, as for a query. */
+  /**
+   * An adapter that serves views (snapshots) of the whole group. A view exposes the served shards, so the group must be
+   * open in this term, as for a query.
+   */
   get #wholeGroup(): Served<Operation, Outcome, KvQuery, KvAnswer> {
     const { replica } = this.#options.node;
     return {
@@ -268,8 +272,8 @@ export class GroupService {
 }
 
 /**
- * Returns why a request is not valid for this shard: it has keys of another shard, or changes tokens. Null if it is
- * valid.
+ * Returns an error message if a request has keys of another shard or changes access tokens. Returns null if the request
+ * is valid for this shard.
  */
 function misplacedIn(
   shard: number,
