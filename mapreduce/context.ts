@@ -23,7 +23,7 @@ export class Progress {
   /** Four shared cells: the step count, the stop flag, and the file and line that are being mapped. */
   readonly #cells: Uint32Array;
 
-  /** Uses `memory` if it is given. */
+  /** Uses the given shared memory, or allocates new memory if it is omitted. */
   constructor(memory: SharedArrayBuffer = new SharedArrayBuffer(16)) {
     this.memory = memory;
     this.#cells = new Uint32Array(memory);

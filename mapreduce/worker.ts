@@ -21,22 +21,23 @@ import { truncate } from "../raft/encoding/truncate.ts";
 export interface WorkerOptions extends CoordinatorClientOptions {
   /** The coordinators, `HOST:PORT`: at least one, preferably all. */
   readonly servers: readonly string[];
-  /** A unique name of 1 to 64 characters. A restarted worker needs a new one. */
+  /** A unique name of 1 to 64 characters. A restarted worker needs a new name. */
   readonly worker: string;
-  /** How many bytes a map task collects, approximately, before it writes them; default 32 MiB. */
+  /** Approximate number of bytes that a map task buffers before it writes them to disk. The default is 32 MiB. */
   readonly bufferBytes?: number;
   /**
-   * Restricts the worker to this job; default: any job. The worker waits until the job is submitted, and returns when
-   * it has finished.
+   * Restricts the worker to this job. The worker then waits until the job is submitted, and returns when the job has
+   * finished. By default, the worker executes tasks of any job.
    */
   readonly job?: string;
   /** Whether to return when no job is running, instead of waiting for the next one. */
   readonly exitWhenIdle?: boolean;
   /**
-   * The module that a job's thread runs, which must call `runTaskThread`; for programs that are bundled into one file.
+   * The module that a job's thread runs. It must call `runTaskThread`. Set this option if the program is bundled into
+   * one file.
    */
   readonly threadScript?: URL;
-  /** Called with events for a log. Must not throw. */
+  /** Called with a description of each event, for logging. It must not throw. */
   readonly onEvent?: (text: string) => void;
 }
 
@@ -46,9 +47,9 @@ const ownThreadScript = new URL("./task_thread.ts", import.meta.url);
 type Outcome = ThreadReport | { readonly kind: "unwanted" } | { readonly kind: "stuck" };
 
 /**
- * Executes tasks until no job is running (with `job` or `exitWhenIdle`) or the signal is aborted. Rejects with
- * `CoordinatorUnreachableError` if no coordinator answers for `timeoutMs`, and with {@link StuckError} if the job's
- * code blocks a thread that cannot be terminated. In that case, exit the process and start a new one.
+ * Executes tasks until the signal is aborted or, if `job` or `exitWhenIdle` is set, until no job is running. Rejects
+ * with `CoordinatorUnreachableError` if no coordinator answers for `timeoutMs`, and with {@link StuckError} if the
+ * job's code blocks a thread that cannot be terminated. In that case, exit the process and start a new one.
  */
 export async function runWorker(options: WorkerOptions): Promise<void> {
   const { servers, worker, job = null, exitWhenIdle = job !== null, signal, onEvent } = options;
@@ -98,7 +99,7 @@ class Tasks implements AsyncDisposable {
   }
 
   async #publish(grant: TaskGrant): Promise<Outcome> {
-    let steps = 0; // Each call counts as progress, because the publish task runs no code of the job.
+    let steps = 0; // Every lease renewal counts as progress, because the publish task runs no job code.
     using _lease = new Lease(this.#client, this.#options.clock ?? realClock, grant, () => steps++);
     try {
       await runPublishTask(grant);
@@ -170,7 +171,7 @@ async function stuckMessage({ id, settings }: TaskGrant, thread: JobThread | nul
 async function discard({ id: { task, index, attempt }, settings: { workDirectory } }: TaskGrant): Promise<void> {
   if (task === "publish") return;
   const directory = (task === "map" ? mapDirectory : reduceDirectory)(workDirectory, index, attempt);
-  await Deno.remove(directory, { recursive: true }).catch(() => {}); // It is removed anyway when the job finishes.
+  await Deno.remove(directory, { recursive: true }).catch(() => {}); // Leftovers are removed when the job ends.
 }
 
 /** Keeps an attempt's lease alive: reports progress, or the lack of it, three times per lease period. */
@@ -211,7 +212,7 @@ class Lease implements Disposable {
       if (silentMs >= stuckLeases * leaseMs) return this.#lost.resolve({ kind: "stuck" });
       this.#client.command({ kind: "renew", id, isStuck: silentMs >= leaseMs }).then((result) => {
         if (result.kind === "noted" && !result.isWanted) this.#lost.resolve({ kind: "unwanted" });
-      }, () => {}); // The final report gets the same error, and is awaited.
+      }, () => {}); // Errors are ignored here, because the final report is awaited and gets the same error.
     });
   }
 }

@@ -1,5 +1,5 @@
 /**
- * Runs `balsa mapreduce` as a user types it.
+ * Runs `balsa mapreduce` as a subprocess, the way a user would.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * `balsa mapreduce`, as a user types it.
+ * Tests the `balsa mapreduce` command by running it the way a user would.
  */
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { CoordinatorClient, CoordinatorServer, jobFromModule } from "../../mapreduce/mod.ts";
@@ -28,7 +28,7 @@ Deno.test("mapreduce command: the README's command writes the output, and a seco
   assertEquals(await directory.outputLines(), expected);
 });
 
-Deno.test("mapreduce command: coordinators, a worker and a job, each started separately; status shows them", async () => {
+Deno.test("mapreduce command: a job completes with a separately started coordinator and worker, and status lists the job and the worker", async () => {
   await using directory = await JobDirectory.create();
   const books = await directory.writeBooks(3, 500);
   await using server = await CoordinatorServer.start({

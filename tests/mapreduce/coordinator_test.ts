@@ -1,5 +1,5 @@
 /**
- * The coordinator's state machine, command by command, on a manual clock.
+ * Tests the coordinator's state machine one command at a time, with a manual clock.
  */
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import type { Counters } from "../../mapreduce/context.ts";
@@ -26,7 +26,7 @@ class World {
     return this.do({ kind: "submit", spec: { ...spec, ...changes } });
   }
 
-  /** Claims a task. Returns the attempt, or the other result. */
+  /** Claims a task. Returns the id of the attempt, or the kind of the result if no task was granted. */
   claim(worker: string, job: string | null = null): AttemptId | string {
     const result = this.do({ kind: "claim", worker, job });
     return result.kind === "task" ? result.grant.id : result.kind;
@@ -75,7 +75,7 @@ function started(changes: Partial<JobSpec> = {}): World {
   return world;
 }
 
-Deno.test("coordinator: maps, then reduces, then the publish task, then nothing", () => {
+Deno.test("coordinator: hands out the map tasks first, then the reduce tasks, and finally the publish task", () => {
   const world = started();
   const ids: string[] = [];
   for (let id = world.claim("w1"); typeof id !== "string"; id = world.claim("w1")) {
@@ -88,7 +88,7 @@ Deno.test("coordinator: maps, then reduces, then the publish task, then nothing"
   assertEquals([phase, mapsDone, reducesDone, attempts, repeated], ["done", 3, 2, 6, 0]);
 });
 
-Deno.test("coordinator: no reduce task before every map task is done", () => {
+Deno.test("coordinator: no reduce task is handed out until every map task is done", () => {
   const world = started();
   const ids = ["w1", "w2", "w3"].map((worker) => world.task(worker));
   assertEquals(world.claim("w4"), "wait");
@@ -96,14 +96,14 @@ Deno.test("coordinator: no reduce task before every map task is done", () => {
   assertEquals(world.task("w4").task, "reduce");
 });
 
-Deno.test("coordinator: a worker whose answer was lost gets the same attempt again", () => {
+Deno.test("coordinator: a worker that repeats its claim after a lost reply gets the same attempt again", () => {
   const world = started();
   const id = world.task("w1");
   assertEquals(world.task("w1"), id);
   assertEquals(world.status().attempts, 1);
 });
 
-Deno.test("coordinator: an expired lease gives the task to another worker; a renewed one does not", () => {
+Deno.test("coordinator: a task is reassigned when its lease expires, but not if the lease was renewed", () => {
   const world = started({ maps: 2 });
   const [silent, alive] = [world.task("w1"), world.task("w2")];
   world.nowMs += leaseMs - 1;
@@ -114,7 +114,7 @@ Deno.test("coordinator: an expired lease gives the task to another worker; a ren
   assertEquals(world.status().lost, 1);
 });
 
-Deno.test("coordinator: a stuck attempt leaves its task to another worker, and may still finish first", () => {
+Deno.test("coordinator: the task of a stuck attempt is reassigned, but the stuck attempt may still finish first", () => {
   const world = started({ maps: 1, reduces: 1 });
   const stuck = world.task("w1");
   assertEquals(world.do({ kind: "renew", id: stuck, isStuck: true }), { kind: "noted", isWanted: true });
@@ -149,7 +149,7 @@ Deno.test("coordinator: a task's counters count once, however often the task is 
   assertEquals(world.status().counters, [["lines", 10], ["odd", 1]]);
 });
 
-Deno.test("coordinator: too many counters of all tasks together fail the job", () => {
+Deno.test("coordinator: a job fails if its tasks together have too many counters", () => {
   const world = started();
   const counters = (task: number): Counters =>
     Array.from({ length: maxCounters }, (_, index) => [`${task}-${index}`, 1]);
@@ -196,7 +196,7 @@ Deno.test("coordinator: a task that keeps killing its workers fails the job", ()
   assertStringIncludes(world.status().message, `lost ${maxLosses} times`);
 });
 
-Deno.test("coordinator: a map task whose files are missing is executed again, but only once", () => {
+Deno.test("coordinator: a map task whose files are missing is executed again only once, even if several reduce tasks report it", () => {
   const world = started();
   world.work(3);
   const [reader, other] = [world.task("w1"), world.task("w2")];
@@ -222,7 +222,7 @@ Deno.test("coordinator: jobs run in order; submitting is idempotent; a cancelled
   assertEquals(world.status("j1").phase, "failed");
 });
 
-Deno.test("coordinator: a worker for one job waits until it is submitted, and learns when it has finished", () => {
+Deno.test("coordinator: a worker restricted to one job waits until that job is submitted, and learns when the job has finished", () => {
   const world = started();
   assertEquals(world.claim("w1", "j2"), "wait");
   world.submit({ job: "j2" });
@@ -277,7 +277,7 @@ function* rechunked(chunks: Iterable<Uint8Array>, size: number): Generator<Uint8
   }
 }
 
-/** Checks that the status and the snapshot can be encoded, and decode to the same. */
+/** Checks that the status and the snapshot survive encoding and decoding unchanged. */
 function assertEncodable({ machine }: World): void {
   const status = machine.query({ job: null });
   assertEquals(statusFrom(decodeCbor(encodeCbor(status))), status);
@@ -302,7 +302,7 @@ Deno.test("coordinator: a message of emoji is truncated between code points, wha
   }
 });
 
-Deno.test("coordinator: the longest lease leaves a state that can be restored", () => {
+Deno.test("coordinator: the state can be restored from a snapshot even with the maximum lease duration", () => {
   const world = started({ leaseMs: Number.MAX_SAFE_INTEGER });
   const id = world.task("w1");
   assertEncodable(world);

@@ -1,5 +1,5 @@
 /**
- * The error text of a job that throws: the stack in its own code, without Balsa's calls.
+ * Tests the error message of a job that throws. It shows the stack frames of the job's code, and omits Balsa's frames.
  */
 import { assertEquals } from "@std/assert";
 import { errorText, JobError } from "../../mapreduce/errors.ts";
@@ -12,7 +12,7 @@ function withStack(...frames: string[]): Error {
   return error;
 }
 
-Deno.test("errors: a stack ends with the job's own code, also when that has called the runtime", () => {
+Deno.test("errors: a stack trace ends at the job's own code, even if the error was thrown inside the runtime", () => {
   const jobFrames = ["Object.openSync (ext:deno_fs/30_fs.js:1:1)", "map (https://example.org/job.ts:3:7)"];
   const balsaFrames = [
     `runMapTask (${own}map_task.ts:38:33)`,
@@ -22,7 +22,7 @@ Deno.test("errors: a stack ends with the job's own code, also when that has call
   assertEquals(errorText(withStack(...jobFrames, ...balsaFrames)), withStack(...jobFrames).stack);
 });
 
-Deno.test("errors: a sample counts as a user's job", () => {
+Deno.test("errors: stack frames of a sample job are kept like those of a user's job", () => {
   const job = `map (${own}samples/grep.ts:12:50)`;
   assertEquals(errorText(withStack(job, `runMapTask (${own}map_task.ts:38:33)`)), withStack(job).stack);
 });

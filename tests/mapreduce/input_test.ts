@@ -1,4 +1,4 @@
-/** Input files as editors and spreadsheets write them, and words of any language. */
+/** Tests input files in the encodings that editors and spreadsheets produce, and words in non-Latin scripts. */
 import { assertEquals, assertRejects } from "@std/assert";
 import { JobError, runSequential } from "../../mapreduce/mod.ts";
 import * as invertedIndex from "../../mapreduce/samples/inverted_index.ts";
@@ -22,7 +22,7 @@ async function withFile(bytes: Uint8Array, body: (path: string) => Promise<void>
 
 const text = "\ufeffGrün blau\r\nGrün\r\n";
 
-Deno.test("input: a file of UTF-16 has the same words as one of UTF-8", async () => {
+Deno.test("input: a UTF-16 file yields the same words as a UTF-8 file", async () => {
   const utf16 = new Uint8Array(Uint16Array.from(text, (character) => character.charCodeAt(0)).buffer);
   const packed = await new Response(ReadableStream.from([utf16]).pipeThrough(new CompressionStream("gzip"))).bytes();
   for (const bytes of [new TextEncoder().encode(text), utf16, packed]) {
@@ -33,7 +33,7 @@ Deno.test("input: a file of UTF-16 has the same words as one of UTF-8", async ()
   }
 });
 
-Deno.test("input: a UTF-32 file fails the job with the reason", async () => {
+Deno.test("input: a UTF-32 file fails the job with a message that names the encoding", async () => {
   await withFile(new Uint8Array([0xff, 0xfe, 0, 0, 1, 2]), async (path) => {
     const run = () => runSequential(jobFromModule(wordCount, "wc"), [path]);
     assertEquals(

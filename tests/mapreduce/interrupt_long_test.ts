@@ -1,5 +1,6 @@
 /**
- * An interrupted run exits promptly, even while the job's code is busy, and leaves neither output nor processes.
+ * Tests that an interrupted run exits promptly, even while the job's code is busy, and leaves no output or processes
+ * behind.
  */
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { eachLine } from "../../raft/encoding/text.ts";
@@ -14,7 +15,7 @@ const root = new URL("../../", import.meta.url);
 async function interrupted(directory: JobDirectory, body: string, signal: Deno.Signal) {
   await directory.writeBooks(2, 10);
   const job = `${directory.path}/job.ts`;
-  // The file shows that map has started.
+  // The job creates this file to signal that its map function has started.
   const begun = `${directory.output}.working/begun`;
   await Deno.writeTextFile(
     job,
@@ -54,7 +55,7 @@ const cases = [
 ] as const;
 
 for (const { signal, code, what, body } of cases) {
-  Deno.test(`interrupt: ${signal} while map ${what}`, async () => {
+  Deno.test(`interrupt: ${signal} ends the run and leaves no output when the map function ${what}`, async () => {
     await using directory = await JobDirectory.create();
     const ended = await interrupted(directory, body, signal);
     assertEquals(ended.code, code);
@@ -64,7 +65,7 @@ for (const { signal, code, what, body } of cases) {
   });
 }
 
-Deno.test("interrupt: a killed run takes its processes with it, and leaves no output", async () => {
+Deno.test("interrupt: killing a run also ends its child processes, and leaves no output", async () => {
   await using directory = await JobDirectory.create();
   await interrupted(directory, "await new Promise(() => {});", "SIGKILL");
   if (Deno.build.os === "linux") {

@@ -7,14 +7,14 @@ import { type Job, runSequential } from "../../mapreduce/mod.ts";
 import { LocalJob, type LocalJobOptions } from "../../shell/mapreduce/local_job.ts";
 import { seededRandom } from "../support/seeded_random.ts";
 
-/** Returns the URL of a module next to the tests, or of a sample. */
+/** Returns the URL of a module, given its path relative to this directory. */
 export function moduleOf(path: string): string {
   return new URL(path, import.meta.url).href;
 }
 
 /** A directory for one test. */
 export class JobDirectory implements AsyncDisposable {
-  /** Its path. */
+  /** The path of the directory. */
   readonly path: string;
 
   private constructor(path: string) {
@@ -88,7 +88,7 @@ export async function runJob(options: LocalJobOptions): ReturnType<LocalJob["fin
   return await job.finished();
 }
 
-/** Returns the output of the same job in one process, sorted. */
+/** Runs a job sequentially in this process, and returns its output lines, sorted. */
 export async function sequentialLines(
   job: Job,
   inputs: readonly string[],
@@ -102,7 +102,7 @@ function linesOf(text: string): string[] {
   return text.split("\n").filter((line) => line !== "");
 }
 
-/** Words of a small language, some much more frequent than others, with lines and punctuation. */
+/** Generates text from a small vocabulary with a skewed word frequency, including line breaks and punctuation. */
 function textOf(seed: number, words: number): string {
   const random = seededRandom(seed);
   const parts: string[] = [];
@@ -113,7 +113,7 @@ function textOf(seed: number, words: number): string {
   return parts.join("");
 }
 
-/** Returns the word of a rank: letters only, some of them not ASCII. */
+/** Returns the word with the given frequency rank. It consists only of letters, some of which are not ASCII. */
 function wordOf(rank: number): string {
   const letters = "aeioubdgklmnprstéß";
   let word = "";

@@ -8,7 +8,7 @@ import type { KeyValue } from "../../mapreduce/mod.ts";
 /** The size of the values that one map task emits, in MiB. */
 export const mebibytesPerMap = 16;
 
-/** Values of 1 KiB. */
+/** Yields values of 1 KiB each. */
 export function* map(filename: string): Iterable<KeyValue> {
   for (let index = 0; index < mebibytesPerMap * 1024; index++) {
     yield { key: `key-${index % 1000}`, value: `${filename} ${index} `.padEnd(1024, "x") };

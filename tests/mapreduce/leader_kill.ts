@@ -1,6 +1,6 @@
 /**
- * Runs a job and kills the coordinators' leader at a random moment. A test does this a few times; this command does it
- * many times:
+ * Runs a job and kills the coordinators' leader at a random moment. The test suite does this a few times. To do it many
+ * times, run this command:
  *
  * ```sh
  * deno run -A tests/mapreduce/leader_kill.ts 50
@@ -26,7 +26,7 @@ export interface LeaderKillRun {
   readonly wasKilled: boolean;
   /** Whether the output was equal to that of the same job in one process. */
   readonly isEqual: boolean;
-  /** Tasks of the job. */
+  /** Number of tasks in the job. */
   readonly tasks: number;
   /** Number of attempts, including repeated ones. */
   readonly attempts: number;
@@ -90,7 +90,8 @@ if (import.meta.main) {
   const runs = Number(Deno.args[0] ?? 50);
   const totals = { killed: 0, equal: 0, attempts: 0, repeated: 0 };
   for (let run = 1; run <= runs; run++) {
-    // Alternate between time and progress, because each reaches moments that the other misses.
+    // Alternate between killing by elapsed time and killing by progress, because each method reaches moments that the
+    // other misses.
     const moment = run % 2 === 0
       ? { afterMs: Math.round(Math.random() * usualMs) }
       : { mapsDone: Math.floor(Math.random() * mapCount) };

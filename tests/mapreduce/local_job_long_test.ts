@@ -1,5 +1,5 @@
 /**
- * Whole jobs: coordinators and workers as processes, from input files to output directory.
+ * End-to-end tests of jobs, from the input files to the output directory, with coordinators and workers as processes.
  */
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { JobError, jobFromModule, maxTextBytes } from "../../mapreduce/mod.ts";
@@ -36,7 +36,7 @@ for (const { name, module, parameters, reduces } of samples) {
   });
 }
 
-Deno.test("mapreduce: a map task that does not fit its buffer spills, and the output is the same", async () => {
+Deno.test("mapreduce: a map task that overflows its buffer spills to disk and still produces the correct output", async () => {
   await using directory = await JobDirectory.create();
   const books = await directory.writeBooks(2, 60_000);
   await runJob(directory.options(moduleOf("../../mapreduce/samples/word_count.ts"), { bufferBytes: 50_000 }));
@@ -44,7 +44,7 @@ Deno.test("mapreduce: a map task that does not fit its buffer spills, and the ou
   assertEquals(await directory.outputLines(), expected);
 });
 
-/** Runs a job that must fail, and returns the reason. Checks that it leaves nothing. */
+/** Runs a job that must fail, and returns the error message. Checks that the job leaves no files behind. */
 async function failureOf(directory: JobDirectory, source: string): Promise<string> {
   await directory.writeBooks(2, 50);
   await Deno.writeTextFile(`${directory.path}/job.ts`, source);
@@ -65,7 +65,7 @@ const badJobs: readonly [what: string, source: string, ...expected: string[]][] 
   ["with a syntax error", "export function map( {", "Cannot load the job"],
   [
     "whose map throws",
-    // With a single file, because either of two could be the first to fail three times.
+    // Throw for only one file. If both files threw, either task could be the first to fail three times.
     `export function map(name) { if (name.endsWith("00.txt")) throw new Error("no luck"); return []; } ${fineReduce}`,
     "map task 0 has failed three times",
     "book-00.txt: Error: no luck",
@@ -94,7 +94,7 @@ const badJobs: readonly [what: string, source: string, ...expected: string[]][] 
 ];
 
 for (const [what, source, ...expected] of badJobs) {
-  Deno.test(`mapreduce: a job ${what} fails with its reason and leaves nothing`, async () => {
+  Deno.test(`mapreduce: a job ${what} fails with an explanation and leaves no files behind`, async () => {
     await using directory = await JobDirectory.create();
     const message = await failureOf(directory, source);
     for (const part of expected) assertStringIncludes(message, part);

@@ -9,7 +9,7 @@ import { workerMemoryLimitBytes } from "./worker_memory.ts";
 
 const mebibyte = 1024 * 1024;
 
-Deno.test("memory: a reduce task reads twice a worker's limit, and the worker stays below it", async () => {
+Deno.test("memory: a worker stays below its memory limit while a reduce task reads twice that much data", async () => {
   const { reduceBytes, workerBytes } = await runLargeReduce(2 * workerMemoryLimitBytes / mebibyte);
   assertGreaterOrEqual(reduceBytes, 2 * workerMemoryLimitBytes);
   if (Deno.build.os === "linux") assert(workerBytes > 0, "nothing was measured");
@@ -19,13 +19,13 @@ Deno.test("memory: a reduce task reads twice a worker's limit, and the worker st
 Deno.test("memory: the heap fits the largest input at two bytes per character, plus the buffer", () => {
   const usual = heapMebibytesFor({ largestTextBytes: 8 * mebibyte, bufferBytes: 32 * mebibyte });
   assertEquals(usual, 136);
-  // With code and stacks (about 80 MiB) and three semi-spaces of 8 MiB, this stays below the limit by construction.
+  // Even with code and stacks (about 80 MiB) and three V8 semi-spaces of 8 MiB each, the total stays below the limit.
   assertLess(usual + 80 + 3 * 8, workerMemoryLimitBytes / mebibyte);
   const large = heapMebibytesFor({ largestTextBytes: 500 * mebibyte + 1, bufferBytes: mebibyte });
   assertEquals(large, 40 + 2001 + 2);
 });
 
-Deno.test("memory: a buffer reuses its bytes, but keeps no huge ones", () => {
+Deno.test("memory: a buffer reuses its allocation, but does not keep a huge allocation", () => {
   const buffer = new ByteBuffer();
   const first = buffer.take(1000);
   assertEquals(first.length, 1000);

@@ -1,4 +1,7 @@
-/** Whatever strings a job's code throws or counts, they fail at most the job: workers and coordinators keep running. */
+/**
+ * Tests unusual strings in a job's error messages and counter names. They may fail the job, but workers and
+ * coordinators must keep running.
+ */
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { countingJob, InProcessCluster } from "./in_process_cluster.ts";
 
@@ -28,7 +31,7 @@ Deno.test("a counter named with half a surrogate pair fails the job", async () =
   assertStringIncludes(await failureOf(`context.count("😀"[0])`), "half of a surrogate pair");
 });
 
-Deno.test("the report of a lost worker may have any message", async () => {
+Deno.test("the report of a lost worker is accepted even if its message is too long and not valid Unicode", async () => {
   await using cluster = await InProcessCluster.open();
   await cluster.submit(countingJob);
   await cluster.client.command({ kind: "claim", worker: "w1", job: null });

@@ -1,5 +1,6 @@
 /**
- * Common mistakes in jobs, with real processes. Each run ends with the correct output or a helpful reason.
+ * Tests common mistakes in jobs, with real processes. Each run must end with the correct output or a helpful error
+ * message.
  */
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { gzipSync } from "node:zlib";
@@ -18,7 +19,7 @@ async function writeJob(directory: JobDirectory, source: string): Promise<string
   return path;
 }
 
-/** A process that runs until the end of its scope. */
+/** Starts a process that runs until the returned object is disposed. */
 function start(...words: string[]): AsyncDisposable {
   const process = new Deno.Command(Deno.execPath(), {
     args: ["task", "--quiet", "mapreduce", ...words],
@@ -35,7 +36,7 @@ function start(...words: string[]): AsyncDisposable {
   };
 }
 
-/** Starts a coordinator and a worker that outlive a job. Returns the options to use them. */
+/** Starts a coordinator and a worker that outlive a job. Returns the command-line options for connecting to them. */
 function startCluster(directory: JobDirectory, stack: AsyncDisposableStack): string[] {
   const [port = 0] = freePorts(1);
   const servers = `127.0.0.1:${port}`;
@@ -45,7 +46,7 @@ function startCluster(directory: JobDirectory, stack: AsyncDisposableStack): str
   return ["--servers", servers];
 }
 
-Deno.test("mistakes: a job that was edited gives the new result, from the worker that ran the old one", async () => {
+Deno.test("mistakes: after a job is edited, a worker that ran the old code produces the new result", async () => {
   await using directory = await JobDirectory.create();
   await using stack = new AsyncDisposableStack();
   const servers = startCluster(directory, stack);
@@ -67,7 +68,7 @@ Deno.test("mistakes: a job that was edited gives the new result, from the worker
 Deno.test("mistakes: a map that hangs is reported and retried, and its worker continues with other tasks", async () => {
   await using directory = await JobDirectory.create();
   await directory.writeBooks(3, 10);
-  // Only the first attempt hangs, because the directory exists for the others.
+  // Only the first attempt hangs. Later attempts fail to create the directory, and so skip the wait.
   const mark = `${directory.output}.working/mark`;
   const job = await writeJob(
     directory,
@@ -98,7 +99,7 @@ Deno.test("mistakes: a map with an endless loop fails the job, and the message n
   );
 });
 
-Deno.test("mistakes: 10,000 small gzip files are one job with few tasks", async () => {
+Deno.test("mistakes: 10,000 small gzip files are grouped into a few map tasks", async () => {
   await using directory = await JobDirectory.create();
   await Deno.mkdir(`${directory.path}/logs`);
   for (let file = 0; file < 10_000; file++) {
@@ -132,7 +133,7 @@ Deno.test({
   },
 });
 
-Deno.test("mistakes: a comma in a file's name is harmless, and one in a directory's is refused before the job starts", async () => {
+Deno.test("mistakes: a comma in an input file's name is accepted, but a comma in the output directory's name is refused before the job starts", async () => {
   await using directory = await JobDirectory.create();
   await Deno.writeTextFile(`${directory.path}/a,b.txt`, "one\n");
   const job = await writeJob(directory, 'export const mapLine = (line) => [{ key: line, value: "" }];');
@@ -183,7 +184,7 @@ Deno.test("mistakes: a job without workers is reported", async () => {
   await run.status;
 });
 
-Deno.test("mistakes: the output and counters of a job are shown with their origin, and invalid UTF-8 is reported", async () => {
+Deno.test("mistakes: a job's console output is prefixed with its task, its counters are shown, and invalid UTF-8 is reported", async () => {
   await using directory = await JobDirectory.create();
   await Deno.writeFile(`${directory.path}/in.txt`, new Uint8Array([0x61, 0x0a, 0xff, 0x0a]));
   const job = await writeJob(

@@ -1,5 +1,5 @@
 /**
- * The partition of keys, and the relations between the limits.
+ * Tests how keys are partitioned, and that the limits are consistent with each other.
  */
 import { assert, assertEquals, assertLess, assertThrows } from "@std/assert";
 import { JobError } from "../../mapreduce/errors.ts";
@@ -30,15 +30,16 @@ Deno.test("partition: a key always has the same reduce task, and keys are spread
   assertEquals(hashPartition("a", 2 ** 32), 0x2b24d044);
 });
 
-Deno.test("partition: the results of a job's own function are checked", () => {
+Deno.test("partition: the results of a custom partition function are validated", () => {
   assertEquals(checkedPartition((key) => key.length)("abc", 4), 3);
   for (const bad of [-1, 4, 0.5, NaN]) {
     assertThrows(() => checkedPartition(() => bad)("abc", 4), JobError, "an integer from 0 to 3");
   }
 });
 
-Deno.test("limits: they are consistent with each other", () => {
-  // A task has 8 items in a snapshot's frame and an occasional failed attempt, a counter 3; a frame may have 65,536.
+Deno.test("limits: the MapReduce limits are consistent with each other", () => {
+  // In a snapshot frame, a task takes 8 items plus one for each failed attempt, and a counter takes 3 items. A frame
+  // may have at most 65,536 items.
   assertLess((maxMaps + maxReduces + 1) * (8 + maxFailures) + 3 * maxCounters, 65_536);
   assertLess(3 * maxPairCharacters, maxBlockBytes);
   assertLess(maxFailures, maxLosses);

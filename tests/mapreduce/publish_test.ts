@@ -22,7 +22,7 @@ Deno.test("publish: a missing output file fails the job, and nothing is publishe
   await assertRejects(() => Deno.stat(`${path}/out`), Deno.errors.NotFound);
 });
 
-/** A grant of a job in `path` with one reduce task. */
+/** Returns a task grant for a job that has one reduce task and keeps its files in `path`. */
 function grantOf(path: string, task: "reduce" | "publish"): TaskGrant {
   return {
     id: { job: "j1", task, index: 0, attempt: 1, worker: "w1" },
@@ -52,7 +52,7 @@ function reduce(path: string): Promise<void> {
   });
 }
 
-/** Returns the renames and directory syncs of `act`, in order and relative to `root`. */
+/** Returns the renames and directory syncs that `act` performs, in order. Paths are relative to `root`. */
 async function fileOperations(root: string, act: () => Promise<void>): Promise<string[]> {
   const { openSync, rename } = Deno;
   const operations: string[] = [];
@@ -78,7 +78,7 @@ async function fileOperations(root: string, act: () => Promise<void>): Promise<s
   return operations;
 }
 
-Deno.test("publish: each rename is durable before its task completes, also when the task is repeated", async () => {
+Deno.test("publish: each rename is durable before its task completes, even when the task is repeated", async () => {
   await using directory = await JobDirectory.create();
   const { path } = directory;
   assertEquals(await fileOperations(path, () => reduce(path)), [

@@ -1,5 +1,5 @@
 /**
- * A reduce task whose input is several times a worker's memory.
+ * Runs a reduce task whose input is several times larger than a worker's memory limit.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * Sorted runs: round trips, detection of damage, and the order of merges.
+ * Tests sorted run files: round trips, detection of corruption, and the order of merged pairs.
  */
 import { assertEquals, assertLess, assertThrows } from "@std/assert";
 import { Progress, StoppedError } from "../../mapreduce/context.ts";
@@ -17,7 +17,7 @@ function write(path: string, pairs: Pairs): void {
   writer.finish();
 }
 
-/** Returns all pairs, each with one value. */
+/** Reads a run, and returns one `key=value` string for each value. */
 function read(path: string): string[] {
   using reader = new RunReader(path);
   const pairs: string[] = [];
@@ -71,7 +71,7 @@ Deno.test("runs: a file that was truncated anywhere, or has any byte changed, is
   assertThrows(() => read(path), MissingRunError);
 });
 
-Deno.test("runs: a merge has all pairs by key, and equal keys in the order of the runs", async () => {
+Deno.test("runs: a merge yields all pairs sorted by key, and pairs with equal keys in the order of the runs", async () => {
   await using directory = await JobDirectory.create();
   const count = 2 * maxMergeFiles + 3;
   const expected: [key: string, run: number, value: string][] = [];

@@ -1,5 +1,5 @@
 /**
- * The largest resident memory of processes.
+ * Measures the peak resident memory of processes.
  *
  * @module
  */
@@ -11,7 +11,9 @@ export class PeakMemory {
   /** The largest resident memory of a process so far, in bytes; 0 if the system does not provide it. */
   bytes = 0;
 
-  /** Reads the processes' memory. The system keeps each peak, so a few calls are enough. */
+  /**
+   * Samples the memory of the processes. The operating system tracks each process's peak, so a few calls are enough.
+   */
   sample(pids: readonly number[]): void {
     for (const pid of pids) this.bytes = Math.max(this.bytes, peakMemory(pid));
   }

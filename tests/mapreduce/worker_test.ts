@@ -1,5 +1,6 @@
 /**
- * Workers and coordinators in one process: unreachable clusters, damaged files, hanging code, invalid requests.
+ * Tests workers and coordinators in one process, with unreachable clusters, damaged files, hanging code and invalid
+ * requests.
  */
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { maxSpecCharacters } from "../../mapreduce/limits.ts";
@@ -13,7 +14,7 @@ import { ServiceClient } from "../../raft/service/client/client.ts";
 import { freePorts } from "../support/free_ports.ts";
 import { countingJob, counts, InProcessCluster } from "./in_process_cluster.ts";
 
-Deno.test("worker: one worker does a whole job", async () => {
+Deno.test("worker: a single worker completes a whole job", async () => {
   await using cluster = await InProcessCluster.open();
   await cluster.submit(countingJob);
   await cluster.work("w1");
@@ -39,7 +40,7 @@ Deno.test("worker: a missing or damaged map output is regenerated", async () => 
   }
 });
 
-Deno.test("worker: code that hangs loses its task while its worker continues; slow code keeps its task", async () => {
+Deno.test("worker: a hanging task is reassigned and its worker continues, but a slow task that makes progress is not reassigned", async () => {
   await using cluster = await InProcessCluster.open();
   // The first call never returns. The others take longer than two leases, but make progress.
   await cluster.submit(
@@ -88,7 +89,7 @@ Deno.test("worker: Deno.exit or an unhandled rejection in the job fails the atte
   assert(events.some((text) => text.includes("Error: loose")), events.join("\n"));
 });
 
-Deno.test("worker: a job whose code changes while it runs fails, instead of mixing old and new", async () => {
+Deno.test("worker: a job whose code changes while it runs fails, instead of mixing old and new code", async () => {
   await using cluster = await InProcessCluster.open();
   await cluster.submit(countingJob);
   await Deno.writeTextFile(`${cluster.directory.path}/job.ts`, countingJob.replace("length", "length + 1"));
@@ -116,7 +117,7 @@ Deno.test("worker: an unreachable cluster stops the worker, with the addresses i
   );
 });
 
-Deno.test("worker: an input file that cannot be read fails the job with its name", async () => {
+Deno.test("worker: an input file that cannot be read fails the job with a message that names the file", async () => {
   await using cluster = await InProcessCluster.open();
   await cluster.submit(countingJob, { inputs: [["a.txt", "nothing.txt"]] });
   await cluster.work("w1");
@@ -126,7 +127,7 @@ Deno.test("worker: an input file that cannot be read fails the job with its name
   await assertRejects(() => Deno.stat(`${cluster.directory.path}/out`), Deno.errors.NotFound);
 });
 
-Deno.test("coordinator: invalid requests are refused and harmless", async () => {
+Deno.test("coordinator: invalid requests are refused, and a later job still completes", async () => {
   await using cluster = await InProcessCluster.open();
   const anything = valueShape<CborValue>((item) => item, (value) => value);
   const protocol = { command: anything, result: anything, query: anything, answer: anything };

@@ -301,7 +301,7 @@ export async function restoreShardsBackup(
 function changed(change: ShardChange): ShardConfiguration {
   if (change.kind === "changed" || change.kind === "unchanged") return change.configuration;
   const group = "group" in change && change.group !== backupGroup ? ` group ${change.group}` : " these groups";
-  const why = "problem" in change ? change.problem : change.kind === "noGroups" ? "none is given" : change.kind;
+  const why = "problem" in change ? change.problem : change.kind === "noGroups" ? "no group is given" : change.kind;
   throw new BackupError(`Cannot restore into${group}: ${why}`);
 }
 

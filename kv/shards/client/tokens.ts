@@ -69,7 +69,7 @@ export class ShardTokens implements AsyncDisposable {
       case "invalidToken":
         throw new ClerkError("invalid", `${attempt}: ${change.problem}`);
       default:
-        throw new ClerkError("invalid", `${attempt}: the sharded store has no group yet; let one join first`);
+        throw new ClerkError("invalid", `${attempt}: the sharded store has no group yet; let a group join first`);
     }
   }
 }

@@ -1,4 +1,7 @@
-/** Configurations: even shares, as few moves as possible, deterministic; an impossible change changes nothing. */
+/**
+ * Tests configuration changes. They are deterministic, distribute the shards evenly and move as few shards as possible.
+ * An impossible change leaves the configuration unchanged.
+ */
 import { assertEquals } from "@std/assert";
 import {
   changeTokens,
@@ -35,7 +38,7 @@ function loads(configuration: ShardConfiguration): number[] {
   return groupsOf(configuration).map((group) => configuration.shards.filter((owner) => owner === group).length);
 }
 
-/** Returns the number of moves that any even distribution over the new groups needs. */
+/** Returns the minimum number of moves needed to distribute the shards evenly over the new groups. */
 function minMoves(before: ShardConfiguration, after: ShardConfiguration): number {
   const counts = groupsOf(after).map((group) => before.shards.filter((owner) => owner === group).length)
     .sort((left, right) => right - left);
@@ -45,7 +48,7 @@ function minMoves(before: ShardConfiguration, after: ShardConfiguration): number
   return after.shards.length - staying;
 }
 
-Deno.test("configurations: random changes keep shares even, and move as few shards as possible", () => {
+Deno.test("configurations: random changes keep the shards evenly distributed, and move as few shards as possible", () => {
   const random = new SeededRandom(1);
   for (const shardCount of [1, 10, 12, 256]) {
     let configuration = firstConfiguration(shardCount);
@@ -154,7 +157,7 @@ Deno.test("configurations: keys are distributed over all shards, deterministical
   assertEquals(counts.every((count) => count > 800 && count < 1200), true);
 });
 
-Deno.test("configurations: changes of groups keep the tokens, and tokens change only while there is a group", () => {
+Deno.test("configurations: access tokens survive changes to the groups, and can only be changed while a group exists", () => {
   const first = firstConfiguration(4);
   const rights = { read: false, write: false, admin: true, prefix: null };
   const ops = { kind: "add", name: "ops", hash: "7f".repeat(32), ...rights } as const;

@@ -1,5 +1,5 @@
 /**
- * Runs tests in a sharded world, in virtual time.
+ * Runs tests against a simulated sharded store, in virtual time.
  *
  * @module
  */

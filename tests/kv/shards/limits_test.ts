@@ -1,4 +1,7 @@
-/** Messages of groups and the controller stay within the limits of CBOR, and no configuration can stop a group. */
+/**
+ * Tests that the messages of groups and the controller stay within the CBOR limits, and that the controller refuses
+ * configurations that would stop a group.
+ */
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { transactionOf } from "../../../kv/client/options.ts";
 import { KvMachine } from "../../../kv/machine/machine.ts";
@@ -11,7 +14,7 @@ import { configuration, known } from "./some_groups.ts";
 
 const shards = Array.from({ length: maxShardCount }, (_, shard) => shard);
 
-Deno.test("shard limits: the status of a group with several copies of each shard omits the oldest", () => {
+Deno.test("shard limits: a group status with too many shard copies omits the oldest copies", () => {
   const rows = [0, 2, 4].flatMap((frozenAt) =>
     shards.map((shard) => ({ shard, state: frozenAt === 0 ? "serving" : "lost", keys: 1, bytes: 1, peer: 2, frozenAt }))
   );
@@ -22,7 +25,7 @@ Deno.test("shard limits: the status of a group with several copies of each shard
   assert(received.length > 2 * maxShardCount);
 });
 
-Deno.test("shard limits: a group answers the controller with several unfinished moves of each shard", () => {
+Deno.test("shard limits: a group's answer to the controller can hold several unfinished moves for every shard", () => {
   const moves = [2, 3, 4, 5].flatMap((at) => shards.map((shard) => ({ shard, at, from: 1, to: 2 })));
   const { value } = answerOf(1, { clusterId: "new", configuration: configuration(5, 1, 2), moves });
   assertEquals(answerFrom(value).moves.length, moves.length);

@@ -1,4 +1,7 @@
-/** The header of `kv/shards/protocol.ts` is enough to write a client: `tiny_client.ts` was written from it alone. */
+/**
+ * Tests that the module comment of `kv/shards/protocol.ts` is enough to write a client. `tiny_client.ts` was written
+ * from that comment alone.
+ */
 import { assertEquals } from "@std/assert";
 import { KvServer, ShardClerk, ShardController, ShardServer } from "../../../kv/mod.ts";
 import { TinyClient } from "./tiny_client.ts";

@@ -1,5 +1,5 @@
 /**
- * Groups as state machines, without servers.
+ * Test helpers that run shard groups as plain state machines, without servers.
  *
  * @module
  */
@@ -10,7 +10,7 @@ import { firstConfiguration, type GroupId, type ShardConfiguration } from "../..
 import { CopyReaders } from "../../../kv/shards/machine/state.ts";
 import { type GroupResult, ShardGroupMachine } from "../../../kv/shards/machine/machine.ts";
 
-/** A group with the log that it has executed. */
+/** A group's state machine, which executes commands as if they came from its log. */
 export class Group {
   readonly machine: ShardGroupMachine;
   #index = 0;
@@ -21,7 +21,7 @@ export class Group {
     this.run({ kind: "open", term: 1, quotaBytes: 10_000 });
   }
 
-  /** Executes a command from its encoding, as a replica does. */
+  /** Encodes a command, decodes it again and executes it, as a replica would. */
   run(command: GroupCommand, term = 1): GroupResult {
     this.#index++;
     const decoded = groupCommandCodec.decode(groupCommandCodec.encode(command));
@@ -55,7 +55,7 @@ export class Group {
     return [...groupSlices(this.machine.group, this.machine.state)];
   }
 
-  /** Returns the chunks of the copy that configuration `frozenAt` took away, as requested by group `by`. */
+  /** Returns the chunks of the copy that was frozen at configuration `frozenAt`, as group `by` would fetch them. */
   chunks(by: GroupId, shard: number, frozenAt: number, chunkBytes: number, since = frozenAt): CopyChunk[] {
     const copy = this.machine.copyFor({ shard, frozenAt }, since, by);
     if (typeof copy === "string") throw new Error(`no copy of shard ${shard}: ${copy}`);
@@ -81,7 +81,9 @@ export function configuration(number: number, ...shards: GroupId[]): ShardConfig
   return { number, store: "", shards, groups: servers, known, tokens: [], abandoned: null };
 }
 
-/** Groups at configuration 1, in which the first owns both shards, with a session and a value in shard 1. */
+/**
+ * Returns three groups at configuration 1. The first group owns both shards, and has a session and a value in shard 1.
+ */
 export function threeGroups(): {
   readonly one: Group;
   readonly two: Group;

@@ -21,7 +21,7 @@ function storeAt(timeMs: number, former?: string): string {
   return newStoreId({ clock: { ...realClock, wallMs: () => timeMs }, random: realRandom }, former);
 }
 
-Deno.test("store ids: of two related stores exactly one supersedes the other; unrelated stores supersede neither", () => {
+Deno.test("store ids: of two related stores, exactly one supersedes the other; unrelated stores never supersede each other", () => {
   const original = "id of an earlier release";
   const first = storeAt(nowMs, original);
   const second = storeAt(nowMs + 1, original);

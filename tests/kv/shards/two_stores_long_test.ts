@@ -1,6 +1,6 @@
 /**
- * Cases that the swarm's scenes in `simulation/shards/replaced_stores.ts` omit: operator errors that are reverted, and
- * unrelated stores.
+ * Tests cases that the swarm scenarios in `simulation/shards/replaced_stores.ts` do not cover: operator errors that are
+ * later reverted, and unrelated stores.
  */
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { ClerkError } from "../../../kv/client/errors.ts";
@@ -13,7 +13,7 @@ async function onStage(test: (stage: Stage) => Promise<void>): Promise<void> {
   await simulation.run(() => test(new Stage(simulation)), { timeoutMs: 300_000 });
 }
 
-Deno.test("two stores: a group serves with no controller or an empty one, stops with another store's, and resumes with its own", () =>
+Deno.test("two stores: a group keeps serving if its controller is down or empty, but stops while the controller belongs to another store", () =>
   onStage(async (stage) => {
     const world = stage.start(1, 2);
     await stage.bootstrap(world);
@@ -76,7 +76,7 @@ Deno.test("two stores: unrelated stores are both listed, and a client sticks to 
     await assertRejects(() => clerk.get("store"), ClerkError);
   }));
 
-Deno.test("two stores: unsent calls go to a rebuilt store, and a backup cannot be restored into it", () =>
+Deno.test("two stores: after a store is rebuilt, unsent calls go to the new store, and restoring a backup into it is refused", () =>
   onStage(async (stage) => {
     const world = stage.start(1);
     await stage.bootstrap(world);

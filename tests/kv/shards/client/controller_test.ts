@@ -1,4 +1,4 @@
-/** The controller's request rules, the checks before a join, and the limits on requests between groups. */
+/** Tests which requests the controller accepts, the checks before a join, and the limits on requests between groups. */
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { ClerkError } from "../../../../kv/client/errors.ts";
 import { transactionOf } from "../../../../kv/client/options.ts";
@@ -13,7 +13,7 @@ import { Simulation } from "../../../../raft/testing/mod.ts";
 import { ManualClock } from "../../../support/manual_clock.ts";
 import { ShardedWorld } from "../../../simulation/shards/sharded_world.ts";
 
-Deno.test("controller: accepts only the next configuration, and no other key", () => {
+Deno.test("controller: accepts only writes of the next configuration, and rejects access to other keys", () => {
   const refusal = (operation: Operation): string | null => {
     const command = { kind: "batch", session: 1, firstSerial: 1, lowestSerial: 1, commands: [operation] } as const;
     return validateControllerRequest({ kind: "execute", command, entry: new Uint8Array() });
@@ -36,7 +36,7 @@ Deno.test("controller: accepts only the next configuration, and no other key", (
   assertEquals([read("shards/latest"), read("color") === null], [null, false]);
 });
 
-Deno.test("controller: reads write nothing, and an ordinary client gets an error with advice", async () => {
+Deno.test("controller: reading from an empty controller writes nothing, and calls of an ordinary client are rejected", async () => {
   using simulation = new Simulation({ seed: 1 });
   const world = new ShardedWorld(simulation, { groups: [1], servers: 1 });
   await simulation.run(async () => {

@@ -1,4 +1,7 @@
-/** Leases over several shards, in virtual time: their keys exist as long as the holder renews them, also across moves. */
+/**
+ * Tests leases that span several shards, in virtual time. A lease's keys exist as long as the holder renews the lease,
+ * even when shards move.
+ */
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { ClerkError } from "../../../../kv/client/errors.ts";
 import { inWorld, numberOf } from "../in_world.ts";
@@ -54,7 +57,7 @@ Deno.test("shards: a dead holder's keys expire on time, even after a leader has 
   });
 });
 
-Deno.test("shards: a lease that is lost with a group is released at all shards, and its signal is aborted", async () => {
+Deno.test("shards: when a group is given up, a lease with keys in that group is released in all shards and its signal is aborted", async () => {
   await inWorld({ groups: [1, 2] }, async (world) => {
     const controller = world.controller();
     await controller.join(world.groups(1, 2));

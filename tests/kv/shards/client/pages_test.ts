@@ -4,7 +4,7 @@ import type { KeyAndVersion, Page } from "../../../../kv/client/options.ts";
 import { shardOf } from "../../../../kv/shards/config.ts";
 import { limitPerShard, mergedPage } from "../../../../kv/shards/client/pages.ts";
 
-Deno.test("pages of several shards: merged up to the first key that may be missing", () => {
+Deno.test("pages of several shards: the merged page ends where a shard may have unread keys", () => {
   const page = (cursor: string | null, ...keys: string[]) => {
     return { entries: keys.map((key) => ({ key, version: 1 })), cursor, index: keys.length };
   };

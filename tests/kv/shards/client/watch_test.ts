@@ -28,7 +28,7 @@ function textOf(event: WatchEvent | undefined): string {
   }
 }
 
-Deno.test("shards: a watch of a key follows its shard without a gap, while others write", async () => {
+Deno.test("shards: a watch of a key follows its shard without a gap, while other keys are being written", async () => {
   await inWorld({ groups: [1, 2], shardCount: 1 }, async (world, simulation) => {
     const controller = world.controller();
     await controller.join(world.groups(1, 2));
@@ -145,7 +145,7 @@ Deno.test("shards: a watch of a prefix covers all shards, with one snapshot of a
   });
 });
 
-Deno.test("shards: a watch reports that data was lost with a group", async () => {
+Deno.test("shards: when a group is given up, watches of its keys fail or yield a snapshot", async () => {
   await inWorld({ groups: [1, 2], shardCount: 2 }, async (world) => {
     const controller = world.controller();
     await controller.join(world.groups(1));

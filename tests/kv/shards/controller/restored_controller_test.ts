@@ -1,4 +1,7 @@
-/** A controller that was restored from an older backup: clients find all shards again, and no change is made too early. */
+/**
+ * Tests a controller that was restored from an older backup. Clients must find all shards again, and the controller
+ * must accept no change until it has caught up.
+ */
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { ClerkError } from "../../../../kv/client/errors.ts";
 import { groupsOf, shardOf } from "../../../../kv/shards/config.ts";
@@ -91,7 +94,7 @@ function servingGroups(world: ShardedWorld, shard: number): number[] {
   return rows.map(({ group }) => group);
 }
 
-Deno.test("shards: the only group with a newer configuration is given up while partitioned, and stops serving when it returns", async () => {
+Deno.test("shards: if the only group with a newer configuration is given up while partitioned, it stops serving when the partition heals", async () => {
   await inWorld({ groups: [1, 2], servers: 1, shardCount: 12 }, async (world, simulation) => {
     const controller = world.controller();
     await controller.join(world.groups(1, 2));
@@ -124,7 +127,7 @@ Deno.test("shards: the only group with a newer configuration is given up while p
   });
 });
 
-Deno.test("shards: a group that joined in a lost configuration gets no shard that now belongs to another group", async () => {
+Deno.test("shards: if the restored controller has lost a group's join, that group cannot fetch shards that now belong to another group", async () => {
   await inWorld({ groups: [1, 2, 3, 4], servers: 1, shardCount: 12 }, async (world, simulation) => {
     const controller = world.controller();
     await controller.join(world.groups(1, 2));
@@ -158,7 +161,7 @@ Deno.test("shards: a group that joined in a lost configuration gets no shard tha
   });
 });
 
-Deno.test("shards: if two groups try to replace the same lost copy, one because of a lost configuration, only the owner gets it", async () => {
+Deno.test("shards: if a lost configuration makes a second group request the replacement for a lost copy, only the current owner gets it", async () => {
   await inWorld({ groups: [1, 2, 3, 4], servers: 1, shardCount: 3 }, async (world, simulation) => {
     const controller = world.controller();
     await controller.join(world.groups(1, 2));
@@ -166,7 +169,7 @@ Deno.test("shards: if two groups try to replace the same lost copy, one because 
     await controller.settled();
     const clerk = world.clerk(20_000);
     for (const key of keys) await clerk.put(key, key);
-    // Group 3 is assigned shard 2 from group 2, and is lost before it has fetched it.
+    // Shard 2 is reassigned from group 2 to group 3, and group 3 is lost before it has fetched the shard.
     const heal = world.separate([2, 3]);
     await controller.join(world.groups(3));
     await simulation.sleep(500);

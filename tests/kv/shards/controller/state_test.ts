@@ -1,5 +1,6 @@
 /**
- * A controller recovers missing configurations from the groups, whatever state they are in; no shard gets two owners.
+ * Tests that a controller recovers missing configurations from the groups, whatever state the groups are in, and that
+ * no shard gets two owners.
  */
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { transactionOf } from "../../../../kv/client/options.ts";
@@ -191,7 +192,7 @@ Deno.test("controller: the configurations recovered from the groups' answers bri
   assertEquals(restoredBehind > 200, true);
 });
 
-/** Returns why a controller's servers refuse an operation; null if they do not. */
+/** Returns why a controller's servers refuse an operation, or null if they accept it. */
 function refusalOf({ state }: Controller, operation: Operation): string | null {
   const command = { kind: "batch", session: 1, firstSerial: 1, lowestSerial: 1, commands: [operation] } as const;
   const refusal = controllerRules(state).objection?.({ kind: "execute", command, entry: new Uint8Array() }) ?? null;
@@ -242,7 +243,7 @@ Deno.test("controller: an empty controller queries the groups at an operator's r
   assertEquals(empty.run(recovery), 0);
 });
 
-Deno.test("controller: a controller that knows of no group waits for its own groups before it accepts a new first group", () => {
+Deno.test("controller: a controller that knows of no group refuses a join until an existing group has reported its configuration", () => {
   const controller = new Controller([firstConfiguration(shardCount, "store")]);
   controller.run(controller.state.nextStep(0)!);
   const [known, outsider] = [new Group(1), new Group(3)];

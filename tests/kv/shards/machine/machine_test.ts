@@ -1,4 +1,4 @@
-/** A group as a state machine: its commands, its snapshots, and the chunks of its shards. */
+/** Tests the state machine of a shard group: its commands, its snapshots, and the transfer of shards in chunks. */
 import { assertEquals } from "@std/assert";
 import { maxStoreBytes } from "../../../../kv/limits.ts";
 import { type CopyChunk } from "../../../../kv/shards/commands.ts";
@@ -87,7 +87,10 @@ Deno.test("group: a snapshot is due after the last copy is dropped, or earlier i
   configureAll([group], firstConfiguration(8), configuration(1, 1, 1, 1, 1, 1, 1, 1, 1));
   for (let shard = 0; shard < 8; shard++) group.append(shard, group.openSession(shard), 1, "x".repeat(1_100));
   let frozenAt = 1;
-  /** Loses shards, drops their copies, and returns after which of the drops a snapshot is due. */
+  /**
+   * Reassigns shards to another group and drops their copies. Returns, for each drop, whether a snapshot is due after
+   * it.
+   */
   const lose = (...shards: readonly number[]): boolean[] => {
     const owners = group.machine.state.configuration?.shards ?? [];
     configureAll(
@@ -145,8 +148,8 @@ Deno.test("group: no command is executed in a term whose leader has not checked 
 });
 
 /**
- * Shard 1 moved from group 1 to group 2, which is lost; the configuration that gives group 2 up assigns the shard to group
- * 3.
+ * Sets up a scenario in which shard 1 was reassigned from group 1 to group 2, and group 2 is then lost. The
+ * configuration that gives up group 2 assigns the shard to group 3.
  */
 function afterLoss(isTaken: boolean) {
   const groups = threeGroups();
@@ -165,7 +168,7 @@ function afterLoss(isTaken: boolean) {
 
 const replacement = { group: 1, frozenAt: 2, since: 3 };
 
-Deno.test("group: all shards share the leader's quota, and a moved shard frees its part", async () => {
+Deno.test("group: all shards share the leader's quota, and moving a shard away frees its part of the quota", async () => {
   const [one, two] = [new Group(1), new Group(2)];
   configureAll([one, two], firstConfiguration(2), configuration(1, 1, 1));
   const sessions = [one.openSession(0), one.openSession(1)] as const;
@@ -208,7 +211,7 @@ Deno.test("group: the copies of shards that had no owner for a while go only to 
   assertEquals(one.run({ kind: "drop", shard: 0, frozenAt: 3, since: 3 }), { kind: "refused", reason: "givenUp" });
 });
 
-Deno.test("group: a copy for a lost group is sent only to the shard's new owner", () => {
+Deno.test("group: a copy that was meant for a lost group is sent only to the shard's new owner", () => {
   const { one, two, three, session, lost } = afterLoss(false);
   assertEquals(three.run({ kind: "replace", shard: 1, frozenAt: 2, source: replacement }).kind, "refused");
   assertEquals(three.run({ kind: "replace", shard: 1, frozenAt: 3, source: replacement }).kind, "accepted");
@@ -236,7 +239,7 @@ Deno.test("group: a shard whose data was lost starts empty, with ids that were n
   assertEquals([two.value(1), two.machine.state.lost.size], [null, 1]);
 });
 
-Deno.test('group: the answer "gone" does not replace a regular copy', () => {
+Deno.test('group: a "replace" command is refused if the copy to fetch was not lost', () => {
   const { two } = threeGroups();
   configureAll([two], configuration(2, 1, 2));
   const before = two.bytes();
@@ -247,10 +250,10 @@ Deno.test('group: the answer "gone" does not replace a regular copy', () => {
   assertEquals(two.bytes(), before);
 });
 
-Deno.test("group: a copy for a lost group is not sent to a group that was given up later", () => {
+Deno.test("group: a copy that was meant for a lost group is not sent to a later owner that was given up too", () => {
   const { one, lost } = afterLoss(false);
   assertEquals(typeof one.machine.copyFor({ shard: 1, frozenAt: 2 }, 3, 3), "object");
-  // Group 3 was to fetch it, is lost itself, and comes back.
+  // Group 3, which was supposed to fetch the copy, is given up too and then comes back.
   const next = { ...lost, number: 4, shards: [1, 1], known: { ...lost.known, 3: { ...known[3], givenUpAt: 4 } } };
   configureAll([one], next as ShardConfiguration);
   assertEquals(one.machine.copyFor({ shard: 1, frozenAt: 2 }, 3, 3), "givenUp");
@@ -286,7 +289,7 @@ Deno.test("former owners: a replacement for a lost copy is found, even if earlie
   );
 });
 
-Deno.test("group: the group's log decides whether a shard keeps versions, not the copy that the shard arrives in", () => {
+Deno.test("group: the group's log decides whether a shard uses monotonic key versions, regardless of the setting in the arriving copy", () => {
   const { one, two, three } = threeGroups();
   const write = (group: Group, operation: Operation): GroupResult =>
     group.run({ kind: "shard", shard: 1, command: { kind: "plain", commands: [operation] } });

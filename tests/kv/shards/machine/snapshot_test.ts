@@ -1,4 +1,4 @@
-/** Snapshots of one group, and merged snapshots of several groups. */
+/** Tests snapshots of one group, and merged snapshots of several groups. */
 import { assertEquals, assertRejects, assertThrows } from "@std/assert";
 import {
   groupSlices,

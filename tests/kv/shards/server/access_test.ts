@@ -1,4 +1,4 @@
-/** Access tokens of a sharded store: the same at the controller and in all groups. */
+/** Tests the access tokens of a sharded store, which must be the same at the controller and in all groups. */
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import {
   ClerkError,
@@ -70,7 +70,7 @@ async function refusal(call: () => Promise<unknown>, code: ClerkErrorCode = "for
   return error.message;
 }
 
-Deno.test("shards: a token grants access to its keys in all groups, even after moves, and to nothing after its removal", async () => {
+Deno.test("shards: a token grants access to its keys in all groups, even after moves, until the token is removed", async () => {
   await using store = await Store.start();
   await using first = store.tokens();
   assertStringIncludes(await refusal(() => first.add({ ...none, name: "app", read: true }), "invalid"), "right admin");

@@ -1,4 +1,4 @@
-/** Dead, lost and missing groups do not stop the shards of the others, with 64 shards and with 256. */
+/** Tests that dead, lost or missing groups do not block the shards of other groups. The tests use 64 or 256 shards. */
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { ClerkError } from "../../../../kv/client/errors.ts";
 import { ShardClerk } from "../../../../kv/shards/client/clerk.ts";
@@ -6,7 +6,7 @@ import { type GroupId, type ShardChange, shardOf } from "../../../../kv/shards/c
 import { inWorld } from "../in_world.ts";
 import type { ShardedWorld } from "../../../simulation/shards/sharded_world.ts";
 
-/** A key of each shard. */
+/** Returns one key for each shard, indexed by shard number. */
 function keysOf(shardCount: number): string[] {
   const keys: string[] = [];
   for (let at = 0, found = 0; found < shardCount; at++) {
@@ -24,7 +24,7 @@ function kill(world: ShardedWorld, group: GroupId): void {
 }
 
 for (const shardCount of [64, 256]) {
-  Deno.test(`shards: three groups leave, one of them dead, and all keys of the others can be read; ${shardCount} shards`, async () => {
+  Deno.test(`shards: when three groups leave and one of them is dead, the keys of the live groups stay readable (${shardCount} shards)`, async () => {
     await inWorld({ groups: [1, 2, 3, 4], servers: 1, shardCount }, async (world, simulation) => {
       const controller = world.controller();
       await controller.join(world.groups(1, 2, 3, 4));
@@ -41,7 +41,7 @@ for (const shardCount of [64, 256]) {
   });
 }
 
-Deno.test("shards: groups that wait for a dead group still apply new configurations, and their own shards move; 64 shards", async () => {
+Deno.test("shards: groups that wait for a dead group still apply new configurations, and their own shards move (64 shards)", async () => {
   await inWorld({ groups: [1, 2, 3, 4], servers: 1, shardCount: 64 }, async (world, simulation) => {
     const controller = world.controller();
     await controller.join(world.groups(1, 2, 3));
@@ -64,13 +64,13 @@ Deno.test("shards: groups that wait for a dead group still apply new configurati
   });
 });
 
-/** Returns the problem of a refusal; asserts its kind. */
+/** Asserts that a change was refused with the given kind, and returns the description of the problem. */
 function refused(change: ShardChange, kind: ShardChange["kind"]): string {
   assertEquals(change.kind, kind);
   return "problem" in change ? change.problem : "";
 }
 
-Deno.test("shards: a join that names the wrong servers is refused, and all keys stay where they are; 256 shards", async () => {
+Deno.test("shards: a join that names the wrong servers is refused, and all keys stay where they are (256 shards)", async () => {
   await inWorld({ groups: [1, 2, 3], servers: 1, shardCount: 256 }, async (world) => {
     const controller = world.controller();
     await controller.join(world.groups(1, 2));
@@ -91,7 +91,7 @@ Deno.test("shards: a join that names the wrong servers is refused, and all keys 
   });
 });
 
-Deno.test("shards: a group with a used number and empty directories gets no shards; 256 shards", async () => {
+Deno.test("shards: a group that reuses a group number with empty data directories gets no shards (256 shards)", async () => {
   await inWorld({ groups: [1, 2, 3], servers: 1, shardCount: 256 }, async (world, simulation) => {
     const controller = world.controller();
     await controller.join(world.groups(1, 2));
@@ -105,7 +105,8 @@ Deno.test("shards: a group with a used number and empty directories gets no shar
     await controller.join(world.groups(3));
     await controller.settled();
     assertEquals(await Promise.all(keys.map((key) => clerk.get(key))), keys);
-    // A running group with different directories counts as a different group too: no client reads its empty shards.
+    // A joined group whose data directories were wiped also counts as a different group, so no client reads its empty
+    // shards.
     world.wipe(2);
     await simulation.sleep(3_000);
     const reader = world.clerk(2_000);
@@ -118,7 +119,7 @@ Deno.test("shards: a group with a used number and empty directories gets no shar
   });
 });
 
-Deno.test("shards: after a lost group is given up, its shards start empty as announced, and no group waits for it; 64 shards", async () => {
+Deno.test("shards: after a lost group is given up, its shards start empty as lossOf predicted, and no group waits for it (64 shards)", async () => {
   await inWorld({ groups: [1, 2, 3], servers: 3, shardCount: 64 }, async (world, simulation) => {
     const controller = world.controller();
     await controller.join(world.groups(1, 2, 3));
@@ -127,13 +128,13 @@ Deno.test("shards: after a lost group is given up, its shards start empty as ann
     const clerk = world.clerk(20_000);
     for (const key of keys) await clerk.put(key, key);
     assertEquals(await controller.giveUp(1), { kind: "livingGroup", group: 1 });
-    // A client that knows the lost group, and gets no newer configuration.
+    // This client learns the addresses of the group that will be lost, and gets no newer configuration.
     const { network, clock, random } = simulation.process("old client").start();
     const old = new ShardClerk(world.controllers, { network, clock, random, attemptTimeoutMs: 500 });
     const lost = keys.find((_, shard) => shards[shard] === 1) ?? "";
     assertEquals(await old.get(lost), lost);
     kill(world, 1);
-    // A group that has left and one that has not both wait for it.
+    // Two groups wait for shards of the dead group: group 2, which leaves too, and group 3, which stays.
     await controller.leave([1]);
     await controller.leave([2]);
     await simulation.sleep(500);
@@ -168,7 +169,7 @@ Deno.test("shards: after a lost group is given up, its shards start empty as ann
   });
 });
 
-Deno.test("shards: no data is lost with a group that dies before it has fetched its shards; 64 shards", async () => {
+Deno.test("shards: no data is lost if a group dies before it has fetched its shards (64 shards)", async () => {
   await inWorld({ groups: [1, 2, 3], servers: 1, shardCount: 64 }, async (world, simulation) => {
     const controller = world.controller();
     await controller.join(world.groups(1, 2));

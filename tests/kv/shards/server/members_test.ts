@@ -5,7 +5,7 @@ import { addressesOf } from "../../../../kv/shards/server/addresses.ts";
 import { ShardServer } from "../../../../kv/shards/server/server.ts";
 import { MembersClient, MemoryPlatform } from "../../../../raft/mod.ts";
 
-Deno.test("shards: a server is added to a group, and another one removed", async () => {
+Deno.test("shards: servers can be added to a group and removed from it", async () => {
   const platform = new MemoryPlatform();
   const [controller, first, second] = ["10.0.0.1:1", "10.0.0.2:1", "10.0.0.3:1"] as const;
   const shared = { platform, insecure: true, onEvent() {} };
@@ -32,7 +32,7 @@ Deno.test("shards: a server is added to a group, and another one removed", async
   assertEquals((await members.list()).members.map(({ name }) => name), ["n2"]);
 });
 
-Deno.test("shards: the addresses of a group follow its members, and keep those that only clients use", () => {
+Deno.test("shards: a group's addresses are updated when its members change, and addresses that only clients use are kept", () => {
   const member = (name: string, address: string, isHeard = true) => ({ name, address, isHeard });
   const [a, b, c] = [member("a", "a:1"), member("b", "b:1"), member("c", "c:1")];
   const next = (members: readonly ReturnType<typeof member>[], found: Readonly<Record<string, string | null>>) =>

@@ -1,4 +1,7 @@
-/** Shards move between groups, in virtual time: no data is lost, no write is executed twice, no copy remains. */
+/**
+ * Tests moving shards between groups, in virtual time. No data may be lost, no write may be executed twice, and no old
+ * copy may remain.
+ */
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { ClerkError } from "../../../../kv/client/errors.ts";
 import { Lock } from "../../../../kv/client/lock.ts";
@@ -115,7 +118,7 @@ Deno.test("shards: a large shard moves in chunks, and the move survives a change
   });
 });
 
-Deno.test("shards: when the last group leaves, the next one gets its data", async () => {
+Deno.test("shards: when the last group leaves, the next group to join gets its data", async () => {
   await inWorld({ groups: [1, 2], servers: 1 }, async (world) => {
     const controller = world.controller();
     await controller.join(world.groups(1));
@@ -134,7 +137,7 @@ Deno.test("shards: when the last group leaves, the next one gets its data", asyn
   });
 });
 
-Deno.test("shards: when all groups leave in quick succession, they are settled only when the last one has all the data", async () => {
+Deno.test("shards: when all groups leave in quick succession, settled() resolves only when the last group to leave has all the data", async () => {
   await inWorld({ groups: [1, 2], servers: 1 }, async (world) => {
     const controller = world.controller();
     await controller.join(world.groups(1, 2));
@@ -186,7 +189,7 @@ Deno.test("shards: an unreachable server does not cost a timeout for each chunk 
     await controller.join(world.groups(1));
     const clerk = world.clerk();
     for (const key of keys) await clerk.put(key, "x".repeat(200));
-    // The server that the new owner asks first.
+    // Disconnect the server that the new owner asks first.
     const [first = ""] = world.namesOf(1);
     simulation.network.disconnect(first);
     await controller.join(world.groups(2));
@@ -196,7 +199,7 @@ Deno.test("shards: an unreachable server does not cost a timeout for each chunk 
   });
 });
 
-Deno.test("shards: the error of a multi-step call reports its whole timeout, not the remainder", async () => {
+Deno.test("shards: the error of a multi-step call reports the call's total timeout, not the time left for the last step", async () => {
   await inWorld({ groups: [1, 2] }, async (world, simulation) => {
     const controller = world.controller();
     await controller.join(world.groups(1, 2));

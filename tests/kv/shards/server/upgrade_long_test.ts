@@ -6,8 +6,8 @@ import { inWorld, numberOf } from "../in_world.ts";
 
 for (const isUpgraded of [true, false]) {
   const title = isUpgraded
-    ? "a group with a pending upgrade raises its version early for a shard that keeps versions"
-    : "a shard that keeps versions still moves to a group of an older release";
+    ? "a group with a pending upgrade raises its cluster version early when it receives a shard with monotonic key versions"
+    : "a shard with monotonic key versions still moves to a group that runs an older release";
   Deno.test(`shards: ${title}`, () => {
     let version = keepVersionsSince - 1;
     const versionOf = (group: number): number => group === 2 ? version : currentVersion;
