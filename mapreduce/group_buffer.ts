@@ -1,6 +1,6 @@
 /**
- * Groups the pairs of a map task by key until they are written. Each key has a number, which is its index in several
- * arrays.
+ * Groups the pairs of a map task by key until they are written. Each key is assigned a number, which serves as its
+ * index in several parallel arrays.
  *
  * Consecutive equal values are run-length encoded. With a combine function, a key's values are combined into one
  * whenever many have accumulated, so a common key takes no more memory than a rare one. At the end, keys are assigned

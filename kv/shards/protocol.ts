@@ -57,7 +57,8 @@
  *
  * reply = as for a cluster, and
  *       | [0, frozenAt, offset, bytes, isLast] reply to fetch
- *       | [65, reason]                         reply to fetch: "behind", "coming", "givenUp", "gone" or "another", see CopyFailure
+ *       | [65, reason]                         reply to fetch: "behind", "coming", "givenUp", "gone" or "another";
+ *                                              see CopyFailure
  *       | [0]                                  reply to drop: the copy is gone
  *       | [0, [group, id, clusterId, store, role, isServing, problem, number, obligations, logBytes, snapshotBytes,
  *              [[shard, state, keys, bytes, peer, frozenAt], …]]]
