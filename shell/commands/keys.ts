@@ -117,8 +117,8 @@ export const singleKeyCommands: readonly ShellCommand[] = [
     description: "Print keys with their values, in order; a terminal shows as much of each as fits",
     options: [
       ["--prefix <prefix>", "Only keys with this prefix"],
-      ["--from <key>", "Start at this key (inclusive)"],
-      ["--to <key>", "Stop before this key (exclusive)"],
+      ["--from <key>", "Lower bound of the keys (inclusive)"],
+      ["--to <key>", "Upper bound of the keys (exclusive)"],
       ["--limit <count:integer>", "Maximum number of keys; default: 100 on a terminal, otherwise all"],
       ["--reverse", "In descending order"],
       ["--keys", "Print only the keys"],

@@ -42,7 +42,7 @@ const gzip = await new Response(
 
 const forms: readonly (readonly [name: string, text: string | Uint8Array, form: string, keys?: readonly string[]])[] = [
   ["JSON Lines", '{"key":"color","value":"blue"}\n{"key":"size","value":"5","version":7}\n', ""],
-  ["a number keeps its source text", '{"key":"price","value":1.10}\n{"key":"on","value":true}', "", [
+  ["a number without changing its source text", '{"key":"price","value":1.10}\n{"key":"on","value":true}', "", [
     "on=true",
     "price=1.10",
   ]],
@@ -75,7 +75,7 @@ const forms: readonly (readonly [name: string, text: string | Uint8Array, form: 
       "a=",
     ],
   ],
-  ["consul kv export", `[\n\t${consul.replace("},{", "},\n\t{")}\n]`, "Consul: "],
+  ["the output of consul kv export", `[\n\t${consul.replace("},{", "},\n\t{")}\n]`, "Consul: "],
   [
     "a response of Consul's HTTP API",
     '[{"LockIndex":0,"Key":"a","Flags":0,"Value":null,"CreateIndex":1,"ModifyIndex":1}]',
@@ -96,7 +96,7 @@ const forms: readonly (readonly [name: string, text: string | Uint8Array, form: 
 ];
 
 for (const [name, text, form, keys = both] of forms) {
-  Deno.test(`import: ${name}`, async () => {
+  Deno.test(`import: reads ${name}`, async () => {
     const found = await imported(text);
     assertEquals([found.keys, found.code], [keys, 0], found.notes);
     assertEquals(found.notes.split("\n")[0], `${form}${keys.length} ${keys.length === 1 ? "key" : "keys"} imported`);

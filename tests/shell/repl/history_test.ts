@@ -10,7 +10,7 @@ async function inDirectory(body: (directory: string) => void): Promise<void> {
   }
 }
 
-Deno.test("the history file is in XDG_STATE_HOME, or under the home directory if that is unset", () => {
+Deno.test("the history file is in XDG_STATE_HOME, and falls back to the home directory", () => {
   const lookUp = (values: Record<string, string>) => (name: string) => values[name];
   assertEquals(historyFile(lookUp({ XDG_STATE_HOME: "/s", HOME: "/h" })), "/s/balsa/history");
   assertEquals(historyFile(lookUp({ XDG_STATE_HOME: "relative", HOME: "/h" })), "/h/.local/state/balsa/history");
