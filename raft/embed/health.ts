@@ -92,7 +92,7 @@ export function warningsOf(sample: HealthSample): readonly (readonly [EventName,
       "diskNearlyFull",
       `${
         Math.floor(diskSpace.freeBytes / 2 ** 20)
-      } MiB are left on the disk of the data directory, ${share} %; free up space`,
+      } MiB (${share} %) are left on the disk of the data directory; free up space`,
     ]);
   }
   if (offsetMs !== null && Math.abs(offsetMs) > tolerableOffsetMs) {
@@ -123,8 +123,9 @@ export function warningsOf(sample: HealthSample): readonly (readonly [EventName,
     const [quota, fit] = [store.quotaBytes, store.fitBytes].map((bytes) => `${Math.floor(bytes / 2 ** 20)} MiB`);
     warnings.push([
       "memorySmall",
-      `The store may grow to ${quota}, which fits in the leader's memory, but only ${fit} fit in this node's: it would run ` +
-      "out of memory. Give all members the same heap limit with --v8-flags=--max-old-space-size=MEBIBYTES",
+      `The store may grow to ${quota}, which fits in the leader's memory, but only ${fit} fit in this node's ` +
+      "memory, so this node would run out of memory. " +
+      "Give all members the same heap limit with --v8-flags=--max-old-space-size=MEBIBYTES",
     ]);
   }
   if (backup !== null && wallMs - backup.newestMs > 2 * backup.everyMs) {

@@ -83,7 +83,7 @@ export function validateNodeOptions(options: NodeOptions): void {
   for (const [option, text] of Object.entries({ id, listen, dataDir })) {
     if (typeof text === "string" && text !== "") continue;
     throw new NodeOptionsError(
-      `Cannot start a node: \`${option}\` is ${text === "" ? "empty" : "not a string"}; give one`,
+      `Cannot start a node: \`${option}\` is ${text === "" ? "empty" : "not a string"}; give a non-empty string`,
     );
   }
   const names = Object.keys(peers);
@@ -162,8 +162,8 @@ function validateTiming(id: string, timing: Timing): void {
   const { tickMs, heartbeatTicks, electionTimeoutTicks, clockDriftBound } = timing;
   if (!(clockDriftBound >= 1 && clockDriftBound < Infinity)) {
     throw new NodeOptionsError(
-      `Cannot start node ${id}: clockDriftBound is ${clockDriftBound}; it must be 1 or more: it is the maximum ratio ` +
-        "between the rates of two clocks",
+      `Cannot start node ${id}: clockDriftBound is ${clockDriftBound}; it must be 1 or more, because it is the ` +
+        "maximum ratio between the rates of two clocks",
     );
   }
   const areTicks = Number.isInteger(heartbeatTicks) && Number.isInteger(electionTimeoutTicks);

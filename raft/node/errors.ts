@@ -69,7 +69,7 @@ const notDoneMessages: Readonly<Record<NotDoneReason, string>> = {
   overloaded: "too many commands are waiting to be committed; try again later",
   transferringLeadership: "leadership is being transferred; try again soon",
   configurationChangeInProgress: "another configuration change is in progress; try again later",
-  notUnderstood: "not all members support it; upgrade all of them to the newest version",
+  notUnderstood: "not all members support the command; upgrade all members to the newest version",
   slotLost: "this node lost leadership, and another entry took the command's place; submit it again",
   tooLarge: "the command is larger than maxCommandBytes",
   diskFull: "the leader's disk is full; free some space, or try again when another node leads",
@@ -80,9 +80,9 @@ const notDoneMessages: Readonly<Record<NotDoneReason, string>> = {
 };
 
 const unknownMessages: Readonly<Record<UnknownReason, string>> = {
-  timeout: "it was proposed but not decided in time",
+  timeout: "it was proposed, but the timeout expired before its outcome was known",
   noQuorum: "the leader that proposed it lost its quorum",
-  stopped: "this node stopped before it was decided",
+  stopped: "this node stopped before the outcome was known",
   compacted: "a snapshot from the leader replaced that part of the log",
   aborted: "the signal was aborted after it had been proposed",
 };

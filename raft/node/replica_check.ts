@@ -110,11 +110,11 @@ export class DivergenceError extends Error {
     super(
       `Cannot continue: the replicas' states differ at index ${index} (${found}). ` +
         (verdict === "minority"
-          ? "A majority has a different state, so this node stops serving. Restart it: it restores its snapshot and " +
-            "replays its log. If it stops again, its snapshot is wrong too: move its data directory away and start it " +
-            "empty, and the others bring it up to date."
+          ? "A majority has a different state, so this node stops serving. Restart it, so that it restores its " +
+            "snapshot and replays its log. If it stops again, its snapshot is wrong too. In that case, move its data " +
+            "directory away and start it with an empty one. The other members then bring it up to date."
           : "No state has a majority, so the correct one is unknown, and every node stops. Keep copies of all data " +
-            "directories; find out which is correct, and start the other nodes empty."),
+            "directories. Find out which node is correct, and start the other nodes with empty directories."),
     );
     this.index = index;
     this.verdict = verdict;
