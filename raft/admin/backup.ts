@@ -4,7 +4,7 @@
  * ```text
  * backup   = length of the head (u32, big-endian), head, snapshot, checksum
  * head     = ["balsa-backup", 1, cluster name, cluster id]     a CBOR item
- * snapshot                                                     node/state_machine.ts; has index, term and cluster time
+ * snapshot                                                     see node/state_machine.ts; includes index, term and cluster time
  * checksum                                                     SHA-256 of all preceding bytes, 32 bytes
  * ```
  *
@@ -12,16 +12,16 @@
  * complete and durable.
  *
  * **Restoring creates a new cluster.** One node gets a data directory whose log starts with the snapshot, under a new
- * cluster id. It is the only voter; the other names in its `--peers` become learners that have no directory yet. So the
- * other nodes start as usual, with empty directories: each joins automatically, receives the state from the first node,
- * and is promoted to a voter. Only the node whose name sorts first can be restored, since two restored nodes would form
- * two clusters at the same addresses.
+ * cluster id. That node is the only voter, and the other names in its `--peers` are recorded as placeholder learners.
+ * So the other nodes start as usual, with empty directories. Each of them joins automatically, receives the state from
+ * the first node, and is promoted to a voter. Only the node whose name sorts first can be restored, since two restored
+ * nodes would form two clusters at the same addresses.
  *
  * The backup includes client sessions: if the cluster executed a command before the backup and its client is still
  * waiting for the reply, the new cluster does not execute it again. Leases and locks keep their original expiry times.
  *
- * A crash during a restore leaves a directory with the file `restoring`, which is created first and deleted last. No
- * node opens such a directory, and the next restore starts over in it.
+ * A restore creates the marker file `restoring` first and deletes it last, so a crash during a restore leaves the
+ * marker behind. No node opens a directory that has the marker, and the next restore starts over in that directory.
  *
  * @module
  */
@@ -54,7 +54,7 @@ const magic = "balsa-backup";
 const formatVersion = 1;
 const lengthBytes = 4;
 const checksumBytes = 32;
-/** Largest possible head. */
+/** Maximum size of the head, in bytes. */
 const maxHeadBytes = 4096;
 /** Bytes read at a time. */
 const readBytes = 1024 * 1024;
@@ -262,11 +262,11 @@ async function* read(path: string, from: number, to: number): AsyncGenerator<Uin
 
 /** Options of {@link restoreBackup}: the first node of a new cluster. */
 export interface RestoreOptions {
-  /** Its name, which must sort first among the names in `peers`. */
+  /** The node's name, which must sort first among the names in `peers`. */
   readonly id: string;
-  /** All nodes of the new cluster, as in the options of each node. */
+  /** The addresses of all nodes of the new cluster by name, as in each node's `peers` option. */
   readonly peers: Readonly<Record<string, string>>;
-  /** Its data directory, which must be new or empty. */
+  /** The node's data directory, which must be new or empty. */
   readonly dataDir: string;
   /** The name of the new cluster; default "balsa". */
   readonly clusterName?: string;
@@ -336,7 +336,8 @@ export async function restoreBackup({ info, chunks }: Backup, options: RestoreOp
 }
 
 /**
- * Yields the bytes of a snapshot for a new cluster, with a gap that skips the sequence numbers issued since the backup.
+ * Yields the bytes of a snapshot for a new cluster. The snapshot's sequence number is advanced past any number that the
+ * former cluster may have issued since the backup.
  */
 async function* forNewCluster(chunks: AsyncIterable<Uint8Array>, nowMs: number): AsyncGenerator<Uint8Array> {
   const { header, chunks: machine } = await openSnapshot(chunks);

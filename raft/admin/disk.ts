@@ -48,7 +48,7 @@ export function inspectDataDirectory(
   return examineDirectory(platform.fileSystem(directory));
 }
 
-/** The directory with the newest state, and how the others compare with it. */
+/** The directory with the newest state, and how the other directories compare with it. */
 export interface DirectoryChoice {
   /** The directory from which to recover. */
   readonly newest: DirectoryReport;
@@ -58,9 +58,9 @@ export interface DirectoryChoice {
 
 /**
  * Chooses the directory from which to recover a cluster. The log that ends in the latest term has every entry committed
- * in earlier terms (paper, section 5.4.1), however long the other logs are; within one term, the longest log has every
- * entry. Returns an error message instead if no directory is intact, or if the directories belong to different
- * clusters.
+ * in earlier terms (paper, section 5.4.1), however long the other logs are. If several logs end in that term, the
+ * longest of them contains the others. Returns an error message instead if no directory is intact, or if the
+ * directories belong to different clusters.
  */
 export function chooseDirectory(reports: readonly DirectoryReport[]): DirectoryChoice | string {
   const intact = reports.flatMap((report) => report.state === null ? [] : [{ report, state: report.state }]);
@@ -108,13 +108,13 @@ function describeEntry({ index, term }: EntryId): string {
 
 /** Result of {@link adoptDataDirectory} and {@link recoverDataDirectory}. */
 export interface DecidedDirectory {
-  /** Name of its node. */
+  /** Name of the node that owns the directory. */
   readonly name: string;
-  /** Name of its cluster. */
+  /** Name of the node's cluster. */
   readonly clusterName: string;
-  /** Names of the other members in its log. */
+  /** Names of the other members, according to the node's log. */
   readonly others: readonly string[];
-  /** Last index of its log. */
+  /** Last index of the node's log. */
   readonly lastIndex: number;
 }
 
@@ -128,7 +128,7 @@ export async function adoptDataDirectory(
 ): Promise<DecidedDirectory> {
   await using storage = await openOffline(directory, "adopt", platform);
   const { others } = storage.decided;
-  // Members that joined after the copy was made must not accept its votes.
+  // Use a new cluster id, so that members that joined after the copy was made do not accept votes from the copy.
   if (others.length === 0) await startSingleNodeCluster(storage.opened, platform.random);
   else await storage.opened.meta.update(({ successorId }) => successorId === "" ? null : { successorId: "" });
   return storage.decided;
@@ -152,7 +152,7 @@ export async function recoverDataDirectory(
   return storage.decided;
 }
 
-/** Gives a directory a new cluster id, and a next log entry that makes this node the only member. */
+/** Gives a directory a new cluster id, and schedules a configuration entry that makes this node the only member. */
 async function startSingleNodeCluster(
   storage: FileStorage,
   random: Random,
@@ -165,7 +165,8 @@ async function startSingleNodeCluster(
   const address = before.addresses.get(memberId) ?? "";
   await meta.update(() => ({
     clusterId: mintClusterId(random),
-    // Includes any existing successor of this cluster, because the operator prefers this directory.
+    // List any known successor as a former cluster too, because the operator has chosen this directory over that
+    // successor.
     origin: originFrom([...meta.meta.origin?.formerIds ?? [], meta.meta.clusterId, meta.meta.successorId]),
     successorId: "",
     firstEntry: {
@@ -189,7 +190,7 @@ interface OfflineDirectory extends AsyncDisposable {
   readonly decided: DecidedDirectory;
 }
 
-/** Opens an existing, intact directory. `attempt` is the verb for messages. */
+/** Opens an existing, intact directory. `attempt` is the verb used in error messages, such as "adopt". */
 async function openOffline(
   directory: string,
   attempt: string,

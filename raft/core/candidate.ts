@@ -54,8 +54,8 @@ function requestVotes(state: RaftState): void {
 }
 
 /**
- * Advances a campaign by one tick. Resends the requests 1, 2, 4, 8, … ticks after the start, because requests and
- * replies may be lost, and an unresponsive voter may come back.
+ * Advances a campaign by one tick. Resends the vote requests 1, 2, 4, 8, … ticks after the campaign started, because
+ * requests and replies may be lost, and an unresponsive voter may come back.
  */
 export function tickCampaign(state: RaftState): void {
   if (Number.isInteger(Math.log2(state.electionElapsedTicks))) requestVotes(state);

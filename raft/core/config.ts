@@ -5,17 +5,17 @@
  * transit, so the same timeout works within one rack and across three continents. Only steps that take a round trip need
  * more time between distant nodes, and each node measures the round trip when it needs it:
  *
- * - The PreVote phase measures how long a quorum takes to reply. For the RequestVote phase the candidate adds twice that
- *   time to its election timeout, and widens the random range by the same amount; otherwise candidates would preempt each
+ * - The PreVote phase measures how long a quorum takes to reply. For the RequestVote phase, the candidate adds twice that
+ *   time to its election timeout and widens the random range by the same amount. Otherwise candidates would preempt each
  *   other forever. The measurement is capped at the duration of the fastest election that this node has won, because
  *   voters may have been unreachable for part of the PreVote. The cap is reset when an election times out, because the
- *   nearby voters of that earlier election may be gone.
+ *   nearby voters that made the earlier election fast may be gone.
  * - The duration of the election predicts how long the first replies to the new leader will take. CheckQuorum allows the
  *   leader that much extra time.
  *
- * So electionTimeoutTicks is always the same on all nodes. Leader leases rely on the minimum time for which a voter withholds
- * its vote, and nothing that is measured, negotiated or changed at runtime can shorten it. The drawback is that a lease
- * expires before a distant quorum has confirmed it; reads then take a round trip.
+ * So electionTimeoutTicks is always the same on all nodes. Leader leases rely on the minimum time for which a voter
+ * withholds its vote, and no measurement or runtime change can shorten that time. The drawback is that if the quorum is
+ * far away, a lease expires before the quorum has confirmed it. Reads then take a round trip.
  *
  * @module
  */
@@ -27,36 +27,46 @@ export interface RaftConfig {
   /** This node's member id. */
   readonly id: NodeId;
   /**
-   * Ticks without a message from a leader before a follower campaigns. Each timeout is drawn at random from
-   * [electionTimeoutTicks, 2 * electionTimeoutTicks) (paper section 5.2). > 2 * heartbeatTicks.
+   * Minimum election timeout: the number of ticks without a message from a leader before a follower campaigns. Each
+   * timeout is drawn at random from `[electionTimeoutTicks, 2 * electionTimeoutTicks)` (paper section 5.2). Must be
+   * greater than `2 * heartbeatTicks`.
    */
   readonly electionTimeoutTicks: number;
-  /** Duration of a tick in milliseconds; > 0. Only leader leases depend on it. */
+  /** Duration of a tick in milliseconds. Must be positive. Only leader leases depend on this value. */
   readonly tickMs: number;
   /**
-   * The maximum ratio between the rates of two members' clocks; >= 1. Lease reads are linearizable as long as all
-   * clocks stay within this bound, and
+   * The maximum ratio between the rates of two members' clocks. Must be at least 1. Lease reads are linearizable as
+   * long as all clocks stay within this bound and the following holds:
    *
    *     leaseDurationMs <= (electionTimeoutTicks - tickSlack) * tickMs / clockDriftBound
    *
    * The left side is how long the leader relies on a lease. The right side is the minimum time, by the leader's clock,
    * that a follower waits before it votes for another node. All members must have the same electionTimeoutTicks and
-   * tickMs. Nothing else depends on the bound; see `lease.ts`.
+   * tickMs. Only leases depend on this bound. See `lease.ts`.
    */
   readonly clockDriftBound: number;
-  /** Ticks between heartbeats of a leader; >= 1. */
+  /** Heartbeat interval in ticks. Must be at least 1. */
   readonly heartbeatTicks: number;
-  /** Maximum bytes of commands in one AppendEntries, exceeded only by a single larger command; >= 1. */
+  /**
+   * Maximum total size of the commands in one AppendEntries, in bytes. A larger command is sent alone. Must be at least
+   * 1.
+   */
   readonly maxAppendBytes: number;
-  /** Maximum number of entries in one AppendEntries; >= 1. */
+  /** Maximum number of entries in one AppendEntries. Must be at least 1. */
   readonly maxAppendEntries: number;
-  /** Maximum number of non-empty AppendEntries in flight to one follower; >= 1. */
+  /** Maximum number of non-empty AppendEntries in flight to one follower. Must be at least 1. */
   readonly maxInflightAppends: number;
-  /** Bytes of uncommitted commands at which a leader refuses proposals as overloaded; >= maxAppendBytes. */
+  /**
+   * Limit on the total size of uncommitted commands, in bytes. At this limit, a leader refuses proposals as overloaded.
+   * Must be at least {@link maxAppendBytes}.
+   */
   readonly maxUncommittedBytes: number;
-  /** Maximum bytes of commands in one Ready's committedEntries, exceeded only by a single larger command; >= 1. */
+  /**
+   * Maximum total size of the commands in one Ready's committedEntries, in bytes. A larger command is returned alone.
+   * Must be at least 1.
+   */
   readonly maxApplyBytes: number;
-  /** Maximum bytes of entries kept in memory after compaction, for followers that lag slightly; >= 0. */
+  /** Maximum size, in bytes, of the compacted entries that stay in memory for followers that lag slightly. May be 0. */
   readonly maxRetainedBytes: number;
   /** Returns a random number for election timeouts: uniform in [0, 1). */
   readonly random: () => number;

@@ -17,7 +17,7 @@ function sortedUnique(members: readonly NodeId[]): NodeId[] {
 /** The target of a membership change: the new members, and optionally a higher cluster version. */
 export type Membership = Omit<Configuration, "outgoing" | "version"> & Partial<Pick<Configuration, "version">>;
 
-/** The configuration of a log that has none yet. It has no quorum. */
+/** The placeholder for a log that has no configuration yet. It never has a quorum. */
 export const emptyConfiguration: Configuration = {
   voters: [],
   outgoing: [],
@@ -85,14 +85,14 @@ export function membersOf(configuration: Configuration): NodeId[] {
 }
 
 interface ActiveFrom {
-  /** Index of the configuration's entry; the snapshot's index for the first one. */
+  /** Index of the configuration's entry. For the snapshot's configuration, this is the snapshot's index. */
   readonly index: LogIndex;
   readonly configuration: Configuration;
 }
 
-/** The configurations of the snapshot and of the log after it, ascending by index; the last one is active. */
+/** The configurations in the snapshot and in the log, in index order. The last configuration is the active one. */
 export class ConfigurationHistory {
-  /** Never empty; indexes strictly ascending. */
+  /** The configurations, in strictly ascending index order. Never empty. */
   #steps: ActiveFrom[];
 
   /** Starts from the snapshot's configuration. */
@@ -141,11 +141,11 @@ export class ConfigurationHistory {
   }
 }
 
-// Quorums, for commitIndex, ReadIndex rounds, CheckQuorum and elections alike.
+// Quorum calculations, shared by commitIndex, ReadIndex rounds, CheckQuorum and elections.
 
 /**
- * Returns the largest value that a majority of `members` has reached: `valueOf` is at least that value for floor(n / 2)
- * + 1 members. `members` must not be empty.
+ * Returns the largest value that a majority of `members` has reached. That is, `valueOf` returns at least this value
+ * for more than half of the members. `members` must not be empty.
  */
 function majorityMin(members: readonly NodeId[], valueOf: (member: NodeId) => number): number {
   const count = members.length;
@@ -162,9 +162,9 @@ function majorityMin(members: readonly NodeId[], valueOf: (member: NodeId) => nu
 }
 
 /**
- * Returns the largest value that a quorum has reached: a majority of the voters and, while the configuration is joint, of
- * the outgoing voters too (thesis section 4.3). Returns -Infinity for a configuration without voters, such as that of a
- * new data directory, which never has a quorum.
+ * Returns the largest value that a quorum has reached. A quorum is a majority of the voters. In a joint configuration
+ * it must also include a majority of the outgoing voters (thesis section 4.3). A configuration without voters, as in a
+ * new data directory, never has a quorum, so the result is -Infinity.
  */
 export function quorumMin(configuration: Configuration, valueOf: (member: NodeId) => number): number {
   const { voters, outgoing } = configuration;

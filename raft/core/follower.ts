@@ -17,22 +17,23 @@ export function tickFollower(state: RaftState): void {
   else if (state.role !== "follower") tickCampaign(state);
 }
 
-/** Ticks between the campaigns of two voters after the leader's process has exited. */
+/** Delay between the campaigns of successive voters after the leader's process has exited, in ticks. */
 const campaignSpacingTicks = 2;
 
 /**
- * Forgets a leader whose connections have closed, which suggests that its process has exited, without waiting for the
- * election timeout. Does nothing while the leader may still rely on a lease. The voters campaign one after another, in
- * the order of their ids, to avoid a split vote.
+ * Forgets a leader as soon as its connections close, without waiting for the election timeout. Closed connections
+ * suggest that the leader's process has exited. Does nothing while the leader may still rely on a lease. The voters
+ * campaign one after another, in the order of their ids, to avoid a split vote.
  *
  * A node that has not seen the connections close keeps waiting and does not vote. So a false positive on one node
- * changes nothing, and one on a majority only replaces a healthy leader with another.
+ * changes nothing. A false positive on a majority only replaces a healthy leader with another leader.
  */
 export function peerGone(state: RaftState, peer: NodeId): void {
   const { config, log: { configuration }, ticksSincePromise, unansweredPreVote } = state;
   if (state.leader !== peer || ticksSincePromise < config.electionTimeoutTicks) return;
   state.becomeFollower(state.currentTerm, null);
-  // Act as if the leader had sent nothing since that promise. Its next message undoes this.
+  // Act as if the leader had been silent since this node last promised not to vote. The leader's next message undoes
+  // this.
   state.ticksSinceLeader = ticksSincePromise;
   const turn = configuration.voters.filter((voter) => voter !== peer).indexOf(config.id);
   if (turn >= 0) state.electionDeadlineTicks = turn * campaignSpacingTicks;
@@ -42,9 +43,10 @@ export function peerGone(state: RaftState, peer: NodeId): void {
 }
 
 /**
- * Leader stickiness (thesis section 4.2.3): whether this node must assume that a leader is alive. It then ignores candidates,
- * so that a partitioned or removed node cannot disrupt the cluster, and so that a leader can rely on a lease (6.4.1). A
- * node that has just started must assume a live leader too, because it does not remember when it last heard from one.
+ * Returns whether this node must assume that a leader is alive (leader stickiness, thesis section 4.2.3). If so, it
+ * ignores candidates. This keeps a partitioned or removed node from disrupting the cluster, and lets a leader rely on a
+ * lease (6.4.1). A node that has just started must assume a live leader too, because it does not remember when it last
+ * heard from a leader.
  */
 export function hasLiveLeader(state: RaftState): boolean {
   return state.role === "leader" || state.ticksSinceLeader < state.config.electionTimeoutTicks;
@@ -60,7 +62,7 @@ function canVoteFor(state: RaftState, request: PreVote | RequestVote): boolean {
 /**
  * Whether a pre-candidate that grants a rival's PreVote should abandon its own campaign. Otherwise two nodes whose
  * timeouts are less than a one-way delay apart would grant each other's PreVote and split the vote. The node with the
- * shorter log yields; if the logs are equal, the one with the greater id does. A node yields once per term, so a rival
+ * shorter log yields. If the logs are equal, the node with the greater id yields. A node yields once per term, so a rival
  * that cannot reach a quorum delays the election by at most one timeout.
  */
 function mustYield(state: RaftState, request: PreVote): boolean {
@@ -70,7 +72,7 @@ function mustYield(state: RaftState, request: PreVote): boolean {
   return !isSameLog || request.from < state.config.id;
 }
 
-/** Answers a PreVote; changes neither term nor vote. */
+/** Answers a PreVote without changing the term or the vote. */
 export function handlePreVote(state: RaftState, request: PreVote): void {
   const isSilent = hasLiveLeader(state);
   if (isSilent && request.term > state.currentTerm) {
@@ -132,7 +134,8 @@ export function handleAppendEntries(state: RaftState, request: AppendEntries): v
   }
   log.reconcile(request.entries);
   const lastNew = request.prevLog.index + request.entries.length;
-  // Not beyond lastNew: later entries have not been compared with the leader's log (Figure 2, receiver 5).
+  // Do not commit beyond lastNew, because later entries have not been compared with the leader's log (Figure 2,
+  // receiver step 5).
   log.commitTo(Math.min(request.leaderCommit, lastNew));
   acknowledge(state, request.from, lastNew, request.entries.length > 0, request.readRound);
 }
@@ -158,15 +161,18 @@ function acknowledge(state: RaftState, to: NodeId, index: number, mustPersist: b
 }
 
 /**
- * Reports lost entries if the log ends before the index that this node has acknowledged in this term. Otherwise the
- * leader has merely received a delayed rejection.
+ * Reports lost entries if the log ends before the index that this node has acknowledged in this term. If the log is
+ * long enough, nothing is lost, and the leader was only reacting to a delayed rejection.
  */
 export function handleAcknowledgedIndex({ log, effects }: RaftState, { from, matchIndex }: AcknowledgedIndex): void {
   const last = log.last.index;
   if (last < matchIndex) effects.reportLost({ leader: from, matchIndex, last });
 }
 
-/** InstallSnapshot RPC, receiver (Figure 13): decides whether the chunk is needed; the driver stores it. */
+/**
+ * InstallSnapshot RPC, receiver (Figure 13). Decides whether the chunk is needed, and if so, asks the driver to store
+ * it.
+ */
 export function handleInstallSnapshot(state: RaftState, request: InstallSnapshot): void {
   follow(state, request.from);
   const { log, effects } = state;
@@ -175,13 +181,15 @@ export function handleInstallSnapshot(state: RaftState, request: InstallSnapshot
   } else effects.storeChunk(request);
 }
 
-/** Asks the leader for the next chunk after one is stored. */
+/** Asks the leader for the next chunk once the previous chunk is stored. */
 export function snapshotChunkStored(state: RaftState, from: NodeId, snapshot: EntryId, nextOffset: number): void {
   if (state.role !== "follower" || state.leader !== from) return;
   state.effects.send({ ...state.headerTo(from), type: "InstallSnapshotReply", snapshot, nextOffset });
 }
 
-/** Starts the log after a received snapshot that is complete and durable (Figure 13, receiver 6 to 8). */
+/**
+ * Installs a received snapshot in the log once the snapshot is complete and durable (Figure 13, receiver steps 6 to 8).
+ */
 export function snapshotReceived(state: RaftState, snapshot: SnapshotMeta): void {
   const { log, effects } = state;
   const { index } = snapshot.last;

@@ -4,7 +4,7 @@
  * @module
  */
 
-/** A broken invariant: a bug, never caused by input. The node stops. */
+/** Thrown when an invariant is broken. This always indicates a bug, never bad input, and it stops the node. */
 export class InvariantError extends Error {
   /** The class name, for logs. */
   override readonly name = "InvariantError";

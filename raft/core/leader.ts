@@ -40,8 +40,8 @@ export function propose(state: RaftState, command: Uint8Array, clusterTimeMs: nu
 }
 
 /**
- * Sends as many entries as the in-flight windows allow. Called once per Ready, so that the proposals of one turn are
- * batched into one message.
+ * Sends as many entries as the in-flight windows allow. Called once per Ready, so that all proposals since the previous
+ * Ready are batched into one message.
  */
 export function replicate(state: RaftState): void {
   const leadership = leadershipOf(state);
@@ -96,8 +96,9 @@ function sendAppend(
 }
 
 /**
- * Sends a heartbeat to all followers, for the round that has just started. Its prevLog is the last entry *sent*, so
- * that a rejection reveals entries lost in transit. For a follower that is receiving a snapshot, prevLog is zero.
+ * Sends a heartbeat to all followers for the round that has just started. The heartbeat's prevLog is the last entry
+ * *sent*, so that a rejection reveals entries lost in transit. For a follower that is receiving a snapshot, prevLog is
+ * zero.
  */
 function broadcastHeartbeat(state: RaftState): void {
   const leadership = leadershipOf(state);
@@ -105,7 +106,7 @@ function broadcastHeartbeat(state: RaftState): void {
   leadership.roundTimes.note(leadership.reads.lastRound, state.tickedAtMs);
   for (const progress of leadership.progress.values()) {
     const index = progress.nextIndex - 1;
-    // The last entries sent may have been lost *and* compacted since; then the follower needs a snapshot.
+    // The last entries sent may have been lost in transit *and* compacted since. The follower then needs a snapshot.
     if (progress.state !== "snapshot" && state.log.termAt(index) === undefined) startSnapshot(state, progress);
     const term = progress.state === "snapshot" ? undefined : state.log.termAt(index);
     state.effects.send({
@@ -167,11 +168,11 @@ export function handleAppendEntriesReply(state: RaftState, reply: AppendEntriesR
   if (reply.matchIndex > log.last.index) return;
   const hasAdvanced = progress.matched(reply.matchIndex);
   if (progress.state === "probe") {
-    // A heartbeat sent before the probe may refer to no entry, so its reply does not show where the logs match.
+    // A heartbeat sent before the probe may have had a zero prevLog, so its reply does not show where the logs match.
     if (reply.matchIndex > 0 || progress.nextIndex === 1) progress.becomeReplicate();
   } else if (progress.pendingSnapshot !== null) {
-    // Either the snapshot is installed (even if the log has been compacted further), or the follower no longer needs
-    // it.
+    // Go back to probing if the snapshot is installed (even if the log has been compacted further since), or if the
+    // follower no longer needs the snapshot.
     const isInstalled = progress.matchIndex >= progress.pendingSnapshot.meta.last.index;
     if (isInstalled || progress.matchIndex + 1 >= log.firstIndex) progress.becomeProbe(progress.matchIndex + 1);
   }
@@ -179,7 +180,10 @@ export function handleAppendEntriesReply(state: RaftState, reply: AppendEntriesR
   sendTimeoutNow(state);
 }
 
-/** "If AppendEntries fails because of log inconsistency: decrement nextIndex and retry", a whole term at a time (5.3). */
+/**
+ * "If AppendEntries fails because of log inconsistency: decrement nextIndex and retry". Skips a whole term at a time
+ * (paper section 5.3).
+ */
 function handleRejection(state: RaftState, progress: Progress, reply: AppendEntriesReply): void {
   const rejectedIndex = reply.matchIndex;
   if (progress.state === "snapshot") return;
@@ -190,16 +194,17 @@ function handleRejection(state: RaftState, progress: Progress, reply: AppendEntr
 }
 
 /**
- * Replies to a follower that rejects an index that it has acknowledged. Either the rejection was delayed or the
- * follower has lost entries; only the follower can determine which.
+ * Sends AcknowledgedIndex to a follower that has rejected an index which it acknowledged earlier. Either the rejection
+ * was delayed, or the follower has lost entries. Only the follower can determine which is the case.
  */
 function sendAcknowledgedIndex(state: RaftState, { id, matchIndex }: Progress): void {
   if (matchIndex > 0) state.effects.send({ ...state.headerTo(id), type: "AcknowledgedIndex", matchIndex });
 }
 
 /**
- * Figure 2, last rule for leaders: commits what a quorum has stored, but counts replicas only for an entry of its own term.
- * Entries of earlier terms are committed with it (5.4.2, Figure 8).
+ * Commits the entries that a quorum has stored (Figure 2, last rule for leaders). The leader counts replicas only for
+ * an entry of its own term. Committing that entry also commits the entries of earlier terms (paper section 5.4.2,
+ * Figure 8).
  */
 export function advanceCommitIndex(state: RaftState): void {
   const leadership = leadershipOf(state);
@@ -233,9 +238,9 @@ function sendChunk(state: RaftState, progress: Progress): void {
 }
 
 /**
- * Resends a chunk that has not been acknowledged within an election timeout, or within twice the time that the previous
- * chunk took, with exponential backoff. Otherwise a link that needs seconds per chunk would carry almost nothing but
- * duplicates.
+ * Resends a snapshot chunk that was not acknowledged in time. The timeout is one election timeout or twice the time
+ * that the previous chunk took, whichever is longer, and it backs off exponentially. Otherwise a link that needs
+ * seconds per chunk would carry almost nothing but duplicates.
  *
  * An unresponsive follower that has not stored any chunk gets the latest snapshot instead, because the entries after an
  * older snapshot may be compacted by the time the follower is back.
@@ -260,7 +265,8 @@ export function handleInstallSnapshotReply(state: RaftState, reply: InstallSnaps
   const { pendingSnapshot } = progress;
   if (pendingSnapshot === null || !progress.isSending(reply.snapshot)) return;
   if (reply.nextOffset === pendingSnapshot.nextOffset) return;
-  // A smaller offset means that the follower has restarted and lost its chunks: continue from there.
+  // A smaller offset means that the follower has restarted and lost its chunks. Continue from the offset that it
+  // reports.
   pendingSnapshot.nextOffset = reply.nextOffset;
   pendingSnapshot.lastChunkTicks = pendingSnapshot.chunkTicks;
   pendingSnapshot.chunkTicks = 0;
@@ -296,11 +302,11 @@ function confirmReads(state: RaftState, leadership: LeaderState): void {
 
 /**
  * Starts a membership change through joint consensus: C_old -> C_old,new -> C_new. One change can replace any set of
- * voters with any other; two disjoint majorities can never decide at the same time.
+ * voters with any other set, and two disjoint majorities can never make decisions at the same time.
  *
- * The change is refused while another one is in progress, and until an entry of the leader's own term is committed,
- * because the change of an earlier leader may still be undecided (Ongaro, "bug in single-server membership changes",
- * raft-dev 2015).
+ * The change is refused while another change is in progress. It is also refused until an entry of the leader's own term
+ * is committed, because an earlier leader's change may still be undecided (Ongaro, "bug in single-server membership
+ * changes", raft-dev 2015).
  */
 export function changeConfiguration(state: RaftState, membership: Membership, clusterTimeMs: number): ProposalOutcome {
   const { log, leadership } = state;
@@ -312,8 +318,8 @@ export function changeConfiguration(state: RaftState, membership: Membership, cl
 }
 
 /**
- * Continues a change after commitIndex has advanced: appends C_new once C_old,new is committed, and steps down once
- * C_new is committed if this node is not a voter in it (thesis sections 4.3 and 4.2.2).
+ * Continues a membership change after commitIndex has advanced. Once C_old,new is committed, the leader appends C_new.
+ * Once C_new is committed, the leader steps down if it is not a voter in C_new (thesis sections 4.3 and 4.2.2).
  */
 function completeConfigurationChange(state: RaftState, leadership: LeaderState): void {
   const { log } = state;

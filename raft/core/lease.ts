@@ -7,20 +7,20 @@
  * no earlier than the moment the leader *sent* its message, so the lease counts from that moment, not from the reply. The
  * duration of the lease depends on clock drift: see {@link RaftConfig.clockDriftBound}.
  *
- * The quiet period delays the next election, even though a follower can often detect that its leader has died (`peerGone` in
- * `message.ts`). So a leader requests it only while it serves lease reads: it sets `usesLease` in its AppendEntries, and counts
- * only rounds that started after the first such message. A follower that has seen the flag waits for the full period, even if
- * its leader dies.
+ * The quiet period delays the next election, even though a follower can often detect that its leader has died
+ * (`peerGone` in `message.ts`). So a leader requests the quiet period only while it serves lease reads. To do so, it
+ * sets `usesLease` in its AppendEntries, and counts only rounds that started after the first such message. A follower
+ * that has seen the flag waits for the full period, even if its leader dies.
  *
  * Two events invalidate a lease early:
  *
- * - TimeoutNow: its receiver campaigns immediately, and the others vote for it without waiting (thesis 3.10). The message may
- *   arrive late, so the leader has no lease for the rest of the term.
- * - A configuration change, as soon as it is in the log: the lease needs a quorum of the latest configuration.
+ * - The leader sends TimeoutNow. The receiver campaigns immediately, and the other nodes vote for it without waiting
+ *   (thesis 3.10). The message may arrive late, so the leader has no lease for the rest of the term.
+ * - A configuration change is appended to the log. The lease then needs a quorum of the new configuration.
  *
- * The core has no clock: it gets the time with each tick and each read. A round that starts between two ticks is dated at the
- * earlier tick, which shortens the lease and is therefore safe. But a read must supply the *current* time: only the clock, not
- * the ticks, shows that the process was suspended.
+ * The core has no clock. The driver passes the time with each tick and each read. A round that starts between two ticks
+ * is given the time of the earlier tick, which shortens the lease and is therefore safe. But a read must supply the
+ * *current* time, because ticks do not reveal that the process was suspended.
  *
  * @module
  */
@@ -30,15 +30,20 @@ import type { LeaderState, RaftState } from "./state.ts";
 import type { LogIndex } from "./types.ts";
 
 /**
- * The maximum number of ticks that a follower processes in a burst: two overdue ticks and the next one due. So from any
- * moment, n ticks take more than (n - tickSlack) * tickMs. `tests/raft/node/ticker_test.ts` checks this for the driver.
+ * The maximum number of ticks that a follower processes in a burst: two overdue ticks and the next regular tick. So any
+ * n ticks take longer than `(n - tickSlack) * tickMs`. `tests/raft/node/ticker_test.ts` checks that the driver keeps to
+ * this limit.
  */
 export const tickSlack = 3;
 
-/** How long after the last lease read the leader keeps renewing its lease, in milliseconds. */
+/**
+ * Idle timeout of a lease, in milliseconds. The leader stops renewing its lease after this long without a lease read.
+ */
 const idleMs = 10_000;
 
-/** Requests or extends a lease on behalf of a read. The first read does not have a lease yet; later reads do. */
+/**
+ * Requests or extends a lease on behalf of a read. The first read only requests the lease, and later reads can use it.
+ */
 export function wantLease({ leadership }: RaftState): void {
   if (leadership === null) return;
   leadership.lease ??= { afterRound: leadership.reads.lastRound, idleTicks: 0 };
@@ -62,9 +67,10 @@ export function leaseDurationMs({ electionTimeoutTicks, tickMs, clockDriftBound 
  */
 export function leaseIndex({ role, config, log, leadership }: RaftState, nowMs: number): LogIndex | null {
   if (role !== "leader" || leadership === null || leadership.hasSentTimeoutNow) return null;
-  // A leader knows which entries are committed only once its no-op is (thesis section 6.4, step 1).
+  // A leader knows which entries are committed only after its no-op is committed (thesis section 6.4, step 1).
   if (log.commitIndex < leadership.firstIndex) return null;
-  // After a restart, a sole remaining voter elects itself immediately, without waiting for an election timeout.
+  // A leader that is being removed has no lease. If only one voter remains, that voter could restart and elect itself
+  // immediately, without waiting for an election timeout.
   if (!isVoter(log.configuration, config.id)) return null;
   const startMs = quorumMin(
     log.configuration,

@@ -40,7 +40,7 @@ export class RaftLog {
   /** `#entries[i].index === #base.index + 1 + i`; terms never decrease. */
   #entries: Entry[];
   readonly #configurations: ConfigurationHistory;
-  /** Only grows. */
+  /** Highest index known to be committed. Never decreases. */
   #commitIndex: LogIndex;
   /** Last index returned by {@link takeCommitted}; only grows. */
   #handedOut: LogIndex;
@@ -48,7 +48,7 @@ export class RaftLog {
   #lastApplied: LogIndex;
   /** Last index known to be on stable storage; decreases when a suffix is truncated. */
   #persistedIndex: LogIndex;
-  /** First index not yet given to a write. */
+  /** First index that has not been passed to a write yet. */
   #nextToPersist: LogIndex;
 
   /** Starts from the stored snapshot and entries; the snapshot counts as applied. */
@@ -73,12 +73,12 @@ export class RaftLog {
     return this.#snapshot;
   }
 
-  /** Index of the first entry in memory; the next index when there is none. */
+  /** Index of the first entry in memory. If no entry is in memory, this is the index of the next entry. */
   get firstIndex(): LogIndex {
     return this.#base.index + 1;
   }
 
-  /** The last entry, or the one right before the log when there is none. */
+  /** The last entry. If no entry is in memory, this is the last compacted entry. */
   get last(): EntryId {
     return this.#entries.at(-1) ?? this.#base;
   }
@@ -127,16 +127,16 @@ export class RaftLog {
     return id.index < this.#base.index || this.termAt(id.index) === id.term;
   }
 
-  /** Election restriction (paper section 5.4.1): whether a log ending in `candidate` is at least as up to date. */
+  /** Returns whether a log that ends in `candidate` is at least as up to date as this log (paper section 5.4.1). */
   isUpToDate(candidate: EntryId): boolean {
     const last = this.last;
     return candidate.term > last.term || (candidate.term === last.term && candidate.index >= last.index);
   }
 
   /**
-   * Returns the last entry at or before `id.index` whose term is at most `id.term`: the furthest point where a log that
-   * contains `id` can agree with this one. Both sides of a failed consistency check use it, so that one round trip skips
-   * all conflicting entries of a term (paper section 5.3, end).
+   * Returns the last entry at or before `id.index` whose term is at most `id.term`. This is the last position at which
+   * a log that contains `id` can agree with this log. After a failed consistency check, both the follower and the
+   * leader use this method, so that one round trip skips all conflicting entries of a term (end of paper section 5.3).
    */
   conflictHint(id: EntryId): EntryId {
     let index = Math.min(id.index, this.last.index);
@@ -149,7 +149,10 @@ export class RaftLog {
     return { index: Math.max(0, index - 1), term: 0 };
   }
 
-  /** Returns entries starting at `from`, within the limits but at least one; empty at the end of the log. */
+  /**
+   * Returns entries starting at `from`, up to the given limits. The first entry is returned even if it exceeds
+   * `maxBytes`. The result is empty at the end of the log.
+   */
   slice(from: LogIndex, maxEntries: number, maxBytes: number, to: LogIndex = this.last.index): readonly Entry[] {
     const start = from - this.firstIndex;
     invariant(start >= 0, `entries from ${from} were requested: the log begins at ${this.firstIndex}`);
@@ -164,7 +167,7 @@ export class RaftLog {
     return this.#entries.slice(start, end);
   }
 
-  /** Returns the bytes of the commands in (from, to]. */
+  /** Returns the total size in bytes of the commands in the index range (from, to]. */
   bytesBetween(from: LogIndex, to: LogIndex): number {
     let bytes = 0;
     for (let index = Math.max(from + 1, this.firstIndex); index <= to; index++) {
@@ -217,7 +220,10 @@ export class RaftLog {
     return this.#handedOut < Math.min(this.#commitIndex, this.#persistedIndex);
   }
 
-  /** Returns the next entries to apply: committed and durable, at most `maxBytes` but at least one, if any. */
+  /**
+   * Returns the next entries to apply, which are committed and durable. Their size is at most `maxBytes`, unless the
+   * first entry alone is larger.
+   */
   takeCommitted(maxBytes: number): readonly Entry[] {
     const to = Math.min(this.#commitIndex, this.#persistedIndex);
     if (this.#handedOut >= to) return [];
@@ -237,7 +243,7 @@ export class RaftLog {
     return this.#nextToPersist <= this.last.index;
   }
 
-  /** Size of the entries not yet passed to a write; an upper bound on their size on disk. */
+  /** Size in bytes of the entries not yet passed to a write. This is an upper bound on their size on disk. */
   get unpersistedBytes(): number {
     const last = this.last.index;
     return this.bytesBetween(this.#nextToPersist - 1, last) + entryOverheadBytes * (last + 1 - this.#nextToPersist);
@@ -265,7 +271,7 @@ export class RaftLog {
     invariant(index <= this.#lastApplied, `snapshot at ${index} is ahead of lastApplied ${this.#lastApplied}`);
     invariant(this.contains(snapshot.last), `snapshot at ${index} has term ${snapshot.last.term}: not the log's`);
     this.#snapshot = snapshot;
-    // Entries to drop: all up to the snapshot, less those that fit into maxRetainedBytes.
+    // Drop all entries up to the snapshot, except the newest entries that fit into maxRetainedBytes.
     let count = index - this.#base.index;
     for (let bytes = 0; count > 0; count--) {
       const entry = this.#entries[count - 1];

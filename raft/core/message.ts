@@ -23,7 +23,10 @@ export interface MessageHeader {
   readonly from: NodeId;
   /** The receiver; any other node drops the message. */
   readonly to: NodeId;
-  /** The sender's currentTerm; in a {@link PreVote} the term in which it *would* campaign, which no node adopts. */
+  /**
+   * The sender's currentTerm. In a {@link PreVote}, this is the term in which the sender *would* campaign, and the
+   * receiver does not adopt it.
+   */
   readonly term: Term;
 }
 
@@ -35,7 +38,9 @@ export interface PreVote extends MessageHeader {
   readonly lastLog: EntryId;
 }
 
-/** Reply to a {@link PreVote}. Its term is that of the request when granted, otherwise the voter's currentTerm. */
+/**
+ * Reply to a {@link PreVote}. A grant carries the term of the request, and a rejection carries the voter's currentTerm.
+ */
 export interface PreVoteReply extends MessageHeader {
   /** Discriminates the union. */
   readonly type: "PreVoteReply";
@@ -71,7 +76,10 @@ export interface AppendEntries extends MessageHeader {
   readonly entries: readonly Entry[];
   /** The leader's commitIndex. */
   readonly leaderCommit: LogIndex;
-  /** The leader's latest ReadIndex round (thesis section 6.4), echoed in the reply; unique within its term. */
+  /**
+   * The number of the leader's latest ReadIndex round (thesis section 6.4). It is unique within the term, and the reply
+   * echoes it.
+   */
   readonly readRound: number;
   /**
    * Whether the leader uses a lease. If so, the receiver must not vote or campaign for an election timeout
@@ -89,8 +97,8 @@ export interface AppendEntriesReply extends MessageHeader {
   /** On success, the index up to which the follower has the leader's log on disk. On failure, the rejected prevLog.index. */
   readonly matchIndex: LogIndex;
   /**
-   * On failure, the last entry where the logs may agree: the follower's last one whose index is at most prevLog.index and whose
-   * term is at most prevLog.term (paper section 5.3, end). Zero on success.
+   * On failure, the last entry at which the logs may agree. This is the follower's last entry whose index is at most
+   * prevLog.index and whose term is at most prevLog.term (end of paper section 5.3). Zero on success.
    */
   readonly hint: EntryId;
   /** Echo of the request's readRound. */
@@ -113,7 +121,9 @@ export interface InstallSnapshot extends MessageHeader {
   readonly done: boolean;
 }
 
-/** Acknowledges a chunk of a snapshot. After the last one the follower sends a successful {@link AppendEntriesReply} instead. */
+/**
+ * Acknowledges a snapshot chunk. The last chunk is acknowledged with a successful {@link AppendEntriesReply} instead.
+ */
 export interface InstallSnapshotReply extends MessageHeader {
   /** Discriminates the union. */
   readonly type: "InstallSnapshotReply";
@@ -124,10 +134,11 @@ export interface InstallSnapshotReply extends MessageHeader {
 }
 
 /**
- * Reports to a follower the highest index that it has acknowledged, after it has rejected an AppendEntries. This
- * message is not in the paper, which trusts disks. A follower that has lost an fsynced write cannot detect the loss
- * alone, and the leader, which counts the entry as replicated, never resends it. A follower acknowledges only durable
- * entries and does not truncate them within the leader's term, so a shorter log means that its disk has lost entries.
+ * Tells a follower the highest index that it has acknowledged. The leader sends this message when the follower rejects
+ * an AppendEntries at or below that index. The paper has no such message, because it assumes reliable disks. A follower
+ * that has lost an fsynced write cannot detect the loss alone, and the leader never resends the entry, because it
+ * counts the entry as replicated. A follower acknowledges only durable entries and does not truncate them within the
+ * leader's term, so a shorter log means that its disk has lost entries.
  */
 export interface AcknowledgedIndex extends MessageHeader {
   /** Discriminates the union. */
@@ -176,8 +187,8 @@ export type Message =
   | ReadIndexReply;
 
 /**
- * A digest of a replica's state at an index, to find replicas whose states differ. Not part of Raft: drivers compare digests,
- * the core never sees them; see `node/replica_check.ts`.
+ * A digest of a replica's state at an index, used to detect replicas whose states differ. This message is not part of
+ * Raft. The drivers compare digests, and the core never sees them. See `node/replica_check.ts`.
  */
 export interface StateDigest extends MessageHeader {
   /** Discriminates the union. */
@@ -197,11 +208,13 @@ export type PeerMessage = Message | StateDigest;
 
 /** An input event. Apart from proposals, events are the core's only input. */
 export type RaftEvent =
-  /** One tick of the driver's clock has passed; `nowMs` is its monotonic time, read at the tick or before. */
+  /** One tick has passed. `nowMs` is the driver's monotonic time, read at or before the tick. */
   | { readonly type: "tick"; readonly nowMs: number }
   /** A message arrived. */
   | { readonly type: "message"; readonly message: Message }
-  /** A linearizable read needs an index; the answer is in Ready.readStates. `context` is never used twice by one process. */
+  /**
+   * A linearizable read needs an index. The answer arrives in Ready.readStates. A process must never reuse a `context`.
+   */
   | { readonly type: "readIndex"; readonly context: number }
   /** The batch in flight is on stable storage; `last` must be its PersistBatch.last. */
   | { readonly type: "persisted"; readonly last: EntryId }
@@ -221,15 +234,15 @@ export type RaftEvent =
   /** The snapshot of a SnapshotSend has been deleted: start over with the latest one. */
   | { readonly type: "snapshotUnavailable"; readonly to: NodeId; readonly snapshot: EntryId }
   /**
-   * The connections of `peer` were closed, so its process has probably exited. May be wrong: safety does not depend on
-   * it.
+   * The connections of `peer` were closed, so its process has probably exited. This guess may be wrong, and safety does
+   * not depend on it.
    */
   | { readonly type: "peerGone"; readonly peer: NodeId }
   /** Transfer leadership to `to`. */
   | { readonly type: "transferLeader"; readonly to: NodeId }
   /**
-   * Bootstraps the log with the cluster's first entry, unless the log already has it. If used, this is the node's first
-   * event.
+   * Bootstraps the log with the cluster's first entry, unless the log already has that entry. If the driver sends this
+   * event, it must do so before any other event.
    */
   | { readonly type: "begin"; readonly entry: ConfigurationEntry };
 

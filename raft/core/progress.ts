@@ -20,7 +20,10 @@ export interface PendingSnapshot {
   nextOffset: number;
   /** Ticks since a chunk was last sent. */
   idleTicks: number;
-  /** Ticks since the chunk at nextOffset was first sent, so >= idleTicks; 0 while the follower is unresponsive. */
+  /**
+   * Ticks since the chunk at nextOffset was first sent. Unlike idleTicks, a resend does not reset it. It is 0 while the
+   * follower is unresponsive.
+   */
   chunkTicks: number;
   /** Ticks that the previous chunk took. */
   lastChunkTicks: number;
@@ -32,24 +35,27 @@ export class Progress {
   readonly id: NodeId;
   /** The replication state. */
   state: ProgressState = "probe";
-  /** Highest index known to be durable on the follower; only grows. matchIndex < nextIndex. */
+  /** Highest index known to be durable on the follower. It never decreases, and is always less than nextIndex. */
   matchIndex: LogIndex = 0;
   /** Next index to send; decreases when a consistency check fails. */
   nextIndex: LogIndex;
-  /** Ticks since the leader last heard from the follower, or since it became a member. */
+  /** Ticks since the leader last heard from the follower, or since the follower became a member. */
   silentTicks = 0;
   /** Highest ReadIndex round that the follower has confirmed; only grows. */
   ackedReadRound = 0;
-  /** When that round started, in monotonic milliseconds of the leader; -Infinity before the first (thesis section 6.4.1). */
+  /**
+   * Start time of round {@link ackedReadRound} on the leader's monotonic clock, in milliseconds (thesis section 6.4.1).
+   * Initially -Infinity.
+   */
   ackedRoundStartMs = -Infinity;
-  /** In probe: an AppendEntries is in flight, and the next one waits for a reply to it or to a heartbeat. */
+  /** Whether a probe is in flight. The next probe waits for a reply to this probe or to a heartbeat. */
   probeSent = false;
-  /** Non-null exactly in the snapshot state. */
+  /** The snapshot being sent. Null unless the state is "snapshot". */
   pendingSnapshot: PendingSnapshot | null = null;
   /** Last index of each unacknowledged non-empty AppendEntries, ascending; used only in the replicate state. */
   readonly #inflight: LogIndex[] = [];
 
-  /** Starts in probe at `nextIndex`. */
+  /** Starts in the probe state at `nextIndex`. */
   constructor(id: NodeId, nextIndex: LogIndex) {
     this.id = id;
     this.nextIndex = nextIndex;
@@ -92,18 +98,18 @@ export class Progress {
     return true;
   }
 
-  /** Enters probe at `nextIndex`, or right after matchIndex if that is higher. */
+  /** Enters the probe state at `nextIndex`, or at `matchIndex + 1` if that is higher. */
   becomeProbe(nextIndex: LogIndex): void {
     this.#enter("probe");
     this.nextIndex = Math.max(nextIndex, this.matchIndex + 1);
   }
 
-  /** Enters replicate. */
+  /** Enters the replicate state. */
   becomeReplicate(): void {
     this.#enter("replicate");
   }
 
-  /** Enters snapshot, and starts with the first chunk. */
+  /** Enters the snapshot state, starting with the first chunk. */
   becomeSnapshot(snapshot: SnapshotMeta): void {
     this.#enter("snapshot");
     this.pendingSnapshot = { meta: snapshot, nextOffset: 0, idleTicks: 0, chunkTicks: 0, lastChunkTicks: 0 };

@@ -1,7 +1,7 @@
 /**
- * Raft as a pure state machine: {@link Raft.step} takes an event, {@link Raft.propose} a command, and {@link Raft.takeReady}
- * returns the effects. This file holds the rules for all servers (Figure 2, "All Servers") and delegates the rest to
- * one file per role.
+ * Raft as a pure state machine. {@link Raft.step} takes an event, {@link Raft.propose} takes a command, and
+ * {@link Raft.takeReady} returns the effects. This file holds the rules for all servers (Figure 2, "All Servers") and
+ * delegates the rest to one file per role.
  *
  * @module
  */
@@ -126,12 +126,12 @@ export class Raft {
     return this.#state.currentTerm;
   }
 
-  /** The leader of that term; null if it is not known. */
+  /** The leader of the current term, or null if it is not known. */
   get leader(): NodeId | null {
     return this.#state.leader;
   }
 
-  /** The node's vote in that term; null for none. */
+  /** The candidate that this node voted for in the current term, or null. */
   get votedFor(): NodeId | null {
     return this.#state.votedFor;
   }
@@ -176,7 +176,10 @@ export class Raft {
     this.#dispatch(message);
   }
 
-  /** While a leader is alive, a candidate gets no reply, and its term is not adopted (thesis 4.2.3). */
+  /**
+   * Returns whether to ignore a RequestVote because a leader is alive. The node then neither replies nor adopts the
+   * candidate's term (thesis 4.2.3).
+   */
   #isIgnored(message: Message): boolean {
     return message.type === "RequestVote" && !message.leadershipTransfer && follower.hasLiveLeader(this.#state);
   }
@@ -243,7 +246,7 @@ export class Raft {
   /**
    * Appends the first entry of this node's cluster, unless the log already has it. All initial members bootstrap with
    * the same entry at index 1, term 1, so no leader has to send it. After disaster recovery into a single-node cluster,
-   * the entry follows the node's old log.
+   * the entry is appended to the end of the node's old log.
    */
   #bootstrap(entry: ConfigurationEntry): void {
     const state = this.#state;
@@ -259,15 +262,18 @@ export class Raft {
     else effects.answerRead({ kind: "refused", context });
   }
 
-  /** Handles a follower's ReadIndex. Only a leader replies; otherwise the follower retries with the next leader. */
+  /**
+   * Handles a follower's ReadIndex. A node that is not the leader does not reply, and the follower retries with the
+   * next leader.
+   */
   #readFor(message: ReadIndex): void {
     this.#state.leadership?.reads.add({ from: message.from, context: message.context });
   }
 }
 
 /**
- * A PreVote carries the term of an election that may never happen, so that term is adopted neither from the request nor
- * from a grant.
+ * Returns whether a node adopts the higher term of this message. A PreVote and a granted PreVoteReply carry the term of
+ * an election that may never happen, so their term is not adopted.
  */
 function adoptsTerm(message: Message): boolean {
   return message.type !== "PreVote" && !(message.type === "PreVoteReply" && message.voteGranted);
@@ -285,7 +291,7 @@ export interface ProgressStatus {
   readonly matchIndex: LogIndex;
   /** Next index to send. */
   readonly nextIndex: LogIndex;
-  /** Ticks since the leader last heard from the follower, or since it became a member. */
+  /** Ticks since the leader last heard from the follower, or since the follower became a member. */
   readonly silentTicks: number;
 }
 
@@ -297,9 +303,9 @@ export interface RaftStatus {
   readonly role: Role;
   /** Latest term seen. */
   readonly currentTerm: Term;
-  /** Its vote in that term. */
+  /** The candidate that the node voted for in the current term, or null. */
   readonly votedFor: NodeId | null;
-  /** The leader of that term; null if it is not known. */
+  /** The leader of the current term, or null if it is not known. */
   readonly leader: NodeId | null;
   /** Highest index known to be committed. */
   readonly commitIndex: LogIndex;
@@ -319,9 +325,9 @@ export interface RaftStatus {
   readonly configurationIndex: LogIndex;
   /** Bytes of commands proposed and not committed; 0 unless leader. */
   readonly uncommittedBytes: number;
-  /** The successor during a leadership transfer; null otherwise. */
+  /** The target of the leadership transfer in progress, or null. */
   readonly transferTarget: NodeId | null;
-  /** One per follower; empty unless leader. */
+  /** The replication progress of each follower. Empty unless this node is the leader. */
   readonly progress: readonly ProgressStatus[];
 }
 

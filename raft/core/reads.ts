@@ -3,9 +3,9 @@
  *
  * The leader records its commitIndex, then starts a heartbeat round to confirm that it is *still* the leader: a quorum
  * must reply to a message that was sent after the read arrived. Any node that has applied the recorded index can then
- * serve the read. AppendEntries carry the number of the latest round, and replies echo it; a reply confirms all rounds
- * up to its own. Round numbers are unique within a term, so a late reply cannot confirm a read that arrived after the
- * reply was sent.
+ * serve the read. Each AppendEntries carries the number of the latest round, and the reply echoes that number. A reply
+ * confirms that round and all earlier rounds. Round numbers are unique within a term, so a late reply cannot confirm a
+ * read that arrived after the reply was sent.
  *
  * @module
  */
@@ -36,7 +36,7 @@ export interface ConfirmedRead extends WaitingRead {
 export class ReadIndexQueue {
   /** Reads that are not in a round yet. */
   #waiting: WaitingRead[] = [];
-  /** Rounds that a quorum has not confirmed yet; numbers ascend. */
+  /** Rounds that a quorum has not confirmed yet, in ascending order. */
   #rounds: Round[] = [];
   #lastRound = 0;
 
@@ -60,12 +60,12 @@ export class ReadIndexQueue {
     this.#waiting.push(read);
   }
 
-  /** Starts a round without reads; the caller must send it to all followers. */
+  /** Starts a round without reads. The caller must then send a heartbeat to all followers. */
   startEmptyRound(): void {
     this.#lastRound += 1;
   }
 
-  /** Starts a round for all waiting reads; the caller must send it to all followers. */
+  /** Starts a round for all waiting reads. The caller must then send a heartbeat to all followers. */
   startRound(commitIndex: LogIndex): void {
     this.startEmptyRound();
     this.#rounds.push({ number: this.#lastRound, index: commitIndex, reads: this.#waiting });
@@ -83,7 +83,7 @@ export class ReadIndexQueue {
     return confirmed;
   }
 
-  /** Refuses this node's own reads when it loses leadership. Other nodes retry theirs automatically. */
+  /** Refuses this node's own reads when it loses leadership. Other nodes retry their reads automatically. */
   refuseAll(effects: Effects): void {
     for (const read of [...this.#rounds.flatMap((round) => round.reads), ...this.#waiting]) {
       if (read.from === null) effects.answerRead({ kind: "refused", context: read.context });
@@ -95,11 +95,11 @@ export class ReadIndexQueue {
 
 /** Start times of the latest heartbeat rounds, for leader leases (thesis section 6.4.1). */
 export class RoundTimes {
-  /** The first round of each start time; both ascend. */
+  /** Each distinct start time with the first round that started at that time, in ascending order. */
   readonly #times: { readonly round: number; readonly startMs: number }[] = [];
   readonly #capacity: number;
 
-  /** Keeps the latest `capacity` different times. */
+  /** `capacity` is the number of distinct start times to keep. */
   constructor(capacity: number) {
     this.#capacity = capacity;
   }

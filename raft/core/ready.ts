@@ -1,10 +1,10 @@
 /**
  * The core's output: effects as data. `takeReady` returns one Ready; the driver must carry it out in this order.
  *
- * 0. With `lostEntries`, stop: this member must not send another message, not even those of this Ready.
+ * 0. If `lostEntries` is set, stop. This member must not send any more messages, not even the messages of this Ready.
  * 1. Send `messages` immediately. A leader sends AppendEntries in parallel with its own disk write (thesis 10.2.1).
- * 2. Start `persist`, if any: one write, one fsync. At most one is in flight; the core batches new entries meanwhile.
- *    When it is durable: send its `messagesAfterPersist`, then step `{ type: "persisted", last }`.
+ * 2. If `persist` is set, start it as one write and one fsync. At most one write is in flight, and the core batches new
+ *    entries meanwhile. When the write is durable, send its `messagesAfterPersist`, then step `{ type: "persisted", last }`.
  * 3. Apply `restoreSnapshot`, then `committedEntries`; then step `{ type: "applied", index }`.
  * 4. Serve `readStates` whose index has been applied.
  * 5. Store and send snapshot chunks; nothing else waits for them.
@@ -34,7 +34,7 @@ export interface PersistBatch {
   readonly entries: readonly Entry[];
   /** Messages that may be sent only once the batch is durable: votes, acknowledgements, RequestVotes. */
   readonly messagesAfterPersist: readonly Message[];
-  /** The last entry of the log once the batch is written; `persisted` must report it. */
+  /** The last entry of the log once the batch is written. The `persisted` event must report this entry. */
   readonly last: EntryId;
 }
 
@@ -49,9 +49,9 @@ export type ReadState =
 
 /** A chunk for a follower: the driver reads `snapshot` at `offset` and sends an InstallSnapshot. */
 export interface SnapshotSend {
-  /** The follower that needs it. */
+  /** The follower that needs the chunk. */
   readonly to: NodeId;
-  /** The snapshot; it may be the older of the two that storage keeps. */
+  /** The snapshot to read. Storage keeps two snapshots, and this may be the older one. */
   readonly snapshot: SnapshotMeta;
   /** Byte offset of the chunk. */
   readonly offset: number;
@@ -63,7 +63,7 @@ export interface SnapshotSend {
 export interface LostEntries {
   /** The leader that got the acknowledgement. */
   readonly leader: NodeId;
-  /** Highest index acknowledged; > last. */
+  /** Highest index that this node has acknowledged. It is greater than {@link last}. */
   readonly matchIndex: LogIndex;
   /** Last index of the log. */
   readonly last: LogIndex;
@@ -71,13 +71,15 @@ export interface LostEntries {
 
 /** The effects of the steps since the last Ready. An empty list or null means nothing to do. */
 export interface Ready {
-  /** The disk has lost durable entries: neither votes nor acknowledgements of this member can be trusted. */
+  /**
+   * Set if the disk has lost durable entries. This member's votes and acknowledgements can then no longer be trusted.
+   */
   readonly lostEntries: LostEntries | null;
   /** Messages to send immediately. */
   readonly messages: readonly Message[];
   /** The next write; null when there is nothing to write, or a write is in flight. */
   readonly persist: PersistBatch | null;
-  /** The state machine must be replaced by this stored snapshot before `committedEntries` are applied. */
+  /** A stored snapshot from which the state machine must be restored before `committedEntries` are applied. */
   readonly restoreSnapshot: SnapshotMeta | null;
   /** Entries to apply: committed and durable on this node, in order, each exactly once. */
   readonly committedEntries: readonly Entry[];

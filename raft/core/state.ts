@@ -26,9 +26,9 @@ import {
 export interface InitialState {
   /** Term and vote. */
   readonly hardState: HardState;
-  /** The newest snapshot; at index 0 when there is none. */
+  /** The newest snapshot. If there is no snapshot yet, this is a placeholder at index 0. */
   readonly snapshot: SnapshotMeta;
-  /** The entries right after it. */
+  /** The entries that follow the snapshot. */
   readonly entries: readonly Entry[];
 }
 
@@ -58,7 +58,10 @@ export interface LeaderState {
   readonly roundTimes: RoundTimes;
   /** Ticks since the last heartbeat. */
   heartbeatElapsedTicks: number;
-  /** Ticks until CheckQuorum applies. The first replies take as long to arrive as the votes did. */
+  /**
+   * Remaining ticks until CheckQuorum applies to a new leader. The grace period allows for the first replies taking as
+   * long as the votes did.
+   */
   graceTicks: number;
   /** Bytes of uncommitted commands; proposals are refused once this reaches RaftConfig.maxUncommittedBytes. */
   uncommittedBytes: number;
@@ -91,24 +94,27 @@ export class RaftState {
   /** Ticks since this node last heard from the leader, or since its campaign started; does not grow on a leader. */
   electionElapsedTicks = 0;
   /**
-   * Ticks since this node last heard from a leader of any term, or since it started; >= electionElapsedTicks. Neither a
-   * campaign nor a new term resets it, because that leader may still rely on a lease.
+   * Ticks since this node last heard from a leader of any term, or since it started. Unlike electionElapsedTicks, it is
+   * not reset by a campaign or a new term, because the last leader may still rely on a lease.
    */
   ticksSinceLeader = 0;
   /**
-   * Ticks since this node last promised not to vote or campaign for an election timeout, even if its leader dies; >=
-   * ticksSinceLeader. It makes that promise at startup, at the first message of a new leader, and at each message with
-   * `usesLease`.
+   * Ticks since this node last promised to neither vote nor campaign for one election timeout, even if its leader dies.
+   * The node makes that promise at startup, on the first message from a new leader, and on each message with
+   * `usesLease`. This value is never less than ticksSinceLeader.
    */
   ticksSincePromise = 0;
-  /** The last PreVote that got no reply because a leader was alive; null once that leader has sent another message. */
+  /**
+   * The last PreVote that this node ignored because a leader was alive. Reset to null when that leader sends another
+   * message.
+   */
   unansweredPreVote: PreVote | null = null;
-  /** The driver's monotonic time at the latest tick, in milliseconds; -Infinity before the first. */
+  /** The driver's monotonic time at the latest tick, in milliseconds. Initially -Infinity. */
   tickedAtMs = -Infinity;
   /**
-   * The node campaigns when electionElapsedTicks reaches this deadline, normally uniform in [electionTimeoutTicks, 2 *
-   * electionTimeoutTicks). It is earlier after the leader's process has exited, and later for a candidate with high
-   * latency to the voters; see `config.ts`.
+   * The node campaigns when electionElapsedTicks reaches this deadline. The deadline is normally a random value between
+   * one and two election timeouts. It is earlier after the leader's process has exited, and later for a candidate with
+   * high latency to the voters. See `config.ts`.
    */
   electionDeadlineTicks = 0;
   /** The latest term for which this node abandoned its PreVote in favour of a rival; 0 for none. */
@@ -118,12 +124,12 @@ export class RaftState {
   /**
    * Duration in ticks of the fastest election that this process has won with the votes of other nodes. If a PreVote
    * takes longer, the cause is probably not latency but voters that were unreachable or had just heard from a leader.
-   * Infinity before the first win, and after an election that timed out.
+   * The value is Infinity before the first win, and after an election that timed out.
    */
   #minVoteTicks = Infinity;
   /** Votes in the current campaign, this node's own included. */
   readonly votes: Map<NodeId, boolean> = new Map();
-  /** Non-null exactly while the role is leader. */
+  /** The leader's state. Null unless this node is the leader. */
   leadership: LeaderState | null = null;
 
   /** Starts as a follower. */
@@ -131,8 +137,8 @@ export class RaftState {
     this.config = config;
     this.log = new RaftLog(initial.snapshot, initial.entries);
     this.effects = new Effects(initial.hardState);
-    // A received snapshot may be durable although the term in which it arrived is not. This node has not voted in that
-    // term, or the term would be durable too.
+    // A received snapshot may be durable although the term in which it arrived was never persisted. This node cannot
+    // have voted in that term, because voting would have persisted the term.
     const isBehind = initial.hardState.currentTerm < this.log.last.term;
     this.currentTerm = isBehind ? this.log.last.term : initial.hardState.currentTerm;
     this.votedFor = isBehind ? null : initial.hardState.votedFor;
@@ -146,8 +152,8 @@ export class RaftState {
 
   /**
    * Whether this node may campaign. A node that the active configuration removes may still campaign until that
-   * configuration is known to be committed, because it may have the only up-to-date log (thesis section 4.2.2). Its own
-   * vote does not count.
+   * configuration is known to be committed, because the node may have the only up-to-date log (thesis section 4.2.2).
+   * Such a node does not count its own vote.
    */
   get isPromotable(): boolean {
     const { log, config } = this;
@@ -177,7 +183,10 @@ export class RaftState {
     this.electionDeadlineTicks = minTicks + Math.floor(random() * minTicks);
   }
 
-  /** Becomes a follower of `leader` (null if it is not known yet) in `term`, which is the current one or a later one. */
+  /**
+   * Becomes a follower in `term`, which must not be lower than the current term. `leader` is null if the leader is not
+   * known yet.
+   */
   becomeFollower(term: Term, leader: NodeId | null): void {
     invariant(term >= this.currentTerm, `currentTerm would fall from ${this.currentTerm} to ${term}`);
     if (term > this.currentTerm) {

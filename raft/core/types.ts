@@ -21,13 +21,16 @@ export function nameOf(id: NodeId): string {
   return mark < 0 ? id : id.slice(0, mark);
 }
 
-/** A logical clock: 0 before the first election; each election raises it (paper, section 5.1). At most {@link maxTerm}. */
+/**
+ * A Raft term (paper, section 5.1). It is 0 before the first election, increases with each election, and never exceeds
+ * {@link maxTerm}.
+ */
 export type Term = number;
 
 /** Position in the log. The first entry has index 1; 0 means "before the first entry". */
 export type LogIndex = number;
 
-/** Largest term or index that a node accepts from a peer: arithmetic on larger ones would soon lose precision. */
+/** Largest term or index that a node accepts from a peer. Arithmetic on larger numbers would soon lose precision. */
 export const maxTerm = 2 ** 52;
 
 /**
@@ -54,9 +57,9 @@ export const zeroEntryId: EntryId = { index: 0, term: 0 };
  * every decision then needs a majority of `voters` *and* a majority of `outgoing`.
  */
 export interface Configuration {
-  /** Members whose majority decides; sorted, without duplicates. Empty only in a log that has no configuration yet. */
+  /** The voting members, sorted and without duplicates. Empty only in a log that has no configuration yet. */
   readonly voters: readonly NodeId[];
-  /** Voters of C_old while a joint configuration is active; sorted, empty otherwise. */
+  /** The sorted voters of C_old while a joint configuration is active. Otherwise empty. */
   readonly outgoing: readonly NodeId[];
   /** Members that receive the log but do not vote; sorted, disjoint from the voters. */
   readonly learners: readonly NodeId[];
@@ -76,8 +79,8 @@ export type Entry = CommandEntry | NoOpEntry | ConfigurationEntry;
 /** The fields common to every kind of {@link Entry}. */
 export interface EntryHeader extends EntryId {
   /**
-   * The leader's clock when it created the entry, in milliseconds since the Unix epoch. A hint: the state machine takes
-   * the running maximum, so that cluster time never goes back.
+   * The leader's clock when it created the entry, in milliseconds since the Unix epoch. This is only a hint. The state
+   * machine takes the running maximum, so that cluster time never goes backwards.
    */
   readonly clusterTimeMs: number;
 }
@@ -103,11 +106,14 @@ export interface ConfigurationEntry extends EntryHeader {
   /** The configuration that is active from this entry on. */
   readonly configuration: Configuration;
   /**
-   * Set if disaster recovery wrote this entry. Entries that were committed after the preceding entry may have been
-   * lost.
+   * Set if disaster recovery wrote this entry. The former cluster may have committed more entries than this log had at
+   * that point, and those entries are lost.
    */
   readonly isRecovery?: true;
-  /** Time of the recovery, in milliseconds since the Unix epoch by the operator's clock; since cluster version 7. */
+  /**
+   * Time of the recovery according to the operator's clock, in milliseconds since the Unix epoch. Added in cluster
+   * version 7.
+   */
   readonly recoveredAtMs?: number;
 }
 

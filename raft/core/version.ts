@@ -9,19 +9,20 @@
  * | in the hello of each connection (`wire/hello.ts`) | the sender supports everything up to this version |
  * | in the configuration, stored in the log and in each snapshot | later entries may use features of this version |
  *
- * **A leader writes nothing that is newer than its configuration's version.** Before it first writes something newer, it proposes
- * a configuration with that version. `members/next_membership.ts` allows this if all members, including learners, are reachable
- * and support the version. The version never decreases, and a node that does not support it cannot join.
+ * **A leader writes nothing that is newer than its configuration's version.** Before the leader first uses a newer
+ * feature, it proposes a configuration with the version that the feature requires. `members/next_membership.ts` allows
+ * this if all members, including learners, are reachable and support the version. The version never decreases, and a
+ * node that does not support the version cannot join.
  *
  * The version is in the log because only the leader that received the hellos knows what the members support, and members that
  * are down report nothing. A new leader, a node that was offline and a node that starts from a snapshot all read the version
- * before they encounter anything newer. The version is not raised as soon as all members support a higher one, because each
- * node can be downgraded as long as no new feature is in use.
+ * before they encounter anything newer. The version is deliberately not raised as soon as all members support a higher
+ * version, so that each node can be downgraded as long as no new feature is in use.
  *
  * **A node that encounters a higher version than it supports** still stores entries and votes, so it still counts towards the
- * quorum. It applies nothing from that entry on, serves no clients, transfers leadership, and reports which version is required.
- * This happens when an older release is started after a new feature was used: a member's hello does not guarantee which release
- * its operator starts next.
+ * quorum. But it applies nothing from that entry on, serves no clients, gives up leadership, and reports which version
+ * is required. This happens if an operator downgrades a node after a new feature was used, which the version in the
+ * member's earlier hello cannot rule out.
  *
  * To add an operation, increment {@link currentVersion} and set `since` in the operation's definition to the new value. For any
  * other new format:
@@ -38,7 +39,8 @@ export const currentVersion = 7;
 export const partsVersion = 5;
 
 /**
- * Since this version, a new or recovered state derives the ids that it issues from the time; see `service/sequence.ts`.
+ * Since this version, the ids that a new or recovered cluster issues are derived from the current time. See
+ * `service/sequence.ts`.
  */
 export const scopedIdsVersion = 7;
 

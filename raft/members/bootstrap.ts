@@ -1,23 +1,27 @@
 /**
- * Cluster bootstrap: nodes started with the same `--peers` form a new cluster. This one decision requires all of them;
- * afterwards a majority is enough. The node that coordinates it is the *founder*, and the proposed initial
- * configuration is the *draft*.
+ * Cluster bootstrap: nodes started with the same `--peers` form a new cluster. The bootstrap is the only decision that
+ * requires all nodes. Afterwards a majority is enough. The node that coordinates the bootstrap is the *founder*, and
+ * the proposed initial configuration is the *draft*.
  *
  * ```text
- * a  The founder is the first node by name. It persists a new round, then asks all others to promise to reject earlier rounds.
- * b  A node promises if it is in no cluster, its own --peers have the same names, its address for the founder leads to the
- *    founder's directory, and it has not promised a later round. It persists the round, then replies with its draft, if any.
- * c  Once all have promised, the founder adopts the draft of the latest round. If there is none, it creates one with a new
- *    cluster id and all member ids.
- * d  All others persist the draft, unless they have promised a later round. The founder persists it last.
- * e  The cluster exists. Every member's log starts with the same entry 1 of term 1: the draft's configuration.
+ * a  The founder is the node whose name sorts first. It persists a new round number, then asks all other nodes to
+ *    promise that they will reject earlier rounds.
+ * b  A node promises if it is in no cluster, its own --peers list the same names, it reaches the same founder at the
+ *    address in its --peers, and it has not promised a later round. It persists the round, then replies with the draft
+ *    that it has stored, if any.
+ * c  Once all nodes have promised, the founder adopts the draft of the latest round. If no node has a draft, the
+ *    founder creates a draft with a new cluster id and all member ids.
+ * d  Each other node persists the draft, unless it has promised a later round. The founder persists the draft last.
+ * e  The cluster exists. Every member's log starts with the same entry 1 of term 1, which holds the draft's
+ *    configuration.
  * ```
  *
  * All nodes must answer, and promises must be durable, because otherwise two processes that both run as n1 could create
  * two clusters. The draft lists all member ids, because a cluster that started with the founder alone would acknowledge
- * writes on a single disk. Without rounds, a disk lost between c and e would block the bootstrap forever. A founder
- * that has lost its disk completes the draft that it finds, which does not contain its new id. It then replaces its
- * former directory like any other empty directory.
+ * writes that are stored on a single disk. Without rounds, losing a disk between steps c and e would block the
+ * bootstrap forever. A founder that has lost its disk completes the draft that it finds on the other nodes, although
+ * that draft lists the founder's old member id. The founder then replaces that old member, as any node with an empty
+ * data directory would.
  *
  * A crash leaves a promise or a draft behind, and the next round continues from there. If half or more of a draft's
  * members have lost their disks, the operator must decide: see {@link Bootstrap.attempt}.
@@ -40,7 +44,10 @@ export class Bootstrap {
     this.#cluster = cluster;
   }
 
-  /** Step b. `leadsToFounder`: whether this node's own `--peers` lead to the founder that sent the request. */
+  /**
+   * Runs step b. `leadsToFounder` is true if this node reaches the sender of the request at the founder's address in
+   * `--peers`.
+   */
   async promise({ round, names }: MemberRequest & { kind: "promise" }, leadsToFounder: boolean): Promise<MemberReply> {
     const { names: expected, options: { meta: file, address } } = this.#cluster;
     if (expected.join() !== names.join()) {
@@ -60,7 +67,7 @@ export class Bootstrap {
     return answer;
   }
 
-  /** Step d. */
+  /** Runs step d: persists the draft, unless this node has promised a later round. */
   async hold({ draft }: MemberRequest & { kind: "hold" }): Promise<MemberReply> {
     const { voters } = draft.configuration;
     if (voters.map(nameOf).sort().join() !== this.#cluster.names.join()) {
@@ -80,8 +87,8 @@ export class Bootstrap {
   }
 
   /**
-   * Runs steps a to d on the founder. `others` are all other nodes. Returns the id of the new cluster, or why the
-   * attempt failed. Step e follows on each node: {@link enterBootstrapped}.
+   * Runs steps a to d on the founder. `others` are all other nodes. Returns the id of the new cluster, or the reason
+   * why the attempt failed. Each node then runs step e in {@link enterBootstrapped}.
    */
   async attempt(
     others: readonly NodeClient[],
@@ -130,7 +137,7 @@ export class Bootstrap {
 
   async #refusedBy(id: NodeId, answer: MemberReply | undefined): Promise<{ readonly failure: string }> {
     const refusal = answer?.kind === "refused" ? answer : refused("it sent an unexpected reply");
-    // The next round must be later than all promised ones.
+    // The next round must be later than every round that a node has promised.
     await this.#cluster.options.meta.update(({ promised, memberId }) =>
       refusal.round > (promised?.number ?? 0) ? { promised: { number: refusal.round, founder: memberId } } : null
     );
@@ -139,8 +146,8 @@ export class Bootstrap {
 }
 
 /**
- * Step e: the directory enters the cluster if its draft lists it as a voter, regardless of the node's current flags.
- * Returns whether the directory is now in that cluster.
+ * Runs step e. The node enters the cluster if its stored draft lists it as a voter, regardless of its current flags.
+ * Returns whether the node is now in that cluster.
  */
 export async function enterBootstrapped(file: MetaFile, clusterId: string): Promise<boolean> {
   await file.update(({ memberId, clusterId: current, draft }) => {
@@ -179,7 +186,7 @@ function requestOrRefusal(node: NodeClient, request: MemberRequest): Promise<Mem
   return node.request(request).catch((error) => refused(error instanceof Error ? error.message : String(error)));
 }
 
-/** Creates the id of a data directory. */
+/** Creates the member id for a new data directory. */
 export function mintMemberId(name: string, random: Random): NodeId {
   return `${name}${idMark}${randomText(random)}`;
 }

@@ -18,15 +18,15 @@ export interface Member {
   readonly name: string;
   /** Its address, `HOST:PORT`. */
   readonly address: string;
-  /** A learner receives the log, and becomes a voter when it has caught up. */
+  /** The member's role. A learner receives the log, and becomes a voter when it has caught up. */
   readonly role: "voter" | "learner";
   /** Whether it is the leader. */
   readonly isLeader: boolean;
   /** Whether the leader has heard from it within the last election timeout. */
   readonly isHeard: boolean;
-  /** Highest index known to be replicated on it. */
+  /** Highest log index known to be replicated on the member. */
   readonly matchIndex: number;
-  /** The id of its data directory. */
+  /** The member id, which identifies the member's data directory. */
   readonly id: string;
 }
 
@@ -44,7 +44,7 @@ export interface MemberList {
 
 /** Options of a {@link MembersClient}. */
 export interface MembersClientOptions {
-  /** The network to dial on; the machine's by default. */
+  /** The network used for connections. Defaults to the real network. */
   readonly network?: Network;
   /** Certificate files, for a cluster with TLS. */
   readonly tls?: TlsOptions | undefined;
@@ -52,7 +52,7 @@ export interface MembersClientOptions {
   readonly clock?: Clock;
   /** An access token that grants operator permissions; see `TokensClient`. */
   readonly token?: string | undefined;
-  /** The cluster's name; any by default. */
+  /** The expected cluster name. By default, any name is accepted. */
   readonly clusterName?: string;
   /** Timeout of a call in milliseconds; 60,000 by default. */
   readonly timeoutMs?: number;
@@ -68,7 +68,7 @@ export interface MembersClientOptions {
 export class MembersError extends Error {
   /** The class name, for logs. */
   override readonly name = "MembersError";
-  /** "unknown": the change may have been made, or may still be. */
+  /** Whether the change took effect. "unknown" means that it may have taken effect, or may still do so. */
   readonly outcome: "notDone" | "unknown";
 
   /** Called by {@link MembersClient}. */
@@ -78,8 +78,9 @@ export class MembersError extends Error {
   }
 }
 
-/** Timeout for reaching one node, and the interval for checking a change in progress, in milliseconds. */
+/** Timeout for reaching one node, in milliseconds. */
 const askTimeoutMs = 1_000;
+/** Polling interval while a change is in progress, in milliseconds. */
 const pollMs = 50;
 /** Minimum interval between two reports on the same step of a change, in milliseconds. */
 const reportIntervalMs = 1_000;
@@ -96,7 +97,7 @@ interface Progress {
 /**
  * Lists and changes the members of a running cluster, through any of its nodes.
  *
- * @example A second node joins a cluster of one
+ * @example A second node joins a single-node cluster
  * ```ts
  * import { KvServer, MembersClient } from "@balsa/balsa";
  *
@@ -112,10 +113,10 @@ interface Progress {
  */
 export class MembersClient {
   readonly #options: MembersClientOptions & { readonly network: Network; readonly clock: Clock };
-  /** Addresses to try, the last leader's first. */
+  /** Addresses to try. The address of the last known leader comes first. */
   #addresses: readonly string[];
 
-  /** `addresses` are nodes of the cluster, `HOST:PORT`, at least one. The client connects on the first call. */
+  /** `addresses` lists at least one node of the cluster, as `HOST:PORT`. The client connects on the first call. */
   constructor(addresses: readonly string[], options: MembersClientOptions = {}) {
     expectAddresses(addresses);
     const { network = realNetwork, clock = realClock, tls } = options;
@@ -123,7 +124,7 @@ export class MembersClient {
     this.#options = { ...options, clock, network: networkWith(tls, network) };
   }
 
-  /** Returns the members, as seen by the leader. The list reflects a change that is not committed yet. */
+  /** Returns the members, as seen by the leader. The list may include a change that is not committed yet. */
   async list(): Promise<MemberList> {
     return await this.#retryAtLeader("list the members", async (node) => listOf(node, await node.about()));
   }
@@ -139,8 +140,9 @@ export class MembersClient {
   }
 
   /**
-   * Changes a member's address. The node at that address must have the member's directory, or an empty one, which then
-   * replaces the member. Resolves when the node is a voter in a committed configuration.
+   * Changes a member's address. The node at the new address must have either the member's data directory or an empty
+   * data directory. With an empty directory, the node replaces the member. Resolves when the node is a voter in a
+   * committed configuration.
    */
   async move(name: string, address: string): Promise<void> {
     await this.#change({ action: "move", name, address });
@@ -166,7 +168,7 @@ export class MembersClient {
         report(progress);
         return progress.step === steps.done ? true : null;
       }
-      // An uncommitted change is lost with its leader, so request it again from the next leader.
+      // An uncommitted change can be lost when the leader fails, so request it again from the next leader.
       const mayHaveStartedBefore = mayHaveStarted;
       mayHaveStarted = true;
       const answer = await node.request({ kind: "change", change });
@@ -174,7 +176,7 @@ export class MembersClient {
       mayHaveStarted = mayHaveStartedBefore;
       // The change took effect between the two requests.
       if (mayHaveStarted && (await progressAt(node, change)).step !== steps.none) return null;
-      // An earlier leader may have appended it, and a later one may still commit that entry.
+      // An earlier leader may have appended the change, and a later leader may still commit that entry.
       throw errorOf(attempt, answer, mayHaveStarted ? "unknown" : "notDone");
     }, () => mayHaveStarted);
   }
@@ -241,7 +243,7 @@ export class MembersClient {
       }
       const about = await node.about().catch(() => null);
       if (about !== null && about.leader === node.hello.nodeId) {
-        // The leader's addresses stay valid longer than those given by the caller.
+        // The addresses in the leader's configuration stay valid longer than the addresses that the caller passed.
         const known = about.configuration?.addresses.values() ?? [];
         this.#addresses = [...new Set([address, ...known, ...this.#addresses])];
         return node;
@@ -287,7 +289,7 @@ function listOf(node: NodeClient, about: About): MemberList {
   return { clusterName, clusterId, commitIndex, members };
 }
 
-/** Returns the error for a change that was not started: a {@link MembersError} if retrying cannot help. */
+/** Returns the error for a change that was not started. It is a {@link MembersError} if retrying cannot help. */
 function errorOf(attempt: string, answer: MemberReply, outcome: MembersError["outcome"] = "notDone"): Error {
   if (answer.kind === "refused" && answer.leader === "") {
     return new MembersError(`Cannot ${attempt}: ${answer.reason}`, outcome);
@@ -300,7 +302,7 @@ async function progressAt(leader: NodeClient, change: MemberChange): Promise<Pro
   const about = await leader.about();
   if (about.leader !== leader.hello.nodeId) throw new Error(`${nameOf(leader.hello.nodeId)} no longer leads`);
   const progress = progressOf(change, listOf(leader, about));
-  // An uncommitted configuration may still be lost with the leader.
+  // An uncommitted configuration can still be lost if the leader fails.
   return progress.step === steps.done && about.waiting !== "" ? { step: steps.started, text: about.waiting } : progress;
 }
 

@@ -1,10 +1,10 @@
 /**
- * The wall clock with which a leader timestamps new entries. Leases and locks expire by this cluster time, which never
- * goes backwards. So a single clock that is briefly wrong must not advance it. If that happens anyway, cluster time
- * must not stand still while the clocks catch up.
+ * The wall clock that a leader uses to timestamp new entries. These timestamps define *cluster time*, which never goes
+ * backwards and determines when leases and locks expire. So a single clock that is briefly wrong must not move cluster
+ * time far ahead. If that happens anyway, cluster time must not stand still while the clocks catch up.
  *
- * The members regularly query each other's wall time and use the majority's time. So a node can detect that its own
- * clock is wrong.
+ * The members regularly query each other's wall clocks and use the median, called the *majority's time*. This lets a
+ * node detect that its own clock is wrong.
  *
  * - If this node's clock differs from the majority's time by more than {@link toleranceMs}, it is clamped to that
  *   limit.
@@ -21,23 +21,26 @@ import type { Clock, Timer } from "../ports/clock.ts";
 /** Accepted difference between a clock and the majority's time, in milliseconds. */
 const toleranceMs = 1_000;
 
-/** Speed of cluster time while it is ahead. Leases last longer by this factor, which does not harm their holders. */
+/**
+ * Speed of cluster time relative to real time while it is ahead of the clocks. Leases then last slightly longer, which
+ * does not harm their holders.
+ */
 const pace = 0.9;
 
 /** A clock whose wall time stays close to the majority's, and never falls behind cluster time. */
 export class ClusterClock implements Clock {
   readonly #clock: Clock;
   readonly #majorityMs: () => number | null;
-  /** The latest time that was returned or applied. */
+  /** The latest time that this clock has returned, or has seen in an applied entry. */
   #latestMs = 0;
-  /** The value of `#latestMs` at the last reading of the monotonic clock, and that reading. */
+  /** A reference point: the value of `#latestMs`, and the monotonic time at which that value was recorded. */
   #anchor = { latestMs: 0, atMs: 0 };
   /** Until this time, the wall clock is trusted without comparing it to the majority's. */
   #trustedUntilMs = 0;
   /** How far the last returned time was ahead of the clocks. */
   #aheadMs = 0;
 
-  /** `majorityMs` returns the majority's time; null while it is unknown. */
+  /** `majorityMs` returns the majority's time, or null while that time is unknown. */
   constructor(clock: Clock, majorityMs: () => number | null) {
     this.#clock = clock;
     this.#majorityMs = majorityMs;
@@ -92,7 +95,10 @@ export class ClusterClock implements Clock {
   }
 }
 
-/** How often a clock is read, in milliseconds. In this time, working clocks drift apart by a few milliseconds at most. */
+/**
+ * Interval for reading each member's clock, in milliseconds. Working clocks drift apart by at most a few milliseconds
+ * per interval.
+ */
 const refreshMs = 30_000;
 
 /** Tracks the offsets of the other members' clocks from this node's clock. */
@@ -103,7 +109,7 @@ export class MemberClocks {
   readonly #inFlight = new Set<NodeId>();
   #voters: readonly NodeId[] = [];
 
-  /** Starts with this node's own clock only. */
+  /** Initially, only this node's own clock is known. */
   constructor(cluster: KnownCluster) {
     this.#cluster = cluster;
   }
@@ -120,9 +126,9 @@ export class MemberClocks {
   }
 
   /**
-   * Returns the majority's time in milliseconds since the Unix epoch: the median of the known clocks, or null while
-   * fewer than a majority are known. A single wrong clock cannot determine it. Of two middle values the earlier one is
-   * used, because cluster time cannot go backwards.
+   * Returns the majority's time in milliseconds since the Unix epoch. This is the median of the known clocks, so a
+   * single wrong clock cannot determine it. If there are two middle values, the earlier value is used, because cluster
+   * time cannot go backwards. Returns null while the clocks of fewer than a majority of the voters are known.
    */
   majorityMs(): number | null {
     const { id, options: { clock } } = this.#cluster;
@@ -158,7 +164,8 @@ export class MemberClocks {
       if (answer.kind !== "time") return;
       this.#aheadMs.set(voter, { byMs: answer.wallMs - (startedMs + endedMs) / 2, askedMs: endedMs });
     } catch {
-      // The connection was closed, perhaps by an earlier version that does not know the request. Retry later.
+      // The connection was closed, perhaps by a node of an earlier release that does not know this request. Retry
+      // later.
     } finally {
       this.#inFlight.delete(voter);
     }

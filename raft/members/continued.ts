@@ -1,28 +1,31 @@
 /**
- * Successor clusters. A cluster *continues* another one if it was recovered from that cluster's directory
- * (`raft/admin/disk.ts`) or restored from its backup (`raft/admin/backup.ts`). The nodes of the former cluster may come back
- * with their directories, at the addresses that clients use. Only one of the two clusters may serve there.
+ * Successor clusters. A cluster *continues* a former cluster if it was recovered from a data directory of that cluster
+ * (`raft/admin/disk.ts`) or restored from a backup of that cluster (`raft/admin/backup.ts`). The nodes of the former
+ * cluster may come back with their old data, at the addresses that clients use. Only one of the two clusters may serve
+ * clients at those addresses.
  *
- * **Persistent state.** The directory of a successor stores the ids of all former clusters (`ClusterOrigin`). Members that join
- * copy them, and every node sends them in its helloReply. A newly bootstrapped cluster has none. A successor is *active*
- * (`isBegun`) once it has passed the checks below.
+ * **Persistent state.** Each node of a successor cluster stores the ids of all former clusters (`ClusterOrigin`).
+ * Joining members copy these ids, and every node sends them in its helloReply. A newly bootstrapped cluster has no
+ * former clusters. A successor is *active* (`isBegun`) once it has passed the checks below.
  *
- * | a node finds | where | action |
+ * | the node finds | where and when | what the node does |
  * |---|---|---|
- * | a member of an active successor of its own cluster | at the address of one of its own members | persists the successor's id, disconnects, waits |
- * | a former cluster with a leader | at a contact, before its own cluster is active | waits: the former cluster is alive, and nothing is lost yet |
- * | another, active successor of the same cluster | at a contact, before its own cluster is active | waits |
- * | another successor, and neither is active | at a contact | the first node by name becomes active, the others wait |
- * | a former cluster without a leader, or no answer | | becomes active |
+ * | a member of an active successor of its own cluster | at the address of a member of its own cluster | persists the successor's id, disconnects and waits |
+ * | a former cluster that has a leader | at a contact, before its own cluster is active | waits, because the former cluster still works and nothing is lost yet |
+ * | another successor of the same former cluster, which is active | at a contact, before its own cluster is active | waits |
+ * | another successor, while neither successor is active | at a contact | activates its cluster if its own name sorts first, and otherwise waits |
+ * | a former cluster without a leader, or no answer | | activates its cluster |
  *
  * **Edge cases:**
- * - *A test cluster restored from a backup runs next to the live original.* It has different addresses, so neither finds the
- *   other at a member's address. Only what a node finds by dialling counts, not what others claim when they connect.
- * - *The former nodes start while the new ones are down.* A node persists the id of its successor cluster. A node that has never
- *   reached the successor cannot know about it.
- * - *A cluster is recovered twice.* Each cluster stores the ids of all its predecessors, and of a successor if it knows of one.
- * - *Nodes run the first release.* They have no such ids and ignore them in a helloReply, so their behaviour is unchanged. A
- *   directory that the first release recovered has no predecessors.
+ * - *A test cluster restored from a backup runs next to the live original.* The two clusters have different addresses,
+ *   so neither finds the other at a member's address. A node only acts on what it finds by dialling. It ignores what
+ *   other nodes claim when they connect to it.
+ * - *The former nodes start while the successor is down.* They still wait, because they have persisted the successor's
+ *   id. However, a node that has never reached the successor cannot know about it.
+ * - *A cluster is recovered twice.* Each cluster stores the ids of all its predecessors, and the id of its successor if
+ *   it knows of one.
+ * - *Nodes run the first release.* Such nodes store none of these ids and ignore them in a helloReply, so their behaviour
+ *   is unchanged. A cluster that was recovered with the first release has no recorded predecessors.
  * - *A recovery is run by mistake while a majority is alive.* The new cluster waits, because it is not active yet.
  *
  * To return to the former cluster, an operator stops the new one and runs `balsa disk adopt` on each of the old directories.
@@ -42,17 +45,17 @@ export function originFrom(formerIds: readonly string[]): ClusterOrigin {
 export interface ForeignNode {
   /** Its member id. */
   readonly nodeId: NodeId;
-  /** Where it answered. */
+  /** The address at which the node answered. */
   readonly address: string;
-  /** Its cluster. */
+  /** The id of the node's cluster. */
   readonly clusterId: string;
   /** The predecessors of its cluster; undefined if there are none. */
   readonly origin?: ClusterOrigin | undefined;
   /** Whether it knows a leader. */
   readonly hasLeader: boolean;
   /**
-   * Whether it is the leader and a majority has just confirmed that. A leader that has lost its majority takes a while
-   * to notice.
+   * Whether the node is the leader and a majority has just confirmed its leadership. The confirmation is needed because
+   * a leader that has lost its majority takes a while to notice.
    */
   readonly isConfirmed?: boolean;
 }
@@ -63,8 +66,8 @@ export function continues({ clusterId, origin }: Pick<ForeignNode, "clusterId" |
 }
 
 /**
- * Returns why a successor that is not active yet must wait for one of these nodes, with the next step; empty if it may
- * start.
+ * Checks whether a successor that is not active yet must wait because of one of `foreignNodes`. Returns a message with
+ * the reason and the operator's next step, or an empty string if the successor may start.
  */
 export function reasonNotToStart(
   { memberId, clusterId, origin }: Pick<Meta, "memberId" | "clusterId" | "origin">,
@@ -92,7 +95,7 @@ export function reasonNotToStart(
 }
 
 /**
- * Returns the message of a member whose cluster has a successor. `leads` describes the successor's leader, if known;
+ * Returns the message for a member whose cluster has a successor. `leads` describes the successor's leader, if known.
  * `own` is this member's address.
  */
 export function continuedText({ memberId, clusterId }: Meta, next: ForeignNode, leads: string, own: string): string {

@@ -2,11 +2,11 @@
  * Finds the cluster of a node that has no leader. The node queries its contacts: the nodes that its operator named, and
  * the members in its own latest configuration.
  *
- * - A new directory enters a cluster when one of its contacts is in that cluster and lists it as a learner. So both the
- *   operator and the cluster must have named it.
- * - New directories with the same `--peers` bootstrap a cluster together: see `bootstrap.ts`.
- * - In every other case the node waits, and reports the reason and the command that resolves it. Replies may make the
- *   node wait or stop, but are never written to disk.
+ * - A new node enters a cluster when one of its contacts is in that cluster and lists the node as a learner. So the
+ *   operator must have pointed the node at the cluster, and the cluster must have added the node.
+ * - New nodes with the same `--peers` bootstrap a cluster together. See `bootstrap.ts`.
+ * - In every other case the node waits. It reports why it waits and which command resolves the problem. Replies from
+ *   contacts may make the node wait or stop, but are never written to disk.
  *
  * @module
  */
@@ -22,14 +22,14 @@ import { Backoff, sleep } from "../ports/clock.ts";
 import type { Meta } from "../storage/meta.ts";
 import type { Hello } from "../wire/hello.ts";
 
-/** The pause between two rounds of requests doubles from the first to the second value, in milliseconds. */
+/** Minimum and maximum pause between two rounds of requests, in milliseconds. The pause doubles after each round. */
 const minPauseMs = 20;
 const maxPauseMs = 500;
 
-/** A node logs why it waits after this time, in milliseconds. */
+/** Delay before a node first logs why it is waiting, in milliseconds. */
 const noticeMs = 1_000;
 
-/** A leader dials a member that has come back within this many election timeouts. */
+/** Maximum time, in election timeouts, that a leader needs to dial a restarted member. */
 const dialWithinTimeouts = 2;
 
 /** A contact that has answered. */
@@ -40,7 +40,7 @@ interface Contact {
   readonly about: About;
 }
 
-/** Whether a directory is in a cluster that may serve; see `continued.ts`. */
+/** Returns whether the node is in a cluster that may serve clients. See `continued.ts`. */
 function isReady({ clusterId, origin, successorId }: Meta): boolean {
   return clusterId !== "" && successorId === "" && origin?.isBegun !== false;
 }
@@ -65,13 +65,13 @@ export class Discovery {
   #isStopped = false;
   /** How many times the request timeout is doubled in this round; 0 to 2. */
   #doublings = 0;
-  /** The waiting message once this member's cluster is known to have a successor; empty until then. */
+  /** The message that explains why this node waits, once its cluster is known to have a successor. Empty until then. */
   #successorMessage = "";
   /** Whether a node of the successor has responded. */
   #hasFoundSuccessor = false;
   /**
-   * The hello of a cluster member that has dialled this new node by name, because its log lists that name at this
-   * address.
+   * The hello of the last cluster member that dialled this new node by name. A member does so if its log lists this
+   * node's name at this node's address.
    */
   #caller: Hello | null = null;
 
@@ -80,7 +80,7 @@ export class Discovery {
     this.#cluster = cluster;
     this.#bootstrap = bootstrap;
     this.#sinceMs = cluster.options.clock.monotonicMs();
-    // It may reject before the node handles it.
+    // The promise may reject before the node has attached a handler.
     this.#entered.promise.catch(() => {});
   }
 
@@ -115,8 +115,8 @@ export class Discovery {
   }
 
   /**
-   * Records a request from another node. An unfamiliar node triggers a new round, since this node may be waiting for
-   * it.
+   * Records a request from another node. A request from an unknown node triggers a new round of polling, because this
+   * node may be waiting for the sender to start.
    */
   met(id: NodeId): void {
     if (id !== "" && !this.#known.has(id)) this.pollNow();
@@ -140,7 +140,7 @@ export class Discovery {
     this.#setWaiting("");
   }
 
-  /** Checks whether the cluster has removed this node. Call it while a member has no leader. */
+  /** Checks whether the cluster has removed this node. Call it while this node is a member and has no leader. */
   async check(): Promise<void> {
     const before = this.#leadersFound;
     const waiting = await this.poll().catch(() => this.#waiting);
@@ -178,7 +178,7 @@ export class Discovery {
       );
     }
     this.#entered.resolve(firstEntry);
-    // A former member may have become part of another cluster that continues this one.
+    // Another member may meanwhile have joined a successor of this cluster.
     void this.check();
   }
 
@@ -202,8 +202,8 @@ export class Discovery {
         await this.#enterIfListed(node, about);
       }),
     );
-    // Distant contacts need a longer timeout, but dead ones would then slow down every round. So the timeout grows,
-    // then resets.
+    // Distant contacts need a longer timeout, but with a long timeout, dead contacts would slow down every round. So
+    // the timeout doubles twice and is then reset.
     if (silent.length > 0) this.#doublings = (this.#doublings + 1) % 3;
     this.#known = new Set(found.map(({ node }) => node.hello.nodeId));
     const { clusterId } = cluster;
@@ -219,8 +219,8 @@ export class Discovery {
   }
 
   /**
-   * Connects to a leader that is not a contact. The leader's `--peers` may have a wrong address for this node, so this
-   * node must announce itself.
+   * Connects to the leader if it is not one of the contacts. The leader's `--peers` may have a wrong address for this
+   * node, so this node must announce itself.
    */
   async #announceToLeader(contacts: readonly Contact[]): Promise<void> {
     for (const { about: { leader, configuration } } of contacts) {
@@ -232,8 +232,8 @@ export class Discovery {
   }
 
   /**
-   * Decides between this member's cluster and its successors or predecessors: see `continued.ts`. Returns why the node
-   * must wait.
+   * Decides whether this member's cluster may serve, given the successors or predecessors among the contacts (see
+   * `continued.ts`). Returns why the node must wait, or an empty string.
    */
   async #compareClusters(contacts: readonly Contact[]): Promise<string> {
     const { meta } = this.#cluster.options;
@@ -278,7 +278,7 @@ export class Discovery {
     return reason;
   }
 
-  /** Enters the cluster of a contact if its configuration contains this directory. */
+  /** Enters the cluster of a contact if the contact's configuration lists this node's member id. */
   async #enterIfListed(node: NodeClient, { configuration }: About): Promise<void> {
     const { meta } = this.#cluster.options;
     const { memberId, clusterId: own } = meta.meta;
@@ -294,7 +294,7 @@ export class Discovery {
   }
 
   /**
-   * Bootstraps a cluster if all nodes have replied and this node is the first by name. Returns why the node must wait.
+   * Bootstraps a cluster if all nodes have replied and this node's name sorts first. Returns why the node must wait.
    */
   async #tryBootstrap(found: readonly Contact[], silent: readonly string[]): Promise<string> {
     const { names } = this.#cluster;
@@ -338,9 +338,10 @@ export class Discovery {
   }
 
   /**
-   * Returns whether a cluster that knows this node may still dial it. A node that is alone in its `--peers` consults no
-   * other node before it bootstraps, yet it may have lost the disk of a cluster that has grown since. This does not
-   * apply to port 0, which no cluster can know in advance.
+   * Returns whether an existing cluster may still dial this node. A node that is alone in its `--peers` consults no
+   * other node before it bootstraps. But the cluster may have grown since the first start, and the node may have lost
+   * its disk, so the node first waits to be dialled. A node on port 0 does not wait, because no cluster can know its
+   * address.
    */
   #mayBeDialled(): boolean {
     const { names, options: { peers, clock, electionTimeoutMs } } = this.#cluster;
@@ -349,9 +350,9 @@ export class Discovery {
   }
 
   /**
-   * Describes how to join a cluster whose log lists this node's name at this address although no contact is in it;
-   * empty if there is no such cluster. The log is checked because the caller may merely have a wrong address in its
-   * `--peers`.
+   * Handles the case that this node was dialled by a cluster that none of its contacts belongs to. If that cluster's
+   * log lists this node's name at this node's address, returns advice on how to join. Otherwise returns an empty
+   * string. The log is checked because the caller may merely have a wrong address in its `--peers`.
    */
   async #describeCaller(): Promise<string> {
     if (this.#caller === null) return "";
@@ -374,7 +375,7 @@ export class Discovery {
       `If ${name} has lost its disk and belongs there, start it with: --join ${address}`;
   }
 
-  /** Describes why a new directory must wait when its contacts are in a cluster that does not list it. */
+  /** Describes why a new node must wait when its contacts are in a cluster that does not list the node as a member. */
   #describeJoining(contacts: readonly Contact[]): string {
     const contact = contacts.find(({ about }) => about.leader !== "") ?? contacts[0];
     const configuration = contact?.about.configuration ?? null;
@@ -398,7 +399,7 @@ export class Discovery {
       : `${name} waits: ${cluster} has ${name} at ${formerAddress}; if this is its new address, run: balsa member move ${name} ${address}`;
   }
 
-  /** Returns the waiting message of a leaderless member that its cluster has removed; "" if it is still a member. */
+  /** Returns a message that explains that the cluster has removed this node, or "" if the node is still a member. */
   #describeRemoved(contacts: readonly Contact[]): string {
     const { id } = this.#cluster;
     const contact = contacts.find(({ about }) => about.leader !== "");

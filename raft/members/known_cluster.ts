@@ -1,6 +1,6 @@
 /**
- * A node's view of its cluster: the members according to its own log, and the addresses at which it reaches them. The
- * other membership modules share this view.
+ * A node's view of its cluster: the members according to the node's own log, and the addresses at which the node
+ * reaches them. The other membership modules share this view.
  *
  * @module
  */
@@ -15,9 +15,9 @@ import { anonymousHello, type Caller, type ConnectionRole, type Hello } from "..
 import type { TcpTransport } from "../wire/tcp_transport.ts";
 
 /**
- * A member is assumed to have moved if it stays connected to this node for this long, in milliseconds, without
- * answering at its address in `--peers`. In a two-way partition its connection closes sooner than that: see
- * `peerKeepaliveMs`.
+ * Time, in milliseconds, after which a member is assumed to have moved if it is connected to this node but does not
+ * answer at its address in `--peers`. A two-way partition does not trigger this, because the member's connection closes
+ * sooner (see `peerKeepaliveMs`).
  */
 const maxUnreachableMs = 5_000;
 
@@ -32,17 +32,17 @@ export interface OperatorRefusal {
 /** A node's identity and startup options. */
 export interface MembersOptions
   extends Pick<OpenStorageOptions, "contacts" | "network" | "clock" | "electionTimeoutMs" | "tell" | "metrics"> {
-  /** The identity of this node's directory. */
+  /** The meta file, which stores the identity of this node's data directory. */
   readonly meta: MetaFile;
-  /** The version that this node supports; see `core/version.ts`. */
+  /** The highest cluster version that this node supports. See `core/version.ts`. */
   readonly version: number;
   /** Addresses in `--peers` by name, including this node's; null for a node started with `--join`. */
   readonly peers: Readonly<Record<string, string>> | null;
   /** Returns this node's own address. */
   readonly address: () => string;
-  /** Randomness, for ids. */
+  /** The source of randomness for new ids. */
   readonly random: Random;
-  /** The latest configuration that the node's log had when it started. */
+  /** The latest configuration in the node's log at startup. */
   readonly stored: Configuration;
   /** Timeout for reaching one node, in milliseconds. */
   readonly askTimeoutMs: number;
@@ -54,7 +54,7 @@ export interface MembersOptions
 export class KnownCluster {
   /** The node's identity and startup options. */
   readonly options: MembersOptions;
-  /** The names in its `--peers`, sorted; none for a node started with `--join`. */
+  /** The sorted names in this node's `--peers`. Empty for a node started with `--join`. */
   readonly names: readonly string[];
   /** The connections to the members; null until the port is open. */
   protected transport: TcpTransport | null = null;
@@ -86,7 +86,9 @@ export class KnownCluster {
     return this.options.meta.meta.clusterId;
   }
 
-  /** Whether its cluster continues another one: it was restored from a backup, or recovered. */
+  /**
+   * Whether this node's cluster is a successor, that is, was restored from a backup or recovered from a former cluster.
+   */
   get isContinuation(): boolean {
     return (this.options.meta.meta.origin?.formerIds.length ?? 0) > 0;
   }
@@ -97,8 +99,8 @@ export class KnownCluster {
   }
 
   /**
-   * The latest configuration, or the stored one until the Raft node has started. Flags are outdated once the other
-   * members have moved.
+   * The latest configuration, or the configuration read at startup if the Raft node has not started yet. The addresses
+   * in the command-line flags are not enough, because the other members may have moved.
    */
   get #known(): Configuration {
     return this.configuration.voters.length > 0 ? this.configuration : this.options.stored;
@@ -112,8 +114,8 @@ export class KnownCluster {
   }
 
   /**
-   * Connects to the node at an address, for member requests. Returns the reason if that fails. `timeoutFactor`
-   * multiplies the usual timeout.
+   * Connects to the node at `address` in order to send member requests. If the connection fails, returns the reason.
+   * `timeoutFactor` multiplies the usual timeout.
    */
   async dial(address: string, timeoutFactor = 1): ReturnType<typeof NodeClient.dial> {
     const { network, clock, askTimeoutMs } = this.options;
@@ -143,13 +145,14 @@ export class KnownCluster {
   }
 
   /**
-   * Records the address of a node that sent a request. A learner without a leader opens no peer connections, so this is
-   * how its address is learned.
+   * Records the address of a node that sent a request. A learner without a leader opens no peer connections, so its
+   * requests are the only way to learn its address.
    */
   protected askedFrom({ nodeId, address }: Hello): void {
     const members = membersOf(this.configuration);
     if (!members.includes(nodeId)) {
-      // A new directory has taken a member's place, so that member can no longer connect to show that it has moved.
+      // A new node now runs at a member's address. The member is gone and will never connect, so check its address
+      // here.
       const isInPlace = (id: NodeId): boolean =>
         nameOf(id) === nameOf(nodeId) && this.configuration.addresses.get(id) === address;
       return members.filter(isInPlace).forEach((id) => this.checkAddress(id));
@@ -170,13 +173,14 @@ export class KnownCluster {
   }
 
   /**
-   * Returns a member's addresses, to be dialled in turn. An address in `--peers` that was never in the configuration is
-   * specific to this node, such as a proxy's, and is then the only one used. An address that is or was in the
-   * configuration may be outdated, as may an address at which a connected member does not answer.
+   * Returns the addresses to dial in turn for a member. If the member's address in `--peers` has never been in the
+   * configuration, it is specific to this node (for example, the address of a proxy), and only that address is used.
+   * The other known addresses are tried as well if the address in `--peers` may be outdated. That is the case if it is
+   * or was in the configuration, or if the member is connected but does not answer there.
    */
   addressesOf(id: NodeId, announced: string): readonly string[] {
     const { addresses, formerAddresses, voters } = this.configuration;
-    // The address for this node's own name leads to this directory, not to its replacement.
+    // The `--peers` address for this node's own name leads to this node, not to the member that replaces it.
     const configured = nameOf(id) === nameOf(this.id) ? "" : this.options.peers?.[nameOf(id)] ?? "";
     // A node without a log knows only the addresses that its contacts have reported.
     if (voters.length === 0) {
@@ -188,7 +192,7 @@ export class KnownCluster {
     return [...new Set(known)].filter((address) => address !== "");
   }
 
-  /** Returns a member's address for this node and for clients; null if unknown. */
+  /** Returns the address at which this node and clients reach a member, or null if it is unknown. */
   addressOf(id: NodeId): string | null {
     if (id === this.id) return this.options.address();
     return this.transport?.reachedAt(id) ?? this.addressesOf(id, "")[0] ?? null;
@@ -217,7 +221,8 @@ export class KnownCluster {
     for (const [id, stored] of this.#known.addresses) {
       const name = nameOf(id);
       if (name === nameOf(this.id)) continue;
-      // The address in --peers may be wrong, and so may the stored one, if the member has moved.
+      // Try every known address. If the member has moved, both the address in --peers and the stored address may be
+      // wrong.
       for (const address of [stored, this.transport?.reachedAt(id) ?? stored]) {
         if (Object.values(contacts).includes(address)) continue;
         contacts[contacts[name] === undefined ? name : address] = address;

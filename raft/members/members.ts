@@ -1,36 +1,36 @@
 /**
  * The members of a cluster, and how they change.
  *
- * **The log is the only record of membership.** It has a row for each member: its id, its address, and whether it
- * votes. A node's flags only name its initial contacts. Messages from other nodes may make a node wait or stop with an
- * error, but they are not written to disk, except for the steps of the bootstrap.
+ * **The log is the only record of membership.** It records each member's id and address, and whether the member votes.
+ * A node's flags only name its initial contacts. Messages from other nodes may make a node wait or stop with an error,
+ * but they are not written to disk, except during the bootstrap.
  *
  * | term | meaning |
  * |---|---|
- * | member id | the id of a data directory, `n2#k3…`: votes and acknowledgements are promises of one directory |
- * | name | `n2`: the operator's name for a node, whichever directory it has |
- * | cluster id | created when a cluster is bootstrapped; a directory enters one cluster, once |
+ * | member id | the id of a data directory, such as `n2#k3…`. Votes and acknowledgements are tied to one data directory |
+ * | name | the operator's name for a node, such as `n2`. It stays the same when the data directory is replaced |
+ * | cluster id | created when a cluster is bootstrapped. A data directory only ever belongs to one cluster |
  * | learner | a member that receives the log but does not vote yet |
  * | voter | a member whose vote and acknowledgements count |
  * | bootstrap | all nodes with the same `--peers` agree on their cluster's initial configuration |
- * | joining | a new directory polls its contacts until the cluster has added it as a learner |
- * | replacing | an empty directory at a member's own address replaces that member |
+ * | joining | a new node polls its contacts until the cluster has added it as a learner |
+ * | replacing | a node with an empty data directory answers at a member's address and takes that member's place |
  * | contacts | the nodes that an operator names with `--peers` or `--join` |
  * | repair | a node fills holes in its log from other members' copies |
  *
  * - `known_cluster.ts`: the node's view of its cluster, shared by the other modules.
- * - `bootstrap.ts`, `discovery.ts`: a node that is in no cluster.
- * - `continued.ts`: a cluster that was recovered or restored, and the nodes of the former one.
- * - `next_membership.ts`, `membership_manager.ts`: changes made by a leader, automatically or for operators.
- * - `open_storage.ts`, `repair.ts`: a damaged directory.
+ * - `bootstrap.ts`, `discovery.ts`: how a node that is in no cluster creates or finds its cluster.
+ * - `continued.ts`: how a recovered or restored cluster and the nodes of the former cluster treat each other.
+ * - `next_membership.ts`, `membership_manager.ts`: changes made by a leader, automatically or at an operator's request.
+ * - `open_storage.ts`, `repair.ts`: opening and repairing a damaged data directory.
  * - `clocks.ts`: cluster time.
  * - `protocol.ts`: requests between nodes.
  * - `client.ts`: the operators' client.
  *
- * Some data loss cannot be detected locally: a volume restored from a block-level copy, or a cloned machine, may lack entries
- * that its directory has acknowledged. The leader detects it if it still knows the acknowledged index (`AcknowledgedIndex` in
- * `core/message.ts`). A member that is contacted by two processes with the same member id refuses the second. But two
- * clones that reach different members can both vote.
+ * Some data loss cannot be detected locally. A volume restored from a block-level copy, or a cloned machine, may lack
+ * entries that the member has acknowledged. The leader detects this loss if it still knows the acknowledged index
+ * (`AcknowledgedIndex` in `core/message.ts`). If two processes with the same member id connect to one member, that
+ * member refuses the second process. However, two clones that reach different members can both vote.
  *
  * @module
  */
@@ -50,10 +50,10 @@ import type { Caller, Hello, HelloReply } from "../wire/hello.ts";
 import type { AcceptedConnection, HelloRefusal } from "../wire/listener.ts";
 import type { TcpTransport } from "../wire/tcp_transport.ts";
 
-/** A node without a leader polls its contacts once per this many election timeouts. */
+/** Interval, in election timeouts, at which a node without a leader polls its contacts. */
 const checkAfterTimeouts = 4;
 
-/** After this time, in milliseconds, a node that follows a leader knows the latest configuration. */
+/** Time after startup, in milliseconds, by which a node that follows a leader should know the latest configuration. */
 const settledMs = 1_000;
 
 /** Manages the membership of one node. */
@@ -66,8 +66,8 @@ export class Members extends KnownCluster implements MembersPort {
   #manager: MembershipManager | null = null;
   #timeoutsWithoutLeader = 0;
   /**
-   * When {@link #comparePeers} runs, in monotonic milliseconds: late enough for this node to have learned the
-   * membership.
+   * The monotonic time, in milliseconds, at which {@link #comparePeers} runs. The delay gives this node time to learn
+   * the membership.
    */
   #comparePeersAtMs: number;
 
@@ -106,7 +106,7 @@ export class Members extends KnownCluster implements MembersPort {
     return this.#node;
   }
 
-  /** Starts discovery if the node is in none. Call it when the port is open. */
+  /** Starts discovery, which finds a cluster if the node is not in one yet. Call it once the port is open. */
   start(transport: TcpTransport): void {
     this.transport = transport;
     void this.#discovery.run();
@@ -206,7 +206,7 @@ export class Members extends KnownCluster implements MembersPort {
     };
   }
 
-  /** Records the reply of a node that refused this one or is not the intended member. */
+  /** Records the reply of a dialled node that refused the connection or is not the intended member. */
   answeredAt(address: string, reply: HelloReply): void {
     if (continues(reply, this.clusterId)) void this.#discovery.check();
     this.#manager?.answeredAt(address, reply);
@@ -261,7 +261,7 @@ export class Members extends KnownCluster implements MembersPort {
     };
   }
 
-  /** Returns whether this node's `--peers` address for `id` leads to the directory with exactly that id. */
+  /** Returns whether the node that answers at the `--peers` address for `id` has exactly that member id. */
   async #leadsTo(id: NodeId): Promise<boolean> {
     const address = this.options.peers?.[nameOf(id)];
     if (address === undefined) return false;
@@ -272,7 +272,9 @@ export class Members extends KnownCluster implements MembersPort {
     return asked.hello.nodeId === id;
   }
 
-  /** Reports the leader's new address to the leader, because only other nodes can verify that it works. */
+  /**
+   * Tells the leader that its new address works. The leader cannot verify its own address, so a follower must do so.
+   */
   async #sendLeaderItsAddress(): Promise<void> {
     const { leader, configuration } = this.view;
     if (leader === null || leader === this.id) return;

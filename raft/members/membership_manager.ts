@@ -1,6 +1,6 @@
 /**
- * Changes the members of a cluster, on its leader: automatically where no operator is needed, and on request.
- * `next_membership.ts` decides; this module collects the facts and proposes the change.
+ * Makes membership changes on the leader, either automatically or at an operator's request. `next_membership.ts`
+ * decides which change to make. This module collects the facts for that decision and proposes the change.
  *
  * @module
  */
@@ -22,15 +22,18 @@ export class MembershipManager {
   readonly #node: ManagedNode;
   /** Tracks which members are connected, and at which addresses. */
   readonly #transport: TcpTransport;
-  /** Replies of nodes at a member's address that are not that member, by address. */
+  /** Replies from nodes that answered at a member's address but are not that member, keyed by address. */
   readonly #found = new Map<string, { readonly reply: HelloReply; readonly atMs: number }>();
-  /** The last log index at the last {@link tick}; Infinity if this node was not the leader then. */
+  /** The last log index at the previous {@link tick}, or Infinity if this node was not the leader then. */
   #formerLastIndex: LogIndex = Infinity;
   /** The current term, and when it was first seen, in monotonic milliseconds. */
   #latestTerm = { term: -1, sinceMs: 0 };
 
   #versionProblem = "";
-  /** For each version requested through {@link raiseVersion}: the time since which all members have supported it. */
+  /**
+   * Maps each cluster version requested through {@link raiseVersion} to the time since which all members have supported
+   * it.
+   */
   readonly #supportedSinceMs = new Map<number, number>();
 
   /** The node need not be the leader yet. */
@@ -56,7 +59,7 @@ export class MembershipManager {
     const next = isSettled(status) ? nextMembership(this.#view(status)) : null;
     this.#formerLastIndex = status.role === "leader" ? status.last.index : Infinity;
     if (next === null) return;
-    // Let the next leader make a change that removes this one, so that callers need not wait for an election.
+    // If the change removes this leader, transfer leadership first, so that clients need not wait for an election.
     const isRemoved = !next.membership.voters.includes(node.id);
     if (
       isRemoved && next.membership.voters.some((id) => status.configuration.voters.includes(id) && this.#isHeard(id))
@@ -68,7 +71,10 @@ export class MembershipManager {
     });
   }
 
-  /** A message if this node is the leader and its latest configuration is uncommitted or joint; otherwise empty. */
+  /**
+   * A message that says a change is pending, if this node leads and its latest configuration is uncommitted or joint.
+   * Otherwise empty.
+   */
   get pendingChange(): string {
     const status = this.#node.status();
     return status.role === "leader" && !isSettled(status) ? "a change of members is not committed yet" : "";
@@ -84,8 +90,8 @@ export class MembershipManager {
   }
 
   /**
-   * Makes a change requested by an operator or by the member `requester`. "done" means that the change has started, or,
-   * for "lead", that it is complete.
+   * Makes a change requested by an operator or by the member `requester`. The reply "done" means that the change has
+   * started. For the action "lead", it means that the transfer is complete.
    */
   async change(change: MemberChange, requester: NodeId): Promise<MemberReply> {
     const node = this.#node;
@@ -93,7 +99,7 @@ export class MembershipManager {
     if (status.role !== "leader") return this.#notLeader(status.leader);
     const isOwn = change.name === nameOf(node.id);
     if (change.action === "lead") return await this.#lead(change.name, status);
-    // Let another leader remove this one, so that callers need not wait for an election.
+    // Transfer leadership before this node is removed, so that clients need not wait for an election.
     if (change.action === "remove" && isOwn && status.configuration.voters.length > 1) {
       await node.handOver();
       const { leader } = node.status();
@@ -155,15 +161,15 @@ export class MembershipManager {
     return this.#versionProblem;
   }
 
-  /** Transfers leadership to a member that supports the log's version, because this node does not. */
+  /** Transfers leadership to a member that supports the cluster version, because this node does not support it. */
   #transferToNewer({ configuration: { voters, version } }: NodeStatus): void {
     const successor = voters.find((id) => this.#isHeard(id) && this.#versionOf(id) >= version);
     if (successor !== undefined) this.#node.transferLeadership(successor);
   }
 
   /**
-   * Checks whether the cluster can spare the requesting node, that is, has a quorum without it. That node follows no
-   * leader, so a successful read index proves that a majority of the others confirms this leader.
+   * Checks whether the cluster has a quorum without the requesting node. The requesting node follows no leader, so a
+   * successful ReadIndex proves that the other members alone form a majority for this leader.
    */
   async spare(): Promise<MemberReply> {
     const status = this.#node.status();
@@ -192,7 +198,10 @@ export class MembershipManager {
     return { kind: "done" };
   }
 
-  /** Returns the member id of the node at the address of a change, or why it cannot become a member. */
+  /**
+   * Returns the member id of the node at the change's address, or a reply that says why that node cannot become a
+   * member.
+   */
   async #probe({ name, address }: MemberChange): Promise<NodeId | MemberReply> {
     const cluster = this.#cluster;
     const asked = await cluster.dial(address);
@@ -294,8 +303,8 @@ export class MembershipManager {
   }
 
   /**
-   * Returns the id of the directory at `address` if it is in no cluster, or is a former member of this one. Such a
-   * directory has made no promise that still counts.
+   * Returns the member id of the node at `address` if that node is in no cluster, or was removed from this cluster. No
+   * vote or acknowledgement of such a node still counts.
    */
   #newcomerAt(address: string, members: readonly NodeId[], clusterVersion: number): NodeId | null {
     const { clusterId, options: { clock, electionTimeoutMs } } = this.#cluster;

@@ -1,12 +1,12 @@
 /**
- * Decides the next membership change on the leader. Pure functions of the configuration and the members' state. Each change
- * uses joint consensus (thesis section 4.3).
+ * Decides the next membership change on the leader. All functions here are pure functions of the configuration and the
+ * members' state. Each change uses joint consensus (thesis section 4.3).
  *
  * Automatic changes:
- * - A learner that has caught up becomes a voter, and replaces earlier directories with its name.
- * - An empty directory at a member's own address replaces that member, first as a learner, once the member has been silent for
- *   an election timeout. If the member returns first, the learner is removed.
- * - A member that is reached at a new address, which it announces itself, gets that address.
+ * - A learner that has caught up becomes a voter, and replaces any voter with the same name.
+ * - If a member has been silent for an election timeout and a node with an empty data directory answers at its address,
+ *   that node is added as a learner to replace it. If the member returns before the promotion, the learner is removed.
+ * - If a member announces a new address and the leader reaches it there, the member's address is updated.
  *
  * A change starts only if the reachable members can commit it. Otherwise it would block all later changes.
  *
@@ -24,13 +24,15 @@ export interface LeaderView {
   readonly configuration: Configuration;
   /** Returns whether a member was heard from within the last election timeout; true for the leader itself. */
   readonly isHeard: (id: NodeId) => boolean;
-  /** Returns the version that a member supports, as in its hello to the leader; 0 if it is not connected. */
+  /** Returns the highest cluster version that a member supports according to its hello, or 0 if it is not connected. */
   readonly versionOf: (id: NodeId) => number;
   /** Returns whether a learner has all entries that the leader's log had one election timeout ago. */
   readonly hasCaughtUp: (id: NodeId) => boolean;
-  /** Returns the new directory that answers at a member's address and could replace it; null for none. */
+  /** Returns the id of a new node that answers at a member's address and could replace the member, or null. */
   readonly newcomerInPlaceOf: (id: NodeId) => NodeId | null;
-  /** Returns the address that a member announces, if it is connected there; otherwise null. */
+  /**
+   * Returns the address that a member announces, if the leader has reached the member there. Otherwise returns null.
+   */
   readonly confirmedAddress: (id: NodeId) => string | null;
   /** Returns the address for a name in this node's own `--peers`; "" if there is none. */
   readonly configuredAddress: (name: string) => string;
@@ -46,7 +48,7 @@ export interface NextMembership {
 
 /** A change that cannot be made. */
 interface RefusedChange {
-  /** Why, and what to do instead. */
+  /** The reason for the refusal, and what to do instead. */
   readonly refused: string;
   /** Whether the only reason is that voters do not answer. */
   readonly isUnreachable?: boolean;
@@ -61,12 +63,12 @@ export function nextMembership(view: LeaderView): NextMembership | null {
   return candidates.find(({ membership }) => canCommit(view, membership)) ?? null;
 }
 
-/** Removes learners that were to replace a member which has returned. */
+/** Removes a learner that was added to replace a member, if that member has returned. */
 function* returned({ configuration, isHeard }: LeaderView): Generator<NextMembership> {
   const { voters, learners, addresses } = configuration;
   for (const learner of learners) {
     const member = voters.find((voter) => nameOf(voter) === nameOf(learner));
-    // An operator has added the learner at another address: see "move".
+    // If the addresses differ, an operator added the learner with the "move" action, so the learner stays.
     if (member === undefined || addresses.get(member) !== addresses.get(learner) || !isHeard(member)) continue;
     yield {
       reason: `${member} is back, so ${learner} is not needed in its place`,
@@ -75,7 +77,7 @@ function* returned({ configuration, isHeard }: LeaderView): Generator<NextMember
   }
 }
 
-/** Adds empty directories that answer in place of a silent member. */
+/** Adds a new node as a learner if it answers at the address of a silent member with the same name. */
 function* replaced({ self, configuration, isHeard, newcomerInPlaceOf }: LeaderView): Generator<NextMembership> {
   const { voters, learners, addresses } = configuration;
   const hasReplacement = (id: NodeId): boolean =>
@@ -115,7 +117,10 @@ function* promoted({ configuration, isHeard, hasCaughtUp }: LeaderView): Generat
   }
 }
 
-/** Updates the addresses of all members that have moved, in one change: two members may have swapped addresses. */
+/**
+ * Updates the addresses of all members that have moved. This is a single change, because two members may have swapped
+ * addresses.
+ */
 function* moved({ configuration, confirmedAddress }: LeaderView): Generator<NextMembership> {
   const { voters, learners, addresses } = configuration;
   const changed = new Map<NodeId, string>();
@@ -128,7 +133,10 @@ function* moved({ configuration, confirmedAddress }: LeaderView): Generator<Next
   yield { reason: moves.join("; "), membership: membershipOf(configuration, voters, learners, changed) };
 }
 
-/** Returns why an operator's change is invalid, regardless of which node is at its address; null if it may be valid. */
+/**
+ * Returns why an operator's change is invalid, or null if it may be valid. Does not check which node runs at the given
+ * address.
+ */
 export function validateChange(
   configuration: Configuration,
   { action, name, address }: MemberChange,
@@ -147,7 +155,7 @@ export function validateChange(
   return { refused: `${name} is already a member, at ${where}${advice}` };
 }
 
-/** Returns the members after an operator's change. `found` is the member id of the node at its address. */
+/** Returns the members after an operator's change. `found` is the member id of the node at the change's address. */
 export function changedMembership(
   view: LeaderView,
   { action, name, address }: MemberChange,
@@ -158,8 +166,8 @@ export function changedMembership(
   const invalid = validateChange(configuration, { action, name, address });
   if (invalid !== null) return invalid;
   const own = membersOf(configuration).filter((id) => nameOf(id) === name);
-  // This address is now outdated. Unless it is listed as such, it would be taken for a proxy's, and no other address
-  // would be dialled.
+  // The member's address in `--peers` is now outdated and must be recorded as a former address. Otherwise it would be
+  // mistaken for the address of a proxy, and no other address would be dialled.
   const outdated = [view.configuredAddress(name)];
   let next: NextMembership;
   if (action === "remove") {
@@ -189,7 +197,10 @@ export function changedMembership(
   };
 }
 
-/** Returns the same members with a later version of the log, if all of them answer and support it; see `core/version.ts`. */
+/**
+ * Returns the same membership with a higher cluster version, if all members answer and support that version. See
+ * `core/version.ts`.
+ */
 export function withVersion(
   { configuration, isHeard, versionOf }: LeaderView,
   version: number,
@@ -213,7 +224,7 @@ export function withVersion(
   };
 }
 
-/** Returns the waiting message of a node whose version is older than its cluster's. */
+/** Returns the message that explains why a node waits when it does not support the cluster version. */
 export function olderText(id: NodeId, version: number, configuration: Configuration): string {
   return `${nameOf(id)} waits: the cluster uses version ${configuration.version}, ` +
     `and this Balsa understands ${version}. ` +

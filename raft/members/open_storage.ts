@@ -1,7 +1,11 @@
 /**
- * Opens a node's data directory. If the directory is damaged, there are three outcomes: its log is repaired from other
- * members' copies (`repair.ts`); the node starts with an empty directory, because the cluster has a quorum without it;
- * or the node refuses to start. The directory is not modified until that is decided.
+ * Opens a node's data directory. If the directory is damaged, there are three possible outcomes:
+ *
+ * - The log is repaired from other members' copies (`repair.ts`).
+ * - The node starts with an empty directory, because the cluster has a quorum without the node.
+ * - The node refuses to start.
+ *
+ * The directory is not modified until the outcome is decided.
  *
  * During a repair the node listens on its usual address. It provides its entries to other damaged nodes, and refuses
  * clients and peers with a message that it is repairing.
@@ -37,18 +41,20 @@ export interface OpenStorageOptions {
   readonly clusterName: string;
   /** Creates a member id for a new directory. */
   readonly mintId: () => NodeId;
-  /** Addresses of the nodes that the operator named, by name, or by address if the name is unknown. */
+  /**
+   * Addresses of the nodes that the operator named. The key is the node's name, or its address if the name is unknown.
+   */
   readonly contacts: Readonly<Record<string, string>>;
   /** The address on which the node listens, `HOST:PORT`, also during a repair. */
   readonly listen: string;
-  /** The directory. */
+  /** The file system of the data directory. */
   readonly fileSystem: FileSystem;
   /** The clock. */
   readonly clock: Clock;
-  /** The network on which it listens and dials. */
+  /** The network on which the node listens and dials. */
   readonly network: Network;
   /**
-   * The minimum election timeout, in milliseconds. During a repair it indicates how soon the cluster should recover.
+   * The minimum election timeout, in milliseconds. It determines how long a repair waits for replies from all members.
    */
   readonly electionTimeoutMs: number;
   /** See `Platform.walLimits`. */
@@ -96,7 +102,7 @@ export async function openStorage(options: OpenStorageOptions): Promise<FileStor
   return storage;
 }
 
-/** How long a node with a damaged directory tries to repair it before it refuses to start, in milliseconds. */
+/** Repair timeout, in milliseconds. If a damaged directory is not repaired by then, the node refuses to start. */
 const repairTimeoutMs = 30_000;
 /** Pause between two rounds of requests, in milliseconds. */
 const roundPauseMs = 200;
@@ -104,8 +110,8 @@ const roundPauseMs = 200;
 const askTimeoutMs = 1_000;
 
 /**
- * After this many election timeouts, replies from a quorum are enough to settle an uncertain tail. Until then, all
- * members must reply.
+ * Number of election timeouts to wait for replies from all members about an uncertain log tail. After that, replies
+ * from a quorum are enough.
  */
 const quorumAfterTimeouts = 3;
 
@@ -117,8 +123,8 @@ type Repaired =
   | "replaceable";
 
 /**
- * Repairs a directory that could not be opened because of `error`. If that is impossible, throws and leaves it
- * unchanged.
+ * Repairs a directory that could not be opened because of `error`. If the repair is impossible, throws and leaves the
+ * directory unchanged.
  */
 async function repairDirectory(options: OpenStorageOptions, error: StorageError): Promise<Repaired> {
   const { fileSystem } = options;
@@ -128,7 +134,7 @@ async function repairDirectory(options: OpenStorageOptions, error: StorageError)
     if (damaged === null) {
       return error.code === "uncertain" ? "openable" : await waitUntilReplaceable(options, error, "");
     }
-    // A directory that is in no cluster has made no promise that counts.
+    // A node that is in no cluster has not voted or acknowledged anything, so its data is not needed.
     return damaged.meta.clusterId === "" ? "replaceable" : await repair(options, error, damaged);
   } catch (failure) {
     if (failure instanceof StorageError || failure instanceof InvariantError) throw failure;
@@ -182,7 +188,7 @@ async function repair(options: OpenStorageOptions, error: StorageError, damaged:
     }
     if (waitedMs >= repairTimeoutMs) {
       if (round.missing.length > 0) throw refusal(options, error, noCopies(round.missing, [...answered].sort(), names));
-      // Most likely nothing is missing. Besides, this node's vote has no effect while so few members are running.
+      // Most likely nothing is missing. Also, this node's vote has no effect while so few members are running.
       const how =
         `${error.message}. Too few others answered to determine whether it was acknowledged, so it is dropped`;
       return await patch(options, error, known, how);
@@ -191,7 +197,9 @@ async function repair(options: OpenStorageOptions, error: StorageError, damaged:
   }
 }
 
-/** Returns the addresses by name of the other members: the operator's contacts, and those of the latest configuration. */
+/**
+ * Returns the addresses of the other members by name, taken from the operator's contacts and the latest configuration.
+ */
 function otherMembers(
   { name, contacts }: OpenStorageOptions,
   configuration: Configuration | null,
@@ -206,7 +214,7 @@ function otherMembers(
   return others;
 }
 
-/** Returns whether there are enough replies to settle an uncertain tail. */
+/** Returns whether there are enough replies to decide where a log with an uncertain tail ends. */
 function isEnough({ answered }: RepairRound, others: number, isLate: boolean): boolean {
   return answered.length === others || (isLate && isQuorum(answered.length, others));
 }
@@ -279,7 +287,7 @@ async function listenWhileRepairing(
   return { [Symbol.dispose]: () => listener.close() };
 }
 
-/** Waits until a leader confirms that the cluster works without this node. Refuses the directory if none does. */
+/** Waits until a leader confirms that the cluster works without this node. Throws if no leader confirms it in time. */
 async function waitUntilReplaceable(options: OpenStorageOptions, error: StorageError, lost: string): Promise<Repaired> {
   const { clock, tell } = options;
   const others = otherMembers(options, null);
@@ -307,7 +315,7 @@ async function waitUntilReplaceable(options: OpenStorageOptions, error: StorageE
 
 /**
  * Returns whether one of the other members is a leader with a quorum that excludes this node. This node follows no
- * leader during the repair, so any leader that is confirmed after the request is confirmed by a majority of the others.
+ * leader during the repair, so a majority that confirms a leader after the request consists of other members only.
  */
 async function hasQuorumWithoutThisNode(
   others: Readonly<Record<string, string>>,

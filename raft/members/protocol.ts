@@ -1,34 +1,35 @@
 /**
- * Requests from nodes and operators about members and logs, on a connection with the role "member". The side that
- * connected sends one request at a time, and the other side replies.
+ * The protocol for requests about members and logs. Nodes and operators send these requests on a connection with the
+ * role "member". The side that connected sends one request at a time, and the other side replies.
  *
  * ```text
  * request  = [1, checksum]                             about: describe your cluster and its members
- *          | [2, round, [name, …], checksum]           promise: a cluster of these names is bootstrapping; reject earlier rounds
+ *          | [2, round, [name, …], checksum]           promise: these nodes are bootstrapping a cluster, so reject earlier rounds
  *          | [3, draft, checksum]                      hold: store this draft of the cluster
  *          | [4, cluster id, checksum]                 founded: all members have stored the draft of this cluster
  *          | [5, action, name, address, checksum]      change: "add", "remove" or "move" a member, or "lead": transfer leadership to it
  *          | [6, checksum]                             spare: does the cluster work without the sender?
- *          | [7, checksum]                             report: which entries do you know or have?
- *          | [8, term, first, last, checksum]          entries: send the entries first to last of this term
+ *          | [7, checksum]                             report: which entries do you have, and which terms do you know?
+ *          | [8, term, first, last, checksum]          entries: send the entries of this term from index first to index last
  *          | [9, checksum]                             time: send your wall time
  * reply    = [1, [name, …], address, leader, configuration | null, waiting, commitIndex, [[member id, matchIndex, isHeard], …], checksum]
- *          | [2, draft | null, address, checksum]      promised; the stored draft
+ *          | [2, draft | null, address, checksum]      promised: includes the stored draft, if any
  *          | [3, checksum]                             done
- *          | [4, reason, number, leader's address, checksum]   refused; number of the latest promised round, 0 for none
+ *          | [4, reason, number, leader's address, checksum]   refused: number is the latest promised round, or 0
  *          | [5, reason, checksum]                     busy: retry later
- *          | [7, currentTerm, [terms, …], held, checksum]      its log, and earlier logs that damage has cut off from it
- *          | [8, [entry, …], checksum]                 consecutive from first on; as many as it has and as fit into a frame
+ *          | [7, currentTerm, [terms, …], held, checksum]      report: the node's log, and older logs separated from it by damage
+ *          | [8, [entry, …], checksum]                 entries: as many consecutive entries from index first as the node has and a frame holds
  *          | [9, milliseconds since the Unix epoch, checksum]
  * round    = [number, founder's member id]             draft = [round, cluster id, configuration]
- * terms    = [[term, first, last], …]                  the terms of entries, as far as they are certain; ascending
- * held     = [[term, first, last], …]                  the intact entries that it has; ascending within each term
+ * terms    = [[term, first, last], …]                  the terms that are known for certain, in ascending order
+ * held     = [[term, first, last], …]                  the node's intact entries, in ascending order within each term
  * ```
  *
- * A change is complete when the leader's configuration includes it and the leader's `waiting` is empty. Until then it
- * may be lost.
+ * A change is complete when the leader's configuration includes the change and the leader's `waiting` field is empty.
+ * Until then, the change may be lost.
  *
- * An item ends with a checksum (`wire/frame.ts`). Frames have the same limit as between peers.
+ * Every request and reply ends with a checksum (`wire/frame.ts`). The maximum frame size is the same as on peer
+ * connections.
  *
  * @module
  */
@@ -64,7 +65,7 @@ export type MemberAction = typeof memberActions[number];
 export interface MemberChange {
   /** The kind of change. */
   readonly action: MemberAction;
-  /** The member's name. For "lead" it may be empty, for any other member. */
+  /** The member's name. For "lead", an empty name means any other voter. */
   readonly name: string;
   /** `HOST:PORT` for "add" and "move"; otherwise empty. */
   readonly address: string;
@@ -86,7 +87,7 @@ export type MemberRequest =
 export interface MemberProgress {
   /** The member's id. */
   readonly id: NodeId;
-  /** Highest index known to be replicated there. */
+  /** Highest log index known to be replicated on the member. */
   readonly matchIndex: LogIndex;
   /** Whether it was heard from within the last election timeout. */
   readonly isHeard: boolean;
@@ -94,11 +95,11 @@ export interface MemberProgress {
 
 /** A node's description of itself. Its member id and cluster id are in its helloReply. */
 export interface About {
-  /** The names in its `--peers`, sorted; none for a node that was started with `--join`. */
+  /** The sorted names in the node's `--peers`. Empty for a node that was started with `--join`. */
   readonly names: readonly string[];
   /** Its own address. */
   readonly address: string;
-  /** The leader that it knows, possibly itself; "" for none. */
+  /** The current leader, which may be the node itself. Empty if the node knows no leader. */
   readonly leader: NodeId;
   /** The latest configuration in its log; null if there is none. */
   readonly configuration: Configuration | null;
@@ -109,17 +110,20 @@ export interface About {
   readonly waiting: string;
   /** Highest index that it knows to be committed. */
   readonly commitIndex: LogIndex;
-  /** From a leader: the other members. */
+  /** The replication progress of the other members. Empty unless the node is the leader. */
   readonly progress: readonly MemberProgress[];
 }
 
 /** A node's description of its log. */
 export interface LogReport {
-  /** Its currentTerm: at least as high as its durable one. */
+  /** The node's currentTerm, which is at least as high as the term on its disk. */
   readonly currentTerm: Term;
-  /** The terms of entries in its log, and in earlier logs, as far as they are certain; ascending. */
+  /**
+   * The terms that are known for certain, in ascending order. There is one list for the node's log and one for each
+   * older log.
+   */
   readonly logs: readonly (readonly TermRun[])[];
-  /** The intact entries that it has, from all of these logs. */
+  /** The intact entries that the node has in any of these logs. */
   readonly held: readonly TermRun[];
 }
 
@@ -201,7 +205,7 @@ export function encodeRequest(request: MemberRequest): Uint8Array {
   });
 }
 
-/** Reads a request. Throws a {@link CborError} on anything else. */
+/** Decodes a request. Throws a {@link CborError} if the item is not a valid request. */
 export function decodeRequest(item: Uint8Array): MemberRequest {
   return decode<MemberRequest>(item, requestFields, (reader, code) => {
     switch (code) {
@@ -266,7 +270,7 @@ export function encodeReply(answer: MemberReply): Uint8Array {
   });
 }
 
-/** Reads an answer. Throws a {@link CborError} on anything else. */
+/** Decodes a reply. Throws a {@link CborError} if the item is not a valid reply. */
 export function decodeReply(item: Uint8Array): MemberReply {
   return decode<MemberReply>(item, replyFields, (reader, code) => {
     switch (code) {
@@ -393,7 +397,7 @@ function readRun(reader: CborReader): TermRun {
   return run;
 }
 
-/** Timeout of a request that makes the node write to its disk, in milliseconds. */
+/** Default request timeout, in milliseconds. It allows time for the node to write to its disk. */
 const replyTimeoutMs = 3_000;
 
 /** Options of {@link NodeClient.dial}. */
@@ -478,7 +482,7 @@ export class NodeClient implements Disposable {
   }
 }
 
-/** The reply to a caller with a client certificate: only nodes may read the log or bootstrap a cluster. */
+/** The reply to a caller that has only a client certificate. Only nodes may read the log or bootstrap a cluster. */
 const onlyNodes: MemberReply = { kind: "refused", reason: "only a node may request this", round: 0, leader: "" };
 
 /** Answers the requests on a connection, one at a time. */

@@ -1,26 +1,28 @@
 /**
  * Repairs a log with holes from other members' intact copies. Damaged members provide what they still have.
  *
- * A node that knows the end of its log, its term and its vote knows exactly which entries are missing. Once it has them again, it
- * may vote and acknowledge as before. So the repair needs no quorum and no leader:
+ * A node that knows the end of its log, its term and its vote knows exactly which entries are missing. Once it has
+ * those entries again, it may vote and acknowledge as before. So the repair needs no quorum and no leader:
  *
- * 1. The node reads what is left (`storage/damaged_log.ts`). The end of its log and its hard state must be certain.
- *    Otherwise it cannot know what it has promised, and must start with an empty directory (`open_storage.ts`).
+ * 1. The node reads what is left of its log (`storage/damaged_log.ts`). The end of the log and the hard state must be
+ *    certain. Otherwise the node cannot know what it has promised, and must start with an empty directory
+ *    (`open_storage.ts`).
  * 2. During the repair it listens, reports that it is repairing, and provides its entries to other damaged nodes. It
  *    neither votes nor acknowledges.
- * 3. It requests the terms of the entries of every other member of its cluster. Where two logs certainly agree, each
- *    fills in the terms that the other lacks. This repeats until nothing new is learned, and includes earlier logs cut
- *    off by damage.
- * 4. It requests each missing entry whose term is known from a member that has it: index and term identify an entry
- *    uniquely.
+ * 3. It asks every other member of its cluster for the terms of that member's entries. Where two logs are known to
+ *    agree, a term that is missing in one log is copied from the other. This repeats until nothing new is learned. Older
+ *    logs that damage has separated from the current log are included.
+ * 4. For each missing entry whose term is known, it requests a copy from a member that has the entry. This is safe
+ *    because index and term identify an entry uniquely.
  * 5. When no entry is missing, it rewrites the log atomically (`writePatchedLog`) and starts.
  *
- * No foreign entry is added: the node accepts an entry only for a slot whose term is certain, either from its own log
- * or from a log that must be identical up to that slot. An uncommitted entry that conflicts with its own lies after the
- * point of agreement. No entry is forgotten: the end of the log is known, and the node starts only when every slot up
- * to it has its original entry.
+ * The repair never adds an entry that the node did not have. The node accepts an entry only for an index whose term is
+ * certain, either from its own log or from a log that must be identical up to that index. If another log has a
+ * conflicting uncommitted entry, that entry comes after the last index at which the two logs agree. The repair never
+ * forgets an entry either. The end of the log is known, and the node starts only when every index up to the end has its
+ * original entry.
  *
- * If the last batch may have been lost undetected, that must be settled first: see {@link settleUncertainTail}.
+ * If the last batch may have been lost, the node must first decide where its log ends. See {@link settleUncertainTail}.
  *
  * @module
  */
@@ -38,11 +40,11 @@ import { type DamagedLog, missingEntries } from "../storage/damaged_log.ts";
 
 /** The result of one round of requests to all members. */
 export interface RepairRound {
-  /** Ranges of entries still missing, from first to last; empty when the log can be patched. */
+  /** The first and last index of each range of entries that is still missing. Empty when the log can be patched. */
   readonly missing: readonly (readonly [LogIndex, LogIndex])[];
   /** The members that answered, by name. */
   readonly answered: readonly string[];
-  /** Their reports. */
+  /** The reports of the members that answered. */
   readonly reports: readonly LogReport[];
   /** The members that provided entries, by name. */
   readonly sources: readonly string[];
@@ -55,7 +57,10 @@ interface Source {
   readonly report: LogReport;
 }
 
-/** Requests missing entries once from each of `others`, addresses by name. Adds what it gets to `damaged`. */
+/**
+ * Asks each member in `others` once for the missing entries, and adds the received entries to `damaged`. `others` maps
+ * names to addresses.
+ */
 export async function repairRound(
   damaged: DamagedLog,
   others: Readonly<Record<string, string>>,
@@ -129,31 +134,33 @@ function wantedRuns(damaged: DamagedLog, held: readonly TermRun[]): TermRun[] {
   return runs;
 }
 
-/** Returns whether `answered` of the `others` are a majority together with this node. */
+/** Returns whether this node and the `answered` members form a majority. `others` is the number of other members. */
 export function isQuorum(answered: number, others: number): boolean {
   return 2 * (answered + 1) > others + 1;
 }
 
 /**
- * Returns the log with its end settled by the others' reports, if its tail is uncertain: the last batch looks incomplete, and no
- * sync marker confirms it. Entries that are missing then must still be fetched.
+ * Uses the other members' reports to decide where a log with an uncertain tail ends, and returns the updated log. A
+ * tail is uncertain if the last batch looks incomplete and no sync marker confirms it. The caller must still fetch any
+ * entries that are missing from the returned log.
  *
  * Probably a power failure interrupted the write. But the batch may also have been acknowledged and damaged later. It may have
  * contained entries, and a term and a vote.
  *
- * *Entries.* If an entry in the batch was committed, a majority had it, and so another member has it. The most up-to-date log of
- * the others (paper, section 5.4.1) contains all committed entries. If that log contains this node's last entry, the
- * node adopts the entries after it, as if from that term's leader. Otherwise no lost entry can have been committed.
- * Entries that were never in its own log do no harm: the result is a log that existed, and the node has not
- * acknowledged it.
+ * *Entries.* If an entry in the batch was committed, a majority had it, and so another member has it. The most
+ * up-to-date log among the other members (paper, section 5.4.1) contains all committed entries. If that log contains
+ * this node's last entry, the node adopts the entries that follow, as if a leader had sent them. Otherwise no lost
+ * entry can have been committed. Adopting entries that the node never had does no harm, because the result equals a log
+ * that another member has, and the node has not acknowledged those entries.
  *
- * If not all others reply in time, a quorum must be enough. Otherwise a cluster with torn tails after a power failure would not
- * start while one member is down. Then data is lost only if two faults coincide: the batch was acknowledged and damaged just
- * before the power failure, *and* the other members that had it are among those that do not reply.
+ * If some members do not reply in time, a quorum must be enough. Otherwise, after a power failure has torn the logs,
+ * the cluster could not start while one member is down. With a quorum, data is lost only if two faults coincide: the
+ * batch was acknowledged and then damaged just before the power failure, *and* none of the other members that had the
+ * batch replies.
  *
  * *Term and vote.* A candidate makes its term durable before it requests votes (Figure 2, "Candidates"; thesis section 3.8). So
- * this node has not voted in a term above the highest that any other node knows. It continues in that term as if it had voted
- * for itself, so it cannot vote twice there. In later terms it has not voted yet.
+ * this node has not voted in a term above the highest term that any other node knows. The node continues in that term
+ * as if it had voted for itself, so it cannot vote twice in that term. In later terms it has not voted yet.
  */
 export function settleUncertainTail(damaged: DamagedLog, reports: readonly LogReport[]): DamagedLog {
   const { meta, log, hardState } = damaged;
@@ -176,13 +183,13 @@ function isLater(one: EntryId, other: EntryId): boolean {
   return one.term > other.term || (one.term === other.term && one.index > other.index);
 }
 
-/** Maximum number of entries, and approximate maximum of command bytes, in one reply. */
+/** Limits for one reply: the maximum number of entries, and the approximate maximum size of their commands in bytes. */
 const maxReplyEntries = 4096;
 const maxReplyBytes = 1024 * 1024;
 
 /**
- * A log from which a node provides entries to others that have lost some: either a running node's log, or the readable
- * part of a log that is itself being repaired.
+ * A log from which a node provides entries to members that have lost entries. It is either a running node's log, or the
+ * readable part of a log that is itself being repaired.
  *
  * Providing an entry is not an acknowledgement. The damaged node accepts only entries that it had before, by the rule
  * of `storage/damaged_log.ts`, and counts no copy towards a quorum.
@@ -215,7 +222,7 @@ export function sourceOfRunning(state: ReadableState): LogSource {
     return known;
   };
   return {
-    // The term of the entry before the log is known, but not the entry.
+    // The term of the last compacted entry is known, but the entry itself is gone.
     report: () => ({
       currentTerm: state.currentTerm,
       logs: [runsOf(terms(log.firstIndex - 1))],

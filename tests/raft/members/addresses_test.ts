@@ -9,7 +9,7 @@ import { nameOf } from "../../../raft/mod.ts";
 import type { Socket } from "../../../raft/testing/mod.ts";
 import { at, type Flags, MembersWorld } from "./world.ts";
 
-/** Waits until every node knows these addresses by name, and no others. */
+/** Waits until every node's configuration has exactly these addresses, which are keyed by node name. */
 async function untilAt(world: MembersWorld, addresses: Readonly<Record<string, string>>, what: string): Promise<void> {
   const wanted = Object.entries(addresses).map((row) => row.join(" ")).sort().join();
   for (const id of world.names) {
@@ -21,18 +21,18 @@ async function untilAt(world: MembersWorld, addresses: Readonly<Record<string, s
   }
 }
 
-/** Restarts all nodes, each knowing the new addresses of all. */
+/** Restarts all nodes, with the new addresses of all nodes in their flags. */
 async function moveAll(world: MembersWorld, addresses: Readonly<Record<string, string>>): Promise<void> {
   for (const id of world.names) world.kill(id);
   await Promise.all(world.names.map((id) => world.start(id, world.flagsWith(id, addresses))));
 }
 
-/** Returns the addresses of the initial nodes after `moves` moves. */
+/** Returns the addresses of the initial nodes after they have moved `moves` times. */
 function addressesAfter(moves: number): Readonly<Record<string, string>> {
   return { n1: at(7001 + 10 * moves), n2: at(7002 + 10 * moves), n3: at(7003 + 10 * moves) };
 }
 
-Deno.test("all nodes restart at other addresses, and later at the first ones again", async () => {
+Deno.test("the cluster keeps working when all nodes restart at new addresses, and when they move back", async () => {
   for (let seed = 1; seed <= 5; seed++) {
     const world = new MembersWorld(seed);
     await world.simulation.run(async () => {
@@ -68,7 +68,7 @@ Deno.test("nodes that swap addresses find each other", async () => {
 });
 
 for (const victimLeads of [false, true]) {
-  Deno.test(`a ${victimLeads ? "leader" : "follower"} moves while the others keep their old flags`, async () => {
+  Deno.test(`a ${victimLeads ? "leader" : "follower"} can move while the other nodes keep their old flags`, async () => {
     for (let seed = 1; seed <= 5; seed++) {
       const world = new MembersWorld(seed);
       await world.simulation.run(async () => {
@@ -103,7 +103,7 @@ for (const victimLeads of [false, true]) {
   });
 }
 
-Deno.test("all nodes move except one started with --join, and clients find the leader through that one", async () => {
+Deno.test("after all other nodes have moved, clients find the leader through a node started with --join", async () => {
   const world = new MembersWorld(1);
   await world.simulation.run(async () => {
     await world.bootstrap();
@@ -118,7 +118,7 @@ Deno.test("all nodes move except one started with --join, and clients find the l
   });
 });
 
-Deno.test("a learner moves before it is promoted: the leader learns its address, although the learner follows no leader", async () => {
+Deno.test("the leader learns the new address of a learner that moves before it is promoted", async () => {
   const world = new MembersWorld(1);
   await world.simulation.run(async () => {
     await world.bootstrap();
@@ -176,7 +176,7 @@ async function forward(world: MembersWorld, from: string, to: string): Promise<v
   });
 }
 
-Deno.test("an emptied node rejoins even if the nodes reach each other only through proxies", async () => {
+Deno.test("a node that lost its data rejoins even if the nodes reach each other only through proxies", async () => {
   const world = new MembersWorld(1);
   await world.simulation.run(async () => {
     const proxies = addressesAfter(5);
@@ -198,14 +198,14 @@ Deno.test("an emptied node rejoins even if the nodes reach each other only throu
   });
 });
 
-Deno.test("a node with a dead address for a peer in its --peers replies at the address that the peer announces", async () => {
+Deno.test("a node uses the address that a peer announces if the peer's address in --peers is unreachable", async () => {
   const world = new MembersWorld(7);
   await world.simulation.run(async () => {
     await world.bootstrap();
     const leader = world.leader() ?? "";
     const victim = world.names.find((id) => id !== leader) ?? "";
     world.kill(victim);
-    // This address was never in the configuration, so it could be a proxy's.
+    // This address was never in the configuration, so the node could mistake it for the address of a proxy.
     await world.start(victim, world.flagsWith(victim, { ...world.peers, [leader]: addressesAfter(5)[leader] ?? "" }));
     const others = world.names.filter((id) => id !== victim && id !== leader);
     for (const other of others) world.kill(other);
