@@ -1,5 +1,5 @@
 /**
- * A leader reports to a follower which index it has acknowledged, so that the follower can detect lost entries.
+ * A leader tells a follower which index the follower has acknowledged, so that the follower can detect lost entries.
  *
  * @module
  */

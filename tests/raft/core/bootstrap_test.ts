@@ -27,7 +27,7 @@ function newNode(id = "a", entries: readonly Entry[] = [], config: Partial<RaftC
   });
 }
 
-Deno.test("the first entry of a cluster is appended once, with its term, and both are durable", () => {
+Deno.test("the first entry of a cluster is appended only once, and the entry and its term are persisted", () => {
   const node = newNode();
   for (let time = 0; time < 3; time++) {
     node.step({ type: "begin", entry: first });
@@ -84,7 +84,7 @@ Deno.test("a node without a configuration never campaigns or initiates a message
   assertEquals([node.raft.status().role, node.raft.status().currentTerm], ["follower", 0]);
 });
 
-Deno.test("a node without a configuration accepts a leader's entries and grants votes: the candidate decides whether a vote counts", () => {
+Deno.test("a node without a configuration accepts a leader's entries and grants votes, because the candidate decides which votes count", () => {
   const node = newNode();
   const lastLog = { index: 5, term: 3 };
   const request = { type: "RequestVote", from: "c", to: "a", term: 4, lastLog, leadershipTransfer: false } as const;

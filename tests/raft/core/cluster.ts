@@ -1,5 +1,6 @@
 /**
- * A cluster of cores without clock, disk or sockets: messages and writes are lists that a test handles in any order.
+ * A cluster of Raft cores without clocks, disks or sockets. Messages and writes are kept in lists, so that a test can
+ * process them in any order.
  *
  * @module
  */
@@ -12,7 +13,10 @@ import type { InitialState } from "../../../raft/core/state.ts";
 import type { Configuration, Entry, HardState, NodeId, SnapshotMeta } from "../../../raft/core/types.ts";
 import { capture, checkBasic, checkDelta } from "../../simulation/core_invariants.ts";
 
-/** Settings that make elections predictable: the timeout of node k of n is electionTimeoutTicks + k. */
+/**
+ * Returns settings that make elections predictable. In a {@link TestCluster}, node k times out after
+ * electionTimeoutTicks + k ticks.
+ */
 export function testConfig(id: NodeId, overrides: Partial<RaftConfig> = {}): RaftConfig {
   return {
     id,
@@ -228,7 +232,7 @@ export class TestCluster {
     }
   }
 
-  /** Ticks every node `count` times, settling after each. */
+  /** Ticks every node `count` times, and delivers all messages after each tick. */
   tick(count = 1, ids: readonly NodeId[] = [...this.nodes.keys()]): void {
     for (let tick = 0; tick < count; tick++) {
       for (const id of ids) this.step(id, { type: "tick", nowMs: 0 });

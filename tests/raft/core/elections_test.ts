@@ -1,5 +1,6 @@
 /**
- * The rules that make elections converge: the tie-break between pre-candidates, and how long a candidate waits for distant votes.
+ * Tests of the rules that make elections converge: the tie-break between pre-candidates, and how long a candidate waits
+ * for votes from distant nodes.
  *
  * @module
  */
@@ -8,7 +9,7 @@ import type { EntryId, NodeId } from "../../../raft/core/types.ts";
 import type { TestNode } from "./cluster.ts";
 import { answer, appendFrom, collect, makeLeader, startNode } from "./single.ts";
 
-/** Sorts before `a`, the node under test; `b` sorts after it. */
+/** A node id that sorts before `a`, the node under test. The id `b` sorts after `a`. */
 const earlier = "A";
 const ownLast: EntryId = { index: 2, term: 1 };
 
@@ -66,7 +67,7 @@ Deno.test("a pre-candidate yields once per term, so a rival without a quorum doe
 
 for (const { near, far } of [{ near: [], far: "c" }, { near: ["b"], far: "e" }]) {
   const others = near.length === 0 ? ["b", "c"] : ["b", "c", "d", "e"];
-  Deno.test(`a former leader among ${others.length + 1} voters waits for a distant vote after one timeout`, () => {
+  Deno.test(`a former leader among ${others.length + 1} voters waits longer for a distant vote after one election has timed out`, () => {
     const node = startNode({ others, config: { random: () => 0 } });
     const { electionTimeoutTicks } = node.config;
     makeLeader(node);

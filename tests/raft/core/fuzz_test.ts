@@ -1,6 +1,7 @@
 /**
- * Random schedules over bare cores: messages lost, repeated and reordered, writes delayed, nodes restarted, logs compacted,
- * members changed. After every step the invariants of each node and of the cluster as a whole must hold.
+ * Runs random schedules on Raft cores without a driver. Messages are lost, duplicated and reordered, writes are
+ * delayed, nodes restart, logs are compacted, and the membership changes. After every step, the invariants of each node
+ * and of the whole cluster must hold.
  *
  * @module
  */

@@ -160,8 +160,8 @@ Deno.test("thesis 6.4.1: a lease needs replies from a majority, and in a joint c
   );
   const joint = beat(node, 110);
   reply(node, "d", joint);
-  assertEquals(node.raft.leaseIndex(111), 1, "b completes the old majority, d the new one");
-  assertEquals(node.raft.leaseIndex(100 + leaseMs), null, "the shorter of the two");
+  assertEquals(node.raft.leaseIndex(111), 1, "b completes the old majority, and d completes the new majority");
+  assertEquals(node.raft.leaseIndex(100 + leaseMs), null, "the lease ends with the earlier of the two majorities");
   reply(node, "c", joint);
   assertEquals(node.raft.leaseIndex(100 + leaseMs), 1);
 });
@@ -188,7 +188,7 @@ Deno.test("thesis 6.4.1 and 3.10: TimeoutNow revokes the lease for the rest of t
   const node = leader();
   reply(node, "b", beat(node, 100));
   node.step({ type: "transferLeader", to: "c" });
-  assertEquals(node.raft.leaseIndex(101), null, "before it is sent");
+  assertEquals(node.raft.leaseIndex(101), null, "the lease ends before TimeoutNow leaves the node");
   assertEquals(collect(node).map(({ type }) => type), ["TimeoutNow"]);
   for (let tick = 1; tick <= 10; tick++) {
     const round = beat(node, 100 + 10 * tick);
@@ -221,7 +221,8 @@ Deno.test("thesis 6.4.1 and 4.2.3: within an election timeout of hearing from a 
   const node = startNode({ currentTerm: 1 });
   answer(node, appendFrom(1));
   assertEquals(askForVotes(node, 2), [false, false]);
-  // The node learns a later term from another message; b, the leader of term 1, still relies on its promise.
+  // The node learns a later term from another message. But `b`, the leader of term 1, still relies on the node's
+  // promise.
   answer(node, { type: "AppendEntriesReply", from: "c", to: "a", term: 5, ...refusal });
   assertEquals(node.raft.status().currentTerm, 5);
   assertEquals(askForVotes(node, 5), [false, false], "a request of the current term");

@@ -327,7 +327,10 @@ Deno.test("5.5: a server that receives an AppendEntries again ignores the entrie
   assertEquals(node.applied.length, 1);
 });
 
-/** Returns a cluster whose leader a has compacted entries 2 and 3, which the just reconnected follower c has missed. */
+/**
+ * Returns a cluster in which the leader `a` has compacted entries 2 and 3. The follower `c` has missed these entries
+ * and has just reconnected.
+ */
 function clusterWithCompactedLog(): TestCluster {
   const cluster = new TestCluster(["a", "b", "c"]);
   cluster.elect("a");
@@ -351,7 +354,8 @@ Deno.test("7: when the next entry to send has been compacted, the leader sends a
 });
 
 /**
- * Returns a cluster whose leader a has sent c the snapshot at index 3, which was lost, and has then compacted entry 4.
+ * Returns a cluster in which the leader `a` has sent the snapshot at index 3 to `c`, but the message was lost. The
+ * leader has since compacted entry 4 too.
  */
 function clusterWithLateFollower(): TestCluster {
   const cluster = clusterWithCompactedLog();
@@ -379,7 +383,7 @@ Deno.test("7: an unreachable follower that has not stored any chunk is sent the 
   assertEquals(cluster.node("c").raft.status().snapshot.last, { index: 4, term: 1 });
 });
 
-Deno.test("7: a responsive follower is resent the same snapshot, or the first chunk might never complete on a slow link", () => {
+Deno.test("7: a responsive follower is resent the same snapshot, so that the first chunk can complete on a slow link", () => {
   const cluster = clusterWithLateFollower();
   cluster.setConnected("c", true);
   for (let tick = 0; tick < 60; tick++) {

@@ -1,23 +1,24 @@
 /**
- * Runs a scenario: a text in which each line that begins with `$` is a command to a cluster of cores, and the lines below it
- * are its output. The texts are golden traces (as in etcd-io/raft's testdata), which the test compares exactly.
+ * Runs a scenario. A scenario is a text file in which each line that begins with `$` is a command to a cluster of
+ * cores, and the lines below the command are its output. The files are golden traces (as in etcd-io/raft's testdata),
+ * which the test compares exactly.
  *
- * Commands, with `N` a node:
+ * In these commands, `N`, `A` and `B` are nodes:
  *
- *     cluster N...              a new cluster of these voters
- *     start N...                the same, with the first node already elected
+ *     cluster N...              creates a cluster of these voters
+ *     start N...                creates a cluster and elects the first node
  *     tick N [count]            advances the node's clock; its messages stay in flight
  *     settle                    delivers all messages in flight and their replies, oldest first
- *     deliver N N               delivers the messages in flight from the first to the second, but not the replies
- *     lose N N                  drops these messages
- *     gone N N                  notifies the first that the second's process has exited
+ *     deliver A B               delivers the messages in flight from A to B, but not the replies
+ *     lose A B                  drops the messages in flight from A to B
+ *     gone A B                  notifies A that the process of B has exited
  *     cut N / connect N         takes the node off the network / puts it back
  *     propose N text...         proposes commands
  *     read N context            asks for a linearizable read
- *     transfer N N              hands leadership to the second
+ *     transfer A B              transfers leadership from A to B
  *     change N voters...        changes the voters
  *     compact N                 takes a snapshot at the last applied entry
- *     restart N                 loses all volatile state
+ *     restart N                 restarts the node, which loses all volatile state
  *     status                    shows every node
  *
  * @module

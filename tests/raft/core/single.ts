@@ -21,7 +21,7 @@ export function logOf(...terms: Term[]): Entry[] {
 
 /** The initial state for {@link startNode}. */
 export interface StartOptions {
-  /** Members other than `a`; b and c by default. */
+  /** Members other than `a`. Defaults to `b` and `c`. */
   readonly others?: readonly NodeId[];
   readonly currentTerm?: Term;
   readonly votedFor?: NodeId | null;
@@ -30,7 +30,7 @@ export interface StartOptions {
   readonly config?: Partial<RaftConfig>;
 }
 
-/** Node `a` as it would start from the given storage. */
+/** Starts node `a` from the given stored state. */
 export function startNode(options: StartOptions = {}): TestNode {
   const configuration = simpleConfiguration(["a", ...(options.others ?? ["b", "c"])]);
   return new TestNode(testConfig("a", options.config), {
@@ -72,7 +72,7 @@ export function appendFrom(term: Term, changes: Partial<AppendEntries> = {}): Ap
   };
 }
 
-/** Makes `a` a candidate: all nodes grant its PreVote. Returns its RequestVotes. */
+/** Makes `a` a candidate by granting all of its PreVotes. Returns the RequestVotes that it sends. */
 export function makeCandidate(node: TestNode): Message[] {
   for (let tick = 0; tick < 2 * node.config.electionTimeoutTicks && node.raft.status().role === "follower"; tick++) {
     node.step({ type: "tick", nowMs: 0 });

@@ -1,7 +1,7 @@
 import { assertEquals } from "@std/assert";
 import { TestCluster } from "./cluster.ts";
 
-Deno.test("a cluster of three elects, replicates, fails over, snapshots and reads", () => {
+Deno.test("a three-node cluster elects a leader, replicates, fails over, sends a snapshot and serves a read", () => {
   const cluster = new TestCluster(["a", "b", "c"]);
   cluster.elect("a");
   cluster.propose("a", "x", "y");
@@ -23,7 +23,7 @@ Deno.test("a cluster of three elects, replicates, fails over, snapshots and read
   assertEquals(cluster.node(leader).readStates.map((read) => read.kind), ["ready"]);
 });
 
-Deno.test("a cluster of one elects itself, commits and reads", () => {
+Deno.test("a single node elects itself, commits an entry and serves a read", () => {
   const cluster = new TestCluster(["a"]);
   cluster.elect("a");
   cluster.propose("a", "x");

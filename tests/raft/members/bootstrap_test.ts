@@ -1,6 +1,6 @@
 /**
- * Cluster bootstrap: one decision in which all nodes take part. It must succeed whichever node dies or loses its disk,
- * at any step.
+ * Tests of the cluster bootstrap, in which all nodes take part. The bootstrap must succeed even if any node dies or
+ * loses its disk at any step.
  *
  * @module
  */
@@ -12,7 +12,8 @@ import { dataDir } from "../../support/simulated_cluster.ts";
 const policies: readonly CrashPolicy[] = ["none", "all", "prefix", "random"];
 
 /**
- * Only every third phase is tried, which alternates between "before" and "after". Trying all of them takes a minute.
+ * Each disk operation has two phases, "before" and "after". The tests crash only at every third phase, which still
+ * covers both kinds. Testing every phase would take a minute.
  */
 const step = 3;
 
@@ -67,7 +68,7 @@ async function phasesOfBootstrap(victim: string): Promise<number> {
 for (const [victim, role] of [["n1", "the founder"], ["n2", "another node"]] as const) {
   for (const losesDisk of [false, true]) {
     const end = losesDisk ? ", and loses its disk" : "";
-    Deno.test(`${role} dies before or after any disk operation of the bootstrap${end}`, async () => {
+    Deno.test(`the bootstrap succeeds if ${role} dies before or after any disk operation${end}`, async () => {
       const phases = await phasesOfBootstrap(victim);
       assert(phases > 60, `only ${phases} phases`);
       for (let phase = 1; phase <= phases; phase += step) {
@@ -135,7 +136,7 @@ Deno.test("nodes whose --peers have different names do not bootstrap, and report
   });
 });
 
-Deno.test("a founder whose --peers lead back to itself does not bootstrap: every name must answer", async () => {
+Deno.test("a founder does not bootstrap if its --peers give its own address for another node", async () => {
   const world = new MembersWorld(1);
   await world.simulation.run(async () => {
     const { n1 = "" } = world.peers;
@@ -151,7 +152,7 @@ Deno.test("a founder whose --peers lead back to itself does not bootstrap: every
   });
 });
 
-Deno.test("a wrong address does not capture a new node of another deployment", async () => {
+Deno.test("a wrong address in --peers does not pull a new node of another deployment into the cluster", async () => {
   const world = new MembersWorld(1);
   await world.simulation.run(async () => {
     const theirs = { n1: at(7101), n2: at(7102), n3: at(7103) };
@@ -177,7 +178,7 @@ Deno.test("a wrong address does not capture a new node of another deployment", a
   });
 });
 
-/** Starts all nodes, and cuts the power of some at the moment when `holder` has written a draft. */
+/** Starts all nodes, and cuts the power of `victims` as soon as `holder` has persisted a draft. */
 async function cutWhenHeld(world: MembersWorld, holder: string, victims: readonly string[]): Promise<void> {
   const held = Promise.withResolvers<void>();
   const { disk } = world.simulation.process(holder);

@@ -1,4 +1,4 @@
-/** A cluster with TLS: what each kind of certificate permits. Everything but the certificates is in memory. */
+/** Tests what each kind of certificate permits in a cluster with TLS. Everything but the certificates is in memory. */
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { Clerk, MembersClient, MemoryPlatform, type NodeEvent, replicate } from "../../../mod.ts";
 import { NodeClient } from "../../../raft/members/protocol.ts";
@@ -39,7 +39,7 @@ Deno.test("certificates: nodes, Clerks, operators and replicated objects accept 
   assertEquals(await counter.call.visit(5), 5);
 });
 
-Deno.test("certificates: a Clerk without a certificate gets an explanation, and the node logs it", async () => {
+Deno.test("certificates: a Clerk without a certificate gets an explanation, and the node logs the refusal", async () => {
   const problems: string[] = [];
   await using _cluster = await startCluster(({ message }) => problems.push(message));
   await using clerk = new Clerk([peers.n1], { network: platform.network, timeoutMs: 500 });

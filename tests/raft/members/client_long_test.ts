@@ -1,6 +1,6 @@
 /**
- * A {@link MembersClient} reports a change only when it is committed. A leader acts on a configuration as soon as it has appended
- * it, but the next leader may not have that entry.
+ * A {@link MembersClient} reports a change as done only when the change is committed. A leader uses a configuration as
+ * soon as it has appended the entry, but the next leader may not have that entry.
  *
  * @module
  */
@@ -14,7 +14,7 @@ interface Case {
   /** Starts the node that the change needs, if any. `name` is a follower. */
   prepare(world: MembersWorld, name: string): Promise<void>;
   change(client: MembersClient, name: string): Promise<void>;
-  /** Whether a configuration has the result of the change. */
+  /** Returns whether a configuration reflects the change. */
   isMade(configuration: Configuration, name: string): boolean;
 }
 
@@ -46,7 +46,10 @@ const cases: Readonly<Record<string, Case>> = {
   },
 };
 
-/** Five nodes, so far apart that a commit takes longer than the client's polling interval. */
+/**
+ * Bootstraps five nodes with so much latency between them that a commit takes longer than the client's polling
+ * interval.
+ */
 async function bootstrapCluster(
   world: MembersWorld,
 ): Promise<{ leader: string; follower: string; machines: string[] }> {
@@ -66,7 +69,7 @@ function clientOf(world: MembersWorld, timeoutMs: number): MembersClient {
 }
 
 for (const [action, { prepare, change, isMade }] of Object.entries(cases)) {
-  Deno.test(`${action}: resolves only when the change is committed, even if its leader is cut off`, async () => {
+  Deno.test(`${action}: resolves only when the change is committed, even if the leader is partitioned away`, async () => {
     const world = new MembersWorld(1, 5);
     using simulation = world.simulation;
     await simulation.run(async () => {

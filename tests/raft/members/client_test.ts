@@ -1,12 +1,12 @@
 /**
- * The operator's client when its leader fails, and when it is aborted.
+ * Tests how the operator's client behaves when the leader fails, and when a call is aborted.
  */
 import { assertEquals } from "@std/assert";
 import { MembersClient, type NodeEvent } from "../../../mod.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
 
-Deno.test("members: a change that is lost with its leader is requested again from the next leader", async () => {
+Deno.test("members: a change that is lost when the leader fails is requested again from the next leader", async () => {
   using simulation = new Simulation({ seed: 3 });
   let requested = 0;
   const onEvent = ({ message }: NodeEvent): void =>

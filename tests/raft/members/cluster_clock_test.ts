@@ -1,5 +1,5 @@
 /**
- * Cluster time when clocks are wrong: leases expire on time, neither immediately nor a day late.
+ * Tests of cluster time when clocks are wrong. Leases must expire on time, neither immediately nor a day late.
  */
 import { assert, assertAlmostEquals, assertEquals, assertMatch } from "@std/assert";
 import { Clerk, type NodeEvent } from "../../../mod.ts";
@@ -60,7 +60,7 @@ interface World {
   readonly events: readonly string[];
 }
 
-/** Three servers and a client. */
+/** Runs a test against three servers and a client. */
 async function withCluster(run: (clerk: Clerk, world: World) => Promise<void>): Promise<void> {
   using simulation = new Simulation({ seed: 11 });
   const events: string[] = [];

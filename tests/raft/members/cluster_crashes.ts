@@ -1,7 +1,7 @@
 /**
- * All nodes of a cluster lose power simultaneously, before or after every operation on any of their disks. All, none, a
- * prefix or any subset of the unsynced writes survives. A client appends throughout, and no acknowledged append may be
- * lost.
+ * All nodes of a cluster lose power simultaneously, before or after each operation on any of their disks. Depending on
+ * the crash policy, the disks keep all unsynced writes, none of them, a prefix, or a random subset. A client appends
+ * throughout, and no acknowledged append may be lost.
  *
  * @module
  */
@@ -14,20 +14,20 @@ const policies: readonly CrashPolicy[] = ["none", "all", "prefix", "random"];
 export interface ClusterCrashTally {
   /** How often all nodes lost power simultaneously. */
   readonly crashes: number;
-  /** Appends that were acknowledged. */
+  /** Number of acknowledged appends. */
   readonly appends: number;
   /**
-   * What was lost, or why the cluster did not recover. Only for the first failed crash, because later ones depend on
-   * it.
+   * What was lost, or why the cluster did not recover. Only the first failing crash is reported, because later crashes
+   * start from its state.
    */
   readonly violations: readonly string[];
 }
 
-/** Waits for a number of further disk operations on all nodes, then cuts the power of all. */
+/** Waits for the given number of disk operations, counted across all nodes, then cuts the power of all nodes. */
 function cutPowerAfter(world: MembersWorld, operations: number, policy: CrashPolicy): Promise<void> {
   const { promise, resolve } = Promise.withResolvers<void>();
   const disks = world.names.map((id) => world.simulation.process(id).disk);
-  // Each operation has two phases: before it, and after it has completed but before its caller knows.
+  // Each operation is counted twice: before it starts, and after it has completed but before its caller is notified.
   let left = operations;
   for (const disk of disks) {
     disk.observer = () => {
@@ -42,8 +42,9 @@ function cutPowerAfter(world: MembersWorld, operations: number, policy: CrashPol
 }
 
 /**
- * Cuts the power of all nodes `count` times, each time a little later after their start: after `from` phases of disk
- * operations, then `from + step`, and so on, wrapping around at `period`.
+ * Cuts the power of all nodes `count` times, each time a little longer after they have started. The first cut comes
+ * after `from` phases of disk operations, the second after `from + step` phases, and so on, wrapping around at
+ * `period`.
  */
 export async function runClusterCrashes(
   count: number,

@@ -14,11 +14,11 @@ import { at, type Flags, MembersWorld } from "./world.ts";
 
 const names = ["n1", "n2", "n3"];
 
-/** The bootstrap state of a new node n2, with access to its state after a restart and on disk. */
+/** A new node n2, with access to its bootstrap state in memory, after a restart and on disk. */
 interface NewNode {
   readonly node: Bootstrap;
   readonly restarted: () => Promise<Bootstrap>;
-  /** Closes its directory, for another process to open it. */
+  /** Closes the node's directory, so that another process can open it. */
   readonly close: () => Promise<void>;
   readonly written: () => Promise<Meta>;
 }
@@ -106,7 +106,7 @@ Deno.test("a process that has closed its directory no longer writes to it", asyn
   const before = promise(node, { number: 1, founder: "n1#d0" });
   await close();
   assertEquals((await before).kind, "promised");
-  // Another process may have promised something later by now.
+  // Another process may have promised a later round by now.
   await assertRejects(() => promise(node, { number: 2, founder: "n1#d0" }), Error, "closed");
   assertEquals((await written()).promised?.number, 1);
 });
@@ -119,7 +119,7 @@ Deno.test("a node promises nothing if its --peers do not lead to the founder, or
   assertEquals([elsewhere.kind, differing.kind, (await written()).promised], ["refused", "refused", null]);
 });
 
-Deno.test("two processes run as n1 while nodes die and flags change: exactly one cluster is bootstrapped", async () => {
+Deno.test("exactly one cluster is bootstrapped even if two processes run as n1 while nodes die and flags change", async () => {
   let bootstrappedLate = 0;
   for (let seed = 1; seed <= 40; seed++) {
     const world = new MembersWorld(seed);
@@ -150,7 +150,7 @@ Deno.test("two processes run as n1 while nodes die and flags change: exactly one
         await restart(machine);
       }
       if (world.ledClusters.size === 0) bootstrappedLate++;
-      // The operator stops one of the two: the one that is in no cluster, or that the other has replaced.
+      // The operator stops the n1 process that is in no cluster, or that the other n1 process has replaced.
       const progress = (machine: string): number => world.status(machine)?.lastApplied ?? -1;
       const [latest = ""] = machines.toSorted((one, other) => progress(other) - progress(one));
       const { voters } = world.configuration(latest);

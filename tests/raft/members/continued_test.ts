@@ -10,7 +10,7 @@ import { dataDir } from "../../support/simulated_cluster.ts";
 const own = { memberId: "n3#a", clusterId: "new", origin: originFrom(["old"]) };
 const former: ForeignNode = { nodeId: "n1#a", address: "a:1", clusterId: "old", hasLeader: true };
 
-Deno.test("a recovered node waits if the former cluster has a leader, and advises emptying only if a majority confirms that leader", () => {
+Deno.test("a recovered node waits if the former cluster has a leader, and advises emptying its directory only if a majority confirms that leader", () => {
   assertEquals(reasonNotToStart(own, [{ ...former, hasLeader: false }]), "");
   const dying = reasonNotToStart(own, [former]);
   assertMatch(

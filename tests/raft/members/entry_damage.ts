@@ -15,9 +15,9 @@ export interface EntryPlace {
   readonly id: EntryId;
   /** The segment. */
   readonly file: string;
-  /** Offset of its record, which it may share with others. */
+  /** Offset of the entry's record. One record may hold several entries. */
   readonly record: number;
-  /** Offset of its first byte. */
+  /** Offset of the entry's first byte. */
   readonly offset: number;
 }
 

@@ -11,7 +11,7 @@ import { KvCluster } from "../../support/simulated_cluster.ts";
 
 const clerkCount = 16;
 
-Deno.test("from three nodes to five, all replaced at other addresses, and back to three: without a noticeable pause for clients", async () => {
+Deno.test("clients notice no pause while a cluster grows from three nodes to five, replaces every node, and shrinks to three", async () => {
   using simulation = new Simulation({ seed: 5 });
   const cluster = new KvCluster(simulation);
   /** Starts a server that asks to join. `machine` distinguishes servers with the same name. */

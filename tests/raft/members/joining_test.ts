@@ -1,6 +1,6 @@
 /**
- * A new node joins a running cluster: it waits until an operator adds it, and enters only a cluster that its own flags
- * lead to.
+ * A new node joins a running cluster. It waits until an operator adds it, and enters a cluster only if its own flags
+ * point to that cluster.
  *
  * @module
  */
@@ -45,7 +45,7 @@ Deno.test("a node started with --join waits and names the command to run; once a
       await world.until("n4 to vote", () => world.configuration(leader).voters.includes(id));
       assert((world.status("n4")?.lastApplied ?? 0) >= committed, "a voter has caught up");
       await world.untilMember("n4", 4);
-      // Its vote counts: two of four are not a quorum.
+      // n4 now counts as a voter, so two running nodes out of four are not a quorum.
       const [stopped = "", other = ""] = world.names.filter((name) => name !== leader);
       world.kill(stopped);
       expected += await world.append(20, 3);
@@ -88,7 +88,7 @@ Deno.test("a learner that lags or is unreachable is not promoted", async () => {
   });
 });
 
-Deno.test("a node that listens on all interfaces leaves it to the operator to fill in its address", async () => {
+Deno.test("a node that listens on all interfaces suggests an add command with a placeholder for its address", async () => {
   const world = new MembersWorld(1);
   await world.simulation.run(async () => {
     await world.bootstrap();
@@ -154,7 +154,7 @@ Deno.test("nodes whose --peers lead to a node of another cluster wait, and do no
   const world = new MembersWorld(1);
   await world.simulation.run(async () => {
     const { n3 = "" } = world.peers;
-    // It was first started with only itself in --peers.
+    // n3 is first started with only itself in --peers.
     await world.start("n3", { id: "n3", listen: n3, peers: { n3 } });
     await world.until("n3 to lead itself", () => world.status("n3")?.role === "leader");
     await using own = world.clerk(["n3"]);
@@ -186,7 +186,7 @@ Deno.test("a node that entered the cluster through an entry that was later trunc
       const others = world.names.filter((id) => id !== leader);
       await world.start("n4", joining([world.peers[leader] ?? ""]));
       await world.until("n4 to wait", () => world.status("n4")?.state === "waiting");
-      // The leader still hears from the others when it gets the request, but its entry does not reach them.
+      // The leader still hears from the other nodes when it gets the request, but its entry does not reach them.
       for (const other of others) world.simulation.network.block(leader, other);
       assertEquals((await add(world)).kind, "done");
       await world.until("n4 to enter", () => (world.status("n4")?.clusterId ?? "") !== "");

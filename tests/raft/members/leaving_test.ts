@@ -1,6 +1,6 @@
 /**
- * Nodes that an operator removes from a cluster wait and serve nothing. A node cannot be removed if the remaining nodes
- * would have no quorum.
+ * A node that an operator has removed from a cluster waits and serves no requests. A node cannot be removed if the
+ * remaining nodes would have no quorum.
  *
  * @module
  */
@@ -52,7 +52,7 @@ for (const victimLeads of [false, true]) {
         await refusesStaleReads(world, victim);
         await waits();
         assertEquals(world.status(victim)?.waiting, waiting);
-        // The command in its message adds it back, with its old directory.
+        // The command in the node's message adds the node back with its old directory.
         assertEquals((await world.change(world.leader() ?? "", "add", victim, world.peers[victim])).kind, "done");
         await world.untilMember(victim);
         await world.until(`${victim} to serve`, () => world.status(victim)?.waiting === "");

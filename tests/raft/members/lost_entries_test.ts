@@ -1,6 +1,6 @@
 /**
  * A disk acknowledges writes that a power failure then erases without a trace. The leader remembers the acknowledged
- * index, and the node stops. After an operator empties its directory, it rejoins.
+ * index, so the node detects the loss and stops. After an operator empties the node's directory, the node rejoins.
  *
  * @module
  */
@@ -60,7 +60,7 @@ Deno.test("a follower that has lost acknowledged entries stops, and rejoins once
   }
 });
 
-Deno.test("an emptied node does not help to elect a node that lacks the same entries", async () => {
+Deno.test("a node that lost entries and was then emptied does not help to elect a node that lacks those entries", async () => {
   for (let seed = 1; seed <= 10; seed++) {
     const world = new MembersWorld(seed);
     await world.simulation.run(async () => {
@@ -68,10 +68,10 @@ Deno.test("an emptied node does not help to elect a node that lacks the same ent
       let expected = await world.append(0, 5);
       await world.untilCaughtUp(victim);
       const before = world.image(victim);
-      // Only the leader and the victim have this.
+      // Only the leader and the victim get the next entries.
       world.kill(other);
       expected += await world.append(5, 3);
-      // Restart within an election timeout: a leader that loses its quorum forgets what was acknowledged to it.
+      // Restart within an election timeout, because a leader that loses its quorum forgets the acknowledged indexes.
       world.kill(victim, "process");
       world.simulation.process(victim).disk.restore(dataDir, before);
       await world.start(victim);

@@ -15,7 +15,10 @@ import {
 } from "../../../raft/members/next_membership.ts";
 import type { MemberAction } from "../../../raft/members/protocol.ts";
 
-/** A test case. `members` lists rows as `id@address`, where a learner ends in "?". The first member is the leader. */
+/**
+ * A test case. `members` lists each member as `id@address`, followed by "?" for a learner. The first member is the
+ * leader.
+ */
 interface Case {
   readonly title: string;
   readonly members: string;
@@ -23,7 +26,7 @@ interface Case {
   readonly silent?: readonly NodeId[];
   /** Learners that lag. */
   readonly behind?: readonly NodeId[];
-  /** The new directory that answers at a member's address, by member id. */
+  /** Maps a member's id to the id of the new node that answers at the member's address. */
   readonly newcomers?: Readonly<Record<NodeId, NodeId>>;
   /** The addresses that members announce and are reachable at. */
   readonly reached?: Readonly<Record<NodeId, string>>;
@@ -54,7 +57,7 @@ function viewOf(given: Case): LeaderView {
   };
 }
 
-/** The members after a change in the notation of {@link Case}, by address. */
+/** Formats the members after a change in the notation of {@link Case}, sorted. */
 function written({ membership: { voters, learners, addresses } }: NextMembership): string {
   const row = (end: string) => (id: NodeId) => `${id}@${addresses.get(id)}${end}`;
   return [...voters.map(row("")), ...learners.map(row("?"))].sort().join(" ");
@@ -63,7 +66,7 @@ function written({ membership: { voters, learners, addresses } }: NextMembership
 const three = "n1#a@A n2#b@B n3#c@C";
 
 const automatic: readonly (Case & { readonly next: string | null })[] = [
-  { title: "nothing to do", members: three, next: null },
+  { title: "a healthy cluster needs no change", members: three, next: null },
   {
     title: "a silent member keeps its place while no other node answers at its address",
     members: three,
@@ -71,20 +74,20 @@ const automatic: readonly (Case & { readonly next: string | null })[] = [
     next: null,
   },
   {
-    title: "an empty directory in place of a silent member becomes a learner",
+    title: "a new node at the address of a silent member becomes a learner",
     members: three,
     silent: ["n2#b"],
     newcomers: { "n2#b": "n2#new" },
     next: "n1#a@A n2#b@B n2#new@B? n3#c@C",
   },
   {
-    title: "an empty directory does not replace a member that is still reachable",
+    title: "a new node does not replace a member that is still reachable",
     members: three,
     newcomers: { "n2#b": "n2#new" },
     next: null,
   },
   {
-    title: "an empty directory with another name does not replace a member",
+    title: "a new node with a different name does not replace a member",
     members: three,
     silent: ["n2#b"],
     newcomers: { "n2#b": "n4#new" },
@@ -98,7 +101,7 @@ const automatic: readonly (Case & { readonly next: string | null })[] = [
     next: null,
   },
   {
-    title: "a new directory takes the row of an earlier learner with its name, so that rows never pile up",
+    title: "a new node replaces an earlier learner with the same name, so that learners do not accumulate",
     members: `${three} n2#old@B?`,
     silent: ["n2#b", "n2#old"],
     newcomers: { "n2#old": "n2#new" },
@@ -113,7 +116,7 @@ const automatic: readonly (Case & { readonly next: string | null })[] = [
   },
   { title: "an unreachable learner is not promoted", members: `${three} n4#d@D?`, silent: ["n4#d"], next: null },
   {
-    title: "a learner that has caught up is promoted, and replaces the voter with its name",
+    title: "a learner that has caught up is promoted, and replaces the voter with the same name",
     members: `${three} n2#new@B?`,
     silent: ["n2#b"],
     next: "n1#a@A n2#new@B n3#c@C",
@@ -124,17 +127,17 @@ const automatic: readonly (Case & { readonly next: string | null })[] = [
     next: "n1#a@A n2#b@B n3#c@C n4#d@D",
   },
   {
-    title: "a member that comes back keeps its place, and the learner at its address leaves",
+    title: "a member that comes back keeps its place, and the learner at its address is removed",
     members: `${three} n2#new@B?`,
     next: three,
   },
   {
-    title: "a learner that an operator has put at another address replaces the member, although that is reachable",
+    title: "a learner that an operator added at another address replaces the member, even a reachable member",
     members: `${three} n2#new@M?`,
     next: "n1#a@A n2#new@M n3#c@C",
   },
   {
-    title: "an empty directory at the old address does not compete with the one that an operator has put elsewhere",
+    title: "a new node at a member's old address is ignored while an operator is moving that member",
     members: `${three} n2#new@M?`,
     silent: ["n2#b"],
     behind: ["n2#new"],
@@ -186,21 +189,21 @@ const asked: readonly (Case & { readonly change: string; readonly found?: NodeId
     next: "C is the address of member n3",
   },
   {
-    title: "a directory that has moved keeps its vote",
+    title: "a member that moves with its data directory stays a voter",
     members: three,
     change: "move n2 M",
     found: "n2#b",
     next: "n1#a@A n2#b@M n3#c@C",
   },
   {
-    title: "an empty directory elsewhere becomes a learner first",
+    title: "moving a member to a node with an empty data directory adds that node as a learner",
     members: three,
     change: "move n2 M",
     found: "n2#new",
     next: "n1#a@A n2#b@B n2#new@M? n3#c@C",
   },
   {
-    title: "the moved node takes the row of a learner that was added automatically",
+    title: "moving a member to a new node removes the learner that was added automatically to replace it",
     members: `${three} n2#old@B?`,
     silent: ["n2#b"],
     change: "move n2 M",
@@ -223,7 +226,7 @@ const asked: readonly (Case & { readonly change: string; readonly found?: NodeId
   },
   { title: "a member is removed", members: three, change: "remove n3", next: "n1#a@A n2#b@B" },
   {
-    title: "removing a member removes all directories with its name",
+    title: "removing a member also removes a learner with the same name",
     members: `${three} n3#new@C?`,
     silent: ["n3#c"],
     change: "remove n3",
@@ -243,7 +246,12 @@ const asked: readonly (Case & { readonly change: string; readonly found?: NodeId
     change: "remove n2",
     next: "too few voters would be left for a quorum: n3 does not answer. Start it first",
   },
-  { title: "the last voter stays", members: "n1#a@A n2#b@B?", change: "remove n1", next: "n1 is the last voter" },
+  {
+    title: "the last voter cannot be removed",
+    members: "n1#a@A n2#b@B?",
+    change: "remove n1",
+    next: "n1 is the last voter",
+  },
 ];
 
 for (const { title, change, found = "", next, ...given } of asked) {
@@ -270,7 +278,7 @@ Deno.test("former addresses are kept, newest first, until they are in use again"
   assertEquals(move(Array.from({ length: 32 }, (_, index) => `F${index}`), "B", "M").length, 32);
 });
 
-Deno.test("a move by an operator marks the address in the leader's --peers as former, so it is not taken for a proxy's", () => {
+Deno.test("moving a member records its address in the leader's --peers as a former address", () => {
   const view = { ...viewOf({ title: "", members: three }), configuredAddress: (name: string) => `${name}'s flag` };
   for (const found of ["n2#b", "n2#new"]) {
     const answer = changedMembership(view, { action: "move", name: "n2", address: "M" }, found);

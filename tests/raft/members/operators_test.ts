@@ -59,7 +59,7 @@ class Operator {
       case "empty":
         this.world.kill(machine);
         this.world.empty(machine);
-        // Without a log the node has only its flags, and the old ones may be outdated.
+        // Without a log, the node can rely only on its flags, and its old flags may be outdated.
         await this.world.start(machine, this.#flags(name, random.chance(0.5)));
         break;
       case "readdress":

@@ -1,7 +1,7 @@
 /**
- * Three nodes, four entries, and every combination of corrupted copies among the twelve. An entry with one intact copy
- * must be recovered. If a committed entry has no intact copy, no node may lead, and the remaining data must not be
- * touched.
+ * Tests every combination of corrupted copies of four entries on three nodes, twelve copies in all. Each combination is
+ * called a pattern. An entry with at least one intact copy must be recovered. If a committed entry has no intact copy,
+ * no node may lead, and the remaining data must not be touched.
  *
  * @module
  */
@@ -43,8 +43,9 @@ export interface PatternTally {
 }
 
 /**
- * A cluster after a few appends. With `isVaried`, leaders are killed in between, so that terms differ, one node may miss the
- * end, and the four entries are anywhere; otherwise they are the last four.
+ * Returns a cluster that was stopped after a few appends. By default, the four entries to corrupt are the last four.
+ * With `isVaried`, leaders are killed between appends so that terms differ, one node may miss the last entries, and the
+ * four entries are chosen at random.
  */
 export async function stoppedCluster(seed: number, isVaried: boolean): Promise<StoppedCluster> {
   const world = new MembersWorld(seed);

@@ -15,7 +15,7 @@ export interface PatternShare {
   readonly perSeed: number;
 }
 
-/** What one share found: on the plain cluster, and on the varied ones. */
+/** The results of one share: the tally for the plain cluster, and the tally for the clusters with varied terms. */
 export type PatternAnswer = readonly [PatternTally, PatternTally];
 
 /** The part of a worker's global scope that is used here. */
@@ -27,7 +27,7 @@ interface WorkerScope {
 async function checkShare({ index, count, seeds, perSeed }: PatternShare): Promise<PatternAnswer> {
   const plain = await runPatterns(1, false, index, count);
   const varied: PatternTally[] = [];
-  // An odd step, so that each seed's patterns touch all nodes and entries, and a start that no two seeds share.
+  // The step is odd, so that each seed's patterns touch all nodes and entries. Each seed starts at a different pattern.
   const step = Math.floor(4096 / perSeed) | 1;
   for (let seed = 2 + index; seed < 2 + seeds; seed += count) {
     varied.push(await runPatterns(seed, true, (seed * 7) % step, step));

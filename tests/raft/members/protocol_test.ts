@@ -1,4 +1,4 @@
-/** The member protocol: the exact bytes of requests and replies, and the rejection of invalid ones. */
+/** Tests of the member protocol: the exact bytes of requests and replies, and the rejection of invalid messages. */
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { simpleConfiguration } from "../../../raft/core/configuration.ts";
 import type { Entry } from "../../../raft/core/types.ts";
@@ -51,7 +51,7 @@ const entries: readonly Entry[] = [
   { kind: "command", index: 2, term: 2, clusterTimeMs: 9, data: Uint8Array.of(0xca, 0xfe) },
 ];
 
-/** Messages with their encoded arrays, without the checksum; at least one of each kind. */
+/** Sample messages, at least one of each kind, paired with their encoded arrays without the checksum. */
 type Samples<Message extends { readonly kind: string }> = {
   readonly [Kind in Message["kind"]]: readonly (readonly [message: Message & { kind: Kind }, fields: CborValue[]])[];
 };
@@ -109,7 +109,7 @@ const answers: Samples<MemberReply> = {
 
 /** One direction of the protocol: requests or replies. */
 interface Half<Message> {
-  /** For titles. */
+  /** The name used in test titles. */
   readonly name: string;
   readonly samples: readonly (readonly [message: Message, fields: CborValue[]])[];
   /** Returns a frame. */

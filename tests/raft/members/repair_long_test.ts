@@ -1,6 +1,6 @@
 /**
- * Logs with holes are repaired from the nodes that have the missing entries: a sample of `deno task repair-patterns`,
- * and the limits of a repair.
+ * Logs with holes are repaired from the nodes that have the missing entries. These tests run a sample of `deno task
+ * repair-patterns`, and check the limits of a repair.
  *
  * @module
  */
@@ -13,7 +13,7 @@ import { addPatterns, runPatterns } from "./patterns.ts";
 import { MembersWorld } from "./world.ts";
 import { dataDir } from "../../support/simulated_cluster.ts";
 
-Deno.test("an entry with one intact copy among three nodes is recovered; without any, no majority starts", async () => {
+Deno.test("an entry is recovered if one of three nodes has an intact copy, and otherwise no majority starts", async () => {
   const plain = await runPatterns(1, false, 5, 41);
   console.log(`${plain.patterns} patterns, ${plain.repaired} repaired, ${plain.refused} refused`);
   assertEquals(plain.violations, []);
@@ -27,8 +27,8 @@ Deno.test("an entry with one intact copy among three nodes is recovered; without
 });
 
 /**
- * Starts a cluster, appends, stops it, and corrupts the entries that `damage` selects for each node, given its last
- * index.
+ * Starts a cluster, appends entries, and stops the cluster. Then corrupts entries on each node in `damage`. The node's
+ * function receives the last log index and returns the indexes to corrupt.
  */
 async function damagedWorld(
   world: MembersWorld,
@@ -56,7 +56,7 @@ async function damagedWorld(
   return { expected, memberIds };
 }
 
-Deno.test("three nodes with different damaged entries repair each other without a quorum, and report it", async () => {
+Deno.test("three nodes with different damaged entries repair each other without a quorum, and report the repair", async () => {
   const world = new MembersWorld(1);
   await world.simulation.run(async () => {
     const { expected, memberIds } = await damagedWorld(world, {
@@ -106,7 +106,7 @@ Deno.test("a node under repair neither votes nor serves, reports why, and provid
   }, { timeoutMs: 600_000 });
 });
 
-Deno.test("nodes that all lost the same entry refuse to start, name the entry and the nodes asked, and change nothing", async () => {
+Deno.test("nodes that all lost the same entry refuse to start, report the entry and the nodes they asked, and change no files", async () => {
   const world = new MembersWorld(3);
   await world.simulation.run(async () => {
     await damagedWorld(world, { n1: (last) => [last - 1], n2: (last) => [last - 1], n3: (last) => [last - 1] });

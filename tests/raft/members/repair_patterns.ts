@@ -1,7 +1,8 @@
 /**
- * `deno task repair-patterns`: all 4,096 ways in which the twelve copies of four entries on three nodes may be damaged, and a
- * sample of them on 50 clusters with other terms, other entries and lagging nodes. The nodes must recover every entry
- * that has one intact copy; if a committed entry has none, no majority may start. Exits with 1 on any violation.
+ * `deno task repair-patterns` tests all 4,096 ways in which the twelve copies of four entries on three nodes may be
+ * damaged. It also tests a sample of these patterns on 50 clusters with varied terms, varied entries and lagging nodes.
+ * The nodes must recover every entry that has an intact copy. If a committed entry has no intact copy, no majority may
+ * start. Exits with code 1 on any violation.
  *
  * @module
  */

@@ -1,7 +1,7 @@
 /**
- * Lost disks, damaged logs and outdated copies. An empty directory at a member's address replaces that member without
- * an operator, an outdated copy is refused, nothing acknowledged is lost, and nothing is touched when no quorum is
- * left.
+ * Tests of lost disks, damaged logs and outdated copies of a data directory. A node with an empty directory at a
+ * member's address replaces that member without an operator. A node refuses to start from an outdated copy. No
+ * acknowledged write is lost, and no data is modified when no quorum is left.
  *
  * @module
  */
@@ -97,7 +97,7 @@ async function strike(world: MembersWorld, disaster: Disaster, victimLeads: bool
     }
   }
   assertEquals(await world.values("log"), world.names.map(() => expected), what);
-  // The victim counts towards the quorum again: the cluster continues with it and one other node.
+  // The victim counts towards the quorum again, so the cluster continues with only the victim and one other node.
   const other = world.names.find((id) => id !== victim && id !== world.leader()) ?? "";
   world.kill(other);
   expected += await world.append(45, 5);
@@ -111,7 +111,7 @@ Deno.test("an emptied node does not vote for a node that lacks the entries that 
     await world.simulation.run(async () => {
       await world.bootstrap();
       world.kill("n2");
-      // Only n1 and n3 have this.
+      // Only n1 and n3 get the next entries.
       const expected = await world.append(0, 10);
       world.kill("n1");
       world.kill("n3");
@@ -129,7 +129,7 @@ Deno.test("an emptied node does not vote for a node that lacks the entries that 
   }
 });
 
-Deno.test("a node that is emptied at each start leaves at most one extra row, and does not affect the others", async () => {
+Deno.test("a node that is emptied at each start adds at most one learner, and does not affect the other nodes", async () => {
   const world = new MembersWorld(1);
   const random = world.simulation.random.stream("restarts");
   await world.simulation.run(async () => {
@@ -180,7 +180,7 @@ Deno.test("a damaged single-node cluster refuses to start", async () => {
   }, { timeoutMs: 600_000 });
 });
 
-Deno.test("repeated disasters on a minority while a client appends: nothing is lost or duplicated", async () => {
+Deno.test("no append is lost or duplicated when a minority of the nodes repeatedly suffers disk failures", async () => {
   let repairs = 0;
   for (let seed = 1; seed <= 12; seed++) {
     const world = new MembersWorld(seed, seed % 3 === 0 ? 5 : 3);
@@ -211,7 +211,7 @@ Deno.test("repeated disasters on a minority while a client appends: nothing is l
         await (isSpared ? world.start(victim) : disaster(world, victim, backup ?? new Map()));
         await world.simulation.sleep(random.between(0, 500));
         if (random.chance(0.3)) {
-          // Also crash it while it is rejoining.
+          // Also crash the victim while it is rejoining.
           world.kill(victim);
           await world.start(victim);
         }
@@ -225,7 +225,7 @@ Deno.test("repeated disasters on a minority while a client appends: nothing is l
   assert(repairs >= 40, `only ${repairs} repairs`);
 });
 
-Deno.test("an uncertain tail delays a bare majority for only a few election timeouts", async () => {
+Deno.test("with a bare majority running, an uncertain log tail delays the election by only a few election timeouts", async () => {
   const timeoutMs = 100;
   for (let seed = 1; seed <= 5; seed++) {
     const world = new MembersWorld(seed, 3, { tickMs: timeoutMs / 10, electionTimeoutTicks: 10 });

@@ -1,6 +1,6 @@
 /**
- * Several directories named n2: the member, an empty one at its address, one that an operator puts elsewhere, and a
- * clone. Only one of them counts at any time.
+ * Tests with several nodes named n2: the member itself, a new node at the member's address, a new node that an operator
+ * starts at another address, and a clone. Only one of them counts as n2 at any time.
  *
  * @module
  */
@@ -12,7 +12,7 @@ import { dataDir } from "../../support/simulated_cluster.ts";
 const elsewhere = at(7009);
 const spare = "n2 new";
 
-/** Flags of a directory called n2 at another address. */
+/** Returns the flags of a node named n2 that listens at `listen`. */
 function flagsAt(world: MembersWorld, listen: string): Flags {
   return world.flagsWith("n2", { n2: listen });
 }
@@ -43,7 +43,7 @@ Deno.test("a member that returns before it is replaced keeps its place, and the 
   });
 });
 
-Deno.test("a directory that was replaced takes its place again when its replacement is gone", async () => {
+Deno.test("a node that was replaced takes its place again when its replacement is gone", async () => {
   const world = new MembersWorld(1);
   await world.simulation.run(async () => {
     const { former } = await bootstrapWithFollowerN2(world);
@@ -59,7 +59,7 @@ Deno.test("a directory that was replaced takes its place again when its replacem
   });
 });
 
-Deno.test("an empty directory at another address does not take the place of a member that reboots", async () => {
+Deno.test("a new node with the same name at another address does not take the place of a member that reboots", async () => {
   const world = new MembersWorld(1);
   await world.simulation.run(async () => {
     const { leader, former } = await bootstrapWithFollowerN2(world);
@@ -78,8 +78,8 @@ Deno.test("an empty directory at another address does not take the place of a me
 });
 
 for (const isOldUp of [true, false]) {
-  const old = isOldUp ? "runs" : "is down, and an empty one is at its address";
-  Deno.test(`an operator moves n2 to an empty directory while the old one ${old}`, async () => {
+  const old = isOldUp ? "runs" : "is down and a third node is at its address";
+  Deno.test(`an operator can move n2 to a new node while the old node ${old}`, async () => {
     for (let seed = 1; seed <= 5; seed++) {
       const world = new MembersWorld(seed);
       await world.simulation.run(async () => {
@@ -101,7 +101,7 @@ for (const isOldUp of [true, false]) {
           world.kill("n2 third");
           await world.start("n2");
         }
-        // The old directory learns that it was replaced, waits, and keeps its files.
+        // The old node learns that it was replaced, waits, and keeps its files.
         await world.until("the old one to wait", () => world.status("n2")?.state === "waiting");
         assertStringIncludes(world.status("n2")?.waiting ?? "", `has n2 at ${elsewhere}`);
         assertEquals(world.status("n2")?.memberId, former);
@@ -112,7 +112,7 @@ for (const isOldUp of [true, false]) {
   });
 }
 
-Deno.test("a leader whose own address in --peers is wrong is moved to an empty directory", async () => {
+Deno.test("a leader whose own address in --peers is wrong can be moved to a node with an empty directory", async () => {
   const world = new MembersWorld(1);
   await world.simulation.run(async () => {
     await world.bootstrap();

@@ -58,8 +58,8 @@ export class MembersWorld {
   }
 
   /**
-   * Starts a node on its existing disk; resolves when it is running, was refused or has stopped. Flags persist until
-   * changed.
+   * Starts a node on its existing disk. Resolves when the node is running, has refused to start, or has stopped. Later
+   * starts reuse the same flags unless new flags are given.
    */
   async start(machine: string, flags: Flags | undefined = this.#flags.get(machine)): Promise<void> {
     if (flags === undefined) throw new Error(`${machine} has no flags yet`);
@@ -150,7 +150,7 @@ export class MembersWorld {
     return until(what, condition, { clock, timeoutMs, intervalMs: 20, details });
   }
 
-  /** Waits until a node is a voter in a committed configuration with that number of voters. */
+  /** Waits until a node is a voter in a committed configuration that has `voterCount` voters. */
   untilMember(machine: string, voterCount = this.names.length): Promise<void> {
     return this.until(`${machine} to be one of ${voterCount} voters`, () => {
       const status = this.status(machine);
@@ -181,7 +181,7 @@ export class MembersWorld {
     }
   }
 
-  /** Appends `count` words to the key "log", and returns what they have added to it. */
+  /** Appends `count` words to the key "log", and returns the appended text. */
   async append(from: number, count: number): Promise<string> {
     await using clerk = this.clerk();
     let words = "";
