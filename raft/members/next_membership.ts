@@ -219,7 +219,7 @@ export function withVersion(
     ...silent.map((id) => `${nameOf(id)} does not answer: start it, or remove it`),
   ];
   return {
-    refused: `all members must understand version ${version} for that; ${problems.join("; ")}`,
+    refused: `this operation requires all members to support version ${version}; ${problems.join("; ")}`,
     isUnreachable: older.length === 0,
   };
 }
@@ -228,7 +228,7 @@ export function withVersion(
 export function olderText(id: NodeId, version: number, configuration: Configuration): string {
   return `${nameOf(id)} waits: the cluster uses version ${configuration.version}, ` +
     `and this Balsa understands ${version}. ` +
-    "Start the node with a newer one; until then it stores the entries that it receives, but serves nothing";
+    "Start the node with a newer release. Until then it stores the entries that it receives, but serves nothing";
 }
 
 /** Returns the commands that add nodes, given as name and address, to a cluster. */

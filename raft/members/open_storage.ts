@@ -96,7 +96,7 @@ export async function openStorage(options: OpenStorageOptions): Promise<FileStor
   for (const file of damagedSnapshots) {
     tell?.(
       "damageFound",
-      `${file} was damaged, and is kept as damaged-${file}; an older one and the log contained the same data`,
+      `${file} was damaged, and is kept as damaged-${file}. An older snapshot and the log contained the same data`,
     );
   }
   return storage;

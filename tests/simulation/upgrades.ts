@@ -51,7 +51,7 @@ const thinkMs = 500;
 const timeoutMs = 5_000;
 
 /** The error for an operation that some member does not support. */
-const notUnderstood = /all members must understand version|this operation is unknown/;
+const notUnderstood = /requires all members to support version|this operation is unknown/;
 
 /** The client that calls the newest operations. */
 export class NewestCalls {

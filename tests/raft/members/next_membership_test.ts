@@ -295,12 +295,13 @@ Deno.test("the version is raised once all members, including learners, are reach
   };
   assertEquals(after({}), 4);
   assertEquals(after({ versions: { ...versions, "n4#d": 3 }, silent: ["n3#c"] }), {
-    refused: "all members must understand version 4 for that; n4 runs version 3: start it with a newer Balsa; " +
+    refused:
+      "this operation requires all members to support version 4; n4 runs version 3: start it with a newer Balsa; " +
       "n3 does not answer: start it, or remove it",
     isUnreachable: false,
   });
   assertEquals(after({ silent: ["n3#c"] }), {
-    refused: "all members must understand version 4 for that; n3 does not answer: start it, or remove it",
+    refused: "this operation requires all members to support version 4; n3 does not answer: start it, or remove it",
     isUnreachable: true,
   });
 });

@@ -22,7 +22,8 @@ Deno.test("versions: an older node cannot join a cluster with a newer version, e
   await inWorld(3, async (world) => {
     for (const name of world.names) world.versions.set(name, 4);
     await world.bootstrap();
-    const waiting = "waits: the cluster uses version 4, and this Balsa understands 3. Start the node with a newer one";
+    const waiting =
+      "waits: the cluster uses version 4, and this Balsa understands 3. Start the node with a newer release";
     const waitingOf = (name: string): string => world.status(name)?.waiting ?? "";
 
     const [join, listen] = [Object.values(world.peers), at(7004)];

@@ -56,7 +56,7 @@ Deno.test("versions: a new command is rejected until all members support it, whi
     const [refused, done] = [world.refused("v4"), world.client.execute("b")];
     assertEquals(
       await refused,
-      "notDone invalid: the server refused it: all members must understand version 4 for that; n3 runs version 3: start it " +
+      "notDone invalid: the server refused it: this operation requires all members to support version 4; n3 runs version 3: start it " +
         "with a newer Balsa",
     );
     assertEquals(await done, "2");
@@ -103,7 +103,7 @@ Deno.test("versions: a node downgraded below the cluster version stores entries 
       assertEquals(state, "waiting");
       assertEquals(
         waiting,
-        "n2 waits: the cluster uses version 4, and this Balsa understands 3. Start the node with a newer one; until then it " +
+        "n2 waits: the cluster uses version 4, and this Balsa understands 3. Start the node with a newer release. Until then it " +
           "stores the entries that it receives, but serves nothing",
       );
       assertEquals(world.cluster.machines.get("n2")?.words.includes("v4"), false);
