@@ -6,7 +6,7 @@
  *
  *     client -> leader      requests: u32 length of what follows (124), u32 id, 120 bytes of content; pipelined
  *     leader -> followers   the same bytes
- *     follower -> leader    u32: the total number of frames durable on the follower
+ *     follower -> leader    u32: the total number of frames that the follower has fsynced
  *     leader -> client      replies: u32 length of what follows (4), u32 id; one for each request
  *
  * Numbers are big-endian. Each frame is handled individually, as in any real protocol: the leader reads its length,
@@ -132,7 +132,7 @@ async function runLeader(port: number, path: string, followerPorts: readonly num
   for await (const connection of Deno.listen({ hostname: "127.0.0.1", port })) {
     const sender = new Sender(connection);
     void readFrames(connection, requestBytes, (batch) => {
-      // Set on the first request, because some connections only probe whether the port is open.
+      // Remember the client only on its first request, because some connections only probe whether the port is open.
       client = sender;
       const view = new DataView(batch.buffer);
       for (let offset = 0; offset < batch.length; offset += requestBytes) {

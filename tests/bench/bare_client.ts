@@ -1,5 +1,5 @@
 /**
- * The processes of the bare replicated append, and its client.
+ * Starts the processes of the bare replicated append (the baseline without Raft), and acts as their client.
  *
  * @module
  */
@@ -8,7 +8,7 @@ import { until } from "../support/until.ts";
 import { replyBytes, requestBytes } from "./bare_append.ts";
 import type { Operation } from "./measure.ts";
 
-/** A running bare append. */
+/** A running instance of the bare replicated append. */
 export class BareAppend implements AsyncDisposable {
   readonly #processes: readonly Deno.ChildProcess[];
   readonly #directory: string;
@@ -43,7 +43,7 @@ export class BareAppend implements AsyncDisposable {
     return new BareAppend(processes, directory, connection);
   }
 
-  /** Process ids, the leader's first. */
+  /** The process ids, starting with the leader. */
   get pids(): readonly number[] {
     return this.#processes.map(({ pid }) => pid).reverse();
   }

@@ -1,7 +1,7 @@
 /**
  * Measures Deno's own overhead per call: `bare_echo.ts [CONNECTIONS] [SECONDS]`. Each connection sends a 136-byte
- * request and waits for the 17-byte reply before it sends the next, like a Clerk that puts. Neither side does any other
- * work. Linux only.
+ * request and waits for the 17-byte reply before it sends the next request, like a Clerk that makes put calls. Neither
+ * side does any other work. Linux only.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * The baseline for an idle node: a leader sends heartbeats to two followers, which reply, without Raft. Each is a
- * process: `leader PORT PORT`, `follower PORT`.
+ * The baseline for an idle node, without Raft: a leader sends heartbeats to two followers, and they reply. Each of the
+ * three is a process, started with the arguments `leader PORT PORT` or `follower PORT`.
  *
  * @module
  */

@@ -16,7 +16,8 @@ const root = new URL("../..", import.meta.url);
 Deno.test("bench: a tiny run prints tables, and writes JSON and a self-contained page", async () => {
   const directory = await Deno.makeTempDir({ prefix: "balsa-bench-" });
   try {
-    // One part with a chart and one without. Running all parts would take a minute, and they report their own failures.
+    // Run one part that has a chart and one that does not. Running all parts would take a minute, and each part reports
+    // its own failures.
     const tiny = ["--only=log-length,start", "--puts=500", "--entries=500"];
     const files = [`--json=${directory}/bench.json`, `--html=${directory}/bench.html`];
     const { code, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
@@ -66,7 +67,7 @@ Deno.test("bench: names that look like markup are escaped", () => {
   assertEquals(tableText(table), "a < b\n<x>          n\n&    1,234,568\n");
 });
 
-Deno.test("bench: a peer's missing packages are listed", async () => {
+Deno.test("bench: missingPackages lists the packages whose command or file is missing", async () => {
   const packages = {
     "coreutils": "ls",
     "no-command": "balsa-no-such-command",
@@ -77,8 +78,8 @@ Deno.test("bench: a peer's missing packages are listed", async () => {
 });
 
 /**
- * Starts Deno with its own temporary directory, and signals it once two processes refer to that directory. Returns the
- * files left behind.
+ * Starts Deno with its own temporary directory, and sends it `signal` once two processes refer to that directory.
+ * Returns the files left behind.
  */
 async function interrupt(signal: Deno.Signal, args: readonly string[]): Promise<readonly string[]> {
   const directory = await Deno.makeTempDir({ prefix: "balsa-interrupted-" });
@@ -108,7 +109,7 @@ Deno.test({
 });
 
 Deno.test({
-  name: "bench: a peer's processes exit with their parent",
+  name: "bench: the processes of a compared system exit when their parent is killed",
   ignore,
   async fn() {
     const program = `

@@ -5,7 +5,7 @@
  * - the time from process start to the first linearizable read after a restart: 5 s;
  * - peak resident memory: 1 GiB;
  * - the size of the data directory while keys are overwritten continuously: three snapshots and 256 MiB of log
- *   (`raft/node/snapshots.ts` guarantees less: one and a half times the log limit, plus two segments).
+ *   (`raft/node/snapshots.ts` guarantees a tighter bound on the log: 1.5 times the log limit, plus two segments).
  *
  * It also prints the throughput of those overwrites and their maximum latency.
  *
@@ -25,12 +25,15 @@ import { nodeFlags } from "../../shell/process/node_settings.ts";
 const maxPauseMs = 50;
 const maxRestartMs = 5_000;
 const maxResidentBytes = 1024 ** 3;
-/** Two retained snapshots and one being written. */
+/** The number of snapshots that may be on disk: two that are retained and one that is being written. */
 const maxSnapshots = 3;
-/** Covers the entries that arrive while a snapshot is written, and several times the `maxRaftState` of 32 MiB. */
+/**
+ * The maximum size of the log. It allows for several times the `maxRaftState` of 32 MiB, plus the entries that arrive
+ * while a snapshot is written.
+ */
 const maxLogBytes = 256 * 1024 ** 2;
 
-/** Writes in flight while keys are loaded. */
+/** The number of writes in flight while the keys are loaded. */
 const inFlight = 1_000;
 
 /** The write rate while pauses are measured. */
@@ -40,7 +43,7 @@ interface Metrics {
   readonly [name: string]: number;
 }
 
-/** A query to the node's process, sent as one line. The process replies with metrics. */
+/** A query that is sent to the node's process as one line. The process replies with metrics. */
 type Query = "snapshotStarted" | "snapshotFinished" | "quiet" | "peaks";
 
 /** Measures event loop delay until `isDone` returns true. Resolves to the longest delay in milliseconds. */

@@ -15,7 +15,7 @@ export interface KeyMemory {
   readonly overheadBytes: number;
 }
 
-/** Returns a flat string, like one decoded from the wire. A concatenated string may be a rope in V8. */
+/** Returns a flat string, like a string decoded from the wire. V8 may store a concatenated string as a rope. */
 function flat(text: string): string {
   return new TextDecoder().decode(new TextEncoder().encode(text));
 }

@@ -10,7 +10,7 @@ import { measure, type Measurement, type Operation } from "./measure.ts";
 /** The value that most puts write. */
 export const value = "v".repeat(100);
 
-/** A cluster of processes that has elected a leader, and a Clerk connected to it. */
+/** A cluster of processes that has elected a leader, and a Clerk connected to that cluster. */
 export class LoadedCluster implements AsyncDisposable {
   readonly nodes: ProcessCluster;
   readonly clerk: Clerk;
@@ -45,7 +45,10 @@ export class LoadedCluster implements AsyncDisposable {
     return this.nodes.ids.map((id) => this.nodes.pid(id));
   }
 
-  /** User and system time of the nodes and this process so far, in milliseconds; NaN except on Linux. */
+  /**
+   * Returns the user and system time that the nodes and this process have used, in milliseconds. Returns NaN except on
+   * Linux.
+   */
   cpuMs(): number {
     return cpuMsOf([...this.pids, Deno.pid]);
   }
@@ -66,8 +69,8 @@ export class Clerks implements AsyncDisposable {
   }
 
   /**
-   * Returns an operation that puts to `keys` keys from `count` clients, both in round-robin order. Earlier clients are
-   * reused.
+   * Returns an operation that puts to `keys` keys from `count` clients. Keys and clients are both used in round-robin
+   * order. Clients from earlier calls are reused.
    */
   async puts(count: number, keys: number): Promise<Operation> {
     const clerks = this.#clerks;
@@ -113,7 +116,7 @@ export function runCount(concurrency: number, count: number, operation: Operatio
 
 /** The result of {@link measureCost}. */
 export interface Cost extends Measurement {
-  /** CPU time per call, in microseconds; NaN except on Linux. */
+  /** CPU time per call in microseconds. This is NaN except on Linux. */
   readonly cpuMicroseconds: number;
 }
 
@@ -133,14 +136,15 @@ export async function measureCost(
   return { ...measurement, cpuMicroseconds: 1000 * (cpuMsOf(pids) - beforeMs) / calls };
 }
 
-/** User and system time of processes so far, in milliseconds; NaN except on Linux. */
+/** Returns the user and system time that the processes have used, in milliseconds. Returns NaN except on Linux. */
 export function cpuMsOf(pids: readonly number[]): number {
   return pids.reduce((sum, pid) => sum + cpuMsOfOne(pid), 0);
 }
 
 function cpuMsOfOne(pid: number): number {
   try {
-    // The name in parentheses may contain anything. utime and stime are the 12th and 13th fields after it, in ticks of 10 ms.
+    // The process name in parentheses may contain any character. utime and stime are the 12th and 13th fields after the
+    // name, and they count ticks of 10 ms.
     const fields = Deno.readTextFileSync(`/proc/${pid}/stat`).split(") ").at(-1)?.split(" ") ?? [];
     return 10 * (Number(fields[11]) + Number(fields[12]));
   } catch {
@@ -148,7 +152,7 @@ function cpuMsOfOne(pid: number): number {
   }
 }
 
-/** Resident memory of a process in bytes; NaN except on Linux. */
+/** Returns the resident memory of a process in bytes. Returns NaN except on Linux. */
 export function residentBytes(pid: number): number {
   try {
     const line = /VmRSS:\s+(\d+) kB/.exec(Deno.readTextFileSync(`/proc/${pid}/status`));

@@ -48,8 +48,8 @@ const parts = Object.keys(sections).join(", ");
 async function useTempDirectory(): Promise<void> {
   const directory = await Deno.makeTempDir({ prefix: "balsa-bench-" });
   Deno.env.set("TMPDIR", directory);
-  // The helper's stdin closes when this process exits. It then waits for the nodes, because one that is still starting
-  // would recreate its directory.
+  // The helper's stdin closes when this process exits. The helper then waits for the nodes to exit, because a node that
+  // is still starting would recreate its directory.
   const script =
     `trap "" HUP INT TERM; cat; while left=$(pgrep -f "$0"); [ "\${left:-$$}" != $$ ]; do sleep 0.1; done; rm -rf "$0"`;
   new Deno.Command("sh", { args: ["-c", script, directory], stdin: "piped", stdout: "null" }).spawn().unref();

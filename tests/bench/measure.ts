@@ -18,10 +18,10 @@ export interface Measurement {
   readonly maxMs: number;
 }
 
-/** Starts one call; `done` must be called exactly once when it has finished. */
+/** Starts one call, and must call `done` exactly once when the call has finished. */
 export type Operation = (done: () => void) => void;
 
-/** Keeps `concurrency` calls in flight for `seconds`, after a tenth of that as a warm-up. */
+/** Keeps `concurrency` calls in flight for `seconds`, after a warm-up that lasts a tenth as long. */
 export async function measure(concurrency: number, seconds: number, operation: Operation): Promise<Measurement> {
   await runFor(concurrency, seconds / 10, operation);
   const startMs = performance.now();

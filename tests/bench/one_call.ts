@@ -3,7 +3,7 @@
  * traces the system calls of all four processes on one clock, so they need no instrumentation. Requires Linux on
  * x86-64, `perf` and root.
  *
- * The hops follow the follower that acknowledges first, and add up to the total latency.
+ * The hops are traced through the follower that acknowledges first. Their durations add up to the total latency.
  *
  * @module
  */
@@ -22,7 +22,7 @@ interface Processes {
   readonly followers: readonly number[];
 }
 
-/** A system call; times in microseconds. */
+/** A system call. Its times are in microseconds. */
 interface SystemCall {
   readonly pid: number;
   readonly number: number;
@@ -31,8 +31,9 @@ interface SystemCall {
 }
 
 /**
- * The length of the warm-up, as a multiple of the measurement. The warm-up also makes one call at a time: right after 2
- * s with 64 calls in flight, a single put took 0.9 ms instead of 0.66 ms.
+ * The length of the warm-up, as a multiple of the measurement time. Like the measurement, the warm-up makes one call at
+ * a time. A concurrent warm-up skews the result: right after two seconds with 64 calls in flight, a single put took 0.9
+ * ms instead of 0.66 ms.
  */
 const warmUps = 3;
 
@@ -87,8 +88,8 @@ function systemCalls(text: string): SystemCall[] {
 }
 
 /**
- * Returns the duration of each hop of the call that starts at `from`; the next call starts at `to`. Returns null if a
- * hop is missing.
+ * Returns the duration of each hop of one call. The call starts at time `from`, and the next call starts at time `to`.
+ * Returns null if a hop is missing.
  */
 function hopsOf(calls: readonly SystemCall[], from: number, to: number, processes: Processes): number[] | null {
   const { leader, followers } = processes;

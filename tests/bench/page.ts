@@ -1,5 +1,6 @@
 /**
- * The results of a benchmark as one self-contained HTML page: charts as inline SVG, no script, nothing from the network.
+ * Renders the results of a benchmark as one self-contained HTML page. The charts are inline SVG. The page has no
+ * scripts and loads nothing from the network.
  *
  * @module
  */

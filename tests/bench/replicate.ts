@@ -1,7 +1,8 @@
 /**
  * Compares the throughput of `replicate()` across versions of Balsa: `replicate.ts SECONDS ROUNDS NAME=CHECKOUT …`.
  * Each version runs a cluster of three processes. The clusters take turns, so the ratios are valid even on a busy
- * machine. It also prints the CPU time per call, on the busiest node and on all three. Linux only.
+ * machine. The program also prints the CPU time per call, for the busiest node and for all three nodes together. Linux
+ * only.
  *
  * @module
  */

@@ -7,11 +7,11 @@
 /** A table of results. */
 export interface Table {
   readonly title: string;
-  /** Conditions and caveats of the measurement; may be empty. */
+  /** The conditions and caveats of the measurement. May be empty. */
   readonly note: string;
   /** Column headings, including units. */
   readonly columns: readonly string[];
-  /** A cell for each column. */
+  /** The rows, each with one cell per column. */
   readonly rows: readonly (readonly (string | number)[])[];
 }
 
@@ -22,7 +22,7 @@ export interface Chart {
   readonly xLabel: string;
   /** The label of the y axis, with its unit. */
   readonly yLabel: string;
-  /** The points of each line are positive and ordered by x. */
+  /** The lines of the chart. The points of each line have positive coordinates and are ordered by x. */
   readonly lines: readonly { readonly name: string; readonly points: readonly (readonly [x: number, y: number])[] }[];
 }
 

@@ -11,7 +11,7 @@ import { LocalCluster, LocalShards } from "../../shell/process/local_cluster.ts"
 import { cpuMsOf } from "./load.ts";
 import { waitMs } from "./shards_load.ts";
 
-/** Calls in flight per group: enough to fill a batch. */
+/** The number of calls in flight per group. This is enough to fill a batch. */
 const inFlightPerGroup = 256;
 const keys = 1_000;
 const value = "x".repeat(100);

@@ -17,11 +17,11 @@ export interface Sizes {
   readonly keys: number;
   /** The maximum number of concurrent Clerks. */
   readonly clerks: number;
-  /** Appends to one key, of ten bytes each; at most 100,000. */
+  /** The number of ten-byte appends to one key. The maximum is 100,000. */
   readonly appends: number;
-  /** The cluster sizes to compare; the first is the baseline. */
+  /** The cluster sizes to compare. The first size is the baseline. */
   readonly members: readonly number[];
-  /** Mebibytes that a follower has missed. */
+  /** The amount of data written while a follower is down, in mebibytes. */
   readonly missedMebibytes: number;
   /** Mebibytes of input for the MapReduce word count and for the large reduce task. */
   readonly textMebibytes: number;
@@ -43,7 +43,7 @@ export const defaultSizes: Sizes = {
   trials: 30,
 };
 
-/** Sizes for a run of under a minute: a smoke test with rough results. */
+/** The sizes for a smoke test, which takes under a minute and gives rough results. */
 export const quickSizes: Sizes = {
   seconds: 0.5,
   puts: 20_000,
@@ -57,16 +57,16 @@ export const quickSizes: Sizes = {
   trials: 2,
 };
 
-/** For a comparison with peers: about two minutes per trial. */
+/** The sizes for a comparison with other systems. A trial takes about two minutes. */
 export const againstSizes: Sizes = { ...defaultSizes, seconds: 2, trials: 3 };
 
 /** The systems that Balsa can be compared with. */
 export const peerNames = ["canonical", "hashicorp", "etcd", "redis"] as const;
 
-/** The name of a peer. */
+/** The name of a system that Balsa can be compared with. */
 export type PeerName = typeof peerNames[number];
 
-/** How to call the benchmark. */
+/** The usage message of the benchmark. */
 export const usage = `deno task bench [--quick] [--only PART,PART…] [--json FILE] [--html FILE]
                 [--seconds N] [--puts N] [--entries N] [--keys N] [--clerks N] [--appends N] [--members 3,5,7]
                 [--missed-mebibytes N] [--text-mebibytes N] [--trials N]
@@ -76,9 +76,9 @@ Peers: ${peerNames.join(", ")}; all`;
 /** The parsed command line. */
 export interface BenchArguments {
   readonly sizes: Sizes;
-  /** The parts to run; empty for all. */
+  /** The parts to run. An empty list selects all parts. */
   readonly only: readonly string[];
-  /** The peers to compare with instead of running the parts; null for no comparison. */
+  /** The systems to compare with instead of running the parts, or null for no comparison. */
   readonly against: readonly PeerName[] | null;
   /** The output files for the results and the page. */
   readonly json: string | undefined;

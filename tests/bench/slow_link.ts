@@ -8,7 +8,7 @@
 export interface LinkProfile {
   /** One-way latency, in milliseconds. */
   readonly delayMs: number;
-  /** Bandwidth. */
+  /** The bandwidth in bytes per second. */
   readonly bytesPerSecond: number;
 }
 

@@ -1,4 +1,7 @@
-/** Access tokens on a cluster of processes with TLS, created and used through the operator's commands. */
+/**
+ * Tests access tokens on a cluster of processes with TLS. The tokens are created and used through the operator's
+ * commands.
+ */
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { Clerk, ClerkError, realPlatform, TokensClient } from "../../mod.ts";
 import { runProgram } from "../../shell/program.ts";
@@ -9,7 +12,7 @@ import { ProcessCluster } from "../support/process_cluster.ts";
 const certificates = await TestCertificates.make();
 const tls = certificates.of("client");
 
-Deno.test("access: over TLS a token without the required right gets a specific error, before and after a restart", async () => {
+Deno.test("access: over TLS, a call whose token lacks the required right gets a specific error, before and after a restart", async () => {
   await using nodes = ProcessCluster.start({ tls: certificates.of("node") });
   const balsa = async (token: string, ...words: string[]): Promise<{ code: number; result: string; note: string }> => {
     const output = new RecordedOutput();

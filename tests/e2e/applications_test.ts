@@ -11,9 +11,9 @@ const examples = new URL("../../examples/", import.meta.url);
 
 /** An example application that is running in a temporary directory. */
 class Application implements AsyncDisposable {
-  /** The URLs of its web servers, without a trailing slash. */
+  /** The URLs of the application's web servers, without a trailing slash. */
   readonly hosts: readonly string[];
-  /** Its output so far. */
+  /** The application's output so far. */
   text = "";
   readonly #folder: string;
   readonly #process: Deno.ChildProcess;
@@ -34,7 +34,7 @@ class Application implements AsyncDisposable {
     }));
   }
 
-  /** Starts the example with no change except that it uses free ports. */
+  /** Starts the example, changed only so that it listens on unused ports. */
   static async start(name: string): Promise<Application> {
     const folder = await Deno.makeTempDir({ prefix: `balsa-${name}-` });
     const ports = freePorts(6);
@@ -162,7 +162,7 @@ Deno.test("example chat: a message reaches the pages of all servers, even after 
   await events.next().catch(() => {});
 });
 
-Deno.test("example flags: a flag toggled on one server reaches the pages of the others, even after a node has died", async () => {
+Deno.test("example flags: a flag toggled on one server reaches the pages of the other servers, even after a node has died", async () => {
   await using application = await Application.start("flags");
   const [first = "", second = "", third = ""] = application.hosts;
   const abort = new AbortController();

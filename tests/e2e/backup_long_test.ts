@@ -1,5 +1,5 @@
 /**
- * Backups through the operator's commands: saving under load, restoring on other machines, and error cases.
+ * Tests backups through the operator's commands: saving under load, restoring on other machines, and error cases.
  *
  * @module
  */
@@ -95,7 +95,7 @@ Deno.test("backups: accidentally deleted keys are imported back into the running
   assertMatch(none.err, /backup has 0 keys that begin with "nobody\/"$/);
 });
 
-Deno.test("backups: an invalid or corrupt file changes nothing, and the error gives the next step", async () => {
+Deno.test("backups: commands reject an invalid or corrupt file without changing anything, and the error says what to do next", async () => {
   await using machines = new Machines("n1");
   machines.start("n1");
   await machines.put("key", "value".repeat(1000), "n1");
@@ -134,7 +134,7 @@ Deno.test("backups: an invalid or corrupt file changes nothing, and the error gi
   assertEquals(await Deno.readFile(file), bytes, "a failed save leaves the existing backup intact");
 });
 
-Deno.test("backups: the state of a replicate() application is restored too", async () => {
+Deno.test("backups: the state of a replicate() application can be saved and restored", async () => {
   const directory = await Deno.makeTempDir({ prefix: "balsa-backup-" });
   const [port] = freePorts(1);
   const listen = `127.0.0.1:${port}`;

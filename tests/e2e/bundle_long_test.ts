@@ -3,7 +3,7 @@ import { assertEquals } from "@std/assert";
 import manifest from "../../deno.json" with { type: "json" };
 import { freePorts } from "../support/free_ports.ts";
 
-Deno.test("deno task bundle: the single file starts a cluster, serves its shell and runs a job", async () => {
+Deno.test("deno task bundle: the bundled file can start a cluster, open the shell and run a MapReduce job", async () => {
   const directory = await Deno.makeTempDir({ prefix: "balsa-bundle " });
   try {
     const bundle = manifest.tasks.bundle.replace("balsa.js", '"$OUTPUT"');

@@ -1,5 +1,5 @@
 /**
- * `balsa connect` end to end: the program of docs/deno_kv.md, and invalid command lines.
+ * Tests `balsa connect` end to end, with the program in docs/deno_kv.md and with invalid command lines.
  *
  * @module
  */
@@ -55,7 +55,7 @@ Deno.test("a Deno KV web app serves and counts each visit exactly once while lea
   }
 });
 
-Deno.test("sixteen programs run sum mutations through Deno.openKv while leaders are killed: each is applied exactly once", async () => {
+Deno.test("sum mutations from sixteen Deno.openKv programs are each applied exactly once while leaders are killed", async () => {
   const { acknowledged, found } = await countSums(3);
   assertEquals({ ...acknowledged, conflicts: 0 }, { ...found, conflicts: 0, denied: 0, errors: [] });
   assert(found.sums > 16, `${found.sums} sums`);

@@ -1,5 +1,6 @@
 /**
- * Real processes whose disks are lost, corrupted or rolled back while clients write. No acknowledged write may be lost.
+ * Tests real processes whose disks are lost, corrupted or rolled back while clients write. Every acknowledged write
+ * must survive.
  *
  * @module
  */
@@ -85,7 +86,7 @@ Deno.test("a node whose directory is deleted under load rejoins as a voter with 
     const [own, all] = [await nodes.status(victim), await nodes.status(leader)];
     return own !== null && all !== null && own.lastApplied > 0 && all.lastApplied - own.lastApplied < 1000;
   });
-  // Once the node votes, kill the other follower: progress then depends on this node's acknowledgements.
+  // Once the node is a voter, kill the other follower, so that progress depends on this node's acknowledgements.
   await until(`${victim} to vote`, async () => {
     const members = await cluster.nodes.members();
     return members.length === 3 && members.every(({ role }) => role === "voter");
@@ -113,7 +114,7 @@ Deno.test("a node whose log has a flipped bit is repaired from its peers and kee
   await cluster.check();
 });
 
-Deno.test("a node whose disk loses synced writes stops, and rejoins with an empty directory", async () => {
+Deno.test("a node whose disk loses synced writes stops, and can rejoin with an empty data directory", async () => {
   await using cluster = await LoadedCluster.start();
   const { nodes } = cluster;
   const leader = await nodes.leader();
@@ -128,7 +129,7 @@ Deno.test("a node whose disk loses synced writes stops, and rejoins with an empt
   const reached = (await nodes.status(leader))?.commitIndex ?? Infinity;
   await until(`${victim} to catch up`, async () => ((await nodes.status(victim))?.lastApplied ?? 0) >= reached);
   await nodes.kill(victim);
-  // Roll the same files back to older contents. The node cannot detect that locally; only the leader can.
+  // Roll the same files back to older contents. Only the leader can detect the rollback. The node itself cannot.
   for (const name of await names(directory)) {
     const bytes = files.get(name);
     if (bytes === undefined) await Deno.remove(`${directory}/${name}`);

@@ -7,7 +7,7 @@ import { assert, assertEquals, assertMatch } from "@std/assert";
 import { nodeCommandLine, toArguments } from "../../shell/process/node_settings.ts";
 import { ProcessCluster } from "../support/process_cluster.ts";
 
-Deno.test("a process whose state diverges exits within 1,000 entries and logs why; the others continue", async () => {
+Deno.test("a process whose state diverges exits within 1,000 entries and logs why, while the other nodes keep serving", async () => {
   const script = new URL("./diverging_node.ts", import.meta.url).href;
   await using nodes = ProcessCluster.start({
     commandLine: (settings) =>

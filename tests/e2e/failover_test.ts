@@ -11,7 +11,10 @@ function mark(clerk: number, serial: number): string {
   return `[${clerk}.${serial}]`;
 }
 
-/** Asserts that `value` consists of exactly the acknowledged marks, each once and in its clerk's order. */
+/**
+ * Asserts that `value` consists of exactly the acknowledged marks. Each mark must appear once, in the order in which
+ * its clerk appended it.
+ */
 function assertExactlyOnce(value: string, acknowledged: readonly number[]): void {
   const marks = value.match(/\[\d+\.\d+\]/g) ?? [];
   assertEquals(marks.join(""), value, "the value consists of whole appends");
@@ -21,7 +24,7 @@ function assertExactlyOnce(value: string, acknowledged: readonly number[]): void
   }
 }
 
-Deno.test("killing the leader during 2,000 appends from 8 Clerks: service resumes within 2 s, and each append is applied once, in order", async () => {
+Deno.test("if the leader is killed during 2,000 appends from 8 Clerks, service resumes within 2 s, and each append is applied once, in order", async () => {
   await using nodes = ProcessCluster.start();
   const leader = await nodes.leader();
   const acknowledged = new Array<number>(clerkCount).fill(0);
@@ -87,7 +90,7 @@ Deno.test("a follower that was down during log compaction catches up through Ins
   const away = nodes.ids.find((id) => id !== leader) ?? "";
   await nodes.kill(away);
   await using clerk = nodes.client();
-  // Write more than maxRaftState (32 MiB), so that the others compact the entries that the follower lacks.
+  // Write more than maxRaftState (32 MiB), so that the other nodes compact the entries that the follower lacks.
   const value = "x".repeat(1_000_000);
   for (let serial = 0; serial < 50; serial++) await clerk.put(`big${serial}`, value);
   await clerk.put("small", "after");

@@ -2,14 +2,14 @@
  * Pastes each guide, block by block and in order, into a shell in a fresh clone. A block may depend only on earlier
  * blocks and on the clone.
  *
- * - The line before a program gives its file name in backticks. If no later block runs the program, it is run
+ * - The line before a program gives its file name in backticks. If no later block runs the program, the test runs it
  *   immediately.
- * - A line that ends with "# in another terminal" or `&` runs in the background. The next block waits for the ports on
- *   that line.
- * - In a `console` block, lines after `$` are commands, and lines after `balsa>` are input to the preceding command.
- *   All other lines must appear in the output, ignoring numbers and spacing. Lines with an address, a time or "…" may
- *   differ.
- * - A block marked `elsewhere` is skipped, because it needs several machines or would modify this one.
+ * - A line that ends with "# in another terminal" or `&` runs in the background. The next block waits until the ports
+ *   on that line accept connections.
+ * - In a `console` block, a line that starts with `$` is a command, and a line that starts with `balsa>` is input to
+ *   the preceding command. All other lines must appear in the output, ignoring numbers and spacing. Lines with an
+ *   address, a time or "…" may differ.
+ * - A block marked `elsewhere` is skipped, because it needs several machines or would modify this machine.
  *
  * @module
  */
@@ -35,7 +35,7 @@ function blocksOf(guide: string): Block[] {
     }));
 }
 
-/** Replaces each port in a guide with a free one. */
+/** Replaces each port in a guide with an unused port. */
 function withFreePorts(guide: string): string {
   const ports = new Map<string, number>();
   const pattern = /(?<![\d.])(?:70|80|45)\d\d(?!\d)/g;
@@ -85,7 +85,7 @@ async function run(command: string, args: readonly string[], cwd: string): Promi
   return { code, text: new TextDecoder().decode(stdout) + new TextDecoder().decode(stderr) };
 }
 
-/** Creates a clone with the guides' `balsa` command in its `bin` directory. */
+/** Clones the repository, and puts the `balsa` command that the guides use in the clone's `bin` directory. */
 async function makeClone(): Promise<string> {
   const clone = await Deno.makeTempDir({ prefix: "balsa-guide-" });
   const copied = await run("sh", ["-c", `git ls-files -z | xargs -0 cp --parents -t '${clone}'`], root);
@@ -153,5 +153,5 @@ const guides = [
   "install",
 ];
 for (const guide of guides) {
-  Deno.test(`docs/${guide}.md can be pasted, block by block`, () => paste(`docs/${guide}.md`));
+  Deno.test(`docs/${guide}.md works when pasted into a shell, block by block`, () => paste(`docs/${guide}.md`));
 }

@@ -18,7 +18,7 @@ async function run(directory: string, args: readonly string[]): Promise<string> 
   return new TextDecoder().decode(stdout);
 }
 
-Deno.test("mod.ts runs a node and a Clerk from an http URL in an empty folder, and loads nothing else", async () => {
+Deno.test("a program in an empty folder can import mod.ts from an http URL and run a node and a Clerk, without other dependencies", async () => {
   await using server = serveSources();
   const host = `127.0.0.1:${server.addr.port}`;
   const directory = await Deno.makeTempDir({ prefix: "balsa-import-" });

@@ -1,6 +1,6 @@
 /**
- * Tests each common way to install Balsa, in an empty directory outside the checkout: the README's first example must
- * run, and an ill-typed call must fail to compile.
+ * Tests each common way to install Balsa, in an empty directory outside the checkout. After each installation, the
+ * README's first example must run, and a call with a type error must fail to compile.
  *
  * @module
  */
@@ -75,14 +75,14 @@ async function assertWorks(folder: Folder, from = "@balsa/balsa", program = "app
   assert(code !== 0 && text.includes("TS2345"), text);
 }
 
-/** Asserts that `command start` opens a working shell on three nodes. */
+/** Asserts that running `command` with the argument `start` opens a working shell on three nodes. */
 async function assertCommandWorks(folder: Folder, command: string): Promise<void> {
   const [port] = freePorts(3);
   const text = await folder.do(`${command} start --port ${port}`, "put color blue\nget color\n");
   assertMatch(text, /^blue$/m);
 }
 
-Deno.test("installation: deno add, and deno install --global, from JSR", async () => {
+Deno.test("installation: deno add and deno install --global work with the JSR package", async () => {
   await using registry = await serveJsr();
   const cache = await Deno.makeTempDir({ prefix: "balsa-cache-" });
   await using folder = await Folder.create({ JSR_URL: `http://127.0.0.1:${registry.addr.port}/`, DENO_DIR: cache });
@@ -101,13 +101,13 @@ Deno.test("installation: deno add, and deno install --global, from JSR", async (
   }
 });
 
-Deno.test("installation: an import map that points to a checkout", async () => {
+Deno.test("installation: Balsa works through an import map that points to a checkout", async () => {
   await using folder = await Folder.create();
   await folder.write("app/deno.json", JSON.stringify({ imports: { "@balsa/balsa": new URL("mod.ts", root).href } }));
   await assertWorks(folder);
 });
 
-Deno.test("installation: a checkout as a member of a workspace", async () => {
+Deno.test("installation: a checkout works as a member of a workspace", async () => {
   await using folder = await Folder.create();
   await folder.do(`git clone --quiet 'file://${root.pathname}' balsa`);
   await folder.write("deno.json", JSON.stringify({ workspace: ["./balsa", "./app"] }));
@@ -115,14 +115,14 @@ Deno.test("installation: a checkout as a member of a workspace", async () => {
   await assertWorks(folder);
 });
 
-Deno.test("installation: npm install of a git repository", async () => {
+Deno.test("installation: npm install works with the git repository", async () => {
   await using folder = await Folder.create();
   await folder.write("app/package.json", "{}");
   await folder.do(`cd app && npm install --no-audit --no-fund 'git+file://${root.pathname.replace(/\/$/, "")}'`);
   await assertWorks(folder);
 });
 
-Deno.test("installation: the artifacts of a release", async (test) => {
+Deno.test("installation: each artifact of a release can be installed and used", async (test) => {
   await using folder = await Folder.create();
   const release = `${folder.path}/release`;
   await buildRelease(release);

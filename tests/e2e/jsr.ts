@@ -48,7 +48,7 @@ async function describeVersion(folder: URL): Promise<unknown> {
   return { manifest, exports: typeof exports === "string" ? { ".": exports } : exports };
 }
 
-/** Serves the registry on loopback. Set `JSR_URL` to its address to make Deno use it. */
+/** Serves the registry on loopback. To make Deno use the registry, set `JSR_URL` to its address. */
 export async function serveJsr(): Promise<Deno.HttpServer<Deno.NetAddr>> {
   const packages = await findPackages();
   const [port = 0] = freePorts(1);

@@ -9,7 +9,7 @@ import { until } from "../support/until.ts";
 /** Long enough for a signal to arrive before the lease expires. */
 const leaseMs = 4_000;
 
-/** Delays balsa before it installs a signal handler, as a busy machine might. */
+/** A preload script that delays balsa before it installs a signal handler, as a busy machine might. */
 const slowToListen = `
 const listen = Deno.addSignalListener;
 Deno.addSignalListener = (...args) => {
@@ -37,7 +37,10 @@ class Job implements AsyncDisposable {
     return [...balsa, "lock", "job", "--lease", `${leaseMs}`, ...this.machines.serversFlag("n1"), "--"];
   }
 
-  /** Runs a shell command under the lock. Waits until the command has written process ids to `$0`, and returns them. */
+  /**
+   * Runs a shell command under the lock. Waits until the command has written process ids to the file `$0`, and returns
+   * those ids.
+   */
   async run(
     line: string,
     env: Readonly<Record<string, string>> = {},
@@ -64,7 +67,7 @@ class Job implements AsyncDisposable {
       word,
     ) => `'${word.replaceAll("'", "'\\''")}'`);
     const process = new Deno.Command("script", {
-      // Without `exec`, some shells outlive their last command and exit with 130 themselves after Ctrl-C.
+      // Without `exec`, some shells keep running after their last command, and then exit with code 130 after Ctrl-C.
       args: ["-qfec", `exec ${words.join(" ")}`, "/dev/null"],
       stdin: "piped",
       stdout: "piped",
@@ -82,7 +85,7 @@ class Job implements AsyncDisposable {
     return `${shown}exit code ${(await process.status).code}`;
   }
 
-  /** Acquires the lock, and asserts that none of these processes is running by then. */
+  /** Acquires the lock as the next holder, and asserts that none of the processes in `work` is still running. */
   async next(work: readonly number[]): Promise<void> {
     await using clerk = this.machines.client("n1");
     await using _held = await new Lock(clerk, "job").acquire();
@@ -118,7 +121,7 @@ Deno.test("lock: a signal to balsa terminates the program and its children befor
   }
 });
 
-Deno.test("lock: without sh on the PATH or a temporary directory, a signal still terminates the program and its children", async () => {
+Deno.test("lock: if sh is not on the PATH or there is no temporary directory, a signal still terminates the program and its children", async () => {
   await using job = await Job.make();
   const path = `${job.machines.directory}/bin`;
   await Deno.mkdir(path);

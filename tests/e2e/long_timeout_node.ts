@@ -1,6 +1,6 @@
 /**
  * A node process with an election timeout of 1.5 s, for tests that expect a stable leader under heavy load. When tests
- * run in parallel, a process may wait for a CPU for longer than the default 300 ms.
+ * run in parallel, a process may wait for a CPU for longer than the default election timeout of 300 ms.
  *
  * @module
  */

@@ -1,13 +1,14 @@
 /**
- * Operator scenarios in which machines are lost or combined incorrectly. In each of them, no acknowledged write is lost
- * without an explicit command, no wrong flag damages a node permanently, and the message gives the next step.
+ * Operator scenarios in which machines are lost or combined incorrectly. In each scenario, no acknowledged write is
+ * lost unless the operator explicitly accepts the loss. A wrong flag never damages a node permanently, and the messages
+ * say what to do next.
  *
  * @module
  */
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { Machines } from "../support/machines.ts";
 
-Deno.test("two of three machines are lost, and empty nodes start alongside the last copy of the data", async () => {
+Deno.test("if two of three machines are lost, new empty nodes wait until the operator recovers the last copy of the data", async () => {
   await using machines = new Machines("n1", "n2", "n3", "n4", "n5");
   const old = machines.peersFlag(["n1", "n2", "n3"]);
   for (const name of ["n1", "n2", "n3"]) machines.start(name, { flags: old });
@@ -49,7 +50,7 @@ Deno.test("two of three machines are lost, and empty nodes start alongside the l
   assertEquals(await machines.get("color", "n4", "n5"), "blue");
 });
 
-Deno.test("a node that ran alone is restarted with a list of three peers, two of which are empty", async () => {
+Deno.test("a single node restarted with two empty peers keeps its data, and the peers wait until they are added as members", async () => {
   await using machines = new Machines("n1", "n2", "n3");
   // n2 and n3 have the correct flags from the start.
   machines.start("n2");
@@ -73,7 +74,7 @@ Deno.test("a node that ran alone is restarted with a list of three peers, two of
   assertEquals(await machines.get("color", "n2", "n3"), "green");
 });
 
-Deno.test("a node without a persistent volume is restarted repeatedly", async () => {
+Deno.test("a node that loses its data directory at every restart rejoins the cluster, and no data is lost", async () => {
   await using machines = new Machines("n1", "n2", "n3");
   for (const name of ["n1", "n2", "n3"]) machines.start(name);
   await machines.put("color", "blue", "n1", "n2", "n3");
@@ -92,7 +93,7 @@ Deno.test("a node without a persistent volume is restarted repeatedly", async ()
   assertEquals(await machines.get("color", "n2", "n3"), "blue");
 });
 
-Deno.test("a removed node is restarted", async () => {
+Deno.test("a removed node that is restarted waits to be added again, and redirects clients to the members", async () => {
   await using machines = new Machines("n1", "n2", "n3");
   for (const name of ["n1", "n2", "n3"]) machines.start(name);
   await machines.put("color", "blue", "n1", "n2", "n3");

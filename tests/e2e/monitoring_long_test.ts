@@ -1,6 +1,6 @@
 /**
- * Monitors three real nodes from outside: over HTTP, with Prometheus if it is installed, and with `balsa status
- * --check`.
+ * Monitors three real nodes from outside: over HTTP, with `balsa status --check`, and with Prometheus if it is
+ * installed.
  */
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import type { ClusterStatus } from "../../raft/service/status.ts";
@@ -40,7 +40,7 @@ async function untilReady(endpoints: readonly string[]): Promise<void> {
   }, { timeoutMs: 30_000 });
 }
 
-Deno.test("monitoring: a node is ready while it has a leader; status --check fails when a member is down", async () => {
+Deno.test("monitoring: a node is ready while it has a leader, and status --check fails when a member is down", async () => {
   await using machines = new Machines(...names);
   const endpoints = startMonitored(machines);
   await untilReady(endpoints);
@@ -194,7 +194,7 @@ Deno.test("monitoring: leaked connections do not lock out clients, operators or 
   }
 });
 
-Deno.test("monitoring: OpenTelemetry receives the metrics, and log records with their levels", async () => {
+Deno.test("monitoring: OpenTelemetry receives the metrics and the log records, including their levels", async () => {
   const metrics = new Set<string>();
   const lines: string[] = [];
   await using collector = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen: () => {} }, async (request) => {

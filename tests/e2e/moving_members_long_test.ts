@@ -9,7 +9,7 @@ import { freePorts } from "../support/free_ports.ts";
 import { Machines } from "../support/machines.ts";
 import { until } from "../support/until.ts";
 
-Deno.test("all addresses change together, and then one machine is replaced with the same name at a new address", async () => {
+Deno.test("the cluster keeps its data when all addresses change at once, and when a lost member is replaced at a new address", async () => {
   await using machines = new Machines("n1", "n2", "n3");
   const names = ["n1", "n2", "n3"];
   for (const name of names) machines.start(name);
@@ -32,7 +32,7 @@ Deno.test("all addresses change together, and then one machine is replaced with 
   assertEquals(await machines.get("color", "n2", "n3"), "blue");
 });
 
-Deno.test("kill -9 during bootstrap, and while members are added, replaced and removed", async () => {
+Deno.test("the cluster survives kill -9 during bootstrap and while members are added, replaced and removed", async () => {
   const random = new SeededRandom(17);
   const pause = (maxMs: number): Promise<void> =>
     new Promise((resolve) => setTimeout(resolve, random.between(0, maxMs)));
@@ -53,7 +53,7 @@ Deno.test("kill -9 during bootstrap, and while members are added, replaced and r
   await machines.put("color", "blue", ...names);
   await machines.untilVoters(...names);
   start("n4");
-  /** Retries a membership change, as an operator would if it was rejected because a node was down. */
+  /** Retries a membership change, as an operator would if the change was rejected because a node was down. */
   const retry = async (change: readonly string[], isDone: RegExp): Promise<void> => {
     await until(`member ${change.join(" ")}`, async () => {
       const { code, err } = await machines.balsa("member", ...change, ...machines.serversFlag(...names));

@@ -1,6 +1,6 @@
 /**
- * Fake releases, built from copies of these sources. The next release adds an operation; the previous one supports a
- * lower cluster version.
+ * Fake releases, built from copies of the current sources. The next release adds an operation. The previous release
+ * supports only a lower cluster version.
  *
  * @module
  */
@@ -10,7 +10,10 @@ import { type Edit, patched } from "../simulation/mutants/mutant.ts";
 
 const root = new URL("../../", import.meta.url);
 
-/** Sets a key to "hello" and returns its previous value. Its code needs a longer CBOR head than those of today's operations. */
+/**
+ * The source of a new operation that sets a key to "hello" and returns the previous value. Its operation code needs a
+ * longer CBOR header than the codes of the existing operations.
+ */
 const operation = `
 import { maxValueBytes } from "../limits.ts";
 import { type Outcome, valueResult } from "../state/store.ts";
@@ -39,7 +42,7 @@ const method = `
   }
 `;
 
-/** Calls the new operation. Its arguments are a key and the node addresses. */
+/** The source of a program that calls the new operation. Its arguments are a key and the node addresses. */
 const program = `
 import { Clerk } from "./kv/mod.ts";
 
@@ -77,7 +80,7 @@ export class OtherRelease implements AsyncDisposable {
   /** The root of the copy. */
   readonly directory: string;
 
-  /** Use {@link previous}, or `NextRelease.make`. */
+  /** To create an instance, use {@link previous} or `NextRelease.make`. */
   protected constructor(directory: string) {
     this.directory = directory;
   }

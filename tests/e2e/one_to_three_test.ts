@@ -1,6 +1,6 @@
 /**
- * Grows a cluster from one node to three, as docs/members.md describes: a program that has run alone lists two more
- * peers. It has no event handler, so the console output must give the next step.
+ * Grows a cluster from one node to three, as docs/members.md describes. A program that has run alone is restarted with
+ * two more peers. The program has no event handler, so the console output must tell the operator what to do next.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * Disk usage and backups of a sharded store, with real processes and the operator's commands.
+ * Tests the disk usage and backups of a sharded store, with real processes and the operator's commands.
  *
  * @module
  */
@@ -14,10 +14,10 @@ const decoder = new TextDecoder();
 
 interface StoreOptions {
   readonly groups: readonly number[];
-  /** The number of servers per group; 1 by default. */
+  /** The number of servers per group. Defaults to 1. */
   readonly size?: number;
   readonly maxRaftState?: number;
-  /** The controller's port; a free one by default. */
+  /** The controller's port. Defaults to an unused port. */
   readonly port?: number;
 }
 
@@ -100,7 +100,7 @@ Deno.test("shards: a migrated shard is promptly deleted from the disks of all se
     await controller.settled();
     const keys = Array.from({ length: 60 }, (_, at) => String(at));
     for (const key of keys) await clerk.put(key, key.padEnd(1_000, "x"));
-    /** The measure that the course's test uses: the largest snapshot among a group's servers. */
+    /** Returns the size of the largest snapshot among a group's servers, which is what the course's test measures. */
     const largest = async (group: number): Promise<number> => {
       const report = (await controller.statuses()).find((one) => one.group === group);
       return Math.max(...report?.servers.map((status) => status?.snapshotBytes ?? Infinity) ?? []);
@@ -119,7 +119,8 @@ Deno.test("shards: a migrated shard is promptly deleted from the disks of all se
       `the groups store ${old} + ${young} bytes, compared with ${before} before the move`,
     );
 
-    // The disk holds the two newest snapshots. The older one is replaced when the log reaches an eighth of its limit.
+    // The disk holds the two newest snapshots. The older snapshot is replaced when the log reaches an eighth of its
+    // size limit.
     const shards = (await controller.query())?.shards ?? [];
     const small = keys.find((key) => shards[shardOf(key, shardCount)] === 1) ?? "";
     await clerk.put(small, "x".repeat(cap / 8));
@@ -134,8 +135,8 @@ Deno.test("shards: a migrated shard is promptly deleted from the disks of all se
 });
 
 /**
- * Saves a backup while clients append and shards move. Returns, per key, the range of appends that the backup may
- * contain.
+ * Saves a backup while clients append and shards move. Returns, for each key, the minimum and maximum number of appends
+ * that the backup may contain.
  */
 async function saveUnderLoad(
   store: Store,
@@ -169,7 +170,10 @@ async function saveUnderLoad(
   return new Map(keys.map((key) => [key, [atStart.get(key) ?? 0, written.get(key) ?? 0]]));
 }
 
-/** Exports a backup that holds `keys` and two more, and imports one of those two back into the running store. */
+/**
+ * Exports a backup that holds `keys` and two extra keys. Then deletes one extra key from the running store, and imports
+ * it again from the backup.
+ */
 async function undoDeletion(store: Store, clerk: ShardClerk, file: string, keys: readonly string[]): Promise<void> {
   const all = (await run(store, "snapshot", "export", file)).out.split("\n");
   assertEquals(all.map((line) => JSON.parse(line).key).toSorted(), [...keys, "bytes", "patient"].toSorted());
@@ -229,7 +233,7 @@ Deno.test("shards snapshot: a backup of three groups, taken during shard moves a
     const groups = [1, 2].flatMap((group) => ["--group", `${group}=${store.groups[group]}`]);
     groups.push("--listen", `127.0.0.1:${freePorts(1)}`);
     await using controller = new ShardController(store.controllers, { timeoutMs: 60_000 });
-    // Interrupt the restore once it has initialized the new store. No read may then return an empty value.
+    // Interrupt the restore once it has initialized the new store. After that, reads must not return an empty value.
     const first = start(store, "snapshot", "restore", file, ...groups);
     await until("the store to be initialized", async () => ((await controller.query())?.number ?? 0) > 0);
     first.kill("SIGKILL");
@@ -261,7 +265,7 @@ Deno.test("shards snapshot: a backup of three groups, taken during shard moves a
   }
 });
 
-Deno.test("shards: status fails and names the old store if it runs alongside the restored one", async () => {
+Deno.test("shards: if the old store runs alongside the restored store, status fails and names the old store", async () => {
   const directory = await Deno.makeTempDir({ prefix: "balsa-shards-beside-" });
   try {
     await using old = await Store.start(`${directory}/old`, { groups: [1] });

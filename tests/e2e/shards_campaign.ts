@@ -1,8 +1,8 @@
 /**
- * Shards move continuously between groups of real processes, while many clients make calls and servers are killed with
- * SIGKILL: `deno run -A tests/e2e/shards_campaign.ts [SECONDS]`. The history must be linearizable, and every
- * acknowledged append must be present exactly once. Half of the shards never move; the latency of their keys is
- * compared with its value before the moves.
+ * Moves shards continuously between groups of real processes, while many clients make calls and servers are killed with
+ * SIGKILL. Run it with `deno run -A tests/e2e/shards_campaign.ts [SECONDS]`. The history must be linearizable, and
+ * every acknowledged append must be present exactly once. Half of the shards never move. For the keys in those shards,
+ * the report compares the latency before and during the moves.
  *
  * @module
  */
@@ -21,25 +21,25 @@ const [groupCount, shardCount, clientCount] = [3, 12, 16];
 export interface CampaignOptions {
   /** How long shards move and servers are killed, in milliseconds. */
   readonly movingMs: number;
-  /** The duration of the quiet phase before that, in milliseconds. */
+  /** The duration of the quiet phase before the moves start, in milliseconds. */
   readonly quietMs: number;
 }
 
 /** The result of a campaign. */
 export interface CampaignReport {
-  /** Completed calls. */
+  /** The number of completed calls. */
   readonly calls: number;
-  /** Configuration changes. */
+  /** The number of configuration changes. */
   readonly moves: number;
-  /** Servers killed. */
+  /** The number of servers killed. */
   readonly kills: number;
-  /** Writes whose outcome is unknown. */
+  /** The number of writes whose outcome is unknown. */
   readonly unknown: number;
   /** The violation that was found, or null. */
   readonly problem: string | null;
-  /** Median latency for keys whose shards never move, in milliseconds: before and during the moves of other shards. */
+  /** The median latency in milliseconds for keys whose shards never move, before and while the other shards move. */
   readonly stillMs: readonly [before: number, during: number];
-  /** The same for keys whose shards move. */
+  /** The median latency in milliseconds for keys whose shards move, before and during the moves. */
   readonly movingMs: readonly [before: number, during: number];
 }
 

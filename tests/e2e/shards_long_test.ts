@@ -1,4 +1,4 @@
-/** `balsa shards start` as a user runs it, together with the commands that reassign shards. */
+/** Tests `balsa shards start` as a user runs it, together with the commands that reassign shards. */
 import { assertEquals, assertMatch } from "@std/assert";
 import { LocalShards } from "../../shell/process/local_cluster.ts";
 import { freePorts } from "../support/free_ports.ts";

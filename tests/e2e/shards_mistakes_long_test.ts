@@ -1,6 +1,6 @@
 /**
- * Operator errors on a sharded store of real processes. After each, either all keys are readable or the lost shards are
- * listed.
+ * Tests operator errors on a sharded store of real processes. After each error, either all keys are readable or the
+ * command lists the lost shards.
  */
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { ShardClerk, ShardController, shardOf } from "../../kv/mod.ts";
@@ -29,7 +29,7 @@ function keysOfShards(): string[] {
   return keys;
 }
 
-Deno.test("shards: wrong addresses, a group that dies while joining, a lost group, and reuse of its number, with 64 shards", async () => {
+Deno.test("shards: a store with 64 shards rejects wrong addresses, can give up a dead or lost group, and rejects reuse of that group's number", async () => {
   const dataDir = await Deno.makeTempDir({ prefix: "balsa-shards-mistakes-" });
   await using cleanup = new AsyncDisposableStack();
   cleanup.defer(() => Deno.remove(dataDir, { recursive: true }));
@@ -87,7 +87,7 @@ Deno.test("shards: wrong addresses, a group that dies while joining, a lost grou
   ]);
   assertEquals(await valuesOf(keys), keys);
 
-  // Group 2 loses its disk and is restarted with an empty one.
+  // Group 2 loses its disk and is restarted with an empty data directory.
   const owners = (await controller.query())?.shards ?? [];
   const kept = keys.filter((_, shard) => owners[shard] === 1);
   await child(2).stop();

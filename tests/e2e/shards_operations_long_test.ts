@@ -1,6 +1,6 @@
 /**
- * Disaster recovery for a sharded store, with the commands of its guide. Every key stays readable, or the command
- * reports why not.
+ * Tests disaster recovery for a sharded store, with the commands from docs/shards.md. Either every key stays readable,
+ * or the command reports why it does not.
  */
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { ShardClerk, type ShardConfiguration } from "../../kv/mod.ts";
@@ -10,7 +10,7 @@ import { until } from "../support/until.ts";
 
 const keys = Array.from({ length: 60 }, (_, at) => `key ${at}`);
 
-/** A controller on one machine, and groups on others. */
+/** A sharded store whose controller runs on one machine and whose groups run on other machines. */
 class Store implements AsyncDisposable {
   readonly machines: Machines;
 
@@ -76,7 +76,7 @@ class Store implements AsyncDisposable {
   }
 }
 
-Deno.test("shards leave: the last group cannot leave; any other group can be stopped and wiped once the command returns", async () => {
+Deno.test("shards leave: the last group cannot leave, and any other group can be stopped and wiped once the command returns", async () => {
   await using store = Store.start({ 1: ["a"], 2: ["b"] });
   await store.join(1, "a");
   await store.write();
@@ -107,7 +107,7 @@ Deno.test("shards: a controller restored from an older backup catches up with it
   const restore = ["--id", "c", ...peers, "--data", machines.dataDir("c"), "--cluster", "shard-controller"];
   await machines.balsaOk("snapshot", "restore", backup, ...restore);
   store.startController();
-  // Group 2 may have a newer configuration than the others, so no change is possible while it is down.
+  // Group 2 may have a newer configuration than the other groups, so no change is possible while it is down.
   const early = await store.run("join", "3", machines.peers.d ?? "", "--timeout", "4000");
   assertEquals(early.code === 0, false);
   assertMatch(early.err, /continues an older one.*waiting for group 2/s);
@@ -121,7 +121,7 @@ Deno.test("shards: a controller restored from an older backup catches up with it
   assertEquals((await store.run("status")).code, 0);
 });
 
-Deno.test("shards recover: a controller that has lost its disks and has no backup recovers its state from its groups", async () => {
+Deno.test("shards recover: a controller that has lost its disks recovers its state from the groups, without a backup", async () => {
   await using store = Store.start({ 1: ["a"], 2: ["b"] });
   await store.join(1, "a");
   await store.write();
@@ -136,7 +136,7 @@ Deno.test("shards recover: a controller that has lost its disks and has no backu
   await store.check();
 });
 
-Deno.test("shards: a group's servers can be added, replaced, moved and made leader as in any cluster, and clients and other groups find them", async () => {
+Deno.test("shards: a group's servers can be added, replaced, moved and made leader as in any cluster, and stay reachable for clients and other groups", async () => {
   await using store = Store.start({ 1: ["a", "b", "d"], 2: ["e"] });
   const { machines } = store;
   await store.join(1, "a", "b", "d");
@@ -166,7 +166,7 @@ Deno.test("shards: a group's servers can be added, replaced, moved and made lead
   });
   await store.check();
   assertEquals(await Promise.all(keys.map((key) => old.get(key))), keys);
-  // Another group finds the new addresses too.
+  // Check that another group also finds the new addresses.
   await store.join(2, "e");
   await store.runOk("leave", "1");
   await machines.lose("b", "d", "f");

@@ -1,5 +1,5 @@
 /**
- * The README's first command, verbatim, and the permissions that it promises.
+ * Runs the README's first command verbatim, and checks that nodes have only the documented permissions.
  *
  * @module
  */

@@ -1,4 +1,4 @@
-/** A cluster of processes with TLS, under connections from peers that have no certificate. */
+/** Tests that a cluster of processes with TLS withstands connections that present no certificate. */
 import { assertEquals } from "@std/assert";
 import { Clerk } from "../../mod.ts";
 import { TestCertificates } from "../support/certificates.ts";
@@ -51,7 +51,7 @@ async function balsa(words: readonly string[], env: Readonly<Record<string, stri
   return new Deno.Command(Deno.execPath(), { args, env, cwd: root, stdin: "null", stdout: "piped", stderr: "piped" });
 }
 
-Deno.test("balsa node: starts as under a supervisor, from a config file and environment variables, without standard input", async () => {
+Deno.test("balsa node: starts from a config file and environment variables without standard input, as it would under a supervisor", async () => {
   const directory = await Deno.makeTempDir({ prefix: "balsa-settings-" });
   const [port] = freePorts(1);
   const { cert, key, ca } = certificates.of("node");

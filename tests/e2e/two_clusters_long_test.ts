@@ -1,5 +1,6 @@
 /**
- * A client's addresses lead to nodes of two clusters after a recovery, a restore or a lost disk. Uses real processes.
+ * Tests, with real processes, what happens when a client's addresses belong to nodes of two different clusters. This
+ * can happen after a recovery, a restore or a lost disk.
  */
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { Machines } from "../support/machines.ts";
@@ -7,7 +8,7 @@ import { until } from "../support/until.ts";
 
 const names = ["n1", "n2", "n3"];
 
-/** Returns the distinct values that several new clients read, each given the addresses of all nodes. */
+/** Reads a key with several new clients, each of which has the addresses of all nodes. Returns the distinct values. */
 async function readByMany(machines: Machines): Promise<string[]> {
   const values: string[] = [];
   for (let client = 0; client < 6; client++) values.push(await machines.get("color", ...names));
@@ -54,7 +55,7 @@ Deno.test("two clusters: after a recovery, the old nodes stop serving, even whil
   assertEquals(await machines.get("color", "n1", "n2"), "blue");
 });
 
-Deno.test("two clusters: a node recovered by mistake waits while the original cluster is alive; of two recovered nodes, one waits", async () => {
+Deno.test("two clusters: a node recovered by mistake waits while the original cluster is alive, and if two nodes are recovered, only one of them leads", async () => {
   await using machines = new Machines(...names);
   for (const name of names) machines.start(name);
   await machines.put("color", "blue", ...names);
@@ -81,7 +82,7 @@ Deno.test("two clusters: a node recovered by mistake waits while the original cl
   assert(!machines.log(waiting).includes("leads term"));
 });
 
-Deno.test("two clusters: a restored backup serves at other addresses while the original keeps running", async () => {
+Deno.test("two clusters: a cluster restored from a backup can serve at other addresses while the original cluster keeps running", async () => {
   await using machines = new Machines("n1", "t1");
   const flags = (name: string): string[] => ["--peers", `n1=${machines.peers[name]}`];
   machines.start("n1", { flags: flags("n1") });
@@ -94,7 +95,7 @@ Deno.test("two clusters: a restored backup serves at other addresses while the o
   assertEquals([await machines.get("color", "n1"), await machines.get("color", "t1")], ["blue", "red"]);
 });
 
-Deno.test("two clusters: a node that once ran alone and has lost its disk does not bootstrap an empty cluster alongside its peers", async () => {
+Deno.test("two clusters: if the first node of a cluster loses its disk and restarts with its single-node flags, it does not bootstrap a second cluster", async () => {
   await using machines = new Machines(...names);
   const alone = { flags: machines.peersFlag(["n1"]) };
   machines.start("n1", alone);

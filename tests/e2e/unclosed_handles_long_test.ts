@@ -8,7 +8,10 @@ import { freePorts } from "../support/free_ports.ts";
 const certificates = await TestCertificates.make();
 const program = new URL("../runtimes/unclosed_handles.ts", import.meta.url).pathname;
 
-/** A node holds a long poll for up to 5 seconds. A program must exit without waiting for that. */
+/**
+ * Time within which a program must exit. It is shorter than the 5 seconds for which a node may hold a long poll,
+ * because a program must not wait for the poll.
+ */
 const maxMs = 3_000;
 
 /** A child process whose output is read line by line. */
@@ -60,7 +63,7 @@ class Program implements AsyncDisposable {
 }
 
 for (const [name, tls] of Object.entries({ "plain text": undefined, TLS: certificates.of("node") })) {
-  Deno.test(`a program that closes nothing exits, unless it is waiting for something: ${name}`, async () => {
+  Deno.test(`a program that never closes its clients exits, unless it is waiting for something: ${name}`, async () => {
     const directory = await Deno.makeTempDir({ prefix: "balsa-unclosed-" });
     const [store = "", state = "", late = ""] = freePorts(3).map((port) => `127.0.0.1:${port}`);
     const node = (listen: string) => ({
@@ -92,7 +95,7 @@ for (const [name, tls] of Object.entries({ "plain text": undefined, TLS: certifi
       assertEquals(await watch.line(), "watching");
       assertEquals(await follow.line(), "1");
       for (const [step, text] of ["1", "2", "done"].entries()) {
-        // Longer than any timer of an idle client.
+        // Wait longer than any timer of an idle client.
         await seconds(0.7);
         await clerk.put("step", text);
         assertEquals(await watch.line(), text);

@@ -1,6 +1,6 @@
 /**
- * A rolling upgrade of a store from the first release under load, with one rollback before any new feature is used.
- * Nodes and clients of both releases are real processes.
+ * Tests a rolling upgrade from the first release to the current release, under load. One node is rolled back before any
+ * new feature is used. The nodes and clients of both releases are real processes.
  *
  * @module
  */
@@ -10,10 +10,13 @@ import { firstVersion } from "../../raft/core/version.ts";
 import { until } from "../support/until.ts";
 import { ProcessCluster } from "../support/process_cluster.ts";
 
-/** Clerks in each client process. */
+/** The number of Clerks in each client process. */
 const clerks = 4;
 
-/** The maximum duration of a call, in milliseconds. A leader that receives SIGTERM transfers its leadership. */
+/**
+ * The maximum duration of a call, in milliseconds. Calls stay short because a leader transfers its leadership when it
+ * receives SIGTERM.
+ */
 const longestCallMs = 5_000;
 
 const now = new URL("../../mod.ts", import.meta.url).href;
@@ -32,8 +35,8 @@ Deno.addSignalListener("SIGTERM", async () => {
 
 /**
  * The program of a client process. Arguments: `NAME SERVERS`. Each Clerk appends to its own key and verifies that it
- * reads back each append exactly once; it also appends to a shared key. The process prints the number of completed
- * calls, and exits when its input closes.
+ * reads back each append exactly once. Each Clerk also appends to a shared key. The process prints the number of
+ * completed calls, and exits when its input closes.
  */
 const clientProgram = (release: string): string => `
 import { Clerk } from "${release}";
@@ -80,13 +83,13 @@ interface Progress {
   readonly calls: number;
   readonly longestMs: number;
   readonly problem?: string;
-  /** Appends to the shared key, by client. */
+  /** The number of appends to the shared key, by client. */
   readonly counted?: Readonly<Record<string, number>>;
 }
 
 const denoRun = ["run", "-qA", "--no-check", "--no-config"];
 
-/** A process with Clerks. */
+/** A process that runs several Clerks. */
 class ClientProcess {
   progress: Progress = { calls: 0, longestMs: 0 };
   readonly #child: Deno.ChildProcess;
@@ -136,7 +139,7 @@ async function writePrograms(directory: string): Promise<void> {
   }
 }
 
-Deno.test("a store of the first release is upgraded under load, with one rollback: no call fails, and each is applied exactly once", async () => {
+Deno.test("during a rolling upgrade from the first release with one rollback, no call fails and each call is applied exactly once", async () => {
   await using nodes = new ProcessCluster();
   const { directory, ids, addresses: servers } = nodes;
   await writePrograms(directory);

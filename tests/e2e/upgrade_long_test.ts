@@ -1,4 +1,4 @@
-/** A rolling upgrade and rollback under load, with real processes of two releases. */
+/** Tests a rolling upgrade and a rollback under load, with real processes of two releases. */
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import type { KvStatus } from "../../mod.ts";
 import { keepVersionsSince } from "../../kv/limits.ts";
@@ -9,7 +9,10 @@ import { ProcessCluster } from "../support/process_cluster.ts";
 import { until } from "../support/until.ts";
 
 const clients = 4;
-/** The maximum duration of a call, in milliseconds. A leader that receives SIGTERM transfers its leadership. */
+/**
+ * The maximum duration of a call, in milliseconds. Calls stay short because a leader transfers its leadership when it
+ * receives SIGTERM.
+ */
 const longestCallMs = 5_000;
 
 /** Appends and reads continuously. If a call fails or times out, {@link stop} rejects. */
@@ -23,7 +26,7 @@ class Load {
   constructor(nodes: ProcessCluster) {
     this.#nodes = nodes;
     this.#done = Promise.all(Array.from({ length: clients }, (_, client) => this.#run(`load${client}`)));
-    // `stop` awaits it.
+    // A failure is reported when `stop` awaits this promise.
     this.#done.catch(() => {});
   }
 
@@ -61,7 +64,7 @@ async function restart(nodes: ProcessCluster, id: string): Promise<void> {
   });
 }
 
-/** Returns, for each node, the version that it supports and the cluster version. */
+/** Returns, for each node, the highest version that the node supports and the current cluster version. */
 async function versionsOf(nodes: ProcessCluster): Promise<number[][]> {
   return await Promise.all(nodes.ids.map(async (id) => {
     const { version, clusterVersion } = await statusOf(nodes, id);
@@ -69,7 +72,7 @@ async function versionsOf(nodes: ProcessCluster): Promise<number[][]> {
   }));
 }
 
-Deno.test("three nodes are upgraded under load, and one is rolled back: no call fails, and a new operation is rejected until all are upgraded", async () => {
+Deno.test("during a rolling upgrade with one rollback, no call fails, and a new operation is rejected until all nodes are upgraded", async () => {
   await using next = await NextRelease.make();
   const upgraded = new Set<string>();
   await using nodes = ProcessCluster.start({
@@ -94,7 +97,7 @@ Deno.test("three nodes are upgraded under load, and one is rolled back: no call 
   await until("a leader of the next release", async () => ["n1", "n2"].includes(await nodes.leader()));
   assertMatch(await greet("still early"), new RegExp(`n3 runs version ${currentVersion}: start it with a newer Balsa`));
 
-  // No new feature is in use yet: roll one node back, then upgrade again.
+  // No new feature is in use yet, so one node can be rolled back and then upgraded again.
   await replace("n2");
   assertEquals((await statusOf(nodes, "n2")).waiting, "");
   for (const id of ["n2", "n3"]) await replace(id);
@@ -103,7 +106,7 @@ Deno.test("three nodes are upgraded under load, and one is rolled back: no call 
   assertEquals(await greet("greeted"), JSON.stringify({ value: "", version: 0 }));
   assertEquals(await versionsOf(nodes), nodes.ids.map(() => [newer, newer]));
 
-  // It is now too late to roll back: n3 stops serving, and the others continue without it.
+  // It is now too late to roll back. Node n3 stops serving, and the other nodes continue without it.
   await replace("n3");
   await until("n3 to report that it is waiting", async () => (await statusOf(nodes, "n3")).waiting !== "");
   assertMatch(
@@ -118,7 +121,7 @@ Deno.test("three nodes are upgraded under load, and one is rolled back: no call 
   console.log(`${load.calls} calls, none failed; the longest pair took ${Math.round(load.longestMs)} ms`);
 });
 
-Deno.test("an upgraded store enables monotonic key versions once all nodes have run the new release for a while; until then a node can be rolled back", async () => {
+Deno.test("an upgraded store enables monotonic key versions once all nodes have run the new release for a while, and until then a node can be rolled back", async () => {
   await using previous = await OtherRelease.previous();
   const old = new Set(["n1", "n2", "n3"]);
   await using nodes = ProcessCluster.start({
@@ -129,8 +132,8 @@ Deno.test("an upgraded store enables monotonic key versions once all nodes have 
   });
   await using clerk = nodes.client();
   /**
-   * Deletes and recreates a key. Returns its version, and the outcome of a conditional put with its version from
-   * before.
+   * Deletes and recreates a key. Returns the key's new version, and the outcome of a conditional put that expects the
+   * version from before the delete.
    */
   const recreated = async (): Promise<readonly [version: number, outcome: string]> => {
     for (let i = 0; i < 3; i++) await clerk.put("key", "old");

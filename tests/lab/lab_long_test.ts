@@ -1,5 +1,6 @@
 /**
- * The course's suites under their official names, each on a few seeds of virtual time; `deno task lab` runs more.
+ * Runs the course's suites under their official names, in virtual time with a few seeds each. `deno task lab` runs more
+ * seeds.
  *
  * @module
  */

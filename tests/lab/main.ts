@@ -1,5 +1,6 @@
 /**
- * `deno task lab`: the course's suites under their official names, in virtual time on many seeds, or in real time.
+ * `deno task lab` runs the course's suites under their official names, either in virtual time with many seeds or in
+ * real time.
  *
  * @module
  */
@@ -49,7 +50,7 @@ function parse(args: readonly string[]): Settings {
   const usesProcesses = flags.has("processes");
   const isReal = usesProcesses || flags.has("real");
   const shards = flags.integer("shards", 1);
-  // Worker threads read it from the environment.
+  // Worker threads read the shard count from the environment.
   if (shards !== undefined) Deno.env.set(shardsVariable, String(shards));
   if (traceFile !== null && seed === null) throw new UsageError("Cannot write a trace: choose the run with --seed");
   if (traceFile !== null && isReal) throw new UsageError("Cannot write a trace in real time: traces need virtual time");

@@ -1,5 +1,5 @@
 /**
- * The course's MapReduce suite, each scenario once and within its official time.
+ * Runs each scenario of the course's MapReduce suite once, and checks that it meets its official time limit.
  */
 import { assertLess } from "@std/assert";
 import { mapReduceCases } from "./scenarios/mapreduce.ts";

@@ -1,5 +1,5 @@
 /**
- * The course's memory tests; `deno task lab` also runs those that need 100,000 clients.
+ * Runs the course's memory tests, except those that need 100,000 clients. `deno task lab` runs all of them.
  *
  * @module
  */

@@ -1,10 +1,9 @@
 /**
- * The course's tests of its own simulated network (labrpc, tester1), ported to ours: RPCs between an {@link RpcClient}
- * and an
- * {@link RpcServer} over simulated sockets, in virtual time.
+ * The course's tests of its own simulated network (labrpc, tester1), ported to our simulated network. They make RPCs
+ * between an {@link RpcClient} and an {@link RpcServer} over simulated sockets, in virtual time.
  *
- * In the course, a call fails as soon as the network loses it. Ours keeps waiting, as it would over TCP, so the callers
- * here use a timeout.
+ * In the course, a call fails as soon as the network loses it. Here the call keeps waiting, as it would over TCP, so
+ * the callers use a timeout.
  *
  * @module
  */
@@ -71,10 +70,10 @@ class Lab {
   }
 }
 
-/** Handler2 of the course: `handler2-ARGUMENT`. */
+/** The course's Handler2, which replies with `handler2-ARGUMENT`. */
 const echo: Handler = (request, respond) => respond(`handler2-${request}`);
 
-/** A test with a server that echoes and one client. */
+/** Defines a test with one server and one client. By default the server echoes each request. */
 function labTest(
   name: string,
   body: (lab: Lab, client: RpcClient) => Promise<void>,
@@ -145,7 +144,7 @@ labTest("TestUnreliable", async (lab) => {
   const successes = replies.filter((reply, own) => reply === `handler2-${own * 100}`).length;
   assertEquals(replies.filter((reply) => reply !== null).length, successes);
   assert(successes < 300 && successes > 0, `${successes} of 300 calls succeeded`);
-  // 0.9 of the requests arrive, and 0.9 of the replies.
+  // 90% of the requests arrive, and 90% of their replies arrive.
   assert(successes > 243 - 30 && successes < 243 + 30, `${successes} of 300 calls succeeded`);
   assert(lab.handled > successes, "some requests were executed although their reply was lost");
 });
@@ -157,7 +156,7 @@ labTest("TestConcurrentOne", async (lab, client) => {
 });
 
 labTest("TestRegression1", async (lab, client) => {
-  // Calls on a disabled link must not delay the one that is made after it was enabled.
+  // Calls made while the link is disabled must not delay a call made after the link is enabled again.
   lab.simulation.network.disconnect("server");
   const lost = Array.from({ length: 20 }, (_, index) => lab.call(client, index));
   await lab.simulation.sleep(100);
@@ -230,6 +229,6 @@ Deno.test("TestBenchmark", async () => {
   const seconds = (performance.now() - startedMs) / 1_000;
   console.log(`${count} RPCs in ${seconds.toFixed(2)} s, ${(seconds * 1e6 / count).toFixed(1)} µs each`);
   assertGreater(lab.handled, count - 1);
-  // 7 µs each on an idle machine; the limit allows for a busy one.
+  // An RPC takes 7 µs on an idle machine. The limit is much higher to allow for a busy machine.
   assertLess(seconds, 30);
 });

@@ -1,7 +1,7 @@
 /**
- * The results that the course's pages publish for each test, by edition: seconds, RPCs, bytes (2024, Raft only) and
- * operations, which are agreements for Raft and client calls for the other suites. The 2026 edition runs separate
- * processes under the race detector.
+ * The results that the course's pages publish for each test, by edition. They consist of seconds, RPCs, bytes (only for
+ * Raft in 2024) and operations. Operations are agreements in the Raft suite and client calls in the other suites. The
+ * 2026 edition runs separate processes under the race detector.
  *
  * @module
  */
@@ -9,11 +9,11 @@
 /** The results of one edition. A field is absent if the page does not give it. */
 export interface PublishedResults {
   readonly seconds: number;
-  /** Requests. */
+  /** The number of requests. */
   readonly rpcs?: number;
   /** Bytes in both directions. */
   readonly bytes?: number;
-  /** Agreements or calls. */
+  /** The number of agreements or client calls. */
   readonly operations?: number;
 }
 
@@ -23,7 +23,7 @@ export type Edition = 2024 | 2025 | 2026;
 /** The published results of one test. */
 export type Published = { readonly [edition in Edition]?: PublishedResults };
 
-/** seconds, RPCs, operations, bytes. */
+/** One published result in compact form. */
 type Row = readonly [seconds: number, rpcs?: number, operations?: number, bytes?: number];
 
 function parseRow(row: Row | null): PublishedResults | undefined {
@@ -106,14 +106,15 @@ const rsm: Readonly<Record<string, Published>> = {
   TestRestartSubmit4A: published(null, null, [39.8, 463]),
 };
 
-/** The 2025 and 2026 editions replace these tests with ones that use versioned puts: `kvraft1`. */
+/** The 2025 and 2026 editions replace these tests with the `kvraft1` suite, which uses versioned puts. */
 const kvraft: Readonly<Record<string, Published>> = {
   TestBasic4A: published([15.5, 4576, 903]),
   TestSpeed4A: published([15.7, 3022]),
   TestConcurrent4A: published([15.9, 5884, 1160]),
   TestUnreliable4A: published([19.2, 3083, 441]),
   TestUnreliableOneKey4A: published([2.5, 218, 52]),
-  // Three parts: progress in the majority, none in the minority, completion after heal.
+  // This is the sum of three parts: progress in the majority, no progress in the minority, and completion after the
+  // partition heals.
   TestOnePartition4A: published([3.9, 275, 8]),
   TestManyPartitionsOneClient4A: published([23.8, 4501, 765]),
   TestManyPartitionsManyClients4A: published([23.5, 5692, 974]),
@@ -134,7 +135,10 @@ const kvraft: Readonly<Record<string, Published>> = {
   TestSnapshotUnreliableRecoverConcurrentPartitionLinearizable4B: published([37.7, 8378, 681]),
 };
 
-/** The page's clients run for one second, ours for five. TestOnePartition4B is the sum of its three parts. */
+/**
+ * The published results are for clients that run for one second, whereas our clients run for five. The result of
+ * TestOnePartition4B is the sum of its three parts.
+ */
 const kvraft1: Readonly<Record<string, Published>> = {
   TestBasic4B: published(null, [3.2, 1041, 183], [3.5, 395, 122]),
   TestSpeed4B: published(null, [15.9, 3169], [33.4, 3291, 1002]),
@@ -160,7 +164,7 @@ const kvraft1: Readonly<Record<string, Published>> = {
   TestSnapshotUnreliableRecoverConcurrentPartitionLinearizable4C: published(null, null, [19.6, 2957, 368]),
 };
 
-/** The 2024 page gives a total only, 101.5 s. */
+/** The 2024 page gives only the total time of its suite, which is 101.5 s. */
 const shardkv1: Readonly<Record<string, Published>> = {
   TestInitQuery5A: published(null, [0.0, 3]),
   TestStaticOneShardGroup5A: published(null, [5.1, 792, 180]),
@@ -187,7 +191,7 @@ const shardkv1: Readonly<Record<string, Published>> = {
   TestPartitionRecoveryUnreliableClerks5C: published(null, [60.5, 11422, 2336]),
 };
 
-/** By suite, then by official name. */
+/** The published results, keyed by suite and then by official test name. */
 export const publishedResults: Readonly<Record<string, Readonly<Record<string, Published>>>> = {
   raft,
   kvsrv,

@@ -1,6 +1,6 @@
 /**
- * A few course tests in real time: on TCP and files, and on processes that are killed. `deno task lab --real`
- * and `--processes` run all of them.
+ * Runs a few course tests in real time, either on TCP and files or on processes that are killed. `deno task lab --real`
+ * and `deno task lab --processes` run all course tests that way.
  *
  * @module
  */

@@ -13,7 +13,7 @@ import { LabFailure } from "./harness/world.ts";
 export interface LabRun {
   /** The run's seed. */
   readonly seed: number;
-  /** Null if the run passed. */
+  /** The failure message, or null if the run passed. */
   readonly failure: string | null;
   /** The duration on the world's clock. */
   readonly seconds: number;
@@ -21,9 +21,9 @@ export interface LabRun {
   readonly rpcs: number;
   /** Bytes sent in both directions. */
   readonly bytes: number;
-  /** Agreements or calls. */
+  /** The number of agreements or client calls. */
   readonly operations: number;
-  /** The hash of the trace; equal seeds give equal hashes. Empty in real time. */
+  /** The hash of the trace. Equal seeds give equal hashes. The hash is empty for a run in real time. */
   readonly hash: string;
 }
 

@@ -1,5 +1,5 @@
 /**
- * All tests of the course that run here.
+ * The list of all course tests that run in a lab world.
  *
  * @module
  */
@@ -19,7 +19,7 @@ import { shardkvCases } from "./scenarios/shardkv.ts";
 import { shardkv1CasesA } from "./scenarios/shardkv1.ts";
 import { shardkv1CasesBC } from "./scenarios/shardkv1_controllers.ts";
 
-/** Every test that runs, in the course's order. */
+/** All of these tests, in the course's order. */
 export const labCases: readonly LabCase[] = [
   ...raft3A,
   ...raft3B,
@@ -37,7 +37,7 @@ export const labCases: readonly LabCase[] = [
   ...shardkv1CasesBC,
 ];
 
-/** `suite/name`, as `--filter` takes it. */
+/** Returns a test's name as `suite/name`, the form that `--filter` accepts. */
 export function caseName({ suite, name }: Pick<LabCase, "suite" | "name">): string {
   return `${suite}/${name}`;
 }

@@ -8,7 +8,7 @@ import { caseName, labCases } from "./suites.ts";
 
 /** A request to a worker. */
 export interface WorkerTask {
-  /** `suite/name`. */
+  /** The test's name, as `suite/name`. */
   readonly test: string;
   /** The seeds to run. */
   readonly seeds: readonly number[];
@@ -16,9 +16,9 @@ export interface WorkerTask {
 
 /** The worker's reply. */
 export interface WorkerResult {
-  /** `suite/name`. */
+  /** The test's name, as `suite/name`. */
   readonly test: string;
-  /** One for each seed. */
+  /** One run for each seed. */
   readonly runs: readonly LabRun[];
 }
 

@@ -1,13 +1,14 @@
 /**
  * A cluster of etcd processes and its client, for comparison.
  *
- * The client speaks gRPC: `POST /etcdserverpb.KV/Put`, one HTTP/2 stream for each call. A body is one message:
+ * The client speaks gRPC. Each call is a `POST /etcdserverpb.KV/Put` on its own HTTP/2 stream, with one message as its
+ * body:
  *
  * ```text
  * 0 (not compressed), length (4 bytes, big-endian), protobuf
  * ```
  *
- * etcd's JSON gateway would be simpler, but it costs etcd a second request.
+ * etcd's JSON gateway would be simpler to use, but it makes etcd handle a second, internal request for each call.
  *
  * @module
  */
@@ -143,13 +144,13 @@ function callOn(session: ClientHttp2Session, method: string, fields: readonly Bu
   return promise;
 }
 
-/** Encodes a protobuf field of type bytes, shorter than 128. */
+/** Encodes a protobuf field of type `bytes`. The value must be shorter than 128 bytes. */
 function field(number: number, text: string): Buffer {
   const bytes = Buffer.from(text);
   return Buffer.concat([Buffer.from([number << 3 | 2, bytes.length]), bytes]);
 }
 
-/** Decodes a protobuf message of integers and bytes, by field number. */
+/** Decodes a protobuf message that contains only integers and bytes. Returns the values by field number. */
 function fieldsOf(message: Buffer): Map<number, bigint | Buffer> {
   const fields = new Map<number, bigint | Buffer>();
   let at = 0;

@@ -1,10 +1,10 @@
 /**
- * Servers of other projects, as Debian packages them.
+ * Runs the servers of the other systems that Balsa is compared with (its "peers"), using their Debian packages.
  *
  * @module
  */
 
-/** The Debian packages that a peer needs, each with a command or file that shows it is installed. */
+/** The Debian packages that a peer needs. Each maps to a command or file that exists if the package is installed. */
 export type Packages = Readonly<Record<string, string>>;
 
 /** Returns the packages that are not installed. */
@@ -17,9 +17,9 @@ export async function missingPackages(packages: Packages): Promise<string[]> {
   return names.filter((name) => lines.includes(`missing ${packages[name]}`));
 }
 
-/** Processes of one peer and the directory that they share. */
+/** The processes of one peer, and the directory that they share. */
 export class PeerProcesses implements AsyncDisposable {
-  /** Removed on disposal. */
+  /** A temporary directory that is removed on disposal. */
   readonly directory: string;
   readonly #running: Deno.ChildProcess[] = [];
 
@@ -37,7 +37,7 @@ export class PeerProcesses implements AsyncDisposable {
     return this.#running.map(({ pid }) => pid);
   }
 
-  /** Starts a process that dies with this one, even if this one is killed. */
+  /** Starts a child process that dies with the current process, even if the current process is killed. */
   start(program: string, args: readonly string[], options: Deno.CommandOptions = {}): Deno.ChildProcess {
     // Only Linux can signal a process when its parent exits.
     const [command = program, ...before] = Deno.build.os === "linux"
@@ -54,7 +54,7 @@ export class PeerProcesses implements AsyncDisposable {
       try {
         process.kill("SIGKILL");
       } catch (error) {
-        if (!(error instanceof TypeError)) throw error; // It has already exited.
+        if (!(error instanceof TypeError)) throw error; // The process has already exited.
       }
       await process.status;
     }

@@ -1,13 +1,14 @@
 /**
- * Peers that are driven by separate programs.
+ * Benchmarks the peers that are driven by separate programs.
  *
- * For the two libraries these are `canonical.c` and `hashicorp.go`. Each server of a library's cluster is a process:
+ * The programs for the two Raft libraries are `canonical.c` and `hashicorp.go`. Each server in a library's cluster is a
+ * process with this command line:
  *
  *     PROGRAM DIRECTORY ID ADDRESS ADDRESS ADDRESS [SECONDS IN_FLIGHT…]
  *
- * ID is 1, 2 or 3 and selects the process's own address. The process that gets the optional arguments is the leader. It
- * measures each number of calls in flight for SECONDS, after a tenth of that as a warm-up, prints a line for each, and
- * exits:
+ * ID is 1, 2 or 3 and selects the process's own address. The process that gets the optional arguments is the leader.
+ * For each IN_FLIGHT value, the leader warms up for a tenth of SECONDS, measures for SECONDS, and prints the line
+ * below. It exits after the last value.
  *
  *     IN_FLIGHT CALLS_A_SECOND MEDIAN_MS
  *
@@ -38,7 +39,7 @@ export function compileGo(source: string, program: string): Promise<string> {
   return outputOf("go", ["build", "-o", program, source], { env });
 }
 
-/** Compiles a program, starts a cluster of it, and returns the measurements that the leader prints. */
+/** Compiles a program, runs it as a three-node cluster, and returns the measurements that the leader prints. */
 export async function measureLibrary(
   source: string,
   compile: typeof compileC,
@@ -70,7 +71,7 @@ export async function measureLibrary(
   });
 }
 
-/** Measures one Redis server that fsyncs its log before it replies, with one connection per call in flight. */
+/** Measures one Redis server that fsyncs its log before it replies. Each call in flight uses its own connection. */
 export async function measureRedis(keys: number, levels: readonly number[], seconds: number): Promise<Point[]> {
   await using processes = await PeerProcesses.create();
   const [port = 0] = freePorts(1);
@@ -96,7 +97,7 @@ export async function measureRedis(keys: number, levels: readonly number[], seco
   };
   const points: Point[] = [];
   for (const concurrency of levels) {
-    // redis-benchmark takes a number of calls, not a duration. The first run warms up and estimates the rate.
+    // redis-benchmark takes a number of calls instead of a duration. The first run warms up and estimates the rate.
     const { perSecond } = await run(concurrency, 2_000 + 10 * concurrency);
     points.push(await run(concurrency, perSecond * seconds));
   }

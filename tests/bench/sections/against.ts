@@ -1,5 +1,5 @@
 /**
- * Compares Balsa with its peers by running the same durable puts on one machine. The drivers are in
+ * Compares Balsa with other systems (its "peers") by running the same durable puts on one machine. The drivers are in
  * `tests/bench/peers/`.
  *
  * Each trial starts every system from scratch and runs it alone. This process calls Balsa and etcd directly, so for
@@ -77,7 +77,7 @@ const peers: Readonly<Record<PeerName, Peer>> = {
   },
 };
 
-/** Measures Balsa and those of the named peers that are installed. */
+/** Measures Balsa and each named peer that is installed. */
 export async function against(names: readonly PeerName[], { seconds, trials }: Sizes): Promise<Findings> {
   const systems = [(seconds: number) => measureBalsa(seconds, names.includes("etcd"))];
   for (const name of names) {
@@ -110,7 +110,7 @@ function byTitle(kind: keyof typeof titles, found: readonly Series[]): [title: s
   return [...Map.groupBy(found.filter(({ table }) => table === kind), ({ title }) => title)];
 }
 
-/** Builds a table with two rows per system: the median of the trials, and their range. */
+/** Builds a table with two rows per system. The first has the median of the trials, and the second has their range. */
 function tableOf(kind: keyof typeof titles, found: readonly Series[], trials: number): Table {
   const rows = byTitle(kind, found).flatMap(([title, own]) => {
     const cells = levels.map((_, at) => {
@@ -144,16 +144,16 @@ async function measureBalsa(seconds: number, withGetsAndCpu: boolean): Promise<S
   return [...found, putSeries("Balsa, a client for each call", points)];
 }
 
-/** Measures puts on a cluster that this process calls, and optionally gets and CPU time. */
+/** Measures puts on a cluster that this process calls directly. Optionally also measures gets and CPU time. */
 async function measureCluster(
   name: string,
   cluster: Pick<LoadedCluster, "puts" | "gets" | "pids">,
   seconds: number,
   withGetsAndCpu: boolean,
 ): Promise<Series[]> {
-  // Every key has a value before the first get.
+  // Give every key a value before the first get.
   await runCount(256, keys, cluster.puts(keys));
-  // Warm up: nodes run for months, so JIT compilation should not count.
+  // Warm up first. Real nodes run for months, so JIT compilation should not count.
   await measure(16, 2 * seconds, cluster.puts(keys));
   const costs = [];
   for (const level of levels) costs.push(await measureCost(cluster.pids, level, seconds, cluster.puts(keys)));

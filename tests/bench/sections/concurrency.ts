@@ -18,7 +18,7 @@ interface Series {
 }
 
 async function series(name: string, seconds: number, operation: Operation): Promise<Series> {
-  // Warm up: nodes run for months, so JIT compilation should not count.
+  // Warm up first. Real nodes run for months, so JIT compilation should not count.
   await measure(16, 2 * seconds, operation);
   const measurements: Measurement[] = [];
   for (const concurrency of concurrencies) measurements.push(await measure(concurrency, seconds, operation));

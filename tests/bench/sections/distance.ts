@@ -11,7 +11,7 @@ import { freePorts } from "../../support/free_ports.ts";
 
 const names = ["n1", "n2", "n3"] as const;
 
-/** Round trips in milliseconds, and bandwidths in Mbit/s. */
+/** The links to measure, as pairs of round-trip time in milliseconds and bandwidth in Mbit/s. */
 const links: readonly (readonly [roundTripMs: number, megabits: number])[] = [
   [1, 1_000],
   [20, 100],
@@ -56,7 +56,7 @@ class DistantServers implements AsyncDisposable {
     return Math.max(...[...this.#servers.values()].map((server) => server.status().term));
   }
 
-  /** Partitions the leader from the others by silently dropping its traffic. */
+  /** Partitions the leader from the other servers by silently dropping its traffic. */
   cutLeaderOff(): void {
     const leader = [...this.#servers].find(([, server]) => server.status().role === "leader")?.[0];
     for (const [from, to, link] of this.#links) if (from === leader || to === leader) link.isCut = true;

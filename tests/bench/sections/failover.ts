@@ -1,5 +1,5 @@
 /**
- * Measures write unavailability when the leader is lost: the longest gap between acknowledged puts.
+ * Measures how long writes are unavailable when the leader is lost, as the longest gap between acknowledged puts.
  *
  * @module
  */
@@ -16,7 +16,10 @@ import { RealLink, type RealNetwork } from "../../lab/harness/real_link.ts";
 
 const inFlight = 4;
 
-/** How long all nodes must have followed one leader before a trial, in milliseconds: a few election timeouts. */
+/**
+ * Time in milliseconds for which all nodes must follow one leader before a trial starts. This is a few election
+ * timeouts.
+ */
 const settledMs = 1_000;
 
 /** How long puts run before and after the fault, in milliseconds. */
@@ -82,13 +85,13 @@ async function settledLeader({ nodes }: BenchCluster): Promise<string> {
   return leader;
 }
 
-/** Puts continuously, starting at the leader. Returns the longest time without a reply, in milliseconds. */
+/** Sends puts continuously, to the leader at first. Returns the longest time without a reply, in milliseconds. */
 async function longestGapMs({ nodes }: BenchCluster, leader: string, fault: () => void): Promise<number> {
   const first = nodes.peers[leader] ?? "";
   await using clerk = new Clerk([first, ...nodes.addresses.filter((address) => address !== first)], {
     timeoutMs: Infinity,
-    // Start with the first server. The others would redirect to the leader's proxy address, which only nodes should
-    // use.
+    // Make the Clerk start with the first server. The other servers would redirect it to the leader's proxy address,
+    // which only nodes should use.
     random: { next: () => 0 },
   });
   await clerk.put("warm", value);
@@ -120,7 +123,7 @@ interface Kind {
 const restart = ({ nodes }: BenchCluster, leader: string): void => nodes.start(leader);
 
 const kinds: readonly Kind[] = [
-  // The control: shows how much other load on the machine adds to every row.
+  // This control row shows how much the machine's other load adds to every row.
   { name: "not lost", inject: () => {}, undo: () => {} },
   { name: "killed", inject: ({ nodes }, leader) => void nodes.kill(leader), undo: restart },
   {

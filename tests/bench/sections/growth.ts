@@ -1,6 +1,6 @@
 /**
- * Measures whether operations slow down as the log, the number of keys, Clerks or members, the size of values, or one
- * appended value grows.
+ * Measures whether operations slow down as the store grows. The sections vary the length of the log, the number of
+ * keys, the number of Clerks, the number of members, the size of values, and the length of one appended value.
  *
  * @module
  */
@@ -107,7 +107,7 @@ export async function clerkCount({ clerks: maxClerks, seconds }: Sizes): Promise
   };
 }
 
-/** Values from 100 bytes to 1 MiB. */
+/** Measures puts with values from 100 bytes to 1 MiB. */
 export async function valueSizes({ seconds }: Sizes): Promise<Findings> {
   await using cluster = await LoadedCluster.start();
   const rows: number[][] = [];
@@ -128,7 +128,7 @@ export async function valueSizes({ seconds }: Sizes): Promise<Findings> {
   };
 }
 
-/** Appends of ten bytes to one key, in ten parts. */
+/** Measures a long run of ten-byte appends to one key, in ten parts. */
 export async function oneKey({ appends }: Sizes): Promise<Findings> {
   await using cluster = await LoadedCluster.start();
   const rows: number[][] = [];

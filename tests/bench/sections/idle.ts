@@ -12,14 +12,14 @@ import { waitMs } from "../shards_load.ts";
 import type { Sizes } from "../sizes.ts";
 
 /**
- * This measurement runs longer than the others by this factor: idle nodes use little CPU time, and the OS reports it in
- * 10 ms ticks.
+ * The measurement time, as a multiple of `seconds`. It is longer than in other sections because idle nodes use little
+ * CPU time, and the OS reports CPU time in 10 ms ticks.
  */
 const durationFactor = 10;
 
 /**
- * The same factor for the warm-up: V8 keeps compiling hot code for two minutes, which costs as much CPU as the idle
- * nodes do.
+ * The warm-up time, as a multiple of `seconds`. V8 keeps compiling hot code for two minutes, and the compilation uses
+ * as much CPU as the idle nodes themselves.
  */
 const warmUpFactor = 40;
 

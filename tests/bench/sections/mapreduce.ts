@@ -1,6 +1,7 @@
 /**
- * MapReduce: the speed of the sample word count, compared with a plain script with as many threads, and the peak memory
- * of a worker, including in a reduce task whose input is several times that size.
+ * Measures MapReduce. It compares the speed of the sample word count with a plain script that uses the same number of
+ * threads. It also measures a worker's peak memory, including during a reduce task whose input is several times larger
+ * than that memory.
  *
  * @module
  */
@@ -13,14 +14,17 @@ import { runLargeReduce } from "../../mapreduce/reduce_memory.ts";
 import { PeakMemory, workerMemoryLimitBytes } from "../../mapreduce/worker_memory.ts";
 
 const mebibyte = 1024 * 1024;
-/** One per core of the machine on which the README's benchmarks were measured. */
+/** The number of workers. The README's benchmarks were measured on a machine with this many cores. */
 const workers = 2;
-/** The two versions alternate this many times and medians are reported, because the machine may be busy for a while. */
+/**
+ * The number of trials. The plain and distributed word counts alternate, and the medians are reported, because the
+ * machine may be busy for a while.
+ */
 const trials = 3;
-/** The size of an input file. Files are smaller if there would be too few to distribute. */
+/** The maximum size of an input file. Smaller files are used if there would otherwise be too few to distribute. */
 const maxFileBytes = 8 * mebibyte;
 
-/** Lines of twelve words from a vocabulary of 200,000, some much more frequent than others. */
+/** Generates lines of twelve words from a vocabulary of 200,000. Some words are much more frequent than others. */
 function textOf(seed: number, bytes: number): string {
   let state = seed + 1;
   const parts: string[] = [];

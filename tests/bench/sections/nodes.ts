@@ -30,7 +30,7 @@ async function appliedAt({ nodes, clerk }: LoadedCluster, id: string): Promise<n
   return (await clerk.status(nodes.peers[id] ?? "")).lastApplied;
 }
 
-/** The commands in flight while a log is filled, and the number of keys that they cycle through. */
+/** The number of commands in flight while a log is filled, and the number of keys that the commands cycle through. */
 const fillWindow = 2000;
 const fillKeys = 1000;
 

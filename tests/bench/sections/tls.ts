@@ -10,7 +10,7 @@ import type { Sizes } from "../sizes.ts";
 
 const concurrencies = [1, 64, 1000];
 const keys = 10_000;
-/** Each result is the best of this many rounds, because other load on the machine can only slow it down. */
+/** The number of rounds. The best round is reported, because other load on the machine can only make a round slower. */
 const rounds = 3;
 
 export async function tls({ seconds }: Sizes): Promise<Findings> {

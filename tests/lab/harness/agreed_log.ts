@@ -7,20 +7,20 @@
 import type { EntryId } from "../../../raft/core/types.ts";
 import { LabFailure } from "./world.ts";
 
-/** The command as a string, or null for an entry without one. */
+/** The command as a string, or null if the entry has no command. */
 export type AppliedValue = string | null;
 
 /** Observes the entries that servers apply. */
 export interface AppliedObserver {
-  /** `server` applies an entry. */
+  /** Called when `server` applies an entry. */
   apply(server: string, entry: EntryId, value: AppliedValue): void;
-  /** `server` restores a snapshot with these commands. */
+  /** Called when `server` restores a snapshot that contains these commands. */
   restore(server: string, last: EntryId, commands: readonly string[]): void;
 }
 
 /** The entries that any server has applied. */
 export class AgreedLog implements AppliedObserver {
-  /** By log index; slot 0 is never used. */
+  /** The entries by log index. Slot 0 is never used. */
   readonly #slots: ({ readonly term: number; readonly value: AppliedValue } | undefined)[] = [];
 
   /** Records an applied entry. Throws if another server applied a different entry at that index. */
@@ -37,7 +37,7 @@ export class AgreedLog implements AppliedObserver {
     }
   }
 
-  /** Compares a snapshot's commands with what was applied up to its last entry. */
+  /** Throws unless the snapshot contains exactly the commands that were applied up to index `last`. */
   restore(server: string, last: EntryId, commands: readonly string[]): void {
     const known = this.#slots.slice(0, last.index + 1).flatMap((slot) => slot?.value ?? []);
     const differing = commands.findIndex((command, at) => command !== known[at]);

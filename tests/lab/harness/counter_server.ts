@@ -16,9 +16,9 @@ export type CounterCommand = "inc" | "null" | "dec";
 
 /** Observes a counter. */
 interface CounterObserver {
-  /** A Dec was executed. */
+  /** Called when a `dec` command is executed. */
   onDec(): void;
-  /** The total has changed. */
+  /** Called when the total changes. */
   onTotal(total: number): void;
 }
 
@@ -55,7 +55,7 @@ export interface CounterInstance extends ServerInstance {
   readonly total: number;
   /** Whether the server is the leader. */
   readonly isLeader: boolean;
-  /** The last index of the newest snapshot, or 0 if there is none; see {@link ServerInstance.refresh}. */
+  /** The last index of the newest snapshot, or 0 if there is no snapshot. See {@link ServerInstance.refresh}. */
   readonly snapshotIndex: number;
   /** The course's Submit. Does not wait for a leader. */
   submit(command: CounterCommand): Promise<SubmitOutcome<number>>;

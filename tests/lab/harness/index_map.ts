@@ -19,7 +19,7 @@ interface Slot {
 export class IndexMap {
   /** The entries that the node has written, by log index. Entries before its first snapshot are missing. */
   readonly #slots: Slot[] = [];
-  /** For each applied or restored log index, the number of commands up to it. */
+  /** Maps each applied or restored log index to the number of commands up to that index. */
   readonly #applied = new Map<LogIndex, CommandIndex>([[0, 0]]);
 
   /** Starts with the entries that the node recovered from disk. */
@@ -34,12 +34,14 @@ export class IndexMap {
     this.#add(batch.entries);
   }
 
-  /** Records that the node has applied `index`, which covers `commands` commands. */
+  /** Records that the node has applied the log up to `index`, and that this prefix contains `commands` commands. */
   applied(index: LogIndex, commands: CommandIndex): void {
     this.#applied.set(index, commands);
   }
 
-  /** Returns the course's index of a command that this node accepted as leader, or null if it is not known yet. */
+  /**
+   * Returns the course's index of a command that this node accepted as leader, or null if the index is not known yet.
+   */
   commandIndex(entry: EntryId): CommandIndex | null {
     // Only commands follow a leader's initial no-op, so entries that are not written yet can be counted.
     const written = Math.min(entry.index, this.#slots.length - 1);

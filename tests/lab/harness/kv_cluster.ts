@@ -1,5 +1,5 @@
 /**
- * The course's key/value harness: servers, and clients whose every call is recorded.
+ * The course's key/value test harness. It runs servers and clients, and records every client call.
  *
  * @module
  */
@@ -14,8 +14,8 @@ import { KvProcess } from "./server_processes.ts";
 import { demand, type LabWorld, type WorldProfile } from "./world.ts";
 
 /**
- * Longer than the 400 ms for which a node holds calls during an election. A client that times out sooner never learns
- * their outcome.
+ * The default attempt timeout. It is longer than the 400 ms for which a node holds calls during an election, because a
+ * client that times out sooner never learns the outcome of those calls.
  */
 const defaultAttemptTimeoutMs = 500;
 
@@ -28,8 +28,9 @@ export interface KvClusterOptions extends WorldProfile {
   /** False for the course's unreliable network. */
   readonly isReliable: boolean;
   /**
-   * Milliseconds that a client waits for a reply before it tries another server. The course's network reports a lost
-   * message to the client immediately. Ours behaves like TCP and does not, so a client relies on this timeout.
+   * Time in milliseconds that a client waits for a reply before it tries another server. The course's network reports a
+   * lost message to the client immediately. Our network behaves like TCP and reports nothing, so a client relies on
+   * this timeout.
    */
   readonly attemptTimeoutMs?: number;
 }
@@ -38,7 +39,7 @@ export interface KvClusterOptions extends WorldProfile {
 export interface ClientMachine {
   readonly name: string;
   readonly platform: Platform;
-  /** The addresses at which it dials the servers. */
+  /** The addresses at which the client dials the servers. */
   readonly addresses: readonly string[];
 }
 
@@ -72,7 +73,7 @@ export class KvCluster extends LabCluster<KvInstance> {
     return this.world.usesProcesses ? KvProcess.boot(options) : KvLocal.boot(options);
   }
 
-  /** Creates a client on its own machine that can reach only `servers`. */
+  /** Creates a client that runs on its own machine and can reach only `servers`. */
   client(servers: readonly number[] = this.everyone, options: { readonly sessions?: boolean } = {}): KvClient {
     const { name, platform: { clock, network, random }, addresses } = this.machine(servers);
     const clerk = new Clerk(this.world.random.shuffle(addresses), {
@@ -145,9 +146,9 @@ export class KvCluster extends LabCluster<KvInstance> {
 
 /** A value and its key version. */
 export interface VersionedValue {
-  /** The value, "" if there is none. */
+  /** The value, or "" if the key does not exist. */
   readonly value: string;
-  /** Its version, 0 if there is none. */
+  /** The key version, or 0 if the key does not exist. */
   readonly version: number;
 }
 
@@ -156,13 +157,13 @@ type ClientCalls = LockClerk & Pick<Clerk, "put" | "append" | "get" | "putIfVers
 
 /** A client that records its calls in a history. */
 export class KvClient {
-  /** The name of its machine. */
+  /** The name of the client's machine. */
   readonly name: string;
   readonly #cluster: { operations: number };
   readonly #clerk: ClientCalls;
   readonly #recorder: HistoryRecorder;
 
-  /** `cluster` counts the calls. */
+  /** The client counts its calls in `cluster.operations`. */
   constructor(cluster: { operations: number }, name: string, clerk: ClientCalls, recorder: HistoryRecorder) {
     this.#cluster = cluster;
     this.name = name;
@@ -198,7 +199,7 @@ export class KvClient {
     demand(value === expected, `get of ${key}: ${JSON.stringify(value)}, expected ${JSON.stringify(expected)}`);
   }
 
-  /** Replaces a value if the key has this version; 0 means that the key must not exist. */
+  /** Replaces a value if the key has this version. Version 0 means that the key must not exist. */
   async putIfVersion(key: string, value: string, version: number): Promise<PutIfVersionResult> {
     const call = this.#begin("putIfVersion", key, { value, version });
     const result = await this.#clerk.putIfVersion(key, value, version);
@@ -224,7 +225,7 @@ export class KvClient {
     return held;
   }
 
-  /** Releases a lock. Returns false if it was already lost. */
+  /** Releases a lock. Returns false if the client had already lost the lock. */
   async release(held: HeldLock): Promise<boolean> {
     const call = this.#begin("release", `lock ${held.name}`, held.token);
     const isReleased = await held.release();

@@ -9,7 +9,7 @@ import type { ServerHost } from "./world.ts";
 
 /** A key/value server, as seen by the cluster. */
 export interface KvInstance extends ServerInstance {
-  /** Bytes of the newest snapshot; see {@link ServerInstance.refresh}. */
+  /** The size of the newest snapshot in bytes. See {@link ServerInstance.refresh}. */
   readonly snapshotBytes: number;
 }
 
@@ -27,7 +27,7 @@ export interface KvInstanceOptions {
   readonly onState?: (state: { readonly term: number; readonly isLeader: boolean }) => void;
 }
 
-/** Returns the addresses at which `name` dials `servers`, by default all servers in the world. */
+/** Returns the addresses at which the machine `name` dials `servers`, which defaults to all servers in the world. */
 export function addressesOf(world: ServerHost, name: string, servers?: readonly string[]): Record<string, string> {
   const all = Object.entries(world.addressesFor(name));
   return Object.fromEntries(all.filter(([server]) => servers === undefined || servers.includes(server)));

@@ -13,13 +13,13 @@ export const electionTimeoutMs = 1_000;
 export interface ServerInstance {
   /** Whether the instance is still running. */
   readonly isAlive: boolean;
-  /** Bytes of Raft state that the disk holds, without the snapshot. */
+  /** The size of the Raft state on disk in bytes, excluding the snapshot. */
   readonly raftStateBytes: number;
   /**
    * Returns currentTerm (0 until the server has joined its cluster), and whether the server believes it is the leader.
    */
   state(): { readonly term: number; readonly isLeader: boolean };
-  /** Updates the metrics, if they come from another process. */
+  /** Fetches the current metrics if the server runs in another process. */
   refresh(): Promise<void>;
   /** Kills the instance without warning. */
   crash(): Promise<void>;
@@ -35,8 +35,8 @@ export abstract class LabCluster<Instance extends ServerInstance> {
   readonly #isConnected: boolean[];
 
   /**
-   * Names the servers, but does not start them; see {@link bootAll}. Pass `names` if the world holds several clusters.
-   * The caller must then have initialized the world.
+   * Names the servers, but does not start them (see {@link bootAll}). If the world holds several clusters, initialize
+   * the world first and pass `names`.
    */
   constructor(world: LabWorld, size: number, profile: WorldProfile = {}, names?: readonly string[]) {
     this.world = world;
@@ -100,8 +100,8 @@ export abstract class LabCluster<Instance extends ServerInstance> {
   }
 
   /**
-   * Starts all servers for the first time, and waits until they have formed a cluster. The course's servers know each
-   * other from the start, so faults must come after the bootstrap.
+   * Starts all servers for the first time, and waits until they have formed a cluster. In the course, the servers know
+   * each other from the start, so a test may inject faults only after the bootstrap.
    */
   async bootstrap(): Promise<void> {
     await this.bootAll();
@@ -116,7 +116,7 @@ export abstract class LabCluster<Instance extends ServerInstance> {
     await Promise.all(this.everyone.map((server) => this.boot(server)));
   }
 
-  /** Disconnects and crashes a server. Safe to call if it is already down. */
+  /** Disconnects and crashes a server. Safe to call if the server is already down. */
   async crash(server: number): Promise<void> {
     this.disconnect(server);
     if (this.isUp(server)) await this.#instances[server]?.crash();
@@ -128,8 +128,8 @@ export abstract class LabCluster<Instance extends ServerInstance> {
   }
 
   /**
-   * Crashes a server if it is up, connects it, and starts it again. It is connected first because a server that must
-   * request its peers about its last write cannot start while disconnected.
+   * Crashes a server if it is up, connects it, and starts it again. The server is connected first because it may have
+   * to ask its peers about its last write before it can start.
    */
   async restart(server: number): Promise<void> {
     await this.crash(server);

@@ -1,5 +1,5 @@
 /**
- * The runner's view of a course test.
+ * The interface between a course test and the test runner.
  *
  * @module
  */
@@ -21,18 +21,20 @@ export type SuiteName =
 
 /** The result of a scenario that passed. */
 export interface LabReport {
-  /** Agreements (raft), or client calls (other suites), as the course counts them. */
+  /**
+   * The number of operations as the course counts them: agreements in the Raft suite, client calls in the other suites.
+   */
   readonly operations: number;
 }
 
 /** One official test. */
 export interface LabCase {
   readonly suite: SuiteName;
-  /** Its official name. */
+  /** The test's official name. */
   readonly name: string;
   /** The number of servers. */
   readonly peers: number;
-  /** The number of seeds that `deno task test` runs; fewer for slow tests. */
+  /** The number of seeds that `deno task test` runs. Slow tests use fewer seeds. */
   readonly seedsInTest: number;
   /** Runs the test once. Throws if a check fails. */
   readonly run: (world: LabWorld) => Promise<LabReport>;

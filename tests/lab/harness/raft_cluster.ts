@@ -14,7 +14,7 @@ import { demand, LabFailure, type LabWorld, type WorldProfile } from "./world.ts
 /** The command at an index, and how many servers have applied it. */
 export interface Committed {
   readonly count: number;
-  /** The command; null if no server has applied it. */
+  /** The command, or null if no server has applied this index. */
   readonly command: string | null;
 }
 
@@ -69,7 +69,10 @@ export class RaftCluster extends LabCluster<RaftInstance> {
     return await this.instance(server).start(command);
   }
 
-  /** Waits for a leader among the connected servers, and returns it. Fails if there is none, or if a term has two. */
+  /**
+   * Waits for a leader among the connected servers, and returns it. Fails if no leader appears, or if a term has two
+   * leaders.
+   */
   async checkOneLeader(): Promise<number> {
     for (let round = 0; round < 10; round++) {
       await this.world.sleep(450 + this.world.random.integer(100));
@@ -86,14 +89,14 @@ export class RaftCluster extends LabCluster<RaftInstance> {
     throw new LabFailure("expected one leader, found none");
   }
 
-  /** The term, on which all connected servers agree. */
+  /** Returns the current term. Fails unless all connected servers agree on it. */
   checkTerms(): number {
     const terms = new Set(this.reachable.map((server) => this.state(server).term));
     demand(terms.size === 1, () => `servers disagree on the term: ${[...terms].join(", ")}`);
     return Math.max(...terms);
   }
 
-  /** Fails when a connected server leads. */
+  /** Fails if a connected server believes that it is the leader. */
   checkNoLeader(): void {
     for (const server of this.reachable) {
       demand(
@@ -109,7 +112,7 @@ export class RaftCluster extends LabCluster<RaftInstance> {
     return world.usesProcesses ? RaftProcess.boot(options) : RaftServer.boot(options);
   }
 
-  /** How many servers have applied the command number `index`. */
+  /** Returns the command at `index`, and the number of servers that have applied it. */
   committed(index: CommandIndex): Committed {
     let count = 0;
     let command: string | null = null;

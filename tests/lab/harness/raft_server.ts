@@ -19,15 +19,15 @@ import type { ServerHost } from "./world.ts";
 export interface Started {
   /** The index that the command will have if it is committed. */
   readonly index: CommandIndex;
-  /** The term in which it was accepted. */
+  /** The term in which the command was accepted. */
   readonly term: number;
 }
 
 /** What the course's `GetState` returns. */
 export interface LabState {
-  /** currentTerm. */
+  /** The server's currentTerm. */
   readonly term: number;
-  /** Whether the server believes that it leads. */
+  /** Whether the server believes that it is the leader. */
   readonly isLeader: boolean;
 }
 
@@ -40,7 +40,7 @@ export interface RaftServerOptions {
   readonly name: string;
   /** Observes the entries that the server applies. */
   readonly agreed: AppliedObserver;
-  /** Whether it takes snapshots. */
+  /** Whether the server takes snapshots. */
   readonly takesSnapshots: boolean;
   /** Called when the state changes. */
   readonly onState?: (state: LabState) => void;
@@ -58,15 +58,15 @@ export class RaftServer implements Applier, RaftInstance {
   /** See {@link RaftInstance.commands}. */
   commands: string[] = [];
   readonly #options: RaftServerOptions;
-  /** As of the last entry applied. */
+  /** The configuration as of the last applied entry. */
   #configuration = emptyConfiguration;
   #node: RaftNode | null = null;
   #opened: OpenedRaft | null = null;
   #map: IndexMap | null = null;
   #isAlive = true;
-  /** Resolves the pending calls of {@link start} on a crash. */
+  /** Callbacks that resolve the pending calls of {@link start} when the instance crashes. */
   readonly #starting = new Set<(started: null) => void>();
-  /** The newest snapshot requested while another one was being saved. */
+  /** The newest snapshot that was requested while an earlier snapshot was still being saved. */
   #pendingSnapshot: { readonly snapshot: SnapshotMeta; readonly bytes: Uint8Array } | null = null;
   #isSaving = false;
 
@@ -202,7 +202,7 @@ export class RaftServer implements Applier, RaftInstance {
 
   async #saveSnapshots(): Promise<void> {
     this.#isSaving = true;
-    // Leave the applier's call first: the entry only counts as applied once that call has returned.
+    // Wait for `apply` to return, because the entry does not count as applied before then.
     await Promise.resolve();
     for (let pending = this.#pendingSnapshot; pending !== null; pending = this.#pendingSnapshot) {
       this.#pendingSnapshot = null;
@@ -212,11 +212,12 @@ export class RaftServer implements Applier, RaftInstance {
     this.#isSaving = false;
   }
 
-  /** Reports the course's index of an entry that this leader accepted, as soon as it is known. */
+  /** Reports the course's index of an entry that this leader accepted, as soon as the index is known. */
   #resolveIndex(entry: EntryId, settle: (started: Started | null) => void): void {
     const index = this.#map?.commandIndex(entry) ?? null;
     if (index !== null) return settle({ index, term: entry.term });
-    // The term's no-op is not written yet, or a snapshot is not restored yet. Either takes one disk operation.
+    // The term's no-op is not written yet, or a snapshot is not restored yet. Both take only one disk operation, so
+    // retry soon.
     if (this.#isAlive) this.#options.world.clock.after(1, () => this.#resolveIndex(entry, settle));
   }
 }

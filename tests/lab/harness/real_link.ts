@@ -23,7 +23,7 @@ export interface RealNetwork {
   readonly random: SeededRandom;
   /** The current faults. */
   faults: FrameFaults;
-  /** Requests sent, lost ones included. */
+  /** The number of requests sent, including lost requests. */
   rpcs: number;
   /** Bytes sent. */
   bytes: number;
@@ -89,7 +89,8 @@ class ProxiedConnection {
   #far: Socket | null = null;
   #role: ConnectionRole | null = null;
   /**
-   * The sides that have sent their first frame, which is the handshake: true for the near side, false for the far side.
+   * The sides that have sent their handshake frame. `true` stands for the near (dialing) side, and `false` for the far
+   * side.
    */
   readonly #greeted = new Set<boolean>();
   #isOpen = true;

@@ -1,6 +1,7 @@
 /**
- * A {@link LabWorld} on this machine, with TCP, files and the real clock. Each machine reaches each server through a
- * dedicated proxy, so a server listens on one address and every other machine dials it at a different one.
+ * A {@link LabWorld} that runs on the host, with TCP, files and the real clock. Each of the world's machines reaches
+ * each server through a dedicated proxy. A server therefore listens on one address, but every other machine dials it at
+ * a different address.
  *
  * @module
  */
@@ -25,7 +26,7 @@ export class RealWorld implements LabWorld, AsyncDisposable {
   readonly #shared: RealNetwork;
   readonly #reject: (error: unknown) => void;
   readonly #ports = new Map<string, number>();
-  /** By dialling machine, then by server. */
+  /** The links, keyed by the dialing machine and then by the server. */
   readonly #links = new Map<string, Map<string, RealLink>>();
   readonly #addresses = new Map<string, Record<string, string>>();
   readonly #cleanups: (() => Promise<void>)[] = [];
@@ -52,7 +53,7 @@ export class RealWorld implements LabWorld, AsyncDisposable {
     const { promise, reject } = Promise.withResolvers<never>();
     this.failed = promise;
     this.#reject = reject;
-    // The caller handles a failure later; until then it must not count as unhandled.
+    // The caller awaits this promise later. Until then, a rejection must not count as unhandled.
     promise.catch(() => {});
   }
 
@@ -61,7 +62,7 @@ export class RealWorld implements LabWorld, AsyncDisposable {
     return new RealWorld(name, seed, await Deno.makeTempDir({ prefix: "balsa-lab-" }), usesProcesses);
   }
 
-  /** See {@link LabWorld.sleep}. After the run it never resolves, so that leftover tasks stop. */
+  /** See {@link LabWorld.sleep}. Once the run has ended, the promise never resolves, so that leftover tasks stop. */
   sleep(delayMs: number): Promise<void> {
     return new Promise((resolve) => {
       if (this.#isDisposed) return;

@@ -22,7 +22,7 @@ const program = new URL("./server_process_main.ts", import.meta.url).href;
 export abstract class ServerProcess implements ServerInstance {
   /** Resolves when the server is running, or when its process exits. */
   readonly ready: Promise<void>;
-  /** As of the last {@link refresh}. */
+  /** The metrics as of the last {@link refresh}. */
   protected metrics: ServerMetrics = { raftStateBytes: 0, snapshotBytes: 0, snapshotIndex: 0 };
   readonly #world: ServerHost;
   readonly #name: string;

@@ -12,12 +12,12 @@ export interface ServerSettings {
   readonly name: string;
   /** The listening address. */
   readonly listen: string;
-  /** The addresses at which it dials the other servers. */
+  /** The addresses at which this server dials the other servers. */
   readonly addresses: Readonly<Record<string, string>>;
   readonly dataDir: string;
-  /** The Raft state size in bytes that triggers a snapshot, or -1 for no snapshots; not for `raft`. */
+  /** The Raft state size in bytes that triggers a snapshot, or -1 for no snapshots. A `raft` server ignores this. */
   readonly maxRaftState: number;
-  /** Whether a `raft` takes snapshots. */
+  /** Whether a `raft` server takes snapshots. */
   readonly takesSnapshots: boolean;
 }
 
@@ -37,7 +37,7 @@ export interface ServerMetrics {
   readonly raftStateBytes: number;
   /** Bytes of the newest snapshot. */
   readonly snapshotBytes: number;
-  /** The last index of that snapshot. */
+  /** The last index of the newest snapshot. */
   readonly snapshotIndex: number;
 }
 

@@ -22,18 +22,18 @@ import { changed } from "../scenarios/shard_checks.ts";
 
 /** Options of a {@link ShardLab}. */
 export interface ShardLabOptions {
-  /** The ids of the groups to start. None has joined yet. */
+  /** The ids of the groups to start. The groups do not join the store until the test adds them. */
   readonly groups: readonly GroupId[];
   /** The number of controller servers. Defaults to 3. */
   readonly controllers?: number;
-  /** The number of servers of a second controller that the groups do not know. Defaults to 0. */
+  /** The number of servers in a second controller, which is unknown to the groups. Defaults to 0. */
   readonly falseControllers?: number;
   readonly shardCount: number;
   /** The Raft state size in bytes that triggers a snapshot, or -1 for no snapshots. */
   readonly maxRaftState: number;
   /** False for the course's unreliable network. */
   readonly isReliable: boolean;
-  /** One-way latency in virtual time. Defaults to that of a fast local network. */
+  /** One-way latency in virtual time. Defaults to the latency of a fast local network. */
   readonly latency?: MsRange;
 }
 
@@ -43,7 +43,9 @@ export const groupSize = 3;
 /** Milliseconds that a client waits for a reply before it tries another server. */
 const attemptTimeoutMs = 250;
 
-/** Configurations list the groups' addresses as seen from this machine, so all other machines dial those. */
+/**
+ * Shard configurations list the groups' addresses as seen from this machine, so every machine dials the same addresses.
+ */
 const commonMachine = "common";
 
 /** An instance of a group's server. */
@@ -278,7 +280,7 @@ export class ShardLab {
 
 /** A client of the controller that fails the test if a change is not applied. */
 export class LabController {
-  /** The name of its machine. */
+  /** The name of the client's machine. */
   readonly name: string;
   readonly client: ShardController;
   readonly #lab: ShardLab;
@@ -305,12 +307,12 @@ export class LabController {
     return await this.client.settled((await this.join(...groups)).number);
   }
 
-  /** Removes groups, and waits until the others have their shards. */
+  /** Removes groups, and waits until the remaining groups have taken over the shards. */
   async leaveAndSettle(...groups: readonly GroupId[]): Promise<ShardConfiguration> {
     return await this.client.settled((await this.leave(...groups)).number);
   }
 
-  /** Returns the newest configuration, or the initial one if there is none yet. */
+  /** Returns the newest configuration, or the initial configuration if no group has joined yet. */
   async query(): Promise<ShardConfiguration> {
     return await this.client.query() ?? firstConfiguration(this.#lab.shardCount);
   }

@@ -1,5 +1,5 @@
 /**
- * A {@link LabWorld} in virtual time, on the simulation kit.
+ * A {@link LabWorld} that runs in virtual time, built on {@link Simulation}.
  *
  * @module
  */

@@ -1,6 +1,7 @@
 /**
- * The environment of a scenario. Scenarios are written once, against this interface. It is implemented by a
- * deterministic simulation in virtual time, and by this machine, with TCP, files and fault-injecting proxies.
+ * The environment of a scenario. Scenarios are written once, against this interface, which has two implementations. One
+ * is a deterministic simulation in virtual time. The other runs on the host, with TCP, files and fault-injecting
+ * proxies.
  *
  * @module
  */
@@ -10,7 +11,7 @@ import type { MsRange, SeededRandom } from "../../../raft/testing/mod.ts";
 
 /** The traffic since the start of the run. */
 export interface Traffic {
-  /** Requests between peers, and client calls. Includes lost ones. */
+  /** The number of requests between peers plus the number of client calls, including those that were lost. */
   readonly rpcs: number;
   /** Bytes in both directions. */
   readonly bytes: number;
@@ -18,7 +19,9 @@ export interface Traffic {
 
 /** The network settings that a scenario can choose before it starts. */
 export interface WorldProfile {
-  /** One-way latency between machines, in virtual time only. Defaults to that of a fast local network. */
+  /**
+   * One-way latency between machines. Applies only in virtual time. Defaults to the latency of a fast local network.
+   */
   readonly latency?: MsRange;
 }
 
@@ -29,7 +32,7 @@ export interface ServerHost {
 
   /** Fails the run immediately, even if the scenario is waiting. */
   fail(error: unknown): void;
-  /** Boots a machine. Any name that is not a server's is a client. */
+  /** Boots a machine. If `name` is not the name of a server, the machine is a client. */
   boot(name: string): Platform;
   /**
    * Crashes a machine without warning. In virtual time this is an immediate kill or power failure. A real server that
@@ -65,7 +68,7 @@ export interface LabWorld extends ServerHost {
   /** Declares the servers. Must be called once, before any other method. */
   init(servers: readonly string[], profile: WorldProfile): void;
 
-  /** Cuts a server off from all others, both ways. The connections stay open. */
+  /** Cuts a server off from all other machines, in both directions. The connections stay open. */
   disconnect(server: string): void;
   /** Reverts {@link disconnect}. */
   connect(server: string): void;
@@ -84,7 +87,7 @@ export interface LabWorld extends ServerHost {
   traffic(): Traffic;
 }
 
-/** A check of a scenario failed. */
+/** Thrown when a check in a scenario fails. */
 export class LabFailure extends Error {
   override readonly name = "LabFailure";
 }

@@ -1,6 +1,6 @@
 /**
- * A job whose map and reduce calls, at random, crash the process a third of the time and stall for up to ten seconds
- * another third. The parameter calm=yes disables both faults.
+ * A job with random faults. A third of its map and reduce calls crash the process, and another third stall for up to
+ * ten seconds. The parameter calm=yes disables both faults.
  */
 import type { JobContext, KeyValue } from "../../../mapreduce/mod.ts";
 

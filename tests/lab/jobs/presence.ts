@@ -1,5 +1,5 @@
 /**
- * Lets concurrent tasks in different processes detect each other: each keeps a marker file while it runs.
+ * Lets concurrent tasks in different processes detect each other. Each task keeps a marker file while it runs.
  *
  * @module
  */
@@ -7,7 +7,10 @@
 /** Milliseconds for which a task keeps its marker file. */
 const stayMs = 1000;
 
-/** Keeps a marker file in `directory` for a second. Returns the number of markers at the start, including its own. */
+/**
+ * Keeps a marker file in `directory` for a second. Returns the number of markers that existed at the start, including
+ * this one.
+ */
 export async function countPresent(directory: string, kind: string): Promise<number> {
   await Deno.mkdir(directory, { recursive: true });
   const file = `${directory}/${kind}-${Deno.pid}`;

@@ -17,7 +17,7 @@ export interface MemoryBench {
 /** One official test. */
 export interface MemoryCase {
   readonly suite: Extract<SuiteName, "kvsrv" | "kvsrv1">;
-  /** Its official name. */
+  /** The test's official name. */
   readonly name: string;
   /** Returns the allowed memory growth in bytes for this number of clients. */
   limitBytes(clients: number): number;
@@ -25,7 +25,7 @@ export interface MemoryCase {
   readonly hasManyClients?: boolean;
   /** Whether the test stores so little that it can use an in-memory disk, which speeds up sequential calls. */
   readonly isDiskSmall?: boolean;
-  /** Set-up that runs before the baseline measurement, other than warming up the code. */
+  /** Optional setup that runs before the baseline measurement. The code is warmed up separately. */
   readonly prepare?: (bench: MemoryBench) => Promise<void>;
   /** Runs the test, and resolves to the number of calls. */
   readonly run: (bench: MemoryBench) => Promise<number>;

@@ -32,14 +32,15 @@ const warmClients = 300;
 const settleMs = 10_000;
 
 /**
- * Returns the reachable bytes once in-flight work has completed: closing connections, and a snapshot in progress, which
- * retains its state. Polls until the result is at most `enoughBytes`, or until the timeout.
+ * Returns the reachable bytes once in-flight work has completed. Such work includes connections that are closing and a
+ * snapshot in progress, which retains the state that it writes. Polls until the result is at most `enoughBytes`, or
+ * until the timeout.
  */
 async function settledBytes(server: KvServer, enoughBytes: number): Promise<number> {
   const endMs = performance.now() + settleMs;
   for (;;) {
     await new Promise((resolve) => setTimeout(resolve, 100));
-    // This makes the server count its connections, which releases up to a few hundred closed ones.
+    // `status()` makes the server count its connections, which releases up to a few hundred closed connections.
     server.status();
     const bytes = reachableBytes();
     if (bytes <= enoughBytes || performance.now() >= endMs) return bytes;

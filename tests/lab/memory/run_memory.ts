@@ -14,7 +14,7 @@ export const courseClients = 100_000;
 
 /** The outcome of a memory test. */
 export interface MemoryRun extends MemoryReport {
-  /** Null if the test passed. */
+  /** The failure message, or null if the test passed. */
   readonly failure: string | null;
 }
 

@@ -19,11 +19,11 @@ export interface KvCaseOptions {
   readonly seeds?: number;
   /** See `KvClusterOptions`. */
   readonly attemptTimeoutMs?: number;
-  /** One-way latency in virtual time. Defaults to that of a fast local network. */
+  /** One-way latency in virtual time. Defaults to the latency of a fast local network. */
   readonly latency?: MsRange;
 }
 
-/** A test of one of the course's key/value suites; the history of its calls is checked at the end. */
+/** Defines a test in one of the course's key/value suites. The history of client calls is checked at the end. */
 export function kvCase(
   suite: Exclude<SuiteName, "raft" | "rsm">,
   name: string,

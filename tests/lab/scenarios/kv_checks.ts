@@ -1,12 +1,12 @@
 /**
- * Limits of the key/value suites.
+ * Checks of the speed and size limits in the key/value suites.
  *
  * @module
  */
 import type { KvCluster } from "../harness/kv_cluster.ts";
 import { demand } from "../harness/world.ts";
 
-/** The maximum mean latency of a call, in milliseconds: a third of a heartbeat interval. */
+/** The maximum mean latency of a call, in milliseconds. This is a third of a heartbeat interval. */
 const maxMsPerCall = 100 / 3;
 
 /** Fails if sequential calls took too long on average. */
@@ -15,7 +15,10 @@ export function checkSpeed(tookMs: number, calls: number): void {
   demand(meanMs <= maxMsPerCall, `a call took ${meanMs.toFixed(1)} ms, more than ${maxMsPerCall.toFixed(1)} ms`);
 }
 
-/** Fails if a snapshot with one short key and one client is large: the deduplication state must be small. */
+/**
+ * Fails if the snapshot of a store with one short key and one client is large. This checks that the deduplication state
+ * is small.
+ */
 export function checkSnapshotSize(cluster: KvCluster): void {
   const bytes = Math.max(...cluster.instances.map((instance) => instance.snapshotBytes));
   demand(bytes > 0 && bytes <= 500, `the snapshot has ${bytes} bytes; it should have 1 to 500`);

@@ -15,7 +15,7 @@ export interface GenericOptions {
   readonly clients?: number;
   /** The number of servers. Defaults to 5. */
   readonly peers?: number;
-  /** Whether the network is the course's unreliable one. */
+  /** Whether to use the course's unreliable network. */
   readonly isUnreliable?: boolean;
   /** Whether all servers crash at the end of each iteration. */
   readonly crashes?: boolean;
@@ -23,7 +23,7 @@ export interface GenericOptions {
   readonly partitions?: boolean;
   /** The Raft state size in bytes that triggers a snapshot. Defaults to -1, for no snapshots. */
   readonly maxRaftState?: number;
-  /** Whether clients share keys, and put as well. */
+  /** Whether clients use shared random keys. In the 2024 suite they then also put values. */
   readonly randomKeys?: boolean;
   /** The number of seeds in `deno task test`. Defaults to 2. */
   readonly seeds?: number;
@@ -35,8 +35,9 @@ export interface GenericOptions {
   readonly latency?: MsRange;
 }
 
-/** The default number of iterations (clients, faults, checks), and the default time that clients run in each. */
+/** The default number of iterations, each of which runs clients, injects faults and checks the results. */
 export const defaultIterations = 3;
+/** The default time that clients run in each iteration, in milliseconds. */
 const defaultClientsMs = 5_000;
 
 /** A shared flag that stops background tasks. */
@@ -76,7 +77,7 @@ export async function withClients<T>(
   const { clients = 1, partitions = false, crashes = false, clientsMs = defaultClientsMs } = options;
   const stop: Stop = { isDone: false };
   const running = Array.from({ length: clients }, (_, number) => run(number, stop));
-  // Report a client's failure immediately, not when it is awaited.
+  // Report a client's failure immediately instead of when its promise is awaited.
   for (const client of running) client.catch((error) => world.fail(error));
   if (partitions) {
     // Let the clients make some progress first.

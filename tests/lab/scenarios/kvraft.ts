@@ -73,7 +73,8 @@ const snapshotRpc = kvCase("kvraft", "TestSnapshotRPC4B", { peers: 3, maxRaftSta
   await first.put("b", "B");
   await cluster.checkSizes();
 
-  // The entries that server 2 missed are compacted, so this pair can only make progress after it installs a snapshot.
+  // The entries that server 2 missed have been compacted, so servers 0 and 2 can make progress only after server 2
+  // installs a snapshot.
   cluster.partition([0, 2], [1]);
   const second = cluster.client([0, 2]);
   await second.put("c", "C");

@@ -1,6 +1,6 @@
 /**
  * Labs 4B and 4C of 2025 and 2026: the key/value store with versioned puts, without and with snapshots. The clients run
- * for five seconds, as in 2024, because in the single second of 2025 they would rarely overlap with a partition.
+ * for five seconds, as in 2024. The 2025 edition runs them for one second, which would rarely overlap with a partition.
  *
  * @module
  */
@@ -48,8 +48,8 @@ async function check(client: KvClient, key: string, value: string, version: numb
 }
 
 /**
- * Three seconds leave little time to retry lost calls, so clients time out almost as fast as the course's detect a
- * loss.
+ * The test allows only three seconds to retry lost calls, so the attempt timeout is short. The clients then notice a
+ * lost call almost as quickly as the course's clients do.
  */
 const onePartitionOptions = { peers: 5, isReliable: false, attemptTimeoutMs: 100 };
 

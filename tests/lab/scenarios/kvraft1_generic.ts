@@ -15,7 +15,7 @@ interface Tally {
   maybe: number;
 }
 
-/** By key. */
+/** The tallies by key. */
 type Tallies = Map<string, Tally>;
 
 function tallyOf(tallies: Tallies, key: string): Tally {
@@ -27,7 +27,7 @@ function tallyOf(tallies: Tallies, key: string): Tally {
   return tally;
 }
 
-/** A client that puts and reads the key back, until stopped. */
+/** Runs a client that repeatedly puts a key and reads it back, until stopped. */
 async function racer(
   cluster: KvCluster,
   client: KvClient,
@@ -59,7 +59,10 @@ async function racer(
   }
 }
 
-/** Fails unless each key's version equals its number of successful puts, plus any number of its `maybe` puts. */
+/**
+ * Fails unless each key's version is at least its number of successful puts, and exceeds that by at most its number of
+ * `maybe` puts.
+ */
 async function checkVersions(main: KvClient, tallies: Tallies): Promise<void> {
   await Promise.all(
     [...tallies].map(async ([key, { ok, maybe }]) => {
@@ -72,7 +75,7 @@ async function checkVersions(main: KvClient, tallies: Tallies): Promise<void> {
   );
 }
 
-/** One of the generic tests. */
+/** Defines one of the generic tests. */
 export function versionedCase(name: string, options: GenericOptions, suite: "kvsrv1" | "kvraft1" = "kvraft1"): LabCase {
   const { isUnreliable = false, crashes = false, partitions = false, iterations = defaultIterations } = options;
   return kvCase(suite, name, caseOptions(options), async (cluster) => {

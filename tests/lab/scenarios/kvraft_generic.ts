@@ -10,7 +10,7 @@ import { demand } from "../harness/world.ts";
 import { kvCase } from "./kv_case.ts";
 import { caseOptions, defaultIterations, type GenericOptions, type Stop, withClients } from "./kv_clients.ts";
 
-/** A client that uses its own key. Returns its number of appends. */
+/** Runs a client that uses its own key. Returns the number of appends that it made. */
 async function ownKeyClient(cluster: KvCluster, client: KvClient, number: number, stop: Stop): Promise<number> {
   const { random } = cluster.world;
   const key = String(number);
@@ -29,7 +29,7 @@ async function ownKeyClient(cluster: KvCluster, client: KvClient, number: number
   return appended;
 }
 
-/** A client that uses random shared keys. Only the linearizability check verifies its reads. */
+/** Runs a client that uses random shared keys. Only the linearizability check verifies its reads. */
 async function randomKeysClient(cluster: KvCluster, client: KvClient, number: number, clients: number, stop: Stop) {
   const { random } = cluster.world;
   for (let written = 0; !stop.isDone;) {
@@ -48,7 +48,7 @@ async function randomKeysClient(cluster: KvCluster, client: KvClient, number: nu
   return 0;
 }
 
-/** Fails unless the value holds each word of the client once, in order, and nothing else. */
+/** Fails unless the value holds each word that the client appended exactly once and in order, and nothing else. */
 function checkAppends(value: string, number: number, count: number): void {
   const expected = Array.from({ length: count }, (_, at) => `x ${number} ${at} y`).join("");
   demand(value === expected, `the ${count} appends of client ${number} left ${JSON.stringify(value)}`);
@@ -68,7 +68,7 @@ async function iterate(cluster: KvCluster, options: GenericOptions, main: KvClie
   await cluster.checkSizes();
 }
 
-/** One of the generic tests. */
+/** Defines one of the generic tests. */
 export function genericCase(name: string, options: GenericOptions, suite: "kvsrv" | "kvraft" = "kvraft"): LabCase {
   const { iterations = defaultIterations } = options;
   return kvCase(suite, name, caseOptions(options), async (cluster) => {

@@ -14,7 +14,7 @@ import { unreliableOneKeyCase } from "./one_key.ts";
 const oneClient = { peers: 1, clientsMs: 1_000, latency: { minMs: 0.1, maxMs: 0.6 } };
 const fiveClients = { ...oneClient, clients: 5, latency: { minMs: 0.5, maxMs: 3 } };
 
-/** The tests of the suite, in its order. */
+/** The tests of the suite, in the course's order. */
 export const kvsrvCases: readonly LabCase[] = [
   genericCase("TestBasic2", oneClient, "kvsrv"),
   genericCase("TestConcurrent2", fiveClients, "kvsrv"),

@@ -38,7 +38,7 @@ async function putUntilDefinite(client: KvClient, key: string, round: number): P
 }
 
 const rounds = 100;
-/** Clients time out almost as fast as the course's, whose network reports a lost call immediately. */
+/** The attempt timeout is short, to approximate the course's network, which reports a lost call immediately. */
 const unreliableOptions = { peers: 1, isReliable: false, attemptTimeoutMs: 100 };
 
 const unreliableNet = kvCase("kvsrv1", "TestUnreliableNet", unreliableOptions, async (cluster) => {
@@ -51,14 +51,14 @@ const unreliableNet = kvCase("kvsrv1", "TestUnreliableNet", unreliableOptions, a
   }
   demand(maybes > 0, "no put returned maybe although one reply in ten is lost");
 
-  // Beyond the course: with a session, the outcome is always definite.
+  // This check is not in the course: with a session, the outcome is always definite.
   const inSession = cluster.client();
   for (let round = 0; round < rounds; round++) {
     demand(await putUntilDefinite(inSession, "s", round) === 0, `round ${round}: a put in a session returned maybe`);
   }
 });
 
-/** The tests of the suite, in its order. */
+/** The tests of the suite, in the course's order. */
 export const kvsrv1Cases: readonly LabCase[] = [
   reliablePut,
   versionedCase(

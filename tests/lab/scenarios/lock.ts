@@ -1,5 +1,5 @@
 /**
- * The lock of lab 2, 2025 and 2026, on a single server.
+ * The lock tests of lab 2 (2025 and 2026), on a single server.
  *
  * @module
  */
@@ -8,7 +8,7 @@ import type { LabCase } from "../harness/lab_test_case.ts";
 import { demand } from "../harness/world.ts";
 import { kvCase } from "./kv_case.ts";
 
-/** How long the clients run, and how long each holds the lock, in milliseconds. */
+/** How long the clients run, and how long each client holds the lock, in milliseconds. */
 const clientsMs = 2_000;
 const holdMs = 10;
 
@@ -23,7 +23,7 @@ async function interleave(client: KvClient): Promise<void> {
   demand(await client.release(second), "the second of two locks was lost");
 }
 
-/** Acquires the lock, writes the client's name to the guarded key for a while, and releases the lock. */
+/** Acquires the lock, keeps the client's name in the guarded key for a while, and releases the lock. */
 async function holdOnce(cluster: KvCluster, client: KvClient): Promise<void> {
   const held = await client.acquire("l");
   await client.check(guarded, "");
@@ -50,7 +50,7 @@ function clientsCase(name: string, clients: number, isReliable: boolean): LabCas
   });
 }
 
-/** The tests of the suite, in its order. */
+/** The tests of the suite, in the course's order. */
 export const lockCases: readonly LabCase[] = [
   kvCase("lock", "TestReliableBasic", { peers: 1 }, async (cluster) => {
     const client = cluster.client();

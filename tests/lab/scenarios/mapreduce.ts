@@ -14,7 +14,7 @@ import { JobDirectory, moduleOf, runJob, sequentialLines } from "../../mapreduce
 
 /** One scenario. */
 export interface MapReduceCase {
-  /** Its official names in the shell script and in the 2026 edition. */
+  /** The scenario's official name in the course's shell script, followed by its name in the 2026 edition. */
   readonly name: string;
   /** The time limit in milliseconds. */
   readonly limitMs: number;
@@ -142,7 +142,7 @@ const crash: MapReduceCase = {
     }),
 };
 
-/** The suite, in its order. */
+/** The scenarios of the suite, in the course's order. */
 export const mapReduceCases: readonly MapReduceCase[] = [
   wc,
   indexer,

@@ -2,9 +2,9 @@
  * The course's memory tests, lab 2: a server must not retain its replies, and may retain only a little state per
  * client.
  *
- * They differ from the course in two ways. Values are limited to 1 MiB here, so ten keys hold the data of one key in
- * the course. And in the many-clients tests each client has a connection, which it closes when it is done. That does
- * not affect what is measured: the state that the *server* retains per client.
+ * These tests differ from the course's in two ways. First, values are limited to 1 MiB here, so ten keys hold the data
+ * that the course stores under one key. Second, in the many-clients tests each client opens a connection and closes it
+ * when it is done. This does not affect the measurement, which is the state that the *server* retains per client.
  *
  * @module
  */
@@ -35,7 +35,7 @@ async function putAll(clerk: Clerk, value: () => string): Promise<void> {
   for (const key of keys) await clerk.put(key, value());
 }
 
-/** Runs many clients, 64 at a time. Each makes one call and disconnects. */
+/** Runs many clients, 64 at a time. Each client makes one call and disconnects. */
 async function manyClients(
   bench: MemoryBench,
   sessions: boolean,

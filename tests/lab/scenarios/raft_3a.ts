@@ -16,7 +16,7 @@ export const raft3A: readonly LabCase[] = [
     await world.sleep(50);
     const term = cluster.checkTerms();
     demand(term >= 1, `the term is ${term}, but should be at least 1`);
-    // A change of term without a failure is only a warning in the course.
+    // If the term changes without a failure, the course only warns. Here the test fails.
     await world.sleep(2 * electionTimeoutMs);
     demand(cluster.checkTerms() === term, "the term changed although there were no failures");
     await cluster.checkOneLeader();
@@ -27,7 +27,7 @@ export const raft3A: readonly LabCase[] = [
     const first = await cluster.checkOneLeader();
     cluster.disconnect(first);
     await cluster.checkOneLeader();
-    // The old leader's return does not disturb the new one.
+    // Reconnecting the old leader must not disturb the new leader.
     cluster.connect(first);
     const second = await cluster.checkOneLeader();
 

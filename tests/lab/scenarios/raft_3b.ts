@@ -10,7 +10,9 @@ import { demand } from "../harness/world.ts";
 import { raft3BCounts } from "./raft_3b_counts.ts";
 import { raftCase } from "./raft_case.ts";
 
-/** Proposes a command to the leader, which must assign it `index`. No server may commit it within 2 s. */
+/**
+ * Proposes a command to the leader, and checks that the command gets `index` and that no server commits it within 2 s.
+ */
 async function demandUncommitted(cluster: RaftCluster, leader: number, index: number): Promise<void> {
   const started = await cluster.start(leader, cluster.command());
   demand(started !== null, "the leader refused a command");
@@ -20,7 +22,7 @@ async function demandUncommitted(cluster: RaftCluster, leader: number, index: nu
   demand(count === 0, `${count} servers committed without a majority`);
 }
 
-/** A leader without followers accepts commands, but commits none. */
+/** A leader without followers accepts commands, but does not commit them. */
 const followerFailure = raftCase("TestFollowerFailure3B", 3, async (cluster) => {
   const { world } = cluster;
   await cluster.one(cluster.command(), 3, false);
@@ -73,7 +75,7 @@ const failNoAgree = raftCase("TestFailNoAgree3B", 5, async (cluster) => {
   await demandUncommitted(cluster, leader, 2);
 
   for (const server of away) cluster.connect(server);
-  // The others may have elected a leader without the command, or the old leader may still lead.
+  // The other servers may have elected a leader that lacks the command, or the old leader may still be the leader.
   const started = await cluster.start(await cluster.checkOneLeader(), cluster.command());
   demand(started !== null, "the leader refused a command");
   demand(started.index === 2 || started.index === 3, `expected the index 2 or 3, got ${started.index}`);

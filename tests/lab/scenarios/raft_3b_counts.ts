@@ -55,7 +55,7 @@ const concurrentStarts = raftCase("TestConcurrentStarts3B", 3, async (cluster) =
   });
 });
 
-/** The RPC budget for agreeing on 10 commands: one per command plus a few, for each of three servers. */
+/** The RPC budget for agreeing on 10 commands. Each of the three servers gets one RPC per command, plus a few extra. */
 const maxAgreementRpcs = (10 + 1 + 3) * 3;
 
 /** Starts 12 commands in one term, waits for 10, and checks the RPC count. Returns false if the term changed. */

@@ -67,7 +67,7 @@ const persist3 = raftCase("TestPersist33C", 3, async (cluster) => {
   await cluster.one(cluster.command(), 3, true);
 });
 
-/** Slow enough that a leader can fail before its entries are fully replicated: rounds last 0 to 12 ms. */
+/** Rounds last 0 to 12 ms, so with this latency a leader can fail before its entries are fully replicated. */
 const figure8Latency = { minMs: 1, maxMs: 6 };
 
 /** How the two Figure 8 tests differ. */

@@ -12,7 +12,7 @@ import { raftCase } from "./raft_case.ts";
 /** The delays between a client's polls for its command, in milliseconds. */
 const pausesMs = [10, 20, 50, 100, 200];
 
-/** Starts commands until stopped. Returns those that it saw committed. */
+/** Proposes commands until stopped. Returns the commands that the client saw committed. */
 async function client(cluster: RaftCluster, number: number, isDone: () => boolean): Promise<string[]> {
   const { world } = cluster;
   const seen: string[] = [];
@@ -51,7 +51,7 @@ async function churn(cluster: RaftCluster): Promise<void> {
       cluster.connect(server);
     }
     if (random.chance(0.2)) await cluster.crash(random.pick(cluster.everyone));
-    // Long enough for some commands to commit, but short enough that the next fault interrupts others.
+    // This is long enough for some commands to commit, but short enough that the next fault interrupts other commands.
     await world.sleep(0.7 * electionTimeoutMs);
   }
 }

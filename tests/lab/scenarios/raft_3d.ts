@@ -15,7 +15,7 @@ const maxRaftStateBytes = 2_000;
 /** The fault injected into the victim of a round. */
 type Fault = "none" | "disconnect" | "crash";
 
-/** Agrees on `count` commands, on all servers. */
+/** Commits `count` commands on all servers. */
 async function agree(cluster: RaftCluster, count: number): Promise<void> {
   for (let done = 0; done < count; done++) await cluster.one(cluster.command(), cluster.size, true);
 }
@@ -53,8 +53,8 @@ function snapshotCase(name: string, fault: Fault, isReliable: boolean): LabCase 
 }
 
 /**
- * The 2024 edition runs these tests on the reliable network, later editions on the unreliable one. Odd seeds use the
- * latter.
+ * The 2024 edition runs these tests on the reliable network, and later editions run them on the unreliable network.
+ * Here even seeds use the reliable network and odd seeds use the unreliable network.
  */
 function allCrashCase(name: string, scenario: (cluster: RaftCluster) => Promise<void>): LabCase {
   return raftCase(name, 3, async (cluster) => {
@@ -81,10 +81,10 @@ export const raft3D: readonly LabCase[] = [
     }
   }),
   allCrashCase("TestSnapshotInit3D", async (cluster) => {
-    // Enough for one snapshot.
+    // Commit enough commands to trigger one snapshot.
     await agree(cluster, 2 + snapshotInterval);
     await cluster.restartAll();
-    // One write after the restart: it must not lose the snapshot.
+    // A write after the restart must not cause the snapshot to be lost.
     await agree(cluster, 1);
     await cluster.restartAll();
     await agree(cluster, 1);

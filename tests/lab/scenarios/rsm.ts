@@ -10,7 +10,7 @@ import type { LabCase } from "../harness/lab_test_case.ts";
 import { CounterProcess } from "../harness/server_processes.ts";
 import { demand, LabFailure, type LabWorld } from "../harness/world.ts";
 
-/** Three counters, and the client of the course's tests. */
+/** A cluster of three counter servers. It also acts as the client in the course's tests. */
 class CounterCluster extends LabCluster<CounterInstance> {
   /** The number of calls made. */
   operations = 0;
@@ -53,7 +53,7 @@ class CounterCluster extends LabCluster<CounterInstance> {
     }
   }
 
-  /** Waits until `servers` servers have reached `total`, and checks that none has exceeded it. */
+  /** Waits until `servers` servers have reached `total`, and checks that no server has exceeded it. */
   async checkTotal(total: number, servers = 3): Promise<void> {
     const agreeing = (): number => this.instances.filter((instance) => instance.total === total).length;
     await this.until(`${servers} servers to have counted to ${total}`, () => agreeing() >= servers);

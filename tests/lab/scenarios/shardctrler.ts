@@ -48,7 +48,7 @@ function named(...groups: readonly GroupId[]): Groups {
   return Object.fromEntries(groups.map((group) => [group, serversOf(group)]));
 }
 
-/** Servers of a controller, and clients whose calls are counted. */
+/** The servers of a controller, with helpers that make and count client calls. */
 class Controllers {
   readonly cluster: KvCluster;
   operations = 0;
@@ -75,7 +75,7 @@ class Controllers {
 
   async query(client: ShardController, number?: number): Promise<ShardConfiguration> {
     this.operations++;
-    // In the course there is a first configuration before a group has joined.
+    // In the course, configuration 0 exists before any group has joined.
     const found = await client.query(number) ?? ((number ?? 0) === 0 ? firstConfiguration(shardCount2024()) : null);
     demand(found !== null, () => `there is no configuration ${number}`);
     return found;
@@ -139,7 +139,7 @@ async function historicalQueries(
   history: readonly ShardConfiguration[],
 ): Promise<void> {
   const { cluster } = controllers;
-  // The store gets its name when the first group joins.
+  // The store's name is left out of the comparison, because it is only assigned when the first group joins.
   const textOf = ({ shards, groups }: ShardConfiguration): string => JSON.stringify({ shards, groups });
   for (const server of cluster.everyone) {
     await cluster.crash(server);
@@ -172,7 +172,7 @@ async function moves(controllers: Controllers, client: ShardController): Promise
   await controllers.leave(client, 503, 504);
 }
 
-/** Runs ten clients concurrently. Each adds two sets of groups and removes one of them. */
+/** Runs ten clients concurrently. Each client adds two sets of groups and then removes one set. */
 async function concurrently(
   controllers: Controllers,
   client: ShardController,
@@ -236,7 +236,7 @@ const minimalAgain = controllerCase("TestMinimalAgain", async (controllers) => {
   }
 });
 
-/** The configuration must be the same whichever server answers. */
+/** Checks that the configuration is the same after a new leader takes over. */
 async function agree(controllers: Controllers, client: ShardController): Promise<void> {
   const { cluster } = controllers;
   const before = await controllers.query(client);

@@ -53,8 +53,8 @@ const staticShards = case2024("TestStaticShards5A", {}, async (lab) => {
 });
 
 /**
- * A group rejects calls for shards that it does not own, here from clients with a configuration that the groups never
- * saw.
+ * A group rejects calls for shards that it does not own. The calls come from clients whose configuration the groups
+ * have never seen.
  */
 const rejection = case2024("TestRejection5A", { falseControllers: 1 }, async (lab) => {
   const controller = lab.controller();
@@ -353,7 +353,7 @@ async function keysOf(lab: ShardLab, expected: Expected, group: GroupId): Promis
   return new Map([...expected].filter(([key]) => shards[shardOf(key, lab.shardCount)] === group));
 }
 
-/** Each of these keys must be read, written and read again within two seconds. */
+/** Fails unless all these keys can be read within two seconds, and then written and read back within another two. */
 async function checkUsable(lab: ShardLab, keys: Expected): Promise<void> {
   demand(keys.size > 0, "there should be keys to check");
   const { done } = await readWithin(lab, keys, waitMs);

@@ -1,5 +1,5 @@
 /**
- * Lab 5A of 2025: shards under joins and leaves, groups that are down, and clients that race meanwhile.
+ * Lab 5A of 2025: groups join, leave and go down while clients race to write keys.
  *
  * In the course the controller moves the shards itself, and its calls return once they have moved. Here the groups move
  * shards in the background, so a test that depends on the move waits for it explicitly.
@@ -89,7 +89,7 @@ const staticGroup = case2025("TestStaticOneShardGroup5A", { groups: [1] }, async
   await checkKeys(client, expected);
 });
 
-/** Checks that some keys, but not all, are unreadable while group `down` is crashed. */
+/** Checks that some keys, but not all, are unreadable while the group `down` is crashed. */
 async function checkSomeHang(lab: ShardLab, expected: Expected, down: GroupId): Promise<void> {
   await lab.shutdown(down);
   const { done, rest } = await readWithin(lab, expected, waitMs);
@@ -150,7 +150,7 @@ const joinLeaveBasic = case2025("TestJoinLeaveBasic5A", { groups: [1, 2] }, asyn
   await checkKeys(client, expected);
 });
 
-/** Groups 2 and up join one after the other, and leave again. */
+/** Adds groups 2 and up one after the other, and then removes them again. */
 async function joinAndLeaveAll(lab: ShardLab, controller: LabController, expected: Expected): Promise<void> {
   const client = lab.client();
   const others = [...lab.groups.keys()].slice(1);
@@ -283,7 +283,7 @@ function concurrentClerks(name: string, clients: number, isReliable: boolean): L
   });
 }
 
-/** A client that repeatedly reads a random key and tries to put its next version. */
+/** Runs a client that repeatedly reads a random key and tries to put its next version. */
 export async function race(lab: ShardLab, isDone: () => boolean): Promise<void> {
   const client = lab.client();
   for (let turn = 0; !isDone(); turn++) {

@@ -1,5 +1,6 @@
 /**
- * Labs 5B and 5C of 2025: controllers that wait, that are cut off in the middle of a change, and that race.
+ * Labs 5B and 5C of 2025: controllers wait for crashed groups, get disconnected in the middle of a change, and race
+ * with each other.
  *
  * @module
  */
@@ -11,7 +12,7 @@ import { demand } from "../harness/world.ts";
 import { checkEven } from "./shard_checks.ts";
 import { case2025, checkKeys, numbered, race, writeAll } from "./shardkv1.ts";
 
-/** A change that is blocked by a crashed group must complete this soon after the group restarts, in milliseconds. */
+/** Time in milliseconds within which a blocked change must complete once the crashed group has restarted. */
 const returnMs = 2_000;
 
 /** Tracks whether a change in progress has completed. */
@@ -21,7 +22,7 @@ function watch(lab: ShardLab, change: Promise<unknown>): { isDone: boolean } {
   return state;
 }
 
-/** Checks that `change` blocks while group `down` is down, and completes soon after it restarts. */
+/** Checks that `change` blocks while the group `down` is crashed, and completes soon after the group restarts. */
 async function checkWaits(lab: ShardLab, down: GroupId, change: () => Promise<unknown>): Promise<void> {
   await lab.shutdown(down);
   const state = watch(lab, change());
@@ -57,7 +58,7 @@ async function interrupted(lab: ShardLab, change: (controller: LabController) =>
   checkEven(await lab.controller().client.settled());
 }
 
-/** Makes `rounds` interrupted changes, and checks the keys after each. */
+/** Makes `rounds` interrupted changes, and checks the keys after each change. */
 async function interruptedChanges(lab: ShardLab, rounds: number): Promise<void> {
   const controller = lab.controller();
   await controller.joinAndSettle(1);

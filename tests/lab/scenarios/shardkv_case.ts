@@ -16,7 +16,7 @@ import { shardCount2024, shardCount2025 } from "./shard_checks.ts";
 export interface ShardCaseOptions {
   /** The ids of the groups to start. */
   readonly groups: readonly GroupId[];
-  /** The number of servers of a second controller that the groups do not know. */
+  /** The number of servers in a second controller, which is unknown to the groups. */
   readonly falseControllers?: number;
   /** False for the course's unreliable network. Defaults to true. */
   readonly isReliable?: boolean;
@@ -24,11 +24,11 @@ export interface ShardCaseOptions {
   readonly maxRaftState?: number;
   /** The number of seeds in `deno task test`. Defaults to 1. */
   readonly seeds?: number;
-  /** One-way latency in virtual time. Defaults to that of a fast local network. */
+  /** One-way latency in virtual time. Defaults to the latency of a fast local network. */
   readonly latency?: MsRange;
 }
 
-/** A test of one of the two suites; the history of its calls is checked at the end. */
+/** Defines a test in one of the two sharded store suites. The history of client calls is checked at the end. */
 export function shardCase(
   suite: "shardkv" | "shardkv1",
   name: string,
@@ -36,7 +36,7 @@ export function shardCase(
   scenario: (lab: ShardLab) => Promise<void>,
 ): LabCase {
   const { groups, isReliable = true, maxRaftState = -1, seeds = 1, latency, falseControllers = 0 } = options;
-  // The controller of 2024 is a cluster of three, that of 2025 a single server.
+  // The controller is a cluster of three servers in the 2024 suite, and a single server in the 2025 suite.
   const controllers = suite === "shardkv" ? 3 : 1;
   return {
     suite,
@@ -80,7 +80,7 @@ export async function putAll(
   return expected;
 }
 
-/** Checks each key. */
+/** Checks that each key has its expected value. */
 export async function checkAll(client: KvClient, expected: Expected): Promise<void> {
   for (const [key, value] of expected) await client.check(key, value);
 }
